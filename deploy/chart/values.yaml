@@ -144,6 +144,9 @@ sidecars:
   # Whether the labels istio-injection=enabled and sidecar.istio.io/inject, and Istio's annotations of pods, mean the same
   # as those of Isthmus. Remove Istio's own injection first.
   istio: false
+  # Namespaces whose policies apply to the whole mesh, beside that of the release. For resources that were written for Istio:
+  # [istio-system].
+  rootNamespaces: []
   # Whether pods with a sidecar can connect to other destinations than Services and pods: ALLOW_ANY or
   # REGISTRY_ONLY.
   outboundTrafficPolicy: ALLOW_ANY
@@ -160,6 +163,8 @@ ingress:
   enabled: false
   # How clients reach a Gateway: LoadBalancer, NodePort or ClusterIP.
   serviceType: LoadBalancer
+  # The ports of Istio Gateways that this Service has. Their other ports get a Service of type ClusterIP.
+  publishedPorts: [80, 443]
 
 dns:
   # How CoreDNS forwards names under clusterset.local to the agent. manage: the agent adds a stub zone to the configuration

@@ -18,6 +18,7 @@ dns:
 sidecars:
   enabled: true
   image: isthmus-envoy:kind
+  rootNamespaces: [istio-system]
 ingress:
   enabled: true
   # kind has no load balancers. The lab routes these addresses through the node.

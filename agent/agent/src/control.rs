@@ -27,4 +27,4 @@ pub use listener::{LocalApi, LocalApiError};
 pub use probes::Probes;
 pub use request_limits::RequestLimits;
 pub use tls::{TlsListenError, TlsListener};
-pub use token_review::{ReviewToken, TokenReviewError};
+pub use token_review::{ReviewToken, TokenOwner, TokenReviewError};

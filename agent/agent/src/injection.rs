@@ -1,9 +1,10 @@
-//! The admission webhook that adds sidecars to new pods.
+//! The admission webhooks: one adds sidecars to new pods, and one validates resources.
 //!
-//! Reading order: [`review`] (request to response; pure) → [`certificate`] → [`server`].
+//! Reading order: [`review`] and [`validation`] (request to response; pure) → [`certificate`] → [`server`].
 
 pub mod certificate;
 pub mod review;
 pub mod server;
+pub mod validation;
 
 pub use server::InjectionServer;

@@ -3,11 +3,12 @@
 //! Kubernetes replaces `$(NAME)` by the value of an environment variable, so one text fits all pods. Envoy sends the token
 //! of the pod's service account with each call to the agent, and reads it again when Kubernetes renews it.
 
+mod probes;
+
 use federation_model::TrustDomain;
 use serde_json::{Value, json};
 
-use crate::capture::TO_APPLICATION;
-use crate::probes::{Check, FIRST_PORT, Probe};
+use crate::probes::Probe;
 use crate::{Settings, as_object};
 
 /// The port of the readiness endpoint.
@@ -70,12 +71,9 @@ pub fn render(settings: &Settings, probes: &[Probe], is_gateway: bool) -> String
         http_listener("ready", READY_PORT, &to_admin("/ready")),
         http_listener("metrics", METRICS_PORT, &to_admin("/stats/prometheus")),
     ];
-    let mut clusters = vec![agent_cluster(settings), static_cluster(ADMIN, "127.0.0.1", ADMIN_PORT)];
-    for (probe, port) in probes.iter().zip(FIRST_PORT..) {
-        let name = format!("probe_{port}");
-        clusters.push(probe_cluster(&name, probe));
-        listeners.push(http_listener(&name, port, &probe_manager(&name, &probe.check)));
-    }
+    let mut clusters = vec![agent_cluster(settings), admin_cluster()];
+    listeners.extend(probes::listeners(probes));
+    clusters.extend(probes::clusters(probes));
     let mut bootstrap = json!({
         "node": {
             "id": "$(POD_NAME)",
@@ -88,11 +86,17 @@ pub fn render(settings: &Settings, probes: &[Probe], is_gateway: bool) -> String
             "static_layer": {
                 // By default, Envoy rejects regular expressions with more than 100 instructions. The agent limits their size.
                 "re2.max_program_size.error_level": 100_000,
+                // Policies decide before a TCP connection reaches the application.
+                "envoy.reloadable_features.tcp_proxy_delay_route_selection": true,
+                // By default, Envoy closes a connection on which half of 500 requests were canceled early, as hedging clients do.
+                "overload.premature_reset_total_stream_count": if is_gateway { 500 } else { u32::MAX },
                 // Request limits for each client.
                 "envoy.reloadable_features.enable_formatter_for_ratelimit_action_descriptor_value": true,
             },
         }] },
         "stats_flush_interval": STATS_INTERVAL,
+        // Only for the series of open connections.
+        "stats_eviction_interval": "30s",
         "stats_sinks": [{
             "name": "envoy.stat_sinks.metrics_service",
             "typed_config": {
@@ -192,57 +196,8 @@ fn to_admin(path: &str) -> Value {
     manager(ADMIN, path, Vec::new())
 }
 
-/// Forwards what the probe requests, or answers itself whether the application accepts connections.
-fn probe_manager(cluster: &str, check: &Check) -> Value {
-    match check {
-        Check::Http { path, .. } => manager(cluster, path, Vec::new()),
-        Check::Grpc => manager(cluster, "/grpc.health.v1.Health/Check", Vec::new()),
-        Check::Tcp => {
-            let config = json!({
-                "pass_through_mode": false,
-                "cluster_min_healthy_percentages": { cluster: { "value": 100 } },
-                "headers": [{ "name": ":path", "string_match": { "exact": "/" } }],
-            });
-            manager(
-                cluster,
-                "/",
-                vec![filter("envoy.filters.http.health_check", "health_check.v3.HealthCheck", config)],
-            )
-        }
-    }
-}
-
-/// The application, for a probe. The redirection recognizes the connection by its priority.
-fn probe_cluster(name: &str, probe: &Probe) -> Value {
-    let mut cluster = static_cluster(name, "$(POD_IP)", probe.target);
-    // `SOL_SOCKET` and `SO_PRIORITY` on Linux.
-    let priority = json!({ "level": 1, "name": 12, "int_value": TO_APPLICATION });
-    let extra = match &probe.check {
-        Check::Http { tls: false, .. } => json!({}),
-        Check::Http { tls: true, .. } => json!({ "transport_socket": {
-            "name": "envoy.transport_sockets.tls",
-            // Like kubelets, it accepts every certificate.
-            "typed_config": { "@type": "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext" },
-        } }),
-        Check::Grpc => json!({ "typed_extension_protocol_options": {
-            "envoy.extensions.upstreams.http.v3.HttpProtocolOptions": {
-                "@type": "type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions",
-                "explicit_http_config": { "http2_protocol_options": {} },
-            },
-        } }),
-        Check::Tcp => json!({ "health_checks": [{
-            "timeout": "1s",
-            "interval": "1s",
-            "no_traffic_interval": "1s",
-            "unhealthy_threshold": 1,
-            "healthy_threshold": 1,
-            "tcp_health_check": {},
-        }] }),
-    };
-    let cluster_fields = as_object(&mut cluster);
-    cluster_fields.insert("upstream_bind_config".to_owned(), json!({ "socket_options": [priority] }));
-    cluster_fields.extend(extra.as_object().cloned().unwrap_or_default());
-    cluster
+pub(crate) fn admin_cluster() -> Value {
+    static_cluster(ADMIN, "127.0.0.1", ADMIN_PORT)
 }
 
 /// A connection manager that forwards requests for `path` to a cluster.

@@ -26,6 +26,9 @@ const METADATA_SERVICE: &str = "169.254.169.254/32";
 ///
 /// A Service can select the pod that calls it. Envoy then connects to its own pod with mTLS, so that connection is
 /// redirected to the inbound listener. The priority tells it from Envoy's connections to the application.
+///
+/// Envoy discards a connection with its data if the client's FIN arrives during protocol detection. So a FIN is dropped until Envoy
+/// has sent data, or for a second. The client retransmits it.
 pub fn rules(options: &PodOptions) -> String {
     let probes = format!("{FIRST_PORT}-{}", FIRST_PORT + MAX_PROBES - 1);
     let own_ports = [METRICS_PORT.to_string(), READY_PORT.to_string(), probes];
@@ -62,9 +65,19 @@ pub fn rules(options: &PodOptions) -> String {
         "add table inet isthmus
 delete table inet isthmus
 table inet isthmus {{
-  chain invalid {{
+  set undetected {{
+    type inet_service; flags dynamic, timeout; timeout 1s
+  }}
+  chain from_client {{
     type filter hook input priority 0
-    ct state invalid drop
+    meta l4proto tcp ct state invalid drop
+    tcp dport != {{ {INBOUND_PORT}, {OUTBOUND_PORT} }} return
+    tcp flags syn update @undetected {{ tcp sport }}
+    tcp flags fin tcp sport @undetected drop
+  }}
+  chain to_client {{
+    type filter hook output priority 0
+    tcp sport {{ {INBOUND_PORT}, {OUTBOUND_PORT} }} tcp flags & (psh | fin) != 0 delete @undetected {{ tcp dport }}
   }}
   chain inbound {{
     type nat hook prerouting priority -100

@@ -40,6 +40,15 @@ pub(crate) fn capture(image: &str, options: &PodOptions) -> Value {
 pub(crate) fn proxy(settings: &Settings, options: &PodOptions, probes: &[Probe], is_gateway: bool) -> Value {
     let field =
         |name: &str, path: &str| json!({ "name": name, "valueFrom": { "fieldRef": { "fieldPath": path } } });
+    let probe = |port: u16, period: u32, failures: u32| {
+        json!({
+            "httpGet": { "path": "/ready", "port": port },
+            "periodSeconds": period,
+            "timeoutSeconds": 3,
+            "failureThreshold": failures,
+        })
+    };
+    let started_port = if is_gateway { bootstrap::READY_PORT } else { capture::STARTED_PORT };
     json!({
         "name": PROXY,
         "image": settings.proxy_image,
@@ -58,11 +67,10 @@ pub(crate) fn proxy(settings: &Settings, options: &PodOptions, probes: &[Probe],
         "env": [field("POD_NAME", "metadata.name"), field("POD_IP", "status.podIP"), field("POD_IPS", "status.podIPs")],
         "ports": [{ "name": "isthmus-metrics", "containerPort": bootstrap::METRICS_PORT }],
         // The other containers start when Envoy has its first configuration, and connections are redirected.
-        "startupProbe": {
-            "httpGet": { "path": "/ready", "port": capture::STARTED_PORT },
-            "periodSeconds": 1,
-            "failureThreshold": 600,
-        },
+        "startupProbe": probe(started_port, 1, 600),
+        // A hung Envoy takes its pod out of the Services, and is restarted after a minute.
+        "readinessProbe": probe(bootstrap::READY_PORT, 2, 4),
+        "livenessProbe": probe(bootstrap::READY_PORT, 10, 6),
         "resources": resources(options),
         "securityContext": {
             "runAsUser": PROXY_USER,

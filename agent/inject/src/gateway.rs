@@ -1,12 +1,14 @@
 //! The objects that run the Envoys of a Gateway.
 
+mod drain;
+mod services;
+
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::bootstrap::READY_PORT;
+pub use self::services::{Exposure, ServiceType, internal_name};
 use crate::options::PodOptions;
 use crate::{Settings, as_object, containers};
 
@@ -16,23 +18,6 @@ pub const GATEWAY_LABEL: &str = "gateway.networking.k8s.io/gateway-name";
 pub const MANAGED_LABEL: (&str, &str) = ("app.kubernetes.io/managed-by", "isthmus-gateway");
 /// Longest name of a Service.
 const MAX_NAME: usize = 63;
-/// How long connections may take to end after a pod is no longer an endpoint, in seconds.
-const DRAIN_SECONDS: u32 = 15;
-
-/// How clients reach the Envoys.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum ServiceType {
-    /// Through a load balancer.
-    #[default]
-    LoadBalancer,
-    /// At the addresses of the nodes.
-    NodePort,
-    /// Only from the network of the cluster.
-    ClusterIP,
-}
-
-/// In Istio, the Service maps these ports to others. Gateways name the latter.
-const PORTS_OF_ISTIO: [(u16, u16); 2] = [(80, 8_080), (443, 8_443)];
 
 /// A Gateway, as far as its Envoys need to know it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,7 +35,7 @@ pub struct GatewayPods {
     /// Its ports, and whether each is for UDP.
     pub ports: Vec<(NonZeroU16, bool)>,
     /// How clients reach it.
-    pub service_type: ServiceType,
+    pub exposure: Exposure,
 }
 
 /// The name of the ServiceAccount, the Deployment and the Service for a Gateway. A long name, or one with dots, is replaced by a
@@ -74,32 +59,11 @@ pub fn resource_name(gateway: &str) -> String {
 }
 
 impl GatewayPods {
-    /// The ServiceAccount, the Deployment and the Service. There is no Service without ports.
+    /// The ServiceAccount, the Deployment and the Services. There is no Service without ports.
     pub fn objects(&self, settings: &Settings) -> Vec<Value> {
         let account = self.object("v1", "ServiceAccount", json!({ "automountServiceAccountToken": false }));
         let deployment = self.object("apps/v1", "Deployment", json!({ "spec": self.deployment(settings) }));
-        let service = || {
-            let own = self.ports.iter().map(|(port, is_udp)| (port.get(), port.get(), *is_udp));
-            let ports = own.chain(self.ports_of_istio()).map(|(port, target, is_udp)| {
-                let protocol = if is_udp { "UDP" } else { "TCP" };
-                let name = format!("{}-{port}", protocol.to_lowercase());
-                json!({ "name": name, "port": port, "targetPort": target, "protocol": protocol })
-            });
-            let spec = json!({
-                "type": self.service_type,
-                "selector": { GATEWAY_LABEL: self.label() },
-                "ports": ports.collect::<Vec<_>>(),
-            });
-            self.object("v1", "Service", json!({ "spec": spec }))
-        };
-        [account, deployment].into_iter().chain((!self.ports.is_empty()).then(service)).collect()
-    }
-
-    /// Additional ports of the Service, with those of the pods.
-    fn ports_of_istio(&self) -> impl Iterator<Item = (u16, u16, bool)> {
-        let has = |port: u16| self.ports.iter().any(|(own, _)| own.get() == port);
-        let is_used = move |(port, target): &(u16, u16)| self.uid.is_none() && has(*target) && !has(*port);
-        PORTS_OF_ISTIO.into_iter().filter(is_used).map(|(port, target)| (port, target, false))
+        [account, deployment].into_iter().chain(self.services()).collect()
     }
 
     /// Labels are shorter than names. Those for Gateways of Istio differ from the names of other Gateways.
@@ -142,12 +106,7 @@ impl GatewayPods {
         let mut envoy = containers::proxy(settings, &PodOptions::default(), &[], true);
         let fields = as_object(&mut envoy);
         fields.remove("restartPolicy");
-        fields.remove("startupProbe");
-        let ready = json!({ "httpGet": { "path": "/ready", "port": READY_PORT }, "periodSeconds": 2 });
-        fields.insert("readinessProbe".to_owned(), ready);
-        // Load balancers and kube-proxy need some time to send new connections elsewhere.
-        fields
-            .insert("lifecycle".to_owned(), json!({ "preStop": { "sleep": { "seconds": DRAIN_SECONDS } } }));
+        fields.insert("lifecycle".to_owned(), json!({ "preStop": drain::hook() }));
         json!({
             "selector": { "matchLabels": { GATEWAY_LABEL: self.label() } },
             "template": {
@@ -161,7 +120,7 @@ impl GatewayPods {
                     "securityContext": {
                         "sysctls": [{ "name": "net.ipv4.ip_unprivileged_port_start", "value": "0" }],
                     },
-                    "terminationGracePeriodSeconds": 2 * DRAIN_SECONDS,
+                    "terminationGracePeriodSeconds": drain::SECONDS,
                 },
             },
         })
@@ -207,7 +166,7 @@ mod tests {
             labels: [("team".to_owned(), "a".to_owned())].into(),
             annotations: BTreeMap::new(),
             ports: vec![(80.try_into().unwrap(), false), (53.try_into().unwrap(), true)],
-            service_type: ServiceType::ClusterIP,
+            exposure: Exposure { service_type: ServiceType::ClusterIP, ..Exposure::default() },
         };
         let objects = pods.objects(&settings);
         for object in &objects {

@@ -63,7 +63,9 @@ pub enum NotInjected {
     #[error("it already has the sidecar {0}")]
     HasSidecar(String),
     /// The connections of this container would not be redirected.
-    #[error("container {0} runs as user {PROXY_USER}, which is that of the sidecar")]
+    #[error(
+        "container {0} runs as user {PROXY_USER}, which is that of the sidecar; use another user, or the label isthmus.dev/inject=disabled"
+    )]
     ProxyUser(String),
     /// An annotation is invalid. The pod must not start without the capture that it asks for.
     #[error(transparent)]
@@ -71,6 +73,11 @@ pub enum NotInjected {
 }
 
 impl NotInjected {
+    /// Whether the pod must not start: it could have a sidecar, and no policy would protect it without one.
+    pub fn rejects_pod(&self) -> bool {
+        matches!(self, Self::ProxyUser(_) | Self::Annotation(_))
+    }
+
     /// Whether the author of the pod knows: it has our sidecar already, as after `isthmus inject`, or declines it.
     pub fn is_expected(&self) -> bool {
         *self == Self::Declined || *self == Self::HasSidecar(containers::PROXY.to_owned())
@@ -125,16 +132,20 @@ fn check(pod: &Value) -> Result<(), NotInjected> {
     };
     let user = |of: &Value| field(of, &["securityContext", "runAsUser"]).and_then(Value::as_u64);
     let user_of_pod = field(pod, &["spec"]).and_then(user);
-    for container in list("initContainers").chain(list("containers")) {
-        let name = name(container);
-        if name == containers::PROXY || OTHER_SIDECARS.contains(&name.as_str()) {
-            return Err(NotInjected::HasSidecar(name));
-        }
-        if user(container).or(user_of_pod) == Some(PROXY_USER.into()) {
-            return Err(NotInjected::ProxyUser(name));
-        }
+    let mut names = list("initContainers").chain(list("containers")).map(name);
+    if let Some(sidecar) =
+        names.find(|name| name == containers::PROXY || OTHER_SIDECARS.contains(&name.as_str()))
+    {
+        return Err(NotInjected::HasSidecar(sidecar));
     }
-    Ok(())
+    // Istio recommends this user for init containers that need the network, so those that end before the application starts may have it.
+    let mut lasting = list("initContainers")
+        .filter(|container| container.get("restartPolicy").is_some())
+        .chain(list("containers"));
+    match lasting.find(|container| user(container).or(user_of_pod) == Some(PROXY_USER.into())) {
+        Some(container) => Err(NotInjected::ProxyUser(name(container))),
+        None => Ok(()),
+    }
 }
 
 /// The labels or annotations of a pod.

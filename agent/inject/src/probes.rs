@@ -23,9 +23,9 @@ pub struct Probe {
 /// How a probe checks the application.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Check {
-    /// A request for this path, without the query.
+    /// A GET request.
     Http {
-        /// The path.
+        /// The path with its query.
         path: String,
         /// Whether the application uses TLS.
         tls: bool,
@@ -33,7 +33,10 @@ pub enum Check {
     /// `grpc.health.v1.Health/Check`.
     Grpc,
     /// A connection.
-    Tcp,
+    Tcp {
+        /// The interval of the probe.
+        period_seconds: u64,
+    },
 }
 
 /// Redirects the probes and hooks of all containers to Envoy. The index in the result determines the port.
@@ -72,18 +75,23 @@ fn redirect_one(handler: &mut Map<String, Value>, ports: &Value, probes: &mut Ve
     let text = |name| field(&action, &[name]).and_then(Value::as_str);
     let check = match kind {
         "httpGet" => {
-            let path = text("path").filter(|path| !path.is_empty()).unwrap_or("/");
-            let path = path.split('?').next().unwrap_or_default().to_owned();
+            let path = text("path").unwrap_or_default().to_owned();
             Check::Http { path, tls: text("scheme") == Some("HTTPS") }
         }
         "grpc" => Check::Grpc,
-        _ => Check::Tcp,
+        _ => Check::Tcp {
+            period_seconds: handler
+                .get("periodSeconds")
+                .and_then(Value::as_u64)
+                .filter(|period| *period > 0)
+                .unwrap_or(10),
+        },
     };
     let probe = Probe { target, check };
     let index = probes.iter().position(|known| *known == probe).unwrap_or(probes.len());
     let Some(port) = u16::try_from(index).ok().filter(|index| *index < MAX_PROBES) else { return };
     let port = json!(FIRST_PORT + port);
-    if probe.check == Check::Tcp {
+    if matches!(probe.check, Check::Tcp { .. }) {
         handler.remove(kind);
         handler.insert("httpGet".to_owned(), json!({ "path": "/", "port": port }));
     } else if let Some(action) = handler.get_mut(kind).map(as_object) {

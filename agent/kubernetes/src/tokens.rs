@@ -9,6 +9,7 @@ mod expiry;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -35,6 +36,8 @@ pub struct ServiceAccount {
     pub namespace: String,
     /// Its name.
     pub name: String,
+    /// The pod that the token is bound to.
+    pub pod: Option<String>,
 }
 
 impl ServiceAccount {
@@ -43,7 +46,7 @@ impl ServiceAccount {
     pub fn from_username(user: &str) -> Option<Self> {
         let (namespace, name) = user.strip_prefix("system:serviceaccount:")?.split_once(':')?;
         let valid = !namespace.is_empty() && !name.is_empty() && !name.contains(':');
-        valid.then(|| Self { namespace: namespace.to_owned(), name: name.to_owned() })
+        valid.then(|| Self { namespace: namespace.to_owned(), name: name.to_owned(), pod: None })
     }
 }
 
@@ -174,8 +177,11 @@ impl TokenReviewer {
         if !status.audiences.iter().flatten().any(|named| *named == audience) {
             return Err(TokenError::Audience(audience));
         }
-        let user = status.user.and_then(|user| user.username).unwrap_or_default();
-        ServiceAccount::from_username(&user).ok_or(TokenError::NotAServiceAccount)
+        let User { username, mut extra } = status.user.unwrap_or_default();
+        let account = ServiceAccount::from_username(&username.unwrap_or_default())
+            .ok_or(TokenError::NotAServiceAccount)?;
+        let pod = extra.remove("authentication.kubernetes.io/pod-name").and_then(|mut names| names.pop());
+        Ok(ServiceAccount { pod, ..account })
     }
 
     fn cache(&self) -> MutexGuard<'_, ReviewCache> {
@@ -236,4 +242,5 @@ struct ReviewStatus {
 #[serde(default)]
 struct User {
     username: Option<String>,
+    extra: BTreeMap<String, Vec<String>>,
 }

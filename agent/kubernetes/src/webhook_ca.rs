@@ -11,6 +11,8 @@ use crate::call::{self, CallError, Response};
 /// Media type of a patch that merges lists by the names of their entries.
 const STRATEGIC: &str = "application/strategic-merge-patch+json";
 
+const API: &str = "/apis/admissionregistration.k8s.io/v1";
+
 /// Why the configuration of the webhook could not be updated.
 #[derive(Debug, thiserror::Error)]
 pub enum WebhookError {
@@ -47,13 +49,13 @@ struct ClientConfig {
     ca_bundle: String,
 }
 
-/// Sets the CA certificates, in base64, of all webhooks of a MutatingWebhookConfiguration. Other fields stay as they are,
+/// Sets the CA certificates, in base64, of all webhooks of a configuration (`resource/name`). Other fields stay as they are,
 /// because cloud providers add selectors. Returns whether a write was needed.
 ///
 /// # Errors
 /// [`WebhookError`].
 pub async fn publish(client: &Client, name: &str, ca_bundle: &str) -> Result<bool, WebhookError> {
-    let path = format!("/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations/{name}");
+    let path = format!("{API}/{name}");
     let current = call::get(client, &path).await.map_err(unreachable)?;
     let current: Configuration = accepted(&current)?.object().map_err(unreachable)?;
     let outdated =
@@ -68,6 +70,17 @@ pub async fn publish(client: &Client, name: &str, ca_bundle: &str) -> Result<boo
     let body = json!({ "webhooks": webhooks }).to_string().into_bytes();
     let response = call::call(client, Method::PATCH, &path, STRATEGIC, call::JSON, body).await;
     accepted(&response.map_err(unreachable)?).map(|_| true)
+}
+
+/// Whether an Istio in this cluster validates its resources itself.
+///
+/// # Errors
+/// [`WebhookError`].
+pub async fn has_istio_validator(client: &Client) -> Result<bool, WebhookError> {
+    let path = format!("{API}/validatingwebhookconfigurations?labelSelector=app%3Distiod");
+    let response = call::get(client, &path).await.map_err(unreachable)?;
+    let list: Value = accepted(&response)?.object().map_err(unreachable)?;
+    Ok(list.pointer("/items/0").is_some())
 }
 
 fn accepted(response: &Response) -> Result<&Response, WebhookError> {

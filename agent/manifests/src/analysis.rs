@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use agent_objects::{PeerAuthentication, Table};
+use agent_objects::{GLOBAL_NAMESPACE, PeerAuthentication, Table};
 use agent_plan::mesh::route_checks::{self, RouteFinding};
+use agent_plan::mesh::{PeerPolicies, RootNamespaces};
 use agent_plan::source_state::{Problem, Reason};
 
 use crate::merge::merge;
@@ -19,17 +20,20 @@ pub struct Analysis {
     pub problems: Vec<Problem>,
     /// The PeerAuthentications among them.
     policies: Table<PeerAuthentication>,
+    root: RootNamespaces,
 }
 
 impl Analysis {
     /// Whether the files require mTLS for a port of a pod with these labels.
     pub fn requires_mtls(&self, namespace: &str, labels: &BTreeMap<String, String>, port: u16) -> bool {
-        route_checks::requires_mtls(&self.policies, namespace, labels, port)
+        PeerPolicies::new(&self.policies, &self.root).required_by_labels(namespace, labels).contains(port)
     }
 }
 
 /// Analyses files: their names and contents. Documents without a `kind`, and kinds that do not concern Isthmus, are ignored.
-pub fn analyze(files: &[(String, Vec<u8>)]) -> Analysis {
+/// `root` has the root namespaces beside `isthmus-system`.
+pub fn analyze(files: &[(String, Vec<u8>)], root: &RootNamespaces) -> Analysis {
+    let root = GLOBAL_NAMESPACE.parse().into_iter().chain(root.iter().cloned()).collect();
     let mut problems = Vec::new();
     let mut found: Vec<(&str, Vec<Found>)> = Vec::new();
     for (name, bytes) in files {
@@ -46,11 +50,11 @@ pub fn analyze(files: &[(String, Vec<u8>)]) -> Analysis {
     }
     let (objects, duplicates) = merge(found.iter().map(|(name, objects)| (*name, objects.as_slice())));
     problems.extend(duplicates);
-    let findings = route_checks::check_files(&objects);
+    let findings = route_checks::check_files(&objects, &root);
     problems.extend(findings.into_iter().filter_map(|finding| locate(finding, &found)));
     problems.sort_by(|a, b| (&a.file, a.line, a.column).cmp(&(&b.file, b.line, b.column)));
     let count = found.iter().map(|(_, objects)| objects.len()).sum();
-    Analysis { objects: count, problems, policies: objects.peer_authentications }
+    Analysis { objects: count, problems, policies: objects.peer_authentications, root }
 }
 
 /// Adds the position of its field to a finding.

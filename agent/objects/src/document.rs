@@ -67,6 +67,13 @@ impl Finding {
         if let Some(position) = message.find(" at line ") {
             message.truncate(position);
         }
+        // serde writes: unknown field `a`, expected one of `b`, `c`.
+        let quoted: Vec<&str> = message.split('`').skip(1).step_by(2).collect();
+        if let Some((name, known)) = quoted.split_first().filter(|_| message.starts_with("unknown "))
+            && let Some(similar) = checks::similar(name, known)
+        {
+            message = format!("{message}; did you mean {similar}?");
+        }
         Self::new(error.path().into(), message)
     }
 }

@@ -54,10 +54,12 @@
 //!
 //! Reading order: [`Resource`] → [`Document`] → [`Kind`] → one of the kinds → [`LocalObjects`].
 
+pub mod admission;
 mod checks;
 mod document;
 mod endpoint_slice;
 mod endpoints;
+mod fail_closed;
 mod failover_policy;
 mod field_path;
 mod gateway_api;
@@ -78,6 +80,7 @@ mod service_export;
 
 pub use document::{DEFAULT_NAMESPACE, Document, Finding, Verdict};
 pub use endpoint_slice::{SERVICE_NAME_LABEL, Slices};
+pub use fail_closed::{fail_closed, is_security_policy};
 pub use failover_policy::{GLOBAL_NAMESPACE, PolicyObject};
 pub use field_path::{FieldPath, Step};
 pub use gateway_api::{

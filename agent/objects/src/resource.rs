@@ -76,6 +76,11 @@ impl Resource {
         if self.group.is_empty() { version.to_owned() } else { format!("{}/{version}", self.group) }
     }
 
+    /// Whether it belongs to Istio's APIs.
+    pub fn is_of_istio(&self) -> bool {
+        self.group.ends_with(".istio.io")
+    }
+
     /// Whether every API server has it. Other kinds come with CRDs.
     pub fn is_built_in(&self) -> bool {
         matches!(self.group, "" | "discovery.k8s.io")

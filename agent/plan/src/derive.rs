@@ -122,6 +122,7 @@ fn derive_export(
         udp_backends,
         gateways_forward,
         subsets: BTreeMap::new(),
+        sidecars: BTreeMap::new(),
         clients: BTreeMap::new(),
         proxy_protocol: options.proxy_protocol,
     };
@@ -133,8 +134,8 @@ pub(crate) fn cluster_ip_ports(spec: &ServiceSpec) -> Result<Vec<ServicePort>, I
     ports::ports(spec, ExportKind::ClusterSetIp)
 }
 
-/// The endpoints that may receive traffic of a Service, by port.
-pub(crate) fn usable_backends(
+/// The endpoints of a Service, by port.
+pub(crate) fn service_backends(
     spec: &ServiceSpec,
     ports: &[ServicePort],
     slices: &Slices,
@@ -142,7 +143,7 @@ pub(crate) fn usable_backends(
 ) -> Result<Vec<Backend>, InvalidExport> {
     let usable = usable(spec, ExportKind::ClusterSetIp);
     let endpoints = endpoints::parse(Some(slices), ports, None, usable, protocol)?;
-    Ok(endpoints.backends.into_iter().filter(|backend| backend.ready).collect())
+    Ok(endpoints.backends)
 }
 
 fn usable(spec: &ServiceSpec, kind: ExportKind) -> Usable {

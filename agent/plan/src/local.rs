@@ -6,7 +6,7 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use federation_model::client_rules::ClientRules;
-use federation_model::{Export, ExportScope, FederationView, Revision, ServiceId, Zone};
+use federation_model::{Export, ExportScope, FederationView, Revision, ServiceId, SpiffeId, Zone};
 
 /// The valid exports of this cluster, and why other ServiceExports are invalid. Entries are shared between successive
 /// views, so that a copy is cheap.
@@ -51,6 +51,8 @@ pub struct LocalExport {
     pub udp_backends: Vec<Backend>,
     /// Whether the gateways forward mTLS to the endpoints, instead of terminating it.
     pub gateways_forward: bool,
+    /// The identities of the endpoints whose sidecar accepts mTLS.
+    pub sidecars: BTreeMap<SocketAddr, SpiffeId>,
     /// Ready endpoints by subset, which clients of other clusters can select.
     pub subsets: BTreeMap<String, BTreeSet<SocketAddr>>,
     /// Which clients of other clusters may call each port through the gateways. Without an entry, all of them.

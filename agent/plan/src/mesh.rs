@@ -11,8 +11,8 @@ use federation_model::data_plane::{
     Via,
 };
 use federation_model::export::Protocol;
-use federation_model::sidecars::PortSet;
-use federation_model::{ClusterId, Namespace, PortName, ServiceId, ServicePort, SpiffeId};
+use federation_model::sidecars::{PortSet, TopologyHints};
+use federation_model::{ClusterId, Namespace, PortName, ServiceId, ServicePort, SpiffeId, Zone};
 use k8s_openapi::api::core::v1::Service;
 
 mod access;
@@ -25,9 +25,12 @@ pub mod route_checks;
 mod route_status;
 mod routing;
 mod shared_policies;
+mod sidecar_pods;
 mod subsets;
+mod topology;
 
-pub use access::access_policies;
+pub use access::{access_policies, gateway_with_policies};
+pub use agent_policy::RootNamespaces;
 pub use end_to_end::EndToEndRollout;
 pub use external::{host_id, host_name};
 pub use gateway_access::add_gateway_access;
@@ -36,9 +39,10 @@ pub use route_checks::{KnownServices, RouteChecks, RouteFinding};
 pub use route_status::RouteStatuses;
 pub use routing::{RoutingRules, destination_rules};
 pub use shared_policies::{share_policies, shared_policies};
+pub use sidecar_pods::sidecar_pods;
 pub use subsets::add_subsets;
 
-use crate::derive::{cluster_ip_ports, usable_backends};
+use crate::derive::{cluster_ip_ports, service_backends};
 use crate::ingress::NamespaceLabels;
 use crate::local::InvalidExport;
 
@@ -51,6 +55,8 @@ pub struct MeshObjects {
     pub namespaces: NamespaceLabels,
     /// The pods with a sidecar, by namespace and name.
     pub pods: BTreeMap<ObjectKey, Arc<MeshPod>>,
+    /// The zones of nodes. Known only while a Service has topology hints.
+    pub zones: BTreeMap<Arc<str>, Arc<Zone>>,
     /// The routes of services and Gateways, for their status.
     pub routes: BTreeMap<RouteKey, Arc<RouteObject>>,
 }
@@ -71,6 +77,8 @@ pub struct MeshPod {
     pub labels: Arc<BTreeMap<String, String>>,
     /// The ports whose connections are redirected to the sidecar.
     pub inbound_ports: PortSet,
+    /// Its node; `None` until it is scheduled.
+    pub node: Option<String>,
 }
 
 /// A Service.
@@ -86,6 +94,8 @@ pub struct MeshService {
     pub sticky: bool,
     /// Whether clients use only endpoints on their own node (`internalTrafficPolicy: Local`).
     pub node_local: bool,
+    /// The endpoints that clients prefer (`trafficDistribution`, or topology aware routing).
+    pub hints: TopologyHints,
 }
 
 /// A port of a Service.
@@ -99,6 +109,8 @@ pub struct MeshPort {
     pub app: AppProtocol,
     /// The endpoints that may receive traffic.
     pub endpoints: BTreeSet<SocketAddr>,
+    /// The others.
+    pub unready: BTreeSet<SocketAddr>,
 }
 
 impl MeshService {
@@ -114,13 +126,21 @@ impl MeshService {
         let Some(spec) = service.spec.as_ref() else { return Ok(None) };
         let all = cluster_ip_ports(spec)?;
         let ports = |protocol: Protocol| -> Result<Vec<MeshPort>, InvalidExport> {
-            let backends = usable_backends(spec, &all, slices, protocol)?;
+            let backends = service_backends(spec, &all, slices, protocol)?;
             let ports = all.iter().filter(|port| port.protocol == protocol);
+            let addresses = |port, ready| {
+                backends
+                    .iter()
+                    .filter(|it| (it.port, it.ready) == (port, ready))
+                    .map(|it| it.address)
+                    .collect()
+            };
             let port = |port: &ServicePort| MeshPort {
                 port: port.port,
                 name: port.name.clone(),
                 app: port.application_protocol(),
-                endpoints: backends.iter().filter(|b| b.port == port.port).map(|b| b.address).collect(),
+                endpoints: addresses(port.port, true),
+                unready: addresses(port.port, false),
             };
             Ok(ports.map(port).collect())
         };
@@ -130,7 +150,14 @@ impl MeshService {
         let sticky = spec.session_affinity.as_deref() == Some("ClientIP");
         let node_local = spec.internal_traffic_policy.as_deref() == Some("Local");
         let has_ports = !(ports.is_empty() && udp.is_empty());
-        Ok(has_ports.then_some(Self { addresses, ports, udp, sticky, node_local }))
+        Ok(has_ports.then_some(Self {
+            addresses,
+            ports,
+            udp,
+            sticky,
+            node_local,
+            hints: topology::hints(slices),
+        }))
     }
 }
 

@@ -1,5 +1,6 @@
 //! The state of a source of objects: what it has read, and what is wrong with it.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::{Serialize, Serializer};
@@ -143,11 +144,25 @@ pub enum Reason {
     RefusedClient,
     /// Tokens are checked, but none is required.
     TokenNotRequired,
+    /// A security policy needs a root namespace to reach its workloads.
+    NotRootNamespace,
     /// No policy applies to a Service, although its namespace has some.
     OpenService,
 }
 
 impl Problem {
+    /// Whether a security policy is not enforced as written.
+    pub fn concerns_security(&self) -> bool {
+        matches!(&self.object, Some(Subject::Object(kind, _)) if agent_objects::is_security_policy(kind))
+            && (self.severity == Severity::Error || self.reason == Reason::NotRootNamespace)
+    }
+
+    /// Those of `current` that are not in `last`.
+    pub fn added<'a>(current: &'a [Self], last: &[Self]) -> impl Iterator<Item = &'a Self> + use<'a> {
+        let known: BTreeSet<String> = last.iter().map(Self::to_string).collect();
+        current.iter().filter(move |problem| !known.contains(&problem.to_string()))
+    }
+
     /// A problem of an object or a whole kind in an API server.
     pub fn of_object(
         severity: Severity,
@@ -188,7 +203,8 @@ impl Reason {
     ];
 
     /// Every reason of a problem that [`RouteChecks`](crate::mesh::RouteChecks) find.
-    pub const OF_ROUTES: [Self; 21] = [
+    pub const OF_ROUTES: [Self; 22] = [
+        Self::NotRootNamespace,
         Self::UnknownService,
         Self::UnknownPort,
         Self::UnknownSubset,
@@ -264,6 +280,7 @@ impl Reason {
             Self::RefusedClient => "refused_client",
             Self::TokenNotRequired => "token_not_required",
             Self::OpenService => "open_service",
+            Self::NotRootNamespace => "not_root_namespace",
         }
     }
 }

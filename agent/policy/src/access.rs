@@ -5,9 +5,10 @@
 
 mod authorizer;
 mod decide;
+mod evaluate;
 mod glob;
-mod identity;
 mod limits;
+mod path;
 mod policies;
 mod tokens;
 
@@ -20,12 +21,14 @@ use serde::{Deserialize, Serialize};
 use crate::Text;
 
 pub use authorizer::{Authorizer, AuthorizerProtocol};
-pub use decide::{AMBIGUOUS_PATH, Call, Decision, Sent, Verdict};
+pub use decide::{Call, Connection, Decision, Sent, Verdict};
 pub use federation_model::client_rules::{ClientIdentity, Glob};
 pub use glob::glob_regex;
-pub use identity::ClientIds;
 pub use limits::{LimitPolicy, LimitScope, RequestLimit};
-pub use policies::{AccessPolicies, ByNamespace, PolicyTarget, Selection, Selective, gateway_labels};
+pub use path::{AMBIGUOUS_PATH, any_reading, path_condition};
+pub use policies::{
+    AccessPolicies, ByNamespace, GatewayTarget, PolicyTarget, Selection, Selective, gateway_labels,
+};
 pub use tokens::{ClaimHeader, TokenHeader, TokenIssuer, TokenKeys, TokenPolicy};
 
 /// A policy for some workloads.
@@ -113,6 +116,18 @@ pub struct IpRange {
     pub address: IpAddr,
     /// The number of bits.
     pub length: u8,
+}
+
+impl IpRange {
+    /// Whether the address is in the range.
+    pub fn contains(&self, address: IpAddr) -> bool {
+        let equal_bits = match (self.address, address.to_canonical()) {
+            (IpAddr::V4(first), IpAddr::V4(other)) => (first.to_bits() ^ other.to_bits()).leading_zeros(),
+            (IpAddr::V6(first), IpAddr::V6(other)) => (first.to_bits() ^ other.to_bits()).leading_zeros(),
+            _ => return false,
+        };
+        equal_bits >= self.length.into()
+    }
 }
 
 impl TryFrom<String> for IpRange {

@@ -16,6 +16,7 @@ mod hostname;
 mod ingress;
 mod matching;
 mod port_routes;
+mod root;
 mod routes;
 mod routing;
 mod service_entry;
@@ -25,9 +26,10 @@ mod text;
 
 pub use access::{
     AMBIGUOUS_PATH, AccessPolicies, AccessPolicy, AccessRule, Attribute, Authorizer, AuthorizerProtocol,
-    ByNamespace, Call, ClaimHeader, ClientIdentity, ClientIds, Condition, Decision, Effect, Glob, IpRange,
-    LimitPolicy, LimitScope, PolicyTarget, RequestLimit, Selection, Selective, Sent, TokenHeader,
-    TokenIssuer, TokenKeys, TokenPolicy, Verdict, gateway_labels, glob_regex,
+    ByNamespace, Call, ClaimHeader, ClientIdentity, Condition, Connection, Decision, Effect, GatewayTarget,
+    Glob, IpRange, LimitPolicy, LimitScope, PolicyTarget, RequestLimit, Selection, Selective, Sent,
+    TokenHeader, TokenIssuer, TokenKeys, TokenPolicy, Verdict, any_reading, gateway_labels, glob_regex,
+    path_condition,
 };
 pub use action::{Action, HeaderChanges, PathRewrite, Redirect, RedirectPort};
 pub use destination::{Destination, Domain, ServiceRef};
@@ -43,6 +45,7 @@ pub use ingress::{
 };
 pub use matching::{HttpMatch, Request, ValueMatch};
 pub use port_routes::{Client, PortRoute, PortRoutes, RouteKind, ServiceRoutes};
+pub use root::RootNamespaces;
 pub use routes::{Clients, HttpRoutes, HttpRule, Order, Parent, Precedence};
 pub use routing::Routing;
 pub use service_entry::{EntryPort, ExternalHost, Resolution, ServiceEntry, WorkloadEntry};

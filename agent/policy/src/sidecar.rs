@@ -6,6 +6,7 @@ use federation_model::Namespace;
 use federation_model::sidecars::OutboundTrafficPolicy;
 use serde::{Deserialize, Serialize};
 
+use crate::RootNamespaces;
 use crate::{Client, Hostname};
 
 /// What one document says about the connections of sidecars.
@@ -46,8 +47,8 @@ pub enum EgressNamespace {
 pub struct Sidecars {
     /// By namespace, the oldest first.
     pub by_namespace: BTreeMap<Namespace, Vec<Sidecar>>,
-    /// The namespace of Isthmus. Its documents without a selector apply to namespaces without any.
-    pub root: Option<Namespace>,
+    /// Their resources without a selector apply to namespaces without any.
+    pub root: RootNamespaces,
 }
 
 impl Sidecars {
@@ -113,7 +114,7 @@ mod tests {
                 (root, vec![selected_in_root, of_all.clone()]),
             ]
             .into(),
-            root: Some("isthmus-system".parse().unwrap()),
+            root: "isthmus-system".parse().unwrap(),
         };
         let shop = "shop".parse().unwrap();
         for (namespace, app, expected) in

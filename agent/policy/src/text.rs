@@ -74,13 +74,14 @@ impl Pattern {
     }
 
     fn matches(&self, text: &str) -> bool {
-        compile(&self.0).is_ok_and(|regex| regex.is_match(text))
+        // Built patterns can be larger than those of users.
+        compile(&self.0, usize::MAX).is_ok_and(|regex| regex.is_match(text))
     }
 }
 
 /// Matches only the whole text, as Envoy does.
-fn compile(pattern: &str) -> Result<Regex, PatternError> {
-    let compiled = RegexBuilder::new(&format!("^(?:{pattern})$")).size_limit(MAX_COMPILED).build();
+fn compile(pattern: &str, limit: usize) -> Result<Regex, PatternError> {
+    let compiled = RegexBuilder::new(&format!("^(?:{pattern})$")).size_limit(limit).build();
     compiled.map_err(|error| PatternError(error.to_string().lines().last().unwrap_or_default().to_owned()))
 }
 
@@ -91,7 +92,7 @@ impl TryFrom<String> for Pattern {
         if pattern.len() > MAX_PATTERN {
             return Err(PatternError(format!("has more than {MAX_PATTERN} bytes")));
         }
-        compile(&pattern)?;
+        compile(&pattern, MAX_COMPILED)?;
         Ok(Self(pattern))
     }
 }

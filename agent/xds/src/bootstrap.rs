@@ -68,6 +68,8 @@ fn value(bootstrap: &Bootstrap) -> Value {
             "static_layer": {
                 // By default, Envoy rejects regular expressions with more than 100 instructions. The agent limits their size.
                 "re2.max_program_size.error_level": 100_000,
+                // Policies decide before a TCP connection reaches the application.
+                "envoy.reloadable_features.tcp_proxy_delay_route_selection": true,
                 // Request limits for each client.
                 "envoy.reloadable_features.enable_formatter_for_ratelimit_action_descriptor_value": true,
             },

@@ -46,7 +46,9 @@ use super::resource::{ByName, Resource, ResourceType, Resources, Snapshot};
 #[derive(Debug)]
 pub struct Sidecar<'a> {
     /// The listener for connections to the pod.
-    pub inbound: Option<&'a Resource>,
+    pub inbound: Resource,
+    /// The endpoints that depend on where it runs.
+    pub nearby: ByName,
     /// Whether the pod has an IPv6 address.
     pub ipv6: bool,
     /// Its certificate.
@@ -55,8 +57,8 @@ pub struct Sidecar<'a> {
     pub client: Client<'a>,
     /// What only some sidecars get.
     pub scope: Option<&'a Scope>,
-    /// Who may call it.
-    pub access: &'a ByName,
+    /// The filters that authorize its clients.
+    pub filters: ByName,
 }
 
 /// Combines the resources of all sidecars, built from the same `config` and `mesh_config`, with those of one.
@@ -66,21 +68,21 @@ pub fn sidecar_snapshot(
     shared: &Shared,
     mesh: &Mesh,
     destinations: &mut PodDestinations,
-    sidecar: &Sidecar<'_>,
+    sidecar: Sidecar<'_>,
 ) -> Snapshot {
-    let Sidecar { inbound, ipv6, secrets, client, scope, access } = *sidecar;
+    let Sidecar { inbound, ipv6, secrets, client, scope, nearby, filters } = sidecar;
     let (mut clusters, mut endpoints) = destinations.resources(&config.cluster, mesh_config, mesh);
     if let Some(scope) = scope {
         clusters.extend(scope.clusters.clone());
         endpoints.extend(scope.endpoints.clone());
     }
     let outbound = scope.map_or_else(|| mesh.outbound(ipv6), |scope| scope.listeners(ipv6));
-    let inbound = inbound.map(|listener| ("inbound".to_owned(), listener.clone()));
+    endpoints.extend(nearby);
     let types = [
         (ResourceType::Cluster, mesh.clusters.with_requested(clusters)),
         (ResourceType::Endpoint, mesh.endpoints.with_requested(endpoints)),
-        (ResourceType::Listener, outbound.with_own(inbound.into_iter().collect())),
-        (ResourceType::Extension, mesh.extensions.with_own(access.clone())),
+        (ResourceType::Listener, outbound.with_own([(inbound_capture::LISTENER.to_owned(), inbound)].into())),
+        (ResourceType::Extension, Resources::default().with_own(filters)),
         (ResourceType::Route, mesh.routes.clone()),
         (ResourceType::VirtualHost, mesh.virtual_hosts(client, scope)),
         (ResourceType::Secret, shared.validation_contexts.with_own(secrets.clone())),

@@ -14,19 +14,28 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::calls::{CallCollector, Calls};
 use crate::config::ConfigReceiver;
+use crate::open_connections::OpenConnections;
+use crate::open_connections::report::Report;
+use crate::workload::Workload;
 
 /// The gRPC service. Envoys send counters as differences, see [`crate::bootstrap`].
 #[derive(Debug, Clone)]
 pub struct EnvoyStats {
     calls: CallCollector,
+    connections: OpenConnections,
     config: ConfigReceiver,
     stop: CancellationToken,
 }
 
 impl EnvoyStats {
     /// Creates the service. Its streams end when `stop` is cancelled.
-    pub fn new(calls: CallCollector, config: ConfigReceiver, stop: CancellationToken) -> Self {
-        Self { calls, config, stop }
+    pub fn new(
+        calls: CallCollector,
+        connections: OpenConnections,
+        config: ConfigReceiver,
+        stop: CancellationToken,
+    ) -> Self {
+        Self { calls, connections, config, stop }
     }
 }
 
@@ -36,13 +45,20 @@ impl MetricsService for EnvoyStats {
         &self,
         request: Request<Streaming<StreamMetricsMessage>>,
     ) -> Result<Response<StreamMetricsResponse>, Status> {
+        let workload = request.extensions().get::<Workload>().cloned();
         let mut messages = request.into_inner();
+        let mut node_id = String::new();
         loop {
             let message = tokio::select! {
                 message = messages.message() => message?,
                 () = self.stop.cancelled() => None,
             };
             let Some(message) = message else { return Ok(Response::new(StreamMetricsResponse {})) };
+            // Only the first message has the node.
+            if let Some(node) = message.identifier.and_then(|identifier| identifier.node) {
+                node_id = workload.as_ref().map(|workload| workload.node_id(&node.id)).unwrap_or(node.id);
+            }
+            self.connections.publish(&node_id, || Report::new(&message.envoy_metrics));
             let mut calls = calls(&message.envoy_metrics);
             // Any pod can send statistics. Invented names would displace others.
             let current = self.config.current();

@@ -8,7 +8,7 @@
 //!
 //! Reading order: [`node`] (Envoy's metadata) → [`config`] → [`resource`] (names and versions) → [`build`]
 //! (configuration to resources; pure) → [`session`] (protocol; pure) → [`status`] → [`server`] (streams) →
-//! [`bootstrap`] (Envoy's own configuration). [`envoy_stats`] receives statistics for [`calls`], and
+//! [`bootstrap`] (Envoy's own configuration). [`envoy_stats`] receives statistics for [`calls`] and [`open_connections`], and
 //! [`plain_text`] connections without mTLS.
 //!
 //! Tests: `build/tests.rs` compares resources with snapshots; `session/*/tests.rs` test the protocol.
@@ -22,6 +22,7 @@ mod credential;
 pub mod envoy_stats;
 mod metrics;
 pub mod node;
+pub mod open_connections;
 pub mod plain_text;
 pub mod resource;
 pub mod server;

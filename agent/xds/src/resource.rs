@@ -189,7 +189,7 @@ impl Resources {
         Self { version, own, ..self.clone() }
     }
 
-    /// Adds resources for one Envoy. A wildcard subscription includes only those that [`Self::on_demand`] names.
+    /// Adds or replaces resources for one Envoy. A wildcard subscription includes only those that [`Self::on_demand`] names.
     #[must_use]
     pub fn with_requested(&self, requested: ByName) -> Self {
         if requested.is_empty() {
@@ -206,17 +206,19 @@ impl Resources {
 
     /// The resource with this name.
     pub fn get(&self, name: &str) -> Option<&Resource> {
-        self.shared.get(name).or_else(|| self.own.get(name)).or_else(|| self.requested.get(name))
+        self.requested.get(name).or_else(|| self.shared.get(name)).or_else(|| self.own.get(name))
     }
 
     /// All resources.
     pub fn iter(&self) -> impl Iterator<Item = (&String, &Resource)> {
-        self.shared.iter().chain(&self.own).chain(&self.requested)
+        let shared = self.shared.iter().filter(|(name, _)| !self.requested.contains_key(*name));
+        shared.chain(&self.own).chain(&self.requested)
     }
 
     /// The resources of a wildcard subscription.
     pub fn listed(&self) -> impl Iterator<Item = (&String, &Resource)> {
-        let is_listed = |(name, _): &(&String, &Resource)| self.lists_shared(name);
+        let is_listed =
+            |(name, _): &(&String, &Resource)| self.lists_shared(name) && !self.requested.contains_key(*name);
         let requested = self.requested.iter().filter(|(name, _)| self.always_lists(name));
         self.shared.iter().filter(is_listed).chain(&self.own).chain(requested)
     }

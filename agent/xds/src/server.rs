@@ -3,16 +3,17 @@
 //! A stream does its work only when gRPC polls it for the next response. So it needs no task, and a slow Envoy delays
 //! no other one and gets the newest state when it continues to read.
 
+mod snapshot;
+
 use std::collections::VecDeque;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use agent_envoy_api::envoy::service::discovery::v3::aggregated_discovery_service_server::AggregatedDiscoveryService;
 use agent_envoy_api::envoy::service::discovery::v3::{
     DeltaDiscoveryRequest, DeltaDiscoveryResponse, DiscoveryRequest, DiscoveryResponse,
 };
-use agent_policy::{Client, PolicyTarget};
 use federation_trust::CertificateIssuer;
 use futures::future::OptionFuture;
 use futures::{Stream, stream};
@@ -21,12 +22,13 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::build::{self, MeshBuilder, MeshConfig, PodDestinations, SharedBuilder, Sidecar};
+use self::snapshot::Proxy;
+use crate::build::{MeshBuilder, MeshConfig, PodDestinations, SharedBuilder};
 use crate::config::{ConfigReceiver, PublishedConfig};
 use crate::credential::Credential;
 use crate::metrics::XdsMetrics;
 use crate::node::NodeInfo;
-use crate::resource::Snapshot;
+use crate::open_connections::OpenConnections;
 use crate::session::{Acknowledgement, Delta, Outcome, Session, Sotw};
 use crate::status::{StreamStatus, XdsStatus};
 use crate::workload::Workload;
@@ -45,6 +47,7 @@ pub struct XdsServer {
     metrics: XdsMetrics,
     shared: Arc<Mutex<SharedBuilder>>,
     mesh_builder: Arc<Mutex<MeshBuilder>>,
+    connections: OpenConnections,
 }
 
 impl XdsServer {
@@ -59,7 +62,22 @@ impl XdsServer {
         let metrics = XdsMetrics::register(registry);
         let (shared, mesh_builder) = (Arc::default(), Arc::default());
         let mesh = watch::channel(Some(Arc::default())).1;
-        Self { config, mesh, issuer, status, stop, metrics, shared, mesh_builder }
+        Self {
+            config,
+            mesh,
+            issuer,
+            status,
+            stop,
+            metrics,
+            shared,
+            mesh_builder,
+            connections: OpenConnections::default(),
+        }
+    }
+
+    /// Where the statistics of sidecars report their open connections.
+    pub fn open_connections(&self) -> OpenConnections {
+        self.connections.clone()
     }
 
     /// Also serves the cluster's own Services to sidecars.
@@ -116,9 +134,7 @@ enum StreamState<S: Session> {
 }
 
 struct OpenStream<S: Session> {
-    node: NodeInfo,
-    destinations: PodDestinations,
-    credential: Credential,
+    proxy: Proxy,
     session: S,
     status: StreamStatus,
     queue: VecDeque<S::Response>,
@@ -167,7 +183,7 @@ impl<S: Session> AdsStream<S> {
                 if let Some(response) = open.queue.pop_front() {
                     return Some(Ok(Some(response)));
                 }
-                let renew_at = open.credential.renew_at;
+                let renew_at = open.proxy.credential.renew_at;
                 let renewal = async {
                     match renew_at {
                         Some(at) => tokio::time::sleep_until(at).await,
@@ -177,8 +193,7 @@ impl<S: Session> AdsStream<S> {
                 tokio::select! {
                     request = receive(&mut self.requests) => {
                         let request = request?;
-                        let is_new = open.destinations.add(S::requested_clusters(&request));
-                        if is_new && open.node.meta.pod_ips.is_some() {
+                        if open.proxy.observe::<S>(&request) {
                             let config = self.server.config.current()?;
                             self.server.update(open, &config, false);
                         }
@@ -186,7 +201,11 @@ impl<S: Session> AdsStream<S> {
                         self.server.handle_outcome(open, outcome);
                     }
                     config = self.server.config.next() => self.server.update(open, &config?, false),
-                    Ok(()) = self.server.mesh.changed(), if open.node.meta.pod_ips.is_some() => {
+                    Ok(()) = self.server.mesh.changed(), if open.proxy.node.meta.pod_ips.is_some() => {
+                        let config = self.server.config.current()?;
+                        self.server.update(open, &config, false);
+                    }
+                    () = open.proxy.connections.reported() => {
                         let config = self.server.config.current()?;
                         self.server.update(open, &config, false);
                     }
@@ -226,8 +245,8 @@ impl XdsServer {
                 return Some(Err(Status::invalid_argument(format!("{error}{source}"))));
             }
         };
-        if let Some(Workload { namespace, service_account, .. }) = workload {
-            node.id = format!("{namespace}/{}", node.id);
+        if let Some(workload @ Workload { namespace, service_account, .. }) = workload {
+            node.id = workload.node_id(&node.id);
             node.meta.namespace = Some(namespace.clone());
             node.meta.service_account = Some(service_account.clone());
         }
@@ -236,18 +255,19 @@ impl XdsServer {
         };
         let config = self.config.next().await?;
         if node.meta.pod_ips.is_some() {
-            self.mesh.wait_for(Option::is_some).await.ok()?;
+            let is_complete = |mesh: &Arc<MeshConfig>| !(node.meta.gateway && mesh.are_ingresses_pending);
+            self.mesh.wait_for(|mesh| mesh.as_ref().is_some_and(is_complete)).await.ok()?;
         }
         tracing::info!(node = node.id, "Envoy connected");
         let credential = Credential::issue(&*self.issuer, &node, &config.config.trust_domain);
-        let mut destinations = PodDestinations::default();
-        destinations.add(S::requested_clusters(&request));
-        let snapshot = self.build_snapshot(&config, &node, &mut destinations, &credential);
+        let connections = self.connections.monitor(&node.id);
+        let mut proxy = Proxy { node, destinations: PodDestinations::default(), credential, connections };
+        proxy.observe::<S>(&request);
+        let snapshot = self.build_snapshot(&config, &mut proxy);
         let mut session = S::new(Arc::new(snapshot));
         let outcome = session.on_request(request);
         let queue = VecDeque::new();
-        let mut open =
-            OpenStream { node, destinations, credential, session, status, queue, pending_since: None };
+        let mut open = OpenStream { proxy, session, status, queue, pending_since: None };
         self.handle_outcome(&mut open, outcome);
         Some(Ok(open))
     }
@@ -260,7 +280,7 @@ impl XdsServer {
         }
         if let Some(Acknowledgement::Nack { kind, error }) = &outcome.acknowledgement {
             tracing::warn!(
-                node = open.node.id,
+                node = open.proxy.node.id,
                 kind = kind.short_name(),
                 error,
                 "Envoy rejected xDS resources"
@@ -278,11 +298,10 @@ impl XdsServer {
     /// CA or the trust domain changed.
     fn update<S: Session>(&self, open: &mut OpenStream<S>, current: &PublishedConfig, renew: bool) {
         let trust_domain = &current.config.trust_domain;
-        if renew || !open.credential.is_current(&*self.issuer, trust_domain) {
-            open.credential.renew(&*self.issuer, &open.node, trust_domain);
+        if renew || !open.proxy.credential.is_current(&*self.issuer, trust_domain) {
+            open.proxy.credential.renew(&*self.issuer, &open.proxy.node, trust_domain);
         }
-        let snapshot =
-            Arc::new(self.build_snapshot(current, &open.node, &mut open.destinations, &open.credential));
+        let snapshot = Arc::new(self.build_snapshot(current, &mut open.proxy));
         // A renewed certificate alone is no configuration change.
         let is_new_config = snapshot.sequence() != open.session.snapshot().sequence();
         let responses = open.session.on_snapshot(snapshot);
@@ -290,44 +309,5 @@ impl XdsServer {
             open.pending_since.get_or_insert(current.published_at);
         }
         self.handle_outcome(open, Outcome { responses, acknowledgement: None });
-    }
-
-    /// Builds the resources of one Envoy. The shared ones are built once per configuration.
-    fn build_snapshot(
-        &self,
-        current: &PublishedConfig,
-        node: &NodeInfo,
-        destinations: &mut PodDestinations,
-        credential: &Credential,
-    ) -> Snapshot {
-        let shared = self.shared.lock().unwrap_or_else(PoisonError::into_inner).build(&current.config);
-        let (sequence, secrets) = (current.sequence, &credential.secrets);
-        let Some(pod_ips) = &node.meta.pod_ips else {
-            return build::snapshot(sequence, &current.config, &shared, node, secrets);
-        };
-        let local = self.mesh.borrow().clone().unwrap_or_default();
-        let mut builder = self.mesh_builder.lock().unwrap_or_else(PoisonError::into_inner);
-        let mesh = builder.build(&current.config, &local);
-        let ipv6 = pod_ips.contains(':');
-        if node.meta.gateway {
-            let namespace = node.meta.namespace.as_ref().map(ToString::to_string);
-            let account =
-                [namespace, node.meta.service_account.clone()].map(Option::unwrap_or_default).join("/");
-            let name = local.gateway_names.get(&account).map(AsRef::as_ref).unwrap_or_default();
-            let access = builder.access(node.meta.namespace.as_ref(), PolicyTarget::Gateway(name));
-            return build::ingress_snapshot(sequence, &shared, &mesh, &account, ipv6, (secrets, &access));
-        }
-        let required = local.required_mtls.get(&node.id).cloned().unwrap_or_default();
-        let labels = pod_ips.split(',').find_map(|ip| Some(&local.pods.get(&ip.parse().ok()?)?.labels));
-        let access =
-            builder.access(node.meta.namespace.as_ref(), PolicyTarget::Pod(labels.map(AsRef::as_ref)));
-        let labels = labels.cloned().unwrap_or_default();
-        let client = Client { namespace: node.meta.namespace.as_ref(), labels: &labels };
-        let scope = builder.scope(client);
-        let scope = scope.as_deref();
-        let inbound = builder.inbound(&required, ipv6, &access);
-        let inbound = inbound.as_ref();
-        let sidecar = Sidecar { inbound, ipv6, secrets, client, scope, access: &access };
-        build::sidecar_snapshot((sequence, &current.config), &local, &shared, &mesh, destinations, &sidecar)
     }
 }

@@ -78,6 +78,11 @@ pub trait Session: Send + 'static {
 
     /// The clusters that a request subscribes to by name.
     fn requested_clusters(request: &Self::Request) -> &[String];
+    /// The version of a listener that Envoy has from an earlier stream. Only the delta variant says it.
+    fn held_listener<'r>(_request: &'r Self::Request, _name: &str) -> Option<&'r str> {
+        None
+    }
+
     /// Starts a session with this snapshot.
     fn new(snapshot: Arc<Snapshot>) -> Self;
     /// The node of a request. Envoy sends it in the first request of a stream.

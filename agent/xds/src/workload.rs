@@ -12,8 +12,17 @@ pub struct Workload {
     pub namespace: Namespace,
     /// Its name.
     pub service_account: String,
+    /// The pod that the token is bound to.
+    pub pod: Option<String>,
     /// Completes when the token is no longer valid. The stream then ends, and Envoy connects again with its next token.
     pub revoked: Shared<BoxFuture<'static, ()>>,
+}
+
+impl Workload {
+    /// The id of its node, `namespace/pod`. The name that Envoy sends counts only if the token names no pod.
+    pub(crate) fn node_id(&self, claimed: &str) -> String {
+        format!("{}/{}", self.namespace, self.pod.as_deref().unwrap_or(claimed))
+    }
 }
 
 impl fmt::Debug for Workload {

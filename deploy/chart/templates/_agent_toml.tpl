@@ -44,12 +44,18 @@ capture_image = {{ include "isthmus.image" . | toJson }}
 {{- if .Values.sidecars.istio }}
 istio_annotations = true
 {{- end }}
+{{- with .Values.sidecars.rootNamespaces }}
+root_namespaces = {{ toJson . }}
+{{- end }}
 outbound_traffic_policy = {{ .Values.sidecars.outboundTrafficPolicy | toJson }}
 webhook = "{{ .Values.listenAddress }}:{{ int .Values.sidecars.webhookPort }}"
 {{- if .Values.ingress.enabled }}
 
 [sidecars.ingress]
 service_type = {{ .Values.ingress.serviceType | toJson }}
+{{- if hasKey .Values.ingress "publishedPorts" }}
+published_ports = {{ toJson .Values.ingress.publishedPorts }}
+{{- end }}
 {{- end }}
 {{- range $name, $authorizer := .Values.sidecars.authorizers }}
 

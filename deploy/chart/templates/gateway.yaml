@@ -86,7 +86,7 @@ spec:
       serviceAccountName: isthmus-gateway
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: {{ add .Values.gateway.drainSeconds 15 }}
+      terminationGracePeriodSeconds: {{ add .Values.gateway.drainSeconds 25 }}
       {{- with include "isthmus.pullSecrets" . }}
       imagePullSecrets: {{- . | nindent 8 }}
       {{- end }}
@@ -120,6 +120,11 @@ spec:
             {{- end }}
             - {name: http, containerPort: 15020}
           {{- include "isthmus.probes" "http" | nindent 10 }}
+          {{- if semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version }}
+          # The agent and kube-proxy need some time to send new connections to the other gateways.
+          lifecycle:
+            preStop: {sleep: {seconds: 10}}
+          {{- end }}
           resources:
             {{- toYaml .Values.gateway.resources | nindent 12 }}
           securityContext:

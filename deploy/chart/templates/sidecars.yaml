@@ -67,6 +67,11 @@ rules:
     resources: [mutatingwebhookconfigurations]
     resourceNames: [isthmus-sidecars]
     verbs: [get, patch]
+  - apiGroups: [admissionregistration.k8s.io]
+    resources: [validatingwebhookconfigurations]
+    resourceNames: [isthmus-validation]
+    verbs: [get, patch]
+  - {apiGroups: [admissionregistration.k8s.io], resources: [validatingwebhookconfigurations], verbs: [list]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

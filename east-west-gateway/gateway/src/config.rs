@@ -95,10 +95,10 @@ pub struct Limits {
     pub hello_seconds: u64,
     /// Maximum time for the rest of the TLS handshake, in seconds.
     pub handshake_seconds: u64,
-    /// Maximum time to connect to an upstream, and again for the TLS handshake with it, in seconds.
+    /// Maximum time to connect to an upstream, and again for the TLS handshake with it, in seconds. Sidecars get three times as long.
     pub dial_seconds: u64,
-    /// Idle timeout of a connection, in seconds.
-    pub idle_seconds: u64,
+    /// Idle timeout of a connection, in seconds; absent means unlimited. TCP keepalive detects dead peers.
+    pub idle_seconds: Option<u64>,
     /// How long a client of a UDP service keeps its session without sending or receiving anything, in seconds.
     pub udp_idle_seconds: u64,
     /// Maximum lifetime of a connection, in seconds; absent means unlimited.
@@ -118,7 +118,7 @@ impl Default for Limits {
             hello_seconds: 5,
             handshake_seconds: 10,
             dial_seconds: 3,
-            idle_seconds: 3_600,
+            idle_seconds: None,
             udp_idle_seconds: 60,
             lifetime_seconds: None,
             probe_seconds: 10,
@@ -186,7 +186,7 @@ impl Config {
             ("limits.hello_seconds", limits.hello_seconds),
             ("limits.handshake_seconds", limits.handshake_seconds),
             ("limits.dial_seconds", limits.dial_seconds),
-            ("limits.idle_seconds", limits.idle_seconds),
+            ("limits.idle_seconds", limits.idle_seconds.unwrap_or(1)),
             ("limits.udp_idle_seconds", limits.udp_idle_seconds),
             ("limits.lifetime_seconds", limits.lifetime_seconds.unwrap_or(1)),
             ("limits.probe_seconds", limits.probe_seconds),

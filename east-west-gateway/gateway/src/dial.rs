@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use east_west_gateway_route::decide::{GATEWAY_ALPN, TUNNEL_ALPN};
 use east_west_gateway_route::health::Failure;
-use federation_model::data_plane::ExpectedPeer;
+use federation_model::data_plane::{ExpectedPeer, HTTP_ALPN};
 use federation_model::spiffe_id::SpiffeId;
 use federation_model::trust_domain::TrustDomain;
 use federation_trust::tls::{ClientTls, ServerAuth, client_config};
@@ -27,8 +27,8 @@ use crate::tls::Credentials;
 
 /// ALPN protocols that the gateway offers. Workloads that terminate TLS themselves know the last one.
 const OFFERED_ALPN: [&str; 3] = [TUNNEL_ALPN, GATEWAY_ALPN, "istio"];
-/// TCP keep-alive time, so that connections to unreachable machines end.
-const KEEPALIVE: Duration = Duration::from_secs(60);
+/// Idle time before a TCP keepalive probe, and between two. Connection tracking forgets a half-closed connection after 60 s.
+const KEEPALIVE: Duration = Duration::from_secs(30);
 
 /// Why a connection attempt failed.
 #[derive(Debug, thiserror::Error)]
@@ -36,6 +36,9 @@ pub enum DialError {
     /// The peer did not respond in time.
     #[error("no response within {0:?}")]
     TimedOut(Duration),
+    /// The upstream accepted the connection, but did not complete the TLS handshake in time.
+    #[error("no TLS handshake within {0:?}")]
+    HandshakeTimedOut(Duration),
     /// The connection was refused or broke.
     #[error("connection failed")]
     Connect(#[source] io::Error),
@@ -61,7 +64,7 @@ impl DialError {
     /// How to count the error for the target's health; `None` if the cause is in this gateway.
     pub fn failure(&self) -> Option<Failure> {
         match self {
-            Self::TimedOut(_) => Some(Failure::NoResponse),
+            Self::TimedOut(_) | Self::HandshakeTimedOut(_) => Some(Failure::NoResponse),
             Self::Connect(_) | Self::Handshake(_) => Some(Failure::Refused),
             Self::ServerName(_) | Self::NoIdentity | Self::Unverified | Self::Setup(_) => None,
         }
@@ -102,7 +105,8 @@ pub async fn connect_tcp(
 pub fn set_socket_options(socket: &impl AsFd) {
     let socket = SockRef::from(socket);
     let _nodelay = socket.set_tcp_nodelay(true);
-    let _keepalive = socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE));
+    let _keepalive =
+        socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE));
 }
 
 /// The target of an mTLS connection.
@@ -126,6 +130,16 @@ pub async fn connect_mtls(
 ) -> Result<(TlsStream<TcpStream>, VerifiedPeer), DialError> {
     let [_tunnel, alpn @ ..] = OFFERED_ALPN;
     handshake(target, credentials, limit, &alpn).await
+}
+
+/// The same for a client that sends HTTP. The sidecar of the endpoint then enforces the policies for requests.
+pub async fn connect_http(
+    target: MtlsTarget<'_>,
+    credentials: Credentials<'_>,
+    limit: Duration,
+) -> Result<(TlsStream<TcpStream>, VerifiedPeer), DialError> {
+    let [_tunnel, gateway, workload] = OFFERED_ALPN;
+    handshake(target, credentials, limit, &[HTTP_ALPN, gateway, workload]).await
 }
 
 /// The same, but the gateway may choose [`TUNNEL_ALPN`].
@@ -161,7 +175,7 @@ async fn handshake(
     let stream = connect_tcp(target.address, FirstData::Ours, limit).await?;
     let stream = timeout(limit, TlsConnector::from(config).connect(name, stream))
         .await
-        .map_err(|_elapsed| DialError::TimedOut(limit))?
+        .map_err(|_elapsed| DialError::HandshakeTimedOut(limit))?
         .map_err(DialError::Handshake)?;
     // A successful handshake has verified the server.
     let server = authorizer.verified.get().ok_or(DialError::Unverified)?;

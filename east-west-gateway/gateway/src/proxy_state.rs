@@ -96,7 +96,7 @@ impl ProxyState {
             udp_permits: permits(),
             admission: Admission::new(&limits),
             relay_limits: RelayLimits {
-                idle: Duration::from_secs(limits.idle_seconds),
+                idle: limits.idle_seconds.map_or(RelayLimits::NEVER, Duration::from_secs),
                 lifetime: limits.lifetime_seconds.map(Duration::from_secs),
             },
             limits,

@@ -25,6 +25,11 @@ pub struct RelayLimits {
     pub lifetime: Option<Duration>,
 }
 
+impl RelayLimits {
+    /// An idle timeout that no connection reaches, and that overflows no clock.
+    pub const NEVER: Duration = Duration::from_secs(10 * 365 * 24 * 3_600);
+}
+
 /// Why a connection ended.
 #[derive(Debug)]
 pub enum RelayOutcome {

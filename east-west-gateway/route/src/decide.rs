@@ -32,9 +32,6 @@ pub const MESH_ALPN: [&str; 6] =
 /// The server name for health checks between gateways. No service has it.
 pub const PROBE_NAME: &str = "probe.isthmus.internal";
 
-/// The path in the SPIFFE id of a gateway.
-const GATEWAY_PATH: &str = "/isthmus/gateway";
-
 /// What to do with a connection, by its ClientHello.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Decision<'a> {
@@ -167,15 +164,10 @@ pub fn authorize_session<'a>(
 ) -> Result<&'a ClusterId, RefusalReason> {
     let cluster =
         config.cluster_domains.get(caller.trust_domain()).ok_or(RefusalReason::UnknownCallerDomain)?;
-    if caller.namespace().is_none() && !is_gateway(caller) {
+    if caller.namespace().is_none() && !caller.is_gateway() {
         return Err(RefusalReason::NotAWorkload);
     }
     Ok(cluster)
-}
-
-/// Whether this is the identity of a gateway. Only gateways connect for other clients.
-pub fn is_gateway(id: &SpiffeId) -> bool {
-    id.path() == GATEWAY_PATH
 }
 
 /// Authorises a health check. Only gateways of the clusterset may send them. All errors are hidden reasons.
@@ -183,14 +175,15 @@ pub fn authorize_probe(config: &GatewayConfig, caller: &SpiffeId) -> Result<(), 
     if !config.cluster_domains.contains_key(caller.trust_domain()) {
         return Err(RefusalReason::UnknownCallerDomain);
     }
-    if is_gateway(caller) { Ok(()) } else { Err(RefusalReason::UnknownName) }
+    if caller.is_gateway() { Ok(()) } else { Err(RefusalReason::UnknownName) }
 }
 
-/// Whether a forwarded connection to `target` is still allowed by a new configuration.
+/// Whether a forwarded connection to `target` is still allowed by a new configuration. It stays open if the gateway begins to
+/// terminate mTLS, because its endpoint has authorized it.
 pub fn check_relayed(config: &GatewayConfig, target: &ServicePortId) -> Result<(), RefusalReason> {
     match config.ingress.get(target) {
         None => Err(RefusalReason::UnknownName),
-        Some(route) if route.end_to_end && route.scope.includes_others(&config.cluster) => Ok(()),
+        Some(route) if route.scope.includes_others(&config.cluster) => Ok(()),
         Some(_) => Err(RefusalReason::NotExportedToCaller),
     }
 }

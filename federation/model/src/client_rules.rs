@@ -12,8 +12,6 @@ pub use self::glob::Glob;
 
 /// What policies call the own trust domain.
 const OWN: &str = "cluster.local/";
-/// The path of gateways. Clients without a sidecar call other clusters through them.
-const GATEWAY: &str = "/isthmus/gateway";
 
 /// Clients with mTLS.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,25 +50,21 @@ pub struct ClientRules {
     pub allow: Vec<Vec<ClientRule>>,
 }
 
-/// Whether all values are true; `None` if that depends on an unknown one.
-pub fn all_true(values: impl IntoIterator<Item = Option<bool>>) -> Option<bool> {
-    let mut are_known = true;
-    for value in values {
-        match value {
-            Some(false) => return Some(false),
-            Some(true) => {}
-            None => are_known = false,
-        }
-    }
-    are_known.then_some(true)
-}
-
 impl ClientIdentity {
     /// Whether it includes a client. `own` is the trust domain of the called cluster.
     ///
     /// A wildcard in the trust domain of a client only includes the own one if `grants`, and all of them otherwise. Without that, a
     /// CA of another cluster could decide who gets access.
+    ///
+    /// An east-west gateway connects for clients without a sidecar. Those of the local cluster have no identity. Those of another one
+    /// can be any of its workloads, so its gateway is included unless that `grants` access.
     pub fn includes(&self, client: &SpiffeId, own: &TrustDomain, grants: bool) -> bool {
+        if client.is_gateway() && client.trust_domain() == own {
+            return false;
+        }
+        if client.is_gateway() && !grants {
+            return self.trust_domain(own).is_none_or(|domain| domain == client.trust_domain().as_str());
+        }
         let (domain, path) = (client.trust_domain(), client.path());
         let is_reached = || !grants || domain == own;
         match self {
@@ -112,15 +106,11 @@ impl ClientIdentity {
         }
     }
 
-    /// Whether it could include a workload of this trust domain.
-    fn reaches(&self, domain: &TrustDomain, own: &TrustDomain, grants: bool) -> bool {
-        match self {
-            Self::Principal(glob) => match glob.with_domain(own) {
-                (glob, true) => glob.domain() == Some(domain.as_str()),
-                (_, false) => !grants || domain == own,
-            },
-            Self::Namespace(_) | Self::Account { .. } => !grants || domain == own,
-        }
+    /// The trust domain that it names. `None` for a wildcard, a namespace or a service account.
+    pub fn trust_domain(&self, own: &TrustDomain) -> Option<String> {
+        let Self::Principal(glob) = self else { return None };
+        let (glob, names_domain) = glob.with_domain(own);
+        names_domain.then(|| glob.domain().unwrap_or_default().to_owned())
     }
 }
 
@@ -148,29 +138,16 @@ impl Glob {
 
 impl ClientRules {
     /// Whether a client may call the service. `own` is the trust domain of the called cluster.
-    ///
-    /// The gateway of another cluster does not say for whom it calls. So it is refused if a rule could refuse one of its clients.
     pub fn allow(&self, client: &SpiffeId, own: &TrustDomain) -> bool {
         let matches = |rule: &ClientRule, grants: bool| {
-            all_true(rule.iter().map(|condition| condition.holds(client, own, grants)))
+            rule.iter().all(|ClientCondition { clients, is_negated }| {
+                let includes =
+                    |identity: &ClientIdentity| identity.includes(client, own, grants != *is_negated);
+                clients.iter().any(includes) != *is_negated
+            })
         };
-        self.deny.iter().all(|rule| matches(rule, false) == Some(false))
-            && self.allow.iter().all(|rules| rules.iter().any(|rule| matches(rule, true) == Some(true)))
-    }
-}
-
-impl ClientCondition {
-    /// `None` if it is not known.
-    fn holds(&self, client: &SpiffeId, own: &TrustDomain, rule_grants: bool) -> Option<bool> {
-        let grants = rule_grants != self.is_negated;
-        let includes = if self.clients.iter().any(|identity| identity.includes(client, own, grants)) {
-            Some(true)
-        } else {
-            let reaches = |identity: &ClientIdentity| identity.reaches(client.trust_domain(), own, grants);
-            let is_unknown = client.path() == GATEWAY && self.clients.iter().any(reaches);
-            (!is_unknown).then_some(false)
-        };
-        includes.map(|includes| includes != self.is_negated)
+        !self.deny.iter().any(|rule| matches(rule, false))
+            && self.allow.iter().all(|rules| rules.iter().any(|rule| matches(rule, true)))
     }
 }
 

@@ -90,6 +90,12 @@ impl From<ServicePortId> for String {
 /// retry at another endpoint.
 pub const UNREACHED_HEADER: &str = "isthmus-unreached";
 
+/// The first ALPN protocol of a proxy that has detected HTTP, of any version, on a port without a declared protocol. It is never
+/// negotiated.
+pub const HTTP_ALPN: &str = "istio-http/1.1";
+/// How long a proxy waits for the first bytes of its client to detect HTTP. After that, it forwards the connection as TCP.
+pub const HTTP_DETECTION: Duration = Duration::from_millis(100);
+
 /// The configuration of a gateway.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GatewayConfig {
@@ -169,6 +175,24 @@ pub struct EgressListener {
     pub groups: Arc<Vec<TargetGroup>>,
 }
 
+impl EgressListener {
+    /// The targets of all priorities.
+    pub fn targets(&self) -> impl Iterator<Item = &Target> {
+        self.groups.iter().flat_map(|group| &group.targets)
+    }
+
+    /// Moves targets behind all others, so that they are used only if no other one is reachable.
+    pub fn demote(&mut self, is_demoted: impl Fn(&Target) -> bool) {
+        if !self.targets().any(&is_demoted) {
+            return;
+        }
+        let split = |group: &TargetGroup| group.targets.iter().cloned().partition(&is_demoted);
+        let (last, first): (Vec<Vec<_>>, Vec<Vec<_>>) = self.groups.iter().map(split).unzip();
+        let groups = first.into_iter().chain(last).filter(|targets| !targets.is_empty());
+        self.groups = Arc::new(groups.map(|targets| TargetGroup { targets }).collect());
+    }
+}
+
 /// The connect timeout for targets within 250 ms.
 pub const DEFAULT_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -177,7 +201,7 @@ fn default_connect_timeout() -> Duration {
 }
 
 /// The application protocol, as far as proxies distinguish it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum AppProtocol {
     /// HTTP/1.1.
     Http,
@@ -223,6 +247,17 @@ pub enum Via {
         /// The accepted identities.
         expect: ExpectedPeer,
     },
+}
+
+impl Via {
+    /// Whether the proxy of a workload can terminate mTLS, and not only a gateway.
+    pub fn reaches_workload(&self) -> bool {
+        match self {
+            Self::Plain => false,
+            Self::Mtls { expect: ExpectedPeer::OneOf(ids), .. } => !ids.iter().all(SpiffeId::is_gateway),
+            Self::Mtls { expect: ExpectedPeer::AnyOfNamespace(_), .. } => true,
+        }
+    }
 }
 
 /// Accepted identities of an mTLS server, in addition to its trust domain.

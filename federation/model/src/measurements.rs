@@ -47,6 +47,8 @@ pub struct Measurements {
     pub proxies: BTreeMap<String, ProxyState>,
     /// Running pods (`namespace/name`) that should have a sidecar but have none; at most [`MAX_PODS`].
     pub pods_without_sidecar: BTreeSet<String>,
+    /// Security policies that are not enforced as written, each with the cause.
+    pub policy_problems: Vec<String>,
     /// The rules that sidecars follow for requests to a port of a service of the clusterset, in order. At most [`MAX_RULES`].
     pub rules: BTreeMap<(ServiceId, NonZeroU16), Vec<RouteRule>>,
     /// The rules about who may call the pods of exported services. At most [`MAX_RULES`].
@@ -118,6 +120,8 @@ pub struct ClusterSignals {
     pub rejecting_proxies: BTreeMap<String, String>,
     /// Running pods that should have a sidecar but have none.
     pub pods_without_sidecar: BTreeSet<String>,
+    /// Security policies that are not enforced as written, each with the cause.
+    pub policy_problems: Vec<String>,
 }
 
 impl Measurements {

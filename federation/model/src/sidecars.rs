@@ -1,10 +1,12 @@
 //! How sidecars reach each other.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::data_plane::{AppProtocol, ServicePortId};
 use crate::spiffe_id::SpiffeId;
 
 /// Some of the ports of a pod. The default has none.
@@ -47,6 +49,35 @@ pub enum OutboundTrafficPolicy {
     /// Close them.
     RegistryOnly,
 }
+
+/// What the sidecar of a pod must know about it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct SidecarPod {
+    /// The name of its service account.
+    pub service_account: String,
+    /// Its labels.
+    pub labels: Arc<BTreeMap<String, String>>,
+    /// The ports that accept only mTLS.
+    pub required: PortSet,
+    /// The protocols that Services declare for its ports. `Undeclared` if they contradict each other.
+    pub protocols: BTreeMap<u16, AppProtocol>,
+    /// The service ports of which it is an endpoint, ready or not.
+    pub services: BTreeSet<ServicePortId>,
+    /// Where it runs, the node before the zone.
+    pub topology: Vec<Topology>,
+}
+
+/// Where a client runs, as in the hints of an EndpointSlice.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Topology {
+    /// On this node.
+    Node(String),
+    /// In this zone.
+    Zone(String),
+}
+
+/// The endpoints of a Service that clients prefer, by where they run.
+pub type TopologyHints = BTreeMap<Topology, BTreeSet<IpAddr>>;
 
 /// A pod with a sidecar.
 #[derive(Debug, Clone, PartialEq, Eq)]

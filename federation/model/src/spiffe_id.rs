@@ -41,6 +41,14 @@ pub enum InvalidSpiffeId {
 }
 
 impl SpiffeId {
+    /// The path of east-west gateways.
+    pub const GATEWAY_PATH: &str = "/isthmus/gateway";
+
+    /// Whether this is an east-west gateway, which connects for clients without a sidecar.
+    pub fn is_gateway(&self) -> bool {
+        self.path() == Self::GATEWAY_PATH
+    }
+
     /// The id of a workload: `/ns/<namespace>/sa/<service account>`.
     pub fn workload(domain: &TrustDomain, ns: &Namespace, account: &str) -> Result<Self, InvalidSpiffeId> {
         format!("spiffe://{domain}/ns/{ns}/sa/{account}").parse()

@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use agent_dns::{DnsServer, SharedTable};
+use agent_kubernetes::apply::document_problems::ProblemFeeds;
 use agent_plan::{ClusterFacts, LocalView, LocalViewBuilder, PlanConfig};
 use agent_xds::{ConfigReceiver, ConfigSender, MeshReceiver};
 use federation_client::last_known_good::Store;
@@ -212,6 +213,10 @@ impl Agent {
                 .as_ref()
                 .map(|status| status.pods_without_sidecar.clone()),
             rules: self.rules,
+            problems: ProblemFeeds {
+                source: self.status.source.clone(),
+                routes: self.status.route_problems.clone(),
+            },
             reports,
         };
         tasks.spawn("measurements", measuring.run(drain.clone()));

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use agent_inject::Settings;
-use agent_inject::gateway::{GatewayPods, ServiceType};
+use agent_inject::gateway::{Exposure, GatewayPods, ServiceType};
 use agent_kubernetes::apply::gateway_pods::{self, GatewayObjects};
 use agent_kubernetes::{Client, references};
 use agent_objects::ObjectKey;
@@ -29,7 +29,7 @@ pub(super) struct IngressTask {
     pub(super) root: Namespace,
     pub(super) settings: Settings,
     /// How clients reach Gateways.
-    pub(super) service_type: ServiceType,
+    pub(super) exposure: Exposure,
     pub(super) planned: watch::Sender<Arc<Ingresses>>,
 }
 
@@ -104,7 +104,7 @@ impl IngressTask {
         planned.gateways.extend(of_istio.envoys);
         planned.problems = of_istio.problems;
         let pods = planned.gateways.iter().map(|(key, gateway)| {
-            let objects = pods(key, gateway, self.service_type).objects(&self.settings);
+            let objects = pods(key, gateway, self.exposure.clone()).objects(&self.settings);
             (key.clone(), objects)
         });
         let pods = Some(Arc::new(pods.collect()));
@@ -113,8 +113,11 @@ impl IngressTask {
     }
 }
 
-fn pods(key: &ObjectKey, gateway: &PlannedGateway, service_type: ServiceType) -> GatewayPods {
+fn pods(key: &ObjectKey, gateway: &PlannedGateway, mut exposure: Exposure) -> GatewayPods {
     let object = gateway.object.as_ref();
+    if object.is_some_and(|object| object.is_internal) {
+        exposure.service_type = ServiceType::ClusterIP;
+    }
     let infrastructure = object.map(|object| object.spec.infrastructure.clone()).unwrap_or_default();
     GatewayPods {
         namespace: key.namespace.to_string(),
@@ -123,6 +126,6 @@ fn pods(key: &ObjectKey, gateway: &PlannedGateway, service_type: ServiceType) ->
         labels: infrastructure.labels,
         annotations: infrastructure.annotations,
         ports: gateway.ports().collect(),
-        service_type,
+        exposure,
     }
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_kubernetes::apply::document_problems::ProblemFeeds;
 use agent_xds::status::Nodes;
 use agent_xds::{CallCollector, ConfigReceiver, MeshReceiver, NodeStatus, XdsStatus};
 use federation_kit::build_info;
@@ -36,6 +37,7 @@ pub(super) struct Measuring {
     pub(super) pods_without_sidecar: Option<watch::Receiver<BTreeSet<String>>>,
     /// The rules of sidecars, and the imports that they can be for.
     pub(super) rules: Option<(MeshReceiver, ConfigReceiver)>,
+    pub(super) problems: ProblemFeeds,
     pub(super) reports: mpsc::Sender<Measurements>,
 }
 
@@ -73,6 +75,7 @@ impl Measuring {
                 failing_targets: self.calls.failing_targets(),
                 calls: self.calls.take(),
                 proxies: proxy_states(nodes),
+                policy_problems: policy_problems(&self.problems),
                 pods_without_sidecar: missing.into_iter().flatten().take(MAX_PODS).collect(),
                 rules: self
                     .rules
@@ -90,6 +93,17 @@ impl Measuring {
             }
         }
     }
+}
+
+/// The security policies that are not enforced as written.
+fn policy_problems(feeds: &ProblemFeeds) -> Vec<String> {
+    const MAX_CHARACTERS: usize = 500;
+    let (source, routes) = (feeds.source.borrow(), feeds.routes.borrow());
+    let problems = source.problems.iter().chain(routes.iter()).filter(|problem| problem.concerns_security());
+    problems
+        .take(MAX_PODS)
+        .map(|problem| problem.to_string().chars().take(MAX_CHARACTERS).collect())
+        .collect()
 }
 
 /// Which gateways are connected.

@@ -3,7 +3,8 @@
 //! The plan uses them at once, with or without a connection to the servers. The servers receive them to explain the
 //! routing of this cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -14,7 +15,7 @@ use federation_model::{FailoverInputs, Link, UnixMillis};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::control::probes::{ProbeReports, Probes, best_measurements, next_expiry};
+use crate::control::probes::{ProbeReports, Probes, best_measurements, next_expiry, unreachable_gateways};
 
 /// The time of the clusterset: the last time received from the leader plus the time since then. The local time before
 /// the first message from a server.
@@ -74,6 +75,11 @@ impl PeerHealthTracker {
             self.inputs.send_replace(Arc::new(FailoverInputs { links, policies: effective }));
         }
         FailoverContext { inputs: Arc::clone(&self.inputs.borrow()), now }
+    }
+
+    /// Single gateways that Envoys should avoid. They send no probes themselves.
+    pub(super) fn unreachable_gateways(&self) -> BTreeSet<SocketAddr> {
+        unreachable_gateways(&self.reports.borrow(), Instant::now())
     }
 
     /// Waits for a new report, for the expiry of a report, or until the clusterset's time is `deadline`.

@@ -7,6 +7,7 @@ mod kubernetes;
 mod local_view;
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -72,6 +73,7 @@ struct PlanInputs {
     local: Arc<LocalView>,
     trust: Arc<ClusterTrust>,
     failover: Arc<FailoverInputs>,
+    unreachable: BTreeSet<SocketAddr>,
 }
 
 impl PlanInputs {
@@ -80,6 +82,7 @@ impl PlanInputs {
             && Arc::ptr_eq(&self.local, &other.local)
             && Arc::ptr_eq(&self.trust, &other.trust)
             && Arc::ptr_eq(&self.failover, &other.failover)
+            && self.unreachable == other.unreachable
     }
 }
 
@@ -114,7 +117,13 @@ impl Planner {
             if self.update_namespaces(&source) {
                 planned = None;
             }
-            let inputs = PlanInputs { view, local, trust, failover: Arc::clone(&failover.inputs) };
+            let inputs = PlanInputs {
+                view,
+                local,
+                trust,
+                failover: Arc::clone(&failover.inputs),
+                unreachable: self.peer_health.unreachable_gateways(),
+            };
             let due = replan_at.is_some_and(|at| at <= failover.now);
             let changed = !planned.as_ref().is_some_and(|planned| planned.is_same(&inputs));
             let (view, local) = (Arc::clone(&inputs.view), Arc::clone(&inputs.local));
@@ -205,7 +214,12 @@ impl Planner {
                 desired = self.planner.plan(view, local, &self.plan_config, failover);
             }
         }
-        let DesiredState { dns, gateway, next_change_at } = desired;
+        let DesiredState { dns, mut gateway, next_change_at } = desired;
+        if !inputs.unreachable.is_empty() {
+            for port in gateway.egress.values_mut() {
+                port.demote(|target| inputs.unreachable.contains(&target.address));
+            }
+        }
         let names = dns.services.len();
         let bundles = is_rotation_in_progress(view).then(|| gateway.bundles.clone());
         let sequence = self.data_plane.set(gateway);

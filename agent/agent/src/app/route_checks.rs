@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_plan::ingress::Ingresses;
-use agent_plan::mesh::{KnownServices, MeshObjects, RouteChecks};
+use agent_plan::mesh::{KnownServices, MeshObjects, RootNamespaces, RouteChecks};
 use federation_kit::drain::DrainWatcher;
-use federation_model::{FederationView, Namespace, Revision};
+use federation_model::{FederationView, Revision};
 use tokio::sync::watch;
 
 use crate::local::metrics::Metrics;
@@ -14,14 +14,11 @@ use crate::source::{Problem, Severity, SourceState};
 
 /// Pause before each check. In a large cluster, endpoints change all the time.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Most mistakes that are reported one by one. Errors come first.
-const MAX_REPORTED: usize = 100;
 
 /// The task, not started yet.
 #[derive(Debug)]
 pub(super) struct RouteCheckTask {
-    /// The namespace of Isthmus.
-    pub(super) root: Namespace,
+    pub(super) root: RootNamespaces,
     pub(super) source: watch::Receiver<Arc<SourceState>>,
     /// `None` without sidecars, which are the only ones that follow the documents.
     pub(super) mesh: watch::Receiver<Option<Arc<MeshObjects>>>,
@@ -76,9 +73,8 @@ impl RouteCheckTask {
     fn report(&self, mut problems: Vec<Problem>) {
         self.metrics.routes_checked(&problems);
         problems.sort_by_key(|problem| problem.severity == Severity::Warning);
-        problems.truncate(MAX_REPORTED);
         let last = self.problems.send_replace(Arc::new(problems.clone()));
-        for problem in problems.iter().filter(|problem| !last.contains(problem)) {
+        for problem in Problem::added(&problems, &last) {
             match problem.severity {
                 Severity::Error => tracing::error!(%problem, "requests fail because of a routing document"),
                 Severity::Warning => tracing::warn!(%problem, "mistake in a routing document"),

@@ -1,31 +1,31 @@
 //! What the agent does for sidecars on Kubernetes: their view of the cluster, their CA certificates, and the webhook that
 //! adds them to pods.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod mesh_view;
+
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_inject::gateway::resource_name;
 use agent_inject::{SETTINGS_FILE, Settings, bootstrap};
 use agent_kubernetes::pod_events::{self, PodWithoutSidecar};
 use agent_kubernetes::{Client, missing_sidecars, webhook_ca};
-use agent_objects::{ObjectKey, PeerAuthentication, Table};
 use agent_plan::SourceState;
-use agent_plan::ingress::{Ingresses, PlannedGateway};
-use agent_plan::mesh::{self, MeshObjects, PeerPolicies, Peers, RoutingRules};
-use agent_policy::{AccessPolicies, Authorizer, Ingress};
-use agent_xds::{MeshConfig, MeshReceiver};
+use agent_plan::ingress::Ingresses;
+use agent_plan::mesh::{MeshObjects, RoutingRules};
+use agent_xds::MeshReceiver;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use federation_kit::backoff::Backoff;
 use federation_kit::daemon::Process;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::{Exit, Failure, OrExit, chain};
-use federation_model::sidecars::{OutboundTrafficPolicy, PortSet};
-use federation_model::{ClusterId, Namespace, TrustDomain};
+use federation_model::Namespace;
+use futures::future::join_all;
 use prometheus_client::registry::Registry;
 use tokio::sync::{mpsc, watch};
 
+use self::mesh_view::MeshView;
 use super::ingress::IngressTask;
 use super::shared_policies::SharedPolicies;
 use crate::config::{Config, KubernetesConfig, SidecarConfig};
@@ -36,8 +36,9 @@ use crate::token_keys::{self, Fetcher, TokenKeys};
 
 /// The Service of the agent, in its namespace.
 const SERVICE: &str = "isthmus-agent";
-/// The MutatingWebhookConfiguration.
-const WEBHOOK: &str = "isthmus-sidecars";
+/// The configurations of the webhooks.
+const WEBHOOKS: [&str; 2] =
+    ["mutatingwebhookconfigurations/isthmus-sidecars", "validatingwebhookconfigurations/isthmus-validation"];
 /// How often the webhook's certificate is checked in the API server.
 const CHECK_INTERVAL: Duration = Duration::from_secs(300);
 /// Maximum number of Events that wait for the API server. More are dropped.
@@ -47,6 +48,8 @@ const MAX_EVENTS: usize = 64;
 #[derive(Debug)]
 pub(super) struct SidecarTasks {
     view: MeshView,
+    /// The namespace of the agent.
+    system: Namespace,
     fetcher: Fetcher,
     token_keys: watch::Sender<TokenKeys>,
     data: Arc<DataDir>,
@@ -55,28 +58,6 @@ pub(super) struct SidecarTasks {
     certificate: WebhookCertificate,
     without_sidecar: mpsc::Receiver<PodWithoutSidecar>,
     ingress: Option<IngressTask>,
-}
-
-/// Converts the objects for the xDS server.
-#[derive(Debug)]
-struct MeshView {
-    cluster: ClusterId,
-    trust_domain: TrustDomain,
-    objects: watch::Receiver<Option<Arc<MeshObjects>>>,
-    source: watch::Receiver<Arc<SourceState>>,
-    /// The namespace of Isthmus.
-    system: Namespace,
-    outbound: OutboundTrafficPolicy,
-    config: watch::Sender<Option<Arc<MeshConfig>>>,
-    /// The last result of [`MeshView::services`], with the objects that it depends on.
-    services: (MeshObjects, Table<PeerAuthentication>, MeshConfig),
-    routing: RoutingRules,
-    ingresses: watch::Receiver<Arc<Ingresses>>,
-    authorizers: Arc<BTreeMap<String, Authorizer>>,
-    shared_policies: watch::Receiver<SharedPolicies>,
-    token_keys: watch::Receiver<TokenKeys>,
-    /// Namespaces with sidecars or Gateways.
-    namespaces: watch::Sender<BTreeSet<Namespace>>,
 }
 
 impl SidecarTasks {
@@ -109,13 +90,16 @@ impl SidecarTasks {
         let webhook =
             InjectionServer::bind(sidecars.webhook, certificate.clone(), settings.clone(), report, registry);
         let webhook = webhook.await?;
-        let (planned, ingresses) = watch::channel(Arc::default());
-        let ingress = sidecars.ingress.map(|service_type| IngressTask {
+        let (planned, ingresses) = watch::channel(Arc::new(Ingresses {
+            is_pending: sidecars.ingress.is_some(),
+            ..Ingresses::default()
+        }));
+        let ingress = sidecars.ingress.clone().map(|exposure| IngressTask {
             source: source.clone(),
             mesh: objects.clone(),
             root: kubernetes.namespace.clone(),
             settings: settings.clone(),
-            service_type,
+            exposure,
             planned,
         });
         let token_keys = watch::Sender::new(token_keys::saved::load(data));
@@ -125,7 +109,7 @@ impl SidecarTasks {
             trust_domain: config.trust_domain.clone(),
             objects,
             source,
-            system: kubernetes.namespace.clone(),
+            root: kubernetes.root_namespaces(),
             outbound: sidecars.outbound_traffic_policy,
             config: watch::Sender::new(None),
             services: Default::default(),
@@ -137,7 +121,18 @@ impl SidecarTasks {
             namespaces: watch::Sender::default(),
         };
         let data = Arc::clone(data);
-        Ok(Self { token_keys, data, fetcher, view, webhook, settings, certificate, without_sidecar, ingress })
+        Ok(Self {
+            system: kubernetes.namespace.clone(),
+            token_keys,
+            data,
+            fetcher,
+            view,
+            webhook,
+            settings,
+            certificate,
+            without_sidecar,
+            ingress,
+        })
     }
 
     /// What the xDS server sends to sidecars.
@@ -162,8 +157,8 @@ impl SidecarTasks {
 
     pub(super) fn start(self, client: Client, missing: watch::Sender<BTreeSet<String>>, process: &Process) {
         let (tasks, drain) = (&process.tasks, &process.drain);
-        let system = self.view.system.clone();
-        let search = missing_sidecars::run(client.clone(), self.settings, system, missing, drain.clone());
+        let search =
+            missing_sidecars::run(client.clone(), self.settings, self.system, missing, drain.clone());
         tasks.spawn("pods without sidecar", search);
         if let Some(ingress) = self.ingress {
             ingress.start(client.clone(), process);
@@ -174,106 +169,10 @@ impl SidecarTasks {
         let keys = token_keys::follow(self.fetcher, source, self.token_keys, drain.clone());
         tasks.spawn("keys of tokens", keys);
         tasks.spawn("sidecars", self.view.run(drain.clone()));
-        tasks.spawn_fallible("injection", self.webhook.run(drain.clone()));
+        tasks.spawn_fallible("injection", self.webhook.run(client.clone(), drain.clone()));
         tasks.spawn("sidecar events", pod_events::run(client.clone(), self.without_sidecar));
         tasks.spawn("webhook certificate", maintain_certificate(client, self.certificate, drain.clone()));
     }
-}
-
-impl MeshView {
-    async fn run(mut self, drain: DrainWatcher) {
-        loop {
-            let objects = self.objects.borrow_and_update().clone();
-            let source = Arc::clone(&self.source.borrow_and_update());
-            let keys = Arc::clone(&self.token_keys.borrow_and_update());
-            // Without the policies, pods would accept what they must refuse. Without the keys, they would refuse valid tokens.
-            let has_keys = || token_keys::urls(&source).iter().all(|url| keys.contains_key(url));
-            let shared = self.shared_policies.borrow_and_update().clone();
-            let is_complete = source.loaded && (self.config.borrow().is_some() || has_keys());
-            if let Some((objects, shared)) = objects.zip(shared).filter(|_| is_complete) {
-                let ingresses = Arc::clone(&self.ingresses.borrow_and_update());
-                let mut access = AccessPolicies {
-                    authorizers: Arc::clone(&self.authorizers),
-                    token_keys: keys,
-                    shared: shared.as_ref().clone(),
-                    ..mesh::access_policies(&source.objects, &self.system)
-                };
-                if let Some(last) = self.config.borrow().as_ref() {
-                    access.wait_for_keys(&last.access);
-                }
-                let config = self.config(&objects, &source, &ingresses, access);
-                self.config.send_if_modified(|last| {
-                    let changed = last.as_deref() != Some(&config);
-                    if changed {
-                        *last = Some(Arc::new(config));
-                    }
-                    changed
-                });
-                let of_gateways = ingresses.gateways.keys().filter_map(|key| key.namespace.parse().ok());
-                let of_pods = objects.pods.values().map(|pod| pod.namespace.clone());
-                let namespaces = of_pods.chain(of_gateways).collect();
-                self.namespaces.send_if_modified(|last| std::mem::replace(last, namespaces) != *last);
-            }
-            tokio::select! {
-                Ok(()) = self.objects.changed() => {}
-                Ok(()) = self.source.changed() => {}
-                Ok(()) = self.ingresses.changed() => {}
-                Ok(()) = self.token_keys.changed() => {}
-                Ok(()) = self.shared_policies.changed() => {}
-                () = drain.wait() => return,
-            }
-        }
-    }
-
-    fn config(
-        &mut self,
-        objects: &MeshObjects,
-        source: &SourceState,
-        ingresses: &Ingresses,
-        access: AccessPolicies,
-    ) -> MeshConfig {
-        let policies = &source.objects.peer_authentications;
-        let (last, last_policies, _) = &self.services;
-        // A changed rule must not wait until all endpoints are converted again.
-        if last.services != objects.services || last.pods != objects.pods || last_policies != policies {
-            self.services = (objects.clone(), policies.clone(), self.services(objects, policies));
-        }
-        let name = |key: &ObjectKey| (account_of(key), Arc::clone(&key.name));
-        MeshConfig {
-            routing: self.routing.update(&source.objects, &self.system),
-            access: Arc::new(access),
-            gateway_names: ingresses.gateways.keys().map(name).collect(),
-            ingresses: ingresses.gateways.iter().map(account).collect(),
-            udp: if ingresses.gateways.is_empty() { BTreeMap::new() } else { mesh::udp_ports(objects) },
-            ..self.services.2.clone()
-        }
-    }
-
-    /// The part of the configuration about Services and pods.
-    fn services(&self, objects: &MeshObjects, policies: &Table<PeerAuthentication>) -> MeshConfig {
-        let policies = PeerPolicies::new(policies, &self.system);
-        let required = objects
-            .pods
-            .iter()
-            .map(|(key, pod)| (format!("{}/{}", key.namespace, key.name), policies.required(pod)));
-        let peers = Peers::new(objects, &policies, &self.trust_domain);
-        MeshConfig {
-            ports: mesh::ports(objects, &peers, &self.cluster),
-            pods: peers.0,
-            required_mtls: required.filter(|(_, required)| *required != PortSet::default()).collect(),
-            outbound: self.outbound,
-            ..MeshConfig::default()
-        }
-    }
-}
-
-/// The service account of the Envoys of a Gateway, and what they accept.
-fn account((key, gateway): (&ObjectKey, &PlannedGateway)) -> (String, Arc<Ingress>) {
-    (account_of(key), Arc::clone(&gateway.ingress))
-}
-
-fn account_of(key: &ObjectKey) -> String {
-    format!("{}/{}", key.namespace, resource_name(&key.name))
 }
 
 /// Tells the API server the webhook's certificate, and replaces it before it expires.
@@ -293,7 +192,11 @@ async fn maintain_certificate(client: Client, certificate: WebhookCertificate, d
         }
         let next_pem = next.as_ref().map_or("", |next: &federation_trust::self_signed::SelfSigned| &next.pem);
         let bundle = BASE64_STANDARD.encode(certificate.pem() + next_pem);
-        let wait = match webhook_ca::publish(&client, WEBHOOK, &bundle).await {
+        let results = join_all(WEBHOOKS.map(|name| webhook_ca::publish(&client, name, &bundle))).await;
+        let wait = match results
+            .into_iter()
+            .try_fold(false, |any, result| result.map(|written| any || written))
+        {
             Ok(written) => {
                 backoff.reset();
                 if let Some(next) = next.take_if(|_| !written) {
@@ -303,7 +206,7 @@ async fn maintain_certificate(client: Client, certificate: WebhookCertificate, d
                 CHECK_INTERVAL
             }
             Err(error) => {
-                tracing::warn!(error = %chain(&error), webhook = WEBHOOK, "new pods get no sidecar: cannot configure the webhook, retrying");
+                tracing::warn!(error = %chain(&error), "cannot configure the admission webhooks, retrying");
                 backoff.next_delay()
             }
         };

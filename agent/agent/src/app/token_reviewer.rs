@@ -5,7 +5,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 
 use crate::config::AccountName;
-use crate::control::{ReviewToken, TokenReviewError};
+use crate::control::{ReviewToken, TokenOwner, TokenReviewError};
 
 /// The audience of the projected tokens of gateways.
 const AUDIENCE: &str = "isthmus-agent";
@@ -15,12 +15,12 @@ const AUDIENCE: &str = "isthmus-agent";
 pub(super) struct ApiServerReviewer(pub(super) TokenReviewer);
 
 impl ReviewToken for ApiServerReviewer {
-    fn review<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Result<AccountName, TokenReviewError>> {
+    fn review<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Result<TokenOwner, TokenReviewError>> {
         async move {
             let account = self.0.review(token, AUDIENCE).await.map_err(to_review_error)?;
             let namespace =
                 account.namespace.parse().map_err(|error| TokenReviewError::Invalid(Box::new(error)))?;
-            Ok(AccountName { namespace, name: account.name })
+            Ok(TokenOwner { account: AccountName { namespace, name: account.name }, pod: account.pod })
         }
         .boxed()
     }

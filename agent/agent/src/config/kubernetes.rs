@@ -9,6 +9,7 @@ use std::str::FromStr;
 
 use agent_kubernetes::coredns::RestartPolicy;
 use agent_plan::PortRange;
+use agent_policy::RootNamespaces;
 use federation_model::{Namespace, ServiceId};
 use serde::Deserialize;
 
@@ -60,6 +61,14 @@ pub struct ControlConfig {
     pub accounts: BTreeSet<AccountName>,
     /// The ConfigMap for the CA that gateways verify the agent with (key `ca.pem`).
     pub ca_config_map: String,
+}
+
+impl KubernetesConfig {
+    /// The namespaces whose resources apply to the whole mesh.
+    pub fn root_namespaces(&self) -> RootNamespaces {
+        let added = self.sidecars.iter().flat_map(|sidecars| &sidecars.root_namespaces);
+        [&self.namespace].into_iter().chain(added).cloned().collect()
+    }
 }
 
 /// A service account, written as `namespace/name`.

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-use agent_inject::gateway::ServiceType;
+use agent_inject::gateway::Exposure;
 use agent_policy::Authorizer;
+use federation_model::Namespace;
 use federation_model::sidecars::OutboundTrafficPolicy;
 use serde::Deserialize;
 
@@ -26,7 +27,9 @@ pub struct SidecarConfig {
     /// Where the API server asks for the sidecars of new pods.
     pub webhook: SocketAddr,
     /// How clients reach the Gateways of the Gateway API. `None`: the agent ignores them.
-    pub ingress: Option<ServiceType>,
+    pub ingress: Option<Exposure>,
+    /// The root namespaces beside that of the agent.
+    pub root_namespaces: Vec<Namespace>,
     /// Services that AuthorizationPolicies with the action `CUSTOM` can name.
     pub authorizers: Arc<BTreeMap<String, Authorizer>>,
 }
@@ -41,16 +44,11 @@ pub(super) struct RawSidecars {
     #[serde(default)]
     outbound_traffic_policy: OutboundTrafficPolicy,
     webhook: Option<String>,
-    ingress: Option<RawIngress>,
+    ingress: Option<Exposure>,
+    #[serde(default)]
+    root_namespaces: Vec<Namespace>,
     #[serde(default)]
     authorizers: BTreeMap<String, RawAuthorizer>,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct RawIngress {
-    #[serde(default)]
-    service_type: ServiceType,
 }
 
 /// Parses the table.
@@ -73,7 +71,8 @@ pub(super) fn parse(raw: RawSidecars, problems: &mut Problems) -> Option<Sidecar
         istio_annotations: raw.istio_annotations,
         outbound_traffic_policy: raw.outbound_traffic_policy,
         webhook: webhook?,
-        ingress: raw.ingress.map(|ingress| ingress.service_type),
+        ingress: raw.ingress,
+        root_namespaces: raw.root_namespaces,
         authorizers: authorizers.into(),
     })
 }

@@ -18,7 +18,7 @@ use tonic::Status;
 use tonic::codegen::http::HeaderMap;
 use tonic::codegen::http::header::AUTHORIZATION;
 
-use super::token_review::{MAX_TOKEN_BYTES, ReviewToken, TokenReviewError};
+use super::token_review::{MAX_TOKEN_BYTES, ReviewToken, TokenOwner, TokenReviewError};
 use crate::config::AccountName;
 
 /// How often the token of an open stream is verified again. A stream outlives a revoked token by at most this time.
@@ -79,7 +79,7 @@ pub struct CallAuthorizer {
 pub struct AuthorizedCall {
     authorizer: CallAuthorizer,
     token: Arc<str>,
-    account: AccountName,
+    owner: TokenOwner,
 }
 
 impl CallAuthorizer {
@@ -115,8 +115,8 @@ impl CallAuthorizer {
     /// Verifies the token in the headers of a call.
     pub(super) async fn authorize(&self, headers: &HeaderMap) -> Result<AuthorizedCall, Status> {
         let token = bearer_token(headers).ok_or_else(|| self.refuse(CallRefusal::NoToken))?;
-        let account = self.verify(token).await.map_err(|reason| self.refuse(reason))?;
-        Ok(AuthorizedCall { authorizer: self.clone(), token: token.into(), account })
+        let owner = self.verify(token).await.map_err(|reason| self.refuse(reason))?;
+        Ok(AuthorizedCall { authorizer: self.clone(), token: token.into(), owner })
     }
 
     fn refuse(&self, reason: CallRefusal) -> Status {
@@ -124,10 +124,10 @@ impl CallAuthorizer {
         reason.status()
     }
 
-    async fn verify(&self, token: &str) -> Result<AccountName, CallRefusal> {
+    async fn verify(&self, token: &str) -> Result<TokenOwner, CallRefusal> {
         match self.reviewer.review(token).await {
-            Ok(account) if self.accounts.as_ref().is_none_or(|all| all.contains(&account)) => Ok(account),
-            Ok(account) => {
+            Ok(owner) if self.accounts.as_ref().is_none_or(|all| all.contains(&owner.account)) => Ok(owner),
+            Ok(TokenOwner { account, .. }) => {
                 tracing::warn!(%account, "refused a gateway call: the service account has no access");
                 Err(CallRefusal::OtherAccount)
             }
@@ -147,8 +147,9 @@ impl AuthorizedCall {
     /// The service account, for the xDS server.
     pub(super) fn workload(&self) -> Workload {
         Workload {
-            namespace: self.account.namespace.clone(),
-            service_account: self.account.name.clone(),
+            namespace: self.owner.account.namespace.clone(),
+            service_account: self.owner.account.name.clone(),
+            pod: self.owner.pod.clone(),
             revoked: self.clone().revoked().map(drop).boxed().shared(),
         }
     }

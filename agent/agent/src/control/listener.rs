@@ -155,7 +155,7 @@ impl LocalApi {
     /// If a listener fails.
     pub async fn run(self, stop: impl Future<Output = ()> + Send) -> Result<(), LocalApiError> {
         let Self { incoming, tls, xds, control, stop: streams, calls, plain_text, config, .. } = self;
-        let envoy_stats = EnvoyStats::new(calls, config, streams.child_token());
+        let envoy_stats = EnvoyStats::new(calls, xds.open_connections(), config, streams.child_token());
         let stopping = async {
             stop.await;
             // Both servers watch this token. Their shutdown waits for the streams, which end with it.

@@ -1,6 +1,7 @@
 //! Combines the measurements of the gateways: reachability and round-trip time of other clusters.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,6 +32,8 @@ pub struct ProbeReport {
     clusters: BTreeMap<ClusterId, LinkMeasurement>,
     /// Number of probes of each cluster since the gateway started, and of the failed ones.
     totals: BTreeMap<ClusterId, [u64; 2]>,
+    /// Gateways that do not respond, although others of their cluster do.
+    unreachable: BTreeSet<SocketAddr>,
 }
 
 /// A report was rejected.
@@ -61,12 +64,18 @@ impl Probes {
         for probed in &clusters {
             totals.insert(probed.cluster.parse()?, [probed.probes, probed.lost]);
         }
+        let unreachable =
+            clusters.iter().filter(|probed| probed.answers).flat_map(|probed| &probed.unreachable);
+        let unreachable = unreachable.filter_map(|address| address.parse().ok()).collect();
         let clusters = clusters.into_iter().map(to_measurement).collect::<Result<_, _>>()?;
         let now = Instant::now();
         self.0.send_modify(|reports| {
             reports.retain(|_, report| report.is_current(now));
             if reports.len() < MAX_GATEWAYS || reports.contains_key(gateway) {
-                reports.insert(gateway.to_owned(), ProbeReport { received_at: now, clusters, totals });
+                reports.insert(
+                    gateway.to_owned(),
+                    ProbeReport { received_at: now, clusters, totals, unreachable },
+                );
             }
         });
         Ok(())
@@ -107,6 +116,12 @@ pub fn best_measurements(reports: &ProbeReports, now: Instant) -> BTreeMap<Clust
         }
     }
     best
+}
+
+/// The gateways of reachable clusters that a current report names as unreachable.
+pub fn unreachable_gateways(reports: &ProbeReports, now: Instant) -> BTreeSet<SocketAddr> {
+    let current = reports.values().filter(|report| report.is_current(now));
+    current.flat_map(|report| &report.unreachable).copied().collect()
 }
 
 /// The best measurements and the probes of all gateways, for the servers.

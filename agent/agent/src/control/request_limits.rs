@@ -98,7 +98,7 @@ impl RequestLimits {
 fn find<'a>(policies: &'a AccessPolicies, id: &str, caller: Option<&str>) -> Option<&'a RequestLimit> {
     let mut parts = id.splitn(3, '/');
     let (namespace, name, index) = (parts.next()?, parts.next()?, parts.next()?);
-    let is_relevant = namespace == policies.root || caller.is_none_or(|caller| caller == namespace);
+    let is_relevant = policies.root.contains(namespace) || caller.is_none_or(|caller| caller == namespace);
     let policy = policies.limits.get(namespace).filter(|_| is_relevant)?.get(name)?;
     policy.limits.get(index.parse::<usize>().ok()?)
 }

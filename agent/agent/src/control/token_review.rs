@@ -14,7 +14,16 @@ pub const MAX_TOKEN_BYTES: usize = 16 * 1024;
 /// gateway call.
 pub trait ReviewToken: fmt::Debug + Send + Sync + 'static {
     /// Returns the account of a valid token. `token` has 1 to [`MAX_TOKEN_BYTES`] bytes and must not be logged.
-    fn review<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Result<AccountName, TokenReviewError>>;
+    fn review<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Result<TokenOwner, TokenReviewError>>;
+}
+
+/// What a valid token proves.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TokenOwner {
+    /// The service account.
+    pub account: AccountName,
+    /// The pod that the token is bound to.
+    pub pod: Option<String>,
 }
 
 /// A token was not accepted. The error never contains the token.

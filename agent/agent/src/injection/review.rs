@@ -1,14 +1,13 @@
 //! Answers the AdmissionReviews (admission.k8s.io/v1) for new pods.
 
-use agent_inject::{NotInjected, Settings, inject};
+use agent_inject::{Settings, inject};
 use agent_kubernetes::pod_events::PodWithoutSidecar;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};
 
 /// The response to a review; `None` if it is not one. A pod that cannot have a sidecar starts without one, with a warning
-/// for the client, and is passed to `report`. A pod with an invalid annotation is rejected: its author expects another
-/// capture than it would get.
+/// for the client, and is passed to `report`. A pod with an invalid annotation or the user of the sidecar is rejected.
 pub fn respond(
     mut review: Value,
     settings: &Settings,
@@ -23,7 +22,7 @@ pub fn respond(
             let patch = json_patch::diff(&pod, &injected).to_string();
             json!({ "uid": uid, "allowed": true, "patchType": "JSONPatch", "patch": BASE64_STANDARD.encode(patch) })
         }
-        Err(NotInjected::Annotation(invalid)) => {
+        Err(invalid) if invalid.rejects_pod() => {
             json!({ "uid": uid, "allowed": false, "status": { "code": 400, "message": invalid.to_string() } })
         }
         Err(reason) if reason.is_expected() => json!({ "uid": uid, "allowed": true }),

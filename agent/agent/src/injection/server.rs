@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use agent_inject::Settings;
 use agent_kubernetes::pod_events::PodWithoutSidecar;
+use agent_kubernetes::{Client, webhook_ca};
 use axum::extract::{DefaultBodyLimit, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
@@ -23,6 +24,7 @@ use tonic::transport::Server;
 
 use super::certificate::WebhookCertificate;
 use super::review::respond;
+use super::validation;
 
 /// Largest request. Kubernetes objects have at most 1.5 MiB.
 const MAX_BODY: usize = 4 * 1024 * 1024;
@@ -73,9 +75,10 @@ impl InjectionServer {
     ///
     /// # Errors
     /// If the server fails.
-    pub async fn run(self, drain: DrainWatcher) -> Result<(), tonic::transport::Error> {
+    pub async fn run(self, client: Client, drain: DrainWatcher) -> Result<(), tonic::transport::Error> {
         let router = Router::new()
             .route("/inject", post(review))
+            .route("/validate", post(validate).with_state(client))
             .layer(DefaultBodyLimit::max(MAX_BODY))
             .with_state(self.shared);
         Server::builder()
@@ -89,7 +92,16 @@ impl InjectionServer {
 async fn review(State(shared): State<Shared>, Json(review): Json<Value>) -> Response {
     // The creation of the pod does not wait for the Event.
     let report = |pod| drop(shared.without_sidecar.try_send(pod));
-    match respond(review, &shared.settings, report) {
+    to_response(respond(review, &shared.settings, report))
+}
+
+async fn validate(State(client): State<Client>, Json(review): Json<Value>) -> Response {
+    let has_istio = async { webhook_ca::has_istio_validator(&client).await.unwrap_or(true) };
+    to_response(validation::respond(&review, has_istio).await)
+}
+
+fn to_response(review: Option<Value>) -> Response {
+    match review {
         Some(response) => Json(response).into_response(),
         None => {
             (StatusCode::BAD_REQUEST, "the body is not an AdmissionReview with a request").into_response()

@@ -3,6 +3,7 @@
 //! call.
 
 mod access;
+mod enforcement;
 mod evaluation;
 mod external;
 mod gateway;
@@ -28,6 +29,7 @@ use federation_model::measurements::{MAX_RULES, RouteRule};
 use federation_model::{ClusterId, ServiceId, TrustDomain};
 use serde_json::{Value, json};
 
+use self::enforcement::Traffic;
 use self::request::ClientRequest;
 
 /// Maximum length of a text in reported rules, in characters.
@@ -87,17 +89,22 @@ pub fn pages(mesh: MeshReceiver, imports: ConfigReceiver, clients: PlainTextClie
         let invalid = |problem: String| (StatusCode::BAD_REQUEST, problem);
         let service = format!("{namespace}/{name}");
         let service: ServiceId = service.parse().map_err(|_| invalid(format!("{service} is no service")))?;
-        let clients = take_clients(&mut parameters);
+        let clients = take(&mut parameters, "client");
         let [client] = clients.as_slice() else {
             return Err(invalid("add the client: client=NAME".to_owned()));
         };
+        let source = take(&mut parameters, "address").pop().map(|address| address.parse()).transpose();
+        let source = source.map_err(|_| invalid("address is not an IP address".to_owned()))?;
+        let is_tcp = !take(&mut parameters, "tcp").is_empty();
         let request = ClientRequest::parse(&parameters, &current.mesh.pods).map_err(invalid)?;
-        access::check(&current, &service, client, request.as_ref()).map(Json).map_err(invalid)
+        access::check(&current, &service, client, Traffic { request: request.as_ref(), source, is_tcp })
+            .map(Json)
+            .map_err(invalid)
     };
     let (mesh_of_matrix, imports_of_matrix) = (mesh.clone(), imports.clone());
     let matrix = async move |Query(mut parameters): Query<Vec<(String, String)>>| {
         let current = Current::new(&mesh_of_matrix, &imports_of_matrix);
-        let clients = take_clients(&mut parameters);
+        let clients = take(&mut parameters, "client");
         let matrix = access::matrix(&current, &clients);
         matrix.map(Json).map_err(|problem| (StatusCode::BAD_REQUEST, problem))
     };
@@ -121,10 +128,9 @@ pub fn pages(mesh: MeshReceiver, imports: ConfigReceiver, clients: PlainTextClie
         .route("/plain-text", get(plain_text))
 }
 
-/// Removes the parameters `client`, and returns their values.
-fn take_clients(parameters: &mut Vec<(String, String)>) -> Vec<String> {
-    let clients = parameters.extract_if(.., |(name, _)| name == "client");
-    clients.map(|(_, client)| client).collect()
+/// Removes the parameters with this name, and returns their values.
+fn take(parameters: &mut Vec<(String, String)>, name: &str) -> Vec<String> {
+    parameters.extract_if(.., |(other, _)| other == name).map(|(_, value)| value).collect()
 }
 
 /// The rules about who may call the pods of exported services, for the federation servers.

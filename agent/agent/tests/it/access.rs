@@ -69,8 +69,12 @@ fn decide(policy: &Value, client: Option<&str>, request: &str) -> Option<bool> {
         ..Request::default()
     };
     let client = client.map(|client| client.parse().unwrap());
-    let call =
-        Call { client: client.as_ref(), port: INBOUND.try_into().unwrap(), sent: Sent::Request(&request) };
+    let call = Call {
+        client: client.as_ref(),
+        port: INBOUND.try_into().unwrap(),
+        sent: Sent::Request(&request),
+        connection: agent_policy::Connection::default(),
+    };
     let (demo, own) = ("demo".parse().unwrap(), "east.lab".parse().unwrap());
     match policies.decide(&demo, PolicyTarget::Pod(None), &own, call).verdict {
         Verdict::Allowed => Some(true),
@@ -110,6 +114,7 @@ impl Target {
             proxy_protocol: false,
         };
         sidecar.gateways.ingress.insert(port("demo/web", 80), exported);
+        sidecar.known_pod().services.insert(port("demo/web", 80));
         Self { sidecar, client: unused_address() }
     }
 
@@ -125,8 +130,9 @@ impl Target {
 
     /// Applies these AuthorizationPolicies and other documents.
     async fn apply_with(&mut self, specs: &[Value], others: &[Value]) {
-        let second =
-            json!({ "action": "DENY", "rules": [{ "from": [{ "source": { "ipBlocks": ["127.0.0.1"] } }] }] });
+        // The address alone would also deny clients of other clusters, whose addresses are unknown.
+        let source = json!({ "ipBlocks": ["127.0.0.1"], "notPrincipals": ["west.lab/*"] });
+        let second = json!({ "action": "DENY", "rules": [{ "from": [{ "source": source }] }] });
         let document = |(index, spec): (usize, &Value)| {
             json!({
                 "apiVersion": "security.istio.io/v1", "kind": "AuthorizationPolicy",
@@ -206,7 +212,8 @@ async fn authorization_policies_decide_who_may_call_a_pod() {
         (allow(from(json!({ "principals": ["*"] }))), "GET /", [false, true, true, false]),
         (allow(from(json!({ "principals": ["west.lab/ns/shop/*"] }))), "GET /", [false, false, false, true]),
         (allow(from(json!({ "serviceAccounts": ["shop/web"] }))), "GET /", [false, true, false, false]),
-        (allow(from(json!({ "ipBlocks": [here] }))), "GET /", [true; 4]),
+        (allow(from(json!({ "ipBlocks": [here] }))), "GET /", [true, true, true, false]),
+        (deny(from(json!({ "ipBlocks": ["192.0.2.1"] }))), "GET /", [true, true, true, false]),
         (deny(from(json!({ "notNamespaces": ["shop"] }))), "GET /", [false, true, false, false]),
         (deny(from(json!({ "principals": ["*"] }))), "GET /", [true, false, false, false]),
         (allow(to(json!({ "methods": ["GET"], "paths": ["/a*"] }))), "GET /ab?c=d", [true; 4]),
@@ -215,6 +222,9 @@ async fn authorization_policies_decide_who_may_call_a_pod() {
         (allow(to(json!({ "paths": ["/a/{*}/c"] }))), "GET /a/b/b/c", [false; 4]),
         (deny(to(json!({ "paths": ["/admin*"] }))), "GET /x/../admin", [false; 4]),
         (deny(to(json!({ "paths": ["/admin*"] }))), "GET /%2e/admin", [false; 4]),
+        (deny(to(json!({ "paths": ["/admin*"] }))), "GET /%61dmin", [false; 4]),
+        (deny(to(json!({ "paths": ["/admin*"] }))), "GET /;a/admin", [false; 4]),
+        (deny(to(json!({ "paths": ["/admin*"] }))), "GET /a%2Fb", [true; 4]),
         (deny(to(json!({ "paths": ["/admin*"] }))), "GET /a.b/c", [true; 4]),
         (allow(to(json!({ "hosts": ["web.*"] }))), "GET /", [true; 4]),
         (deny(to(json!({ "hosts": ["web.demo"] }))), "GET /", [false; 4]),
@@ -276,10 +286,12 @@ async fn pod_whose_policies_are_unknown_accepts_nothing() {
     let policy = json!({ "selector": selector, "rules": [{}] });
     target.apply(std::slice::from_ref(&policy)).await;
     assert!(target.allows(Caller::Plain, "GET /").await, "the policy is for other pods");
-    let pod = target.sidecar.pod;
-    target.sidecar.config.pods.remove(&pod);
+    target.sidecar.config.sidecars.clear();
     target.apply(&[policy]).await;
-    assert!(!target.allows(Caller::Plain, "GET /").await);
+    assert!(target.try_send(Caller::Plain, "GET /").await.is_err());
+    assert!(
+        !target.allows(Caller::Workload(&target.east(), "spiffe://east.lab/ns/shop/sa/web"), "GET /").await
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 
 use agent_xds::NodeMeta;
 use agent_xds::bootstrap::Protocol;
-use federation_kit::testing::eventually;
 use federation_model::data_plane::{AppProtocol, EgressListener, GatewayConfig};
 use federation_trust::infra;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -16,8 +15,8 @@ use crate::support::backend::{Backend, start_link};
 use crate::support::envoy::Envoy;
 use crate::support::peers::{closed_address, http_get, raw_server, remote_gateway};
 use crate::support::{
-    Ca, DEADLINE, LocalApiServer, bundles, config, egress, gateway_target, plain_target, port, trust_domain,
-    unused_address, workload,
+    Ca, LocalApiServer, bundles, config, egress, gateway_target, plain_target, port, trust_domain,
+    unused_address, within_deadline, workload,
 };
 
 /// The response of a gateway that reached no endpoint.
@@ -69,7 +68,7 @@ fn service(app: AppProtocol, groups: impl IntoIterator<Item = Vec<SocketAddr>>) 
 }
 
 #[tokio::test]
-async fn http2_requests_leave_a_silent_gateway() {
+async fn http2_requests_leave_a_gateway_that_the_agent_demotes() {
     let (east, west) = (Ca::new("east"), Ca::new("west"));
     let (trusted, gateway_id) = (bundles([&east, &west]), infra::gateway_id(&trust_domain("west")));
     let (first, _) = remote_gateway(&west, &gateway_id, trusted.clone(), "first").await;
@@ -78,12 +77,16 @@ async fn http2_requests_leave_a_silent_gateway() {
     let link = start_link(first, silent.clone()).await;
     let id = port("demo/grpc", 80);
     let groups = [link, second].map(|gateway| vec![gateway_target(gateway, "west", &id)]);
-    let setup =
-        Setup::new(&[&east, &west], [("demo/grpc", egress("127.0.0.1", AppProtocol::Http2, groups))]).await;
+    let mut grpc = egress("127.0.0.1", AppProtocol::Http2, groups);
+    let setup = Setup::new(&[&east, &west], [("demo/grpc", grpc.clone())]).await;
     assert_eq!(setup.get("grpc", "/").await, (200, "first".to_owned()));
     silent.cancel();
-    let is_moved = async || setup.get("grpc", "/").await == (200, "second".to_owned());
-    eventually(DEADLINE, is_moved).await.unwrap();
+    grpc.demote(|target| target.address == link);
+    let egress = [(id, EgressListener { vip: vec![setup.proxy.ip()], ..grpc })].into();
+    let sequence =
+        setup.agent.config.set(GatewayConfig { egress, ..config([("east", &east), ("west", &west)]) });
+    within_deadline(setup.agent.status.wait_applied(&setup.envoy.node, sequence)).await;
+    assert_eq!(setup.get("grpc", "/").await, (200, "second".to_owned()));
 }
 
 #[tokio::test]

@@ -28,7 +28,7 @@ impl ::prost::Name for AccessLog {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AccessLogFilter {
-    #[prost(oneof = "access_log_filter::FilterSpecifier", tags = "9, 11, 12")]
+    #[prost(oneof = "access_log_filter::FilterSpecifier", tags = "9, 11, 12, 6, 13")]
     pub filter_specifier: ::core::option::Option<access_log_filter::FilterSpecifier>,
 }
 /// Nested message and enum types in `AccessLogFilter`.
@@ -41,6 +41,10 @@ pub mod access_log_filter {
         ExtensionFilter(super::ExtensionFilter),
         #[prost(message, tag = "12")]
         MetadataFilter(super::MetadataFilter),
+        #[prost(message, tag = "6")]
+        AndFilter(super::AndFilter),
+        #[prost(message, tag = "13")]
+        LogTypeFilter(super::LogTypeFilter),
     }
 }
 impl ::prost::Name for AccessLogFilter {
@@ -51,6 +55,42 @@ impl ::prost::Name for AccessLogFilter {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "type.googleapis.com/envoy.config.accesslog.v3.AccessLogFilter".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AndFilter {
+    #[prost(message, repeated, tag = "1")]
+    pub filters: ::prost::alloc::vec::Vec<AccessLogFilter>,
+}
+impl ::prost::Name for AndFilter {
+    const NAME: &'static str = "AndFilter";
+    const PACKAGE: &'static str = "envoy.config.accesslog.v3";
+    fn full_name() -> ::prost::alloc::string::String {
+        "envoy.config.accesslog.v3.AndFilter".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "type.googleapis.com/envoy.config.accesslog.v3.AndFilter".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LogTypeFilter {
+    #[prost(
+        enumeration = "super::super::super::data::accesslog::v3::AccessLogType",
+        repeated,
+        tag = "1"
+    )]
+    pub types: ::prost::alloc::vec::Vec<i32>,
+    #[prost(bool, tag = "2")]
+    pub exclude: bool,
+}
+impl ::prost::Name for LogTypeFilter {
+    const NAME: &'static str = "LogTypeFilter";
+    const PACKAGE: &'static str = "envoy.config.accesslog.v3";
+    fn full_name() -> ::prost::alloc::string::String {
+        "envoy.config.accesslog.v3.LogTypeFilter".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "type.googleapis.com/envoy.config.accesslog.v3.LogTypeFilter".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -199,6 +199,8 @@ pub struct Listener {
     pub ignore_global_conn_limit: bool,
     #[prost(bool, tag = "35")]
     pub bypass_overload_manager: bool,
+    #[prost(message, optional, tag = "37")]
+    pub tcp_keepalive: ::core::option::Option<super::super::core::v3::TcpKeepalive>,
     #[prost(message, repeated, tag = "22")]
     pub access_log: ::prost::alloc::vec::Vec<super::super::accesslog::v3::AccessLog>,
 }

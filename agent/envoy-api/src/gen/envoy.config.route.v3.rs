@@ -123,11 +123,23 @@ pub struct RouteMatch {
     pub headers: ::prost::alloc::vec::Vec<HeaderMatcher>,
     #[prost(message, repeated, tag = "7")]
     pub query_parameters: ::prost::alloc::vec::Vec<QueryParameterMatcher>,
-    #[prost(oneof = "route_match::PathSpecifier", tags = "1, 2, 10, 14, 15")]
+    #[prost(oneof = "route_match::PathSpecifier", tags = "1, 2, 10, 14, 12, 15")]
     pub path_specifier: ::core::option::Option<route_match::PathSpecifier>,
 }
 /// Nested message and enum types in `RouteMatch`.
 pub mod route_match {
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct ConnectMatcher {}
+    impl ::prost::Name for ConnectMatcher {
+        const NAME: &'static str = "ConnectMatcher";
+        const PACKAGE: &'static str = "envoy.config.route.v3";
+        fn full_name() -> ::prost::alloc::string::String {
+            "envoy.config.route.v3.RouteMatch.ConnectMatcher".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "type.googleapis.com/envoy.config.route.v3.RouteMatch.ConnectMatcher".into()
+        }
+    }
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum PathSpecifier {
         #[prost(string, tag = "1")]
@@ -138,6 +150,8 @@ pub mod route_match {
         SafeRegex(super::super::super::super::r#type::matcher::v3::RegexMatcher),
         #[prost(string, tag = "14")]
         PathSeparatedPrefix(::prost::alloc::string::String),
+        #[prost(message, tag = "12")]
+        ConnectMatcher(ConnectMatcher),
         #[prost(message, tag = "15")]
         PathMatchPolicy(super::super::super::core::v3::TypedExtensionConfig),
     }

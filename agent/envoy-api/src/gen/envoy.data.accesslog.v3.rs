@@ -35,3 +35,32 @@ impl ::prost::Name for AccessLogCommon {
         "type.googleapis.com/envoy.data.accesslog.v3.AccessLogCommon".into()
     }
 }
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum AccessLogType {
+    NotSet = 0,
+    TcpPeriodic = 2,
+    DownstreamPeriodic = 5,
+}
+impl AccessLogType {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::NotSet => "NotSet",
+            Self::TcpPeriodic => "TcpPeriodic",
+            Self::DownstreamPeriodic => "DownstreamPeriodic",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "NotSet" => Some(Self::NotSet),
+            "TcpPeriodic" => Some(Self::TcpPeriodic),
+            "DownstreamPeriodic" => Some(Self::DownstreamPeriodic),
+            _ => None,
+        }
+    }
+}

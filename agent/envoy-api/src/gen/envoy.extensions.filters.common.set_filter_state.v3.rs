@@ -3,6 +3,8 @@
 pub struct FilterStateValue {
     #[prost(string, tag = "6")]
     pub factory_key: ::prost::alloc::string::String,
+    #[prost(bool, tag = "5")]
+    pub skip_if_empty: bool,
     #[prost(oneof = "filter_state_value::Key", tags = "1")]
     pub key: ::core::option::Option<filter_state_value::Key>,
     #[prost(oneof = "filter_state_value::Value", tags = "2")]

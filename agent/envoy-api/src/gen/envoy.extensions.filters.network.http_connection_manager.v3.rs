@@ -92,6 +92,10 @@ pub struct HttpConnectionManager {
     pub access_log: ::prost::alloc::vec::Vec<
         super::super::super::super::super::config::accesslog::v3::AccessLog,
     >,
+    #[prost(message, optional, tag = "56")]
+    pub access_log_options: ::core::option::Option<
+        http_connection_manager::HcmAccessLogOptions,
+    >,
     #[prost(message, optional, tag = "14")]
     pub use_remote_address: ::core::option::Option<bool>,
     #[prost(uint32, tag = "19")]
@@ -180,6 +184,23 @@ pub mod http_connection_manager {
         }
         fn type_url() -> ::prost::alloc::string::String {
             "type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager.InternalAddressConfig"
+                .into()
+        }
+    }
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct HcmAccessLogOptions {
+        #[prost(message, optional, tag = "1")]
+        pub access_log_flush_interval: ::core::option::Option<::prost_types::Duration>,
+    }
+    impl ::prost::Name for HcmAccessLogOptions {
+        const NAME: &'static str = "HcmAccessLogOptions";
+        const PACKAGE: &'static str = "envoy.extensions.filters.network.http_connection_manager.v3";
+        fn full_name() -> ::prost::alloc::string::String {
+            "envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager.HcmAccessLogOptions"
+                .into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager.HcmAccessLogOptions"
                 .into()
         }
     }

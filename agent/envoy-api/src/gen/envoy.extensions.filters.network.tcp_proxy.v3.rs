@@ -37,11 +37,32 @@ pub struct TcpProxy {
     pub max_early_data_bytes: ::core::option::Option<u32>,
     #[prost(message, optional, tag = "24")]
     pub check_drain_close: ::core::option::Option<bool>,
+    #[prost(message, optional, tag = "17")]
+    pub access_log_options: ::core::option::Option<tcp_proxy::TcpAccessLogOptions>,
+    #[prost(enumeration = "UpstreamConnectMode", tag = "21")]
+    pub upstream_connect_mode: i32,
     #[prost(oneof = "tcp_proxy::ClusterSpecifier", tags = "2, 10")]
     pub cluster_specifier: ::core::option::Option<tcp_proxy::ClusterSpecifier>,
 }
 /// Nested message and enum types in `TcpProxy`.
 pub mod tcp_proxy {
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct TcpAccessLogOptions {
+        #[prost(message, optional, tag = "1")]
+        pub access_log_flush_interval: ::core::option::Option<::prost_types::Duration>,
+    }
+    impl ::prost::Name for TcpAccessLogOptions {
+        const NAME: &'static str = "TcpAccessLogOptions";
+        const PACKAGE: &'static str = "envoy.extensions.filters.network.tcp_proxy.v3";
+        fn full_name() -> ::prost::alloc::string::String {
+            "envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy.TcpAccessLogOptions"
+                .into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "type.googleapis.com/envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy.TcpAccessLogOptions"
+                .into()
+        }
+    }
     #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
     pub struct OnDemand {
         #[prost(message, optional, tag = "1")]
@@ -118,5 +139,31 @@ impl ::prost::Name for TcpProxy {
     fn type_url() -> ::prost::alloc::string::String {
         "type.googleapis.com/envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy"
             .into()
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum UpstreamConnectMode {
+    Immediate = 0,
+    OnDownstreamTlsHandshake = 2,
+}
+impl UpstreamConnectMode {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Immediate => "IMMEDIATE",
+            Self::OnDownstreamTlsHandshake => "ON_DOWNSTREAM_TLS_HANDSHAKE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "IMMEDIATE" => Some(Self::Immediate),
+            "ON_DOWNSTREAM_TLS_HANDSHAKE" => Some(Self::OnDownstreamTlsHandshake),
+            _ => None,
+        }
     }
 }

@@ -70,6 +70,11 @@ pub mod envoy {
                     include!("envoy.extensions.access_loggers.grpc.v3.rs");
                 }
             }
+            pub mod stats {
+                pub mod v3 {
+                    include!("envoy.extensions.access_loggers.stats.v3.rs");
+                }
+            }
             pub mod stream {
                 pub mod v3 {
                     include!("envoy.extensions.access_loggers.stream.v3.rs");

@@ -133,7 +133,7 @@ fn by_document(source: &[Problem], routes: &[Problem]) -> Problems {
 impl Reporter {
     /// Finds the conditions that an earlier agent left.
     async fn find_former(&mut self) -> Result<(), String> {
-        for kind in KINDS.iter().map(|kind| &kind.resource).filter(|kind| has_condition(kind)) {
+        for kind in KINDS.iter().map(|kind| &kind.resource).filter(|kind| kind.is_of_istio()) {
             let mut next = String::new();
             loop {
                 let query = format!("limit={PAGE}&continue={next}");
@@ -184,7 +184,7 @@ impl Reporter {
             return Ok(());
         };
         let Document { metadata, status } = response.object().map_err(|error| error.to_string())?;
-        if has_condition(kind) {
+        if kind.is_of_istio() {
             self.write_status(&kind.object_path(version, name), &metadata, &status, problems).await?;
         }
         let document = ObjectReference {
@@ -248,11 +248,6 @@ impl Reporter {
         }
         Ok(None)
     }
-}
-
-/// Whether the documents get the condition.
-fn has_condition(kind: &Resource) -> bool {
-    kind.group.ends_with(".istio.io")
 }
 
 /// The conditions of this agent, and all others.

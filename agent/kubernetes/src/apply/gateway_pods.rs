@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_inject::gateway::{GATEWAY_LABEL, MANAGED_LABEL};
+use agent_inject::gateway::{GATEWAY_LABEL, MANAGED_LABEL, internal_name};
 use agent_objects::{GATEWAY_CONTROLLER, ObjectKey};
 use agent_plan::ingress::{EnvoyState, GatewayAddress};
 use federation_kit::backoff::Backoff;
@@ -152,6 +152,8 @@ async fn apply_class(client: &Client) -> Result<(), String> {
 /// Applies all objects of a Gateway.
 async fn apply(client: &Client, objects: &[Value]) -> Result<EnvoyState, String> {
     let mut state = EnvoyState::default();
+    // The first Service has the addresses.
+    let mut has_service = false;
     for object in objects {
         let (kind, name) = (text(object, "/kind"), text(object, "/metadata/name"));
         let Some(path) = path(kind, text(object, "/metadata/namespace")) else { continue };
@@ -175,7 +177,9 @@ async fn apply(client: &Client, objects: &[Value]) -> Result<EnvoyState, String>
                 let current: Value = response.object().map_err(|error| describe(error.to_string()))?;
                 match kind {
                     "Deployment" => state.is_ready = current.pointer("/status/readyReplicas").is_some(),
-                    "Service" => state.addresses = addresses(&current),
+                    "Service" if !std::mem::replace(&mut has_service, true) => {
+                        state.addresses = addresses(&current)
+                    }
                     _ => {}
                 }
             }
@@ -193,16 +197,22 @@ async fn delete_others(client: &Client, wanted: &GatewayObjects) -> Result<(), S
         return Err(response.error_status().message);
     }
     let list: Value = response.object().map_err(|error| error.to_string())?;
-    let is_wanted = |deployment: &Value| {
-        let names = ["/metadata/namespace", "/metadata/name"];
-        let is_same = |object: &Value| names.iter().all(|name| text(object, name) == text(deployment, name));
-        wanted.values().flatten().any(is_same)
-    };
-    let deployments = list.get("items").and_then(Value::as_array).into_iter().flatten();
-    for deployment in deployments.filter(|deployment| !is_wanted(deployment)) {
-        let name = text(deployment, "/metadata/name");
-        for (kind, _) in RESOURCES {
-            let Some(path) = path(kind, text(deployment, "/metadata/namespace")) else { continue };
+    for deployment in list.get("items").and_then(Value::as_array).into_iter().flatten() {
+        let [namespace, name] =
+            ["/metadata/namespace", "/metadata/name"].map(|field| text(deployment, field));
+        let is_wanted = |kind: &str, name: &str| {
+            let fields = ["/kind", "/metadata/namespace", "/metadata/name"];
+            wanted
+                .values()
+                .flatten()
+                .any(|object| fields.map(|field| text(object, field)) == [kind, namespace, name])
+        };
+        let internal = internal_name(name);
+        let of_former =
+            RESOURCES.into_iter().map(|(kind, _)| (kind, name)).filter(|_| !is_wanted("Deployment", name));
+        let unused = Some(("Service", internal.as_str())).filter(|(kind, name)| !is_wanted(kind, name));
+        for (kind, name) in unused.into_iter().chain(of_former) {
+            let Some(path) = path(kind, namespace) else { continue };
             let deleted = delete_managed(client, &format!("{path}/{name}")).await;
             deleted.map_err(|message| format!("{kind} {name}: {message}"))?;
         }

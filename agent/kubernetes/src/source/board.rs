@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use agent_objects::{Kind, Resource};
+use agent_objects::{Kind, Resource, is_security_policy};
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 
@@ -73,6 +73,13 @@ impl Board {
     /// Whether there is nothing to wait for: every local kind was listed, is not served, or may not be read.
     pub(super) fn is_settled(&self) -> bool {
         self.local().all(|progress| progress.synced || is_out_of_reach(progress))
+    }
+
+    /// Whether the pods are listed, or out of reach, and all security policies may be read. Without the pods, exports would change their
+    /// mTLS mode. Without the policies, workloads would be open.
+    pub(super) fn knows_pods_and_policies(&self) -> bool {
+        self.0.get(&Pods::RESOURCE).is_some_and(|pods| pods.synced || is_out_of_reach(pods))
+            && !self.0.keys().any(|kind| is_security_policy(kind) && self.is_denied(kind))
     }
 
     /// Whether the absence of an object means that it does not exist.

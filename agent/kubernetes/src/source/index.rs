@@ -18,7 +18,7 @@ use federation_model::ServiceId;
 use self::gateways::GatewayIndex;
 use self::local::LocalIndex;
 use self::mesh::MeshIndex;
-use self::problems::ObjectProblems;
+use self::problems::{Invalid, ObjectProblems};
 use super::kinds::KindRef;
 use super::message::{Change, Item};
 
@@ -116,8 +116,8 @@ impl Index {
         self.apply(kind, Change::Replace(Vec::new()))
     }
 
-    /// An object that cannot be decoded keeps its last valid version.
-    fn set(&mut self, kind: KindRef, Item { key, decoded, route }: Item) -> Touched {
+    /// An object that cannot be decoded keeps its last valid version. Without one, a security policy fails closed.
+    fn set(&mut self, kind: KindRef, Item { key, decoded, fallback, route }: Item) -> Touched {
         self.mesh.set_route(kind.resource(), &key, route);
         match decoded {
             Ok(insert) => {
@@ -126,7 +126,13 @@ impl Index {
             }
             Err(finding) => match finding.verdict {
                 Verdict::Invalid => {
-                    Touched::problems(self.problems.set(kind.resource(), &key, finding.to_string()))
+                    let has_valid_version = || {
+                        !self.problems.fails_closed(kind.resource(), &key) && kind.keys(self).contains(&key)
+                    };
+                    let fallback = fallback.filter(|_| !has_valid_version());
+                    let invalid = Invalid { cause: finding.to_string(), fails_closed: fallback.is_some() };
+                    let problems = Touched::problems(self.problems.set(kind.resource(), &key, invalid));
+                    fallback.map_or(problems, |insert| insert(self).and(problems))
                 }
                 // The other controller may understand it. The status of a route says what this one does not support.
                 Verdict::Unsupported => Touched::problems(self.problems.clear(kind.resource(), &key)),

@@ -2,8 +2,9 @@
 
 use std::time::Instant;
 
-use agent_objects::{Document, Finding, ObjectKey, RouteObject};
+use agent_objects::{Document, Finding, ObjectKey, RouteObject, fail_closed};
 use agent_plan::mcs::observed::Capabilities;
+use serde_json::Value;
 
 use super::kinds::{Insert, KindRef};
 use crate::connect::ApiServerError;
@@ -67,6 +68,8 @@ pub(super) enum Change {
 pub(super) struct Item {
     pub(super) key: ObjectKey,
     pub(super) decoded: Result<Insert, Finding>,
+    /// What replaces an invalid security policy if no valid version is known.
+    pub(super) fallback: Option<Insert>,
     /// Set for routes of services and Gateways, also for invalid ones.
     pub(super) route: Option<Box<RouteObject>>,
 }
@@ -76,6 +79,11 @@ impl Item {
         let document = Document::from_json(key.clone(), json);
         let decoded = kind.decode(&document);
         let route = RouteObject::read(kind.resource(), &document, decoded.as_ref().err());
-        Self { key, decoded, route: route.map(Box::new) }
+        let fallback = decoded.as_ref().err().and_then(|_| {
+            let replacement =
+                fail_closed(kind.resource(), &serde_json::from_str::<Value>(json).ok()?)?.to_string();
+            kind.decode(&Document::from_json(key.clone(), &replacement)).ok()
+        });
+        Self { key, decoded, fallback, route: route.map(Box::new) }
     }
 }

@@ -213,19 +213,22 @@ impl Publisher {
         // Gateways first: a reader that sees a complete state must not miss them.
         if touched.gateways {
             self.feeds.gateways.send_replace(Arc::new(self.index.gateways.current()));
+        }
+        let has_mesh = self.index.mesh.is_enabled() && self.board.is_mesh_listed();
+        let mesh = has_mesh.then(|| self.index.mesh.update(&self.index.local)).flatten();
+        if touched.gateways || mesh.is_some() {
             let nodes = &Nodes::RESOURCE;
-            let needed = self.index.gateways.needs_nodes();
+            let needed = self.index.gateways.needs_nodes() || self.index.mesh.needs_nodes();
             let route =
                 if needed { Route::At(nodes.path("v1").into()) } else { Route::Off(OffReason::NotNeeded) };
             routes.set(nodes, route);
         }
-        if self.index.mesh.is_enabled()
-            && self.board.is_mesh_listed()
-            && let Some(mesh) = self.index.mesh.update(&self.index.local)
-        {
+        if let Some(mesh) = mesh {
             self.feeds.mesh.send_replace(Some(Arc::new(mesh)));
         }
-        let now_live = self.loaded != Loaded::Live && self.board.is_settled();
+        let now_live = self.loaded != Loaded::Live
+            && self.board.is_settled()
+            && (!self.index.mesh.is_enabled() || self.board.knows_pods_and_policies());
         if now_live {
             self.loaded = Loaded::Live;
         }
@@ -278,7 +281,7 @@ impl Publisher {
         if problems == self.problems {
             return false;
         }
-        for problem in problems.iter().filter(|problem| !self.problems.contains(problem)) {
+        for problem in Problem::added(&problems, &self.problems) {
             match problem.severity {
                 Severity::Error => tracing::error!(%problem, "problem with the API server"),
                 Severity::Warning => tracing::warn!(%problem, "problem with the API server"),

@@ -12,7 +12,7 @@ fn problems(files: &[(String, Vec<u8>)]) -> Vec<String> {
         let Problem { reason, file, line, field, message, .. } = problem;
         format!("{} {file}:{} {}: {message}", reason.as_str(), line.unwrap_or(0), field.unwrap_or_default())
     };
-    analyze(files).problems.into_iter().map(describe).collect()
+    analyze(files, &RootNamespaces::default()).problems.into_iter().map(describe).collect()
 }
 
 fn assert_problems(files: &[(String, Vec<u8>)], expected: &[&str]) {
@@ -29,7 +29,7 @@ fn only_what_concerns_isthmus_is_reported() {
     let invalid = "apiVersion: security.istio.io/v1\nkind: PeerAuthentication\nmetadata: {name: web}\nspec:\n  mtls: {mode: STRCT}\n";
     let files =
         [file("a.yaml", export), file("b.yaml", export), file("c.yaml", others), file("d.yaml", invalid)];
-    assert_eq!(analyze(&files).objects, 2);
+    assert_eq!(analyze(&files, &RootNamespaces::default()).objects, 2);
     assert_problems(&files, &["duplicate b.yaml:1 ", "not_supported c.yaml:7 ", "field d.yaml:5 "]);
 }
 
@@ -181,7 +181,7 @@ fn mistakes_in_routes_of_gateways_are_warnings() {
         ("sessionPersistence: {}", Reason::Field),
         ("backendRefs: [{kind: Bucket, name: a}]", Reason::UnsupportedBackend),
     ] {
-        let problems = analyze(&[file("a.yaml", &route(rule))]).problems;
+        let problems = analyze(&[file("a.yaml", &route(rule))], &RootNamespaces::default()).problems;
         let found: Vec<_> =
             problems.iter().map(|problem| (problem.severity, problem.reason, problem.line)).collect();
         assert_eq!(found, [(Severity::Warning, code, Some(7))]);

@@ -17,6 +17,19 @@ pub struct Gateway {
     pub spec: GatewaySpec,
     /// For its status.
     pub state: ObjectState,
+    /// Whether an annotation of Istio keeps its Service inside the cluster.
+    #[serde(default)]
+    pub is_internal: bool,
+}
+
+#[derive(Deserialize)]
+struct Annotated {
+    metadata: Annotations,
+}
+
+#[derive(Deserialize)]
+struct Annotations {
+    annotations: Option<BTreeMap<String, String>>,
 }
 
 /// `GatewaySpec`.
@@ -180,6 +193,9 @@ impl Kind for Gateway {
     };
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
-        Ok(Self { spec: document.spec()?, state: ObjectState::read(document)? })
+        let annotations = document.parse::<Annotated>()?.metadata.annotations.unwrap_or_default();
+        let is_internal =
+            annotations.get("networking.istio.io/service-type").is_some_and(|kind| kind == "ClusterIP");
+        Ok(Self { spec: document.spec()?, state: ObjectState::read(document)?, is_internal })
     }
 }

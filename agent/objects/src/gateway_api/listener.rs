@@ -1,12 +1,12 @@
 //! Listeners of Gateways and ListenerSets, and what they refer to.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 
 use agent_policy::Hostname;
 use federation_model::Namespace;
 use serde::{Deserialize, Serialize};
 
-use super::fields::WithoutEffect;
 use crate::LabelSelector;
 use crate::list::vec;
 
@@ -41,8 +41,16 @@ pub struct ListenerTls {
     #[serde(deserialize_with = "vec::<_, _, 64>")]
     pub certificate_refs: Vec<ObjectRef>,
     /// Settings of other implementations.
-    #[serde(skip_serializing)]
-    options: WithoutEffect,
+    options: BTreeMap<String, String>,
+}
+
+impl ListenerTls {
+    /// Whether an option of Istio requires certificates of clients.
+    pub fn requires_client_certificate(&self) -> bool {
+        self.options
+            .get("gateway.istio.io/tls-terminate-mode")
+            .is_some_and(|mode| mode.ends_with("MUTUAL") && mode != "OPTIONAL_MUTUAL")
+    }
 }
 
 /// Where TLS ends.

@@ -4,6 +4,7 @@ use agent_policy::{Attribute, ClientIdentity, Condition, Glob};
 use serde::Deserialize;
 
 use super::access_values::PortText;
+use super::headers::HeaderName;
 
 /// A condition whose attribute is a text.
 #[derive(Deserialize)]
@@ -89,10 +90,13 @@ impl When {
             "request.auth.presenter" => add(&mut all, parse(values)?, claim(vec!["azp"])),
             _ => match named(&key) {
                 Some(("request.headers", names)) if names.len() == 1 => {
-                    let name = names.concat().to_ascii_lowercase();
+                    let HeaderName(name) = names.concat().try_into()?;
                     add(&mut all, parse(values)?, |globs| Attribute::Header(name.clone(), globs));
                 }
                 Some(("request.auth.claims", names)) => add(&mut all, parse(values)?, claim(names)),
+                _ if key.starts_with("experimental.") || key == "source.trustDomain" => {
+                    return Err(format!("is not supported: use one of {KEYS}"));
+                }
                 _ => return Err(format!("is not one of {KEYS}")),
             },
         }

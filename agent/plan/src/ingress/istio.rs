@@ -52,7 +52,7 @@ pub fn plan(objects: &LocalObjects, contents: &Contents, root: &Namespace) -> Is
     let bindings = objects.istio_gateways.keys().map(|key| (key, bindings::of_gateway(key, objects, root)));
     let bindings: BTreeMap<_, _> = bindings.collect();
     for (selector, servers) in servers::by_selector(&objects.istio_gateways) {
-        let mut certificates = Certificates::new(contents, root);
+        let mut certificates = Certificates::new(contents, objects, root);
         let mut ports: BTreeMap<NonZeroU16, Vec<Bound<'_>>> = BTreeMap::new();
         for server in servers.iter().filter(|server| server.conflict.is_none()) {
             let bindings = bindings.get(server.gateway).map(Vec::as_slice).unwrap_or_default();

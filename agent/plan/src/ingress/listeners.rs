@@ -5,7 +5,7 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use agent_objects::gateway::{FrontendValidation, FrontendValidationMode};
-use agent_objects::listener::{Listener, ListenerTlsMode};
+use agent_objects::listener::{Listener, ListenerTls, ListenerTlsMode};
 use agent_objects::{Gateway, ObjectKey};
 use agent_policy::{Certificate, ClientCertificateMode, ClientCertificates, ENVOY_PORTS, Hostname};
 
@@ -161,6 +161,14 @@ impl<'a> Planner<'a> {
                     accepted = accepted.and_then(|()| Err(Cause::new("NoValidCACertificate", message)));
                 }
                 clients = Some(valid);
+            }
+            let verifies_clients =
+                clients.as_ref().is_some_and(|clients| clients.mode == ClientCertificateMode::Required);
+            if !verifies_clients
+                && listener.tls.as_ref().is_some_and(ListenerTls::requires_client_certificate)
+            {
+                let message = "the option gateway.istio.io/tls-terminate-mode is not supported: name the CAs of clients in spec.tls.frontend";
+                accepted = accepted.and_then(|()| Err(Cause::new("NoValidCACertificate", message)));
             }
         }
         PlannedListener {

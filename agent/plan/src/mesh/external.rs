@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use agent_objects::{LocalObjects, ObjectKey, Table, VirtualService};
 use agent_policy::{
-    Clients, DestinationRule, Domain, ExternalHost, Hostname, RouteKind, ServiceEntry, ServiceRef,
-    ServiceRoutes, Sidecars,
+    Clients, DestinationRule, Domain, ExternalHost, Hostname, RootNamespaces, RouteKind, ServiceEntry,
+    ServiceRef, ServiceRoutes, Sidecars,
 };
-use federation_model::{Namespace, ServiceId};
+use federation_model::ServiceId;
 
 use super::delegates::with_delegates;
 
@@ -31,7 +31,10 @@ pub(super) fn entries(objects: &LocalObjects) -> Entries<'_> {
 
 /// All hosts. Rules in the namespace of the ServiceEntry or in `root` apply to all clients, others only to those of their own
 /// namespace.
-pub(super) fn hosts(objects: &LocalObjects, root: &Namespace) -> BTreeMap<ServiceId, Vec<Arc<ExternalHost>>> {
+pub(super) fn hosts(
+    objects: &LocalObjects,
+    root: &RootNamespaces,
+) -> BTreeMap<ServiceId, Vec<Arc<ExternalHost>>> {
     let entries = entries(objects);
     let routes = routes(&objects.virtual_services, &entries);
     let host = |id: &ServiceId, (key, host, entry): &(&ObjectKey, &Hostname, &Arc<ServiceEntry>)| {
@@ -43,7 +46,7 @@ pub(super) fn hosts(objects: &LocalObjects, root: &Namespace) -> BTreeMap<Servic
         let workloads = workloads
             .filter(|(other, workload)| other.namespace == key.namespace && selects(&workload.labels));
         let scoped = |(document, routes): &(&ObjectKey, ServiceRoutes)| {
-            let is_for_all = document.namespace == key.namespace || *document.namespace == *root.as_str();
+            let is_for_all = document.namespace == key.namespace || root.contains(&document.namespace);
             let own = || Clients::In(document.namespace.parse().into_iter().collect());
             let clients = if is_for_all { routes.clients.clone() } else { own() };
             ServiceRoutes { clients, ..routes.clone() }
@@ -54,7 +57,7 @@ pub(super) fn hosts(objects: &LocalObjects, root: &Namespace) -> BTreeMap<Servic
             entry: Arc::clone(entry),
             workloads: workloads.map(|(_, workload)| Arc::clone(workload)).collect(),
             routes: routes.get(id).into_iter().flatten().map(scoped).collect(),
-            rule: rule(&objects.destination_rules, id, &key.namespace, root.as_str())
+            rule: rule(&objects.destination_rules, id, &key.namespace, root)
                 .map(|(_, rule)| Arc::clone(rule)),
         }))
     };
@@ -97,10 +100,12 @@ pub(super) fn rule<'a>(
     rules: &'a Table<DestinationRule>,
     host: &ServiceId,
     owner: &str,
-    root: &str,
+    root: &RootNamespaces,
 ) -> Option<(&'a ObjectKey, &'a Arc<DestinationRule>)> {
     let applies = |(key, rule): &(&ObjectKey, &Arc<DestinationRule>)| {
-        rule.service.id == *host && can_be_external(&rule.service) && [owner, root].contains(&&*key.namespace)
+        rule.service.id == *host
+            && can_be_external(&rule.service)
+            && (*key.namespace == *owner || root.contains(&key.namespace))
     };
     rules.iter().filter(applies).min_by_key(|(key, rule)| (&rule.created, *key))
 }
@@ -111,8 +116,8 @@ pub(super) fn can_be_external(service: &ServiceRef) -> bool {
 }
 
 /// What sidecars may connect to.
-pub(super) fn sidecars(objects: &LocalObjects, root: &Namespace) -> Sidecars {
-    let mut sidecars = Sidecars { root: Some(root.clone()), ..Sidecars::default() };
+pub(super) fn sidecars(objects: &LocalObjects, root: &RootNamespaces) -> Sidecars {
+    let mut sidecars = Sidecars { root: root.clone(), ..Sidecars::default() };
     let mut documents: Vec<_> = objects.sidecars.iter().collect();
     documents.sort_by_key(|(key, sidecar)| (&sidecar.created, *key));
     for (key, sidecar) in documents {

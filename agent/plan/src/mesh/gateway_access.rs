@@ -10,7 +10,7 @@ use std::sync::Arc;
 use agent_objects::LocalObjects;
 use agent_policy::{
     AccessPolicies, AccessPolicy, AccessRule, Attribute, ByNamespace, Condition, Effect, PolicyTarget,
-    Selection,
+    RootNamespaces, Selection,
 };
 use federation_model::client_rules::{ClientCondition, ClientRule, ClientRules};
 use federation_model::export::Protocol;
@@ -19,18 +19,16 @@ use federation_model::{ServiceId, ServicePort};
 use super::shared_policies::selector;
 use crate::local::{LocalExport, LocalView};
 
-/// Adds the rules for clients to exports for which the gateways terminate mTLS, and warns about rules that they cannot check.
+/// Adds the rules for clients to exports, and warns about rules that the gateways must check but cannot. Exports with sidecars need the
+/// rules too: the gateway terminates mTLS for a client that opens a session with it.
 pub fn add_gateway_access(view: &mut LocalView, objects: &LocalObjects, policies: &AccessPolicies) {
     if policies.rules.is_empty() && policies.shared.is_empty() {
         return;
     }
     for (id, own) in &mut view.exports {
         // Gateways always decrypt datagrams.
-        let decide = |port: &&ServicePort| !own.gateways_forward || port.protocol == Protocol::Udp;
-        let numbers: Vec<_> = own.export.ports.iter().filter(decide).map(|port| port.port).collect();
-        if numbers.is_empty() {
-            continue;
-        }
+        let is_deciding =
+            !own.gateways_forward || own.export.ports.iter().any(|port| port.protocol == Protocol::Udp);
         let selector = selector(objects, id);
         let [local, shared] =
             [&policies.rules, &policies.shared].map(|rules| applying(rules, &policies.root, id, selector));
@@ -38,7 +36,7 @@ pub fn add_gateway_access(view: &mut LocalView, objects: &LocalObjects, policies
             continue;
         }
         let mut unchecked = BTreeSet::new();
-        let clients = numbers.into_iter().map(|number| {
+        let clients = own.export.ports.iter().map(|&ServicePort { port: number, .. }| {
             let backends = own.backends.iter().chain(&own.udp_backends);
             let of_port = backends.filter(|backend| backend.port == number);
             let ports = of_port.map(|backend| backend.address.port()).collect();
@@ -50,7 +48,7 @@ pub fn add_gateway_access(view: &mut LocalView, objects: &LocalObjects, policies
         });
         let clients: BTreeMap<NonZeroU16, ClientRules> = clients.collect();
         *own = Arc::new(LocalExport { clients, ..own.as_ref().clone() });
-        if !unchecked.is_empty() {
+        if is_deciding && !unchecked.is_empty() {
             let names = unchecked.into_iter().collect::<Vec<_>>().join(", ");
             let warning = format!(
                 "gateways refuse clients of other clusters because of AuthorizationPolicies that only a sidecar can check: {names}"
@@ -74,13 +72,12 @@ struct Applying<'a> {
 /// The policies that can apply to pods with these labels, and possibly more.
 fn applying<'a>(
     policies: &'a ByNamespace<AccessPolicy>,
-    root: &'a str,
+    root: &'a RootNamespaces,
     id: &'a ServiceId,
     known: &BTreeMap<String, String>,
 ) -> Vec<Applying<'a>> {
-    let namespaces = BTreeSet::from([root, id.namespace.as_str()]);
     let of = |namespace| policies.get(namespace).into_iter().flatten().map(move |named| (namespace, named));
-    let all = namespaces.into_iter().flat_map(of);
+    let all = root.with(&id.namespace).flat_map(of);
     let applying = all.filter_map(|(namespace, (name, policy))| {
         let Selection::Pods(selector) = &policy.selection else { return None };
         let contradicts = |(key, value): (&String, &String)| known.get(key).is_some_and(|own| own != value);

@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use agent_objects::{ObjectKey, PeerAuthentication, PeerMode, Table};
+use agent_policy::RootNamespaces;
 use federation_model::sidecars::{MeshPeer, PortSet};
 use federation_model::{Namespace, SpiffeId, TrustDomain};
 
@@ -15,8 +16,8 @@ use super::{MeshObjects, MeshPod};
 pub struct PeerPolicies<'a> {
     /// The oldest of each scope first.
     all: Vec<(&'a ObjectKey, &'a PeerAuthentication)>,
-    /// Policies of this namespace without a selector apply to all namespaces.
-    root: &'a Namespace,
+    /// Policies of these namespaces without a selector apply to all namespaces.
+    root: &'a RootNamespaces,
 }
 
 /// The pods with a sidecar, by address.
@@ -50,8 +51,8 @@ impl Peers {
 }
 
 impl<'a> PeerPolicies<'a> {
-    /// The policies, with the namespace of Isthmus.
-    pub fn new(policies: &'a Table<PeerAuthentication>, root: &'a Namespace) -> Self {
+    /// The policies, with the root namespaces.
+    pub fn new(policies: &'a Table<PeerAuthentication>, root: &'a RootNamespaces) -> Self {
         let mut all: Vec<_> = policies.iter().map(|(key, policy)| (key, policy.as_ref())).collect();
         all.sort_by_key(|(key, policy)| (&policy.created, *key));
         Self { all, root }
@@ -71,6 +72,7 @@ impl<'a> PeerPolicies<'a> {
             addresses: Vec::new(),
             labels: Arc::new(labels.clone()),
             inbound_ports: PortSet::all(),
+            node: None,
         };
         self.required(&pod)
     }
@@ -98,8 +100,12 @@ impl<'a> PeerPolicies<'a> {
 
     fn default_mode(&self, pod: &MeshPod) -> PeerMode {
         let of_namespace = |namespace| self.find(namespace, |policy| policy.selector.is_empty());
-        let scopes = [self.workload(pod), of_namespace(&pod.namespace), of_namespace(self.root)];
-        scopes.into_iter().flatten().find_map(|policy| policy.mode).unwrap_or(PeerMode::Permissive)
+        let namespaces = [&pod.namespace].into_iter().chain(self.root.iter());
+        self.workload(pod)
+            .into_iter()
+            .chain(namespaces.filter_map(of_namespace))
+            .find_map(|policy| policy.mode)
+            .unwrap_or(PeerMode::Permissive)
     }
 
     fn find(

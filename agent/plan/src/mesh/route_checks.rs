@@ -9,6 +9,7 @@ mod document;
 mod external_hosts;
 mod gateways;
 mod hidden_rules;
+mod root_namespace;
 mod services;
 #[cfg(test)]
 mod tests;
@@ -18,11 +19,10 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use agent_objects::{
-    FieldPath, GLOBAL_NAMESPACE, GrpcRoute, HttpRoute, IstioGateway, Kind, LocalObjects, ObjectKey,
-    PeerAuthentication, Resource, Table, VirtualService,
+    FieldPath, GrpcRoute, HttpRoute, IstioGateway, Kind, LocalObjects, ObjectKey, Resource, VirtualService,
 };
-use agent_policy::{DestinationRule, Domain, ServiceEntry, ServiceRef};
-use federation_model::{Namespace, ServiceId};
+use agent_policy::{DestinationRule, Domain, RootNamespaces, ServiceEntry, ServiceRef};
+use federation_model::ServiceId;
 
 pub use services::KnownServices;
 
@@ -30,8 +30,8 @@ pub(super) use self::hidden_rules::{includes_path, includes_text};
 
 use self::document::{ROUTE, VIRTUAL_SERVICE};
 use self::services::KnownService;
+use super::external;
 use super::routing::{applied_destination_rules, domains, routing_documents};
-use super::{PeerPolicies, external};
 use crate::ingress::istio::servers;
 use crate::source_state::{Problem, Reason, Severity, Subject};
 
@@ -55,16 +55,15 @@ pub struct RouteFinding {
 /// Checks the documents of a cluster again when they or the services change.
 #[derive(Debug)]
 pub struct RouteChecks {
-    /// The namespace of Isthmus.
-    root: Namespace,
+    root: RootNamespaces,
     /// Only the routing documents.
     objects: LocalObjects,
     services: KnownServices,
 }
 
 impl RouteChecks {
-    /// Without documents. `root` is the namespace of Isthmus.
-    pub fn new(root: Namespace) -> Self {
+    /// Without documents.
+    pub fn new(root: RootNamespaces) -> Self {
         Self { root, objects: LocalObjects::default(), services: KnownServices::default() }
     }
 
@@ -91,9 +90,8 @@ impl RouteChecks {
     }
 }
 
-/// Checks all documents. `namespace` is the one of Isthmus.
-pub fn check(objects: &LocalObjects, services: &KnownServices, namespace: &Namespace) -> Vec<RouteFinding> {
-    let root = namespace.as_str();
+/// Checks all documents.
+pub fn check(objects: &LocalObjects, services: &KnownServices, root: &RootNamespaces) -> Vec<RouteFinding> {
     let entries = external::entries(objects);
     let mut rules = applied_destination_rules(&objects.destination_rules, root);
     rules.extend(entries.iter().filter_map(|(id, entries)| {
@@ -136,26 +134,14 @@ pub fn check(objects: &LocalObjects, services: &KnownServices, namespace: &Names
     for server in servers::by_selector(&objects.istio_gateways).values().flatten() {
         check(&IstioGateway::RESOURCE, server.gateway, &|checker| checker.server(server));
     }
-    access::check(&access::AccessDocuments { objects, root: namespace }, check);
+    access::check(&access::AccessDocuments { objects, root }, check);
+    findings.extend(root_namespace::check(objects, root));
     findings
 }
 
 /// Checks the documents in files. The cluster can have other services.
-pub fn check_files(objects: &LocalObjects) -> Vec<RouteFinding> {
-    let services = KnownServices::in_files(objects);
-    GLOBAL_NAMESPACE.parse().map(|root| check(objects, &services, &root)).unwrap_or_default()
-}
-
-/// Whether PeerAuthentications require mTLS for a port of a pod with these labels.
-pub fn requires_mtls(
-    policies: &Table<PeerAuthentication>,
-    namespace: &str,
-    labels: &BTreeMap<String, String>,
-    port: u16,
-) -> bool {
-    GLOBAL_NAMESPACE.parse().is_ok_and(|root| {
-        PeerPolicies::new(policies, &root).required_by_labels(namespace, labels).contains(port)
-    })
+pub fn check_files(objects: &LocalObjects, root: &RootNamespaces) -> Vec<RouteFinding> {
+    check(objects, &KnownServices::in_files(objects), root)
 }
 
 /// The DestinationRule for each service, with its name.

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use agent_objects::{LocalObjects, ObjectKey, Table};
 use agent_policy::{
-    Clients, DestinationRule, Domain, HttpRoutes, RouteKind, Routing, ServiceRef, ServiceRoutes,
+    Clients, DestinationRule, Domain, HttpRoutes, RootNamespaces, RouteKind, Routing, ServiceRef,
+    ServiceRoutes,
 };
-use federation_model::{Namespace, ServiceId};
+use federation_model::ServiceId;
 
 use super::delegates::with_delegates;
 use super::external;
@@ -34,8 +35,8 @@ pub(super) fn routing_documents(objects: &LocalObjects) -> LocalObjects {
 }
 
 impl RoutingRules {
-    /// The rules of all documents. Converts them only after a change. `root` is the namespace of Isthmus.
-    pub fn update(&mut self, objects: &LocalObjects, root: &Namespace) -> Arc<Routing> {
+    /// The rules of all documents. Converts them only after a change.
+    pub fn update(&mut self, objects: &LocalObjects, root: &RootNamespaces) -> Arc<Routing> {
         let documents = routing_documents(objects);
         if self.documents != documents {
             *self = Self { rules: routing(&documents, root).into(), documents };
@@ -44,9 +45,9 @@ impl RoutingRules {
     }
 }
 
-/// The rules of all documents. Those in the namespace of their service apply to all clients, and so do those in `root`, the
-/// namespace of Isthmus. Others apply only to the clients of their own namespace, and cannot redirect the requests of others.
-fn routing(objects: &LocalObjects, root: &Namespace) -> Routing {
+/// The rules of all documents. Those in the namespace of their service apply to all clients, and so do those in `root`.
+/// Others apply only to the clients of their own namespace, and cannot redirect the requests of others.
+fn routing(objects: &LocalObjects, root: &RootNamespaces) -> Routing {
     let mut routing = Routing::default();
     for (key, service) in &objects.virtual_services {
         let routes = &with_delegates(key, service, &objects.virtual_services);
@@ -60,7 +61,7 @@ fn routing(objects: &LocalObjects, root: &Namespace) -> Routing {
     for (key, service) in services {
         // All clients have the same clusters.
         let parents = service.routes.parents.iter().map(|parent| &parent.service);
-        for parent in parents.filter(|parent| is_for_all(key, parent, root.as_str())) {
+        for parent in parents.filter(|parent| is_for_all(key, parent, root)) {
             for domain in domains(parent).filter(|_| !service.tcp.is_empty()) {
                 let rules = routing.tcp.entry((domain, parent.id.clone())).or_default();
                 rules.extend(service.tcp.iter().cloned());
@@ -82,16 +83,16 @@ fn routing(objects: &LocalObjects, root: &Namespace) -> Routing {
 /// The DestinationRule for each service: the oldest one in the namespace of the service or in `root`.
 pub fn destination_rules(
     rules: &Table<DestinationRule>,
-    root: &Namespace,
+    root: &RootNamespaces,
 ) -> BTreeMap<(Domain, ServiceId), Arc<DestinationRule>> {
-    let rules = applied_destination_rules(rules, root.as_str()).into_iter();
+    let rules = applied_destination_rules(rules, root).into_iter();
     rules.map(|((domain, id), (_, rule))| ((domain, id.clone()), Arc::clone(rule))).collect()
 }
 
 /// The DestinationRule for each service, with its name: the oldest one in the namespace of the service or in `root`.
 pub(super) fn applied_destination_rules<'a>(
     rules: &'a Table<DestinationRule>,
-    root: &str,
+    root: &RootNamespaces,
 ) -> BTreeMap<(Domain, &'a ServiceId), (&'a ObjectKey, &'a Arc<DestinationRule>)> {
     let mut rules: Vec<_> = rules.iter().collect();
     rules.sort_by_key(|(key, rule)| (&rule.created, *key));
@@ -118,12 +119,12 @@ struct Document<'a> {
 
 impl Document<'_> {
     /// Adds the document to each service that it has rules for.
-    fn add_to(&self, routing: &mut Routing, root: &Namespace) {
+    fn add_to(&self, routing: &mut Routing, root: &RootNamespaces) {
         let name: Arc<str> =
             format!("{} {}/{}", self.kind.as_str(), self.key.namespace, self.key.name).into();
         let routes = Arc::new(self.routes.clone());
         for parent in &routes.parents {
-            let is_for_all = is_for_all(self.key, &parent.service, root.as_str());
+            let is_for_all = is_for_all(self.key, &parent.service, root);
             let own = || self.key.namespace.parse().into_iter().collect();
             let clients = if is_for_all { self.clients.clone() } else { Clients::In(own()) };
             for domain in domains(&parent.service) {
@@ -148,8 +149,8 @@ impl Document<'_> {
     }
 }
 
-pub(super) fn is_for_all(document: &ObjectKey, service: &ServiceRef, root: &str) -> bool {
-    [service.id.namespace.as_str(), root].contains(&&*document.namespace)
+pub(super) fn is_for_all(document: &ObjectKey, service: &ServiceRef, root: &RootNamespaces) -> bool {
+    *document.namespace == *service.id.namespace.as_str() || root.contains(&document.namespace)
 }
 
 /// The domains of the clusterset in which a document means the service.

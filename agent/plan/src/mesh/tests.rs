@@ -93,6 +93,7 @@ fn key(text: &str) -> ObjectKey {
 
 fn pod() -> MeshPod {
     MeshPod {
+        node: None,
         namespace: "demo".parse().unwrap(),
         service_account: "web".to_owned(),
         addresses: vec!["10.1.0.2".parse().unwrap()],
@@ -166,6 +167,7 @@ fn gateways_forward_to_sidecars_after_clients_know_their_identities() {
     };
     let view = |addresses: &[&str]| {
         let own = LocalExport {
+            sidecars: [].into(),
             export: Arc::new(federation_model::testing::export("east", "demo/web")),
             backends: addresses.iter().map(|address| backend(address)).collect(),
             gateways_forward: false,
@@ -195,8 +197,9 @@ fn gateways_forward_to_sidecars_after_clients_know_their_identities() {
         (identities, own.gateways_forward, next.map(|next| next.0))
     };
     let (sidecar, other) = ("10.1.0.2:8080", "10.1.0.9:8080");
-    assert_eq!(apply(&[sidecar, other], &objects, 0), (0, false, None), "one endpoint has no sidecar");
+    assert_eq!(apply(&[sidecar], &objects, 0), (2, true, None), "a restarted agent continues to forward");
     assert_eq!(apply(&[], &objects, 0), (0, false, None));
+    assert_eq!(apply(&[sidecar, other], &objects, 0), (0, false, None), "one endpoint has no sidecar");
     // The identities of the gateway and of the sidecar.
     assert_eq!(apply(&[sidecar], &objects, 1_000), (2, false, Some(11_000)));
     assert_eq!(apply(&[sidecar], &objects, 11_000), (2, true, None));

@@ -30,9 +30,19 @@ pub(super) fn local(own: &LocalExport, port: &ServicePort, context: &PlanContext
         }
         _ => Some(Via::Plain),
     };
-    let Some(via) = via else { return Vec::new() };
-    let target = |address| Target { address, weight: 1, cluster: context.cluster.clone(), via: via.clone() };
-    ready.into_iter().map(target).collect()
+    let target = |address| {
+        let via = match own.sidecars.get(&address) {
+            // Also if other endpoints have no sidecar: the client keeps the identity that it has under the name of the Service.
+            Some(id) if via == Some(Via::Plain) && port.protocol == Protocol::Tcp => Via::Mtls {
+                sni: ServicePortId { service: own.export.service.clone(), port: port.port }.sni(),
+                trust_domain: id.trust_domain().clone(),
+                expect: ExpectedPeer::OneOf(BTreeSet::from([id.clone()])),
+            },
+            _ => via.clone()?,
+        };
+        Some(Target { address, weight: 1, cluster: context.cluster.clone(), via })
+    };
+    ready.into_iter().filter_map(target).collect()
 }
 
 /// The gateways of another cluster, with their weights. None if all identities that they may have are revoked: Envoy
@@ -100,5 +110,5 @@ fn mtls(
 
 /// The identity of the gateways of a trust domain. Never `None`: the path is valid, and every domain is short enough.
 pub(crate) fn gateway_id(domain: &TrustDomain) -> Option<SpiffeId> {
-    format!("spiffe://{domain}/isthmus/gateway").parse().ok()
+    format!("spiffe://{domain}{}", SpiffeId::GATEWAY_PATH).parse().ok()
 }

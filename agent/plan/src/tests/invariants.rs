@@ -108,6 +108,7 @@ pub(super) fn views(offers: &[Offer], joined: &[bool], alive: &[bool]) -> (Feder
             local.exports.insert(
                 export.service.clone(),
                 Arc::new(LocalExport {
+                    sidecars: [].into(),
                     gateways_forward: export.mtls.is_end_to_end(),
                     export: Arc::new(export),
                     backends,

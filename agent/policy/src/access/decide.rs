@@ -1,15 +1,13 @@
 //! What policies decide about a call, without an Envoy.
 
+use std::net::IpAddr;
 use std::num::NonZeroU16;
 
-use federation_model::client_rules::all_true;
 use federation_model::{Namespace, SpiffeId, TrustDomain};
 
-use super::{AccessPolicies, AccessPolicy, AccessRule, Attribute, Condition, Effect, Glob, PolicyTarget};
+use super::evaluate::Evaluator;
+use super::{AMBIGUOUS_PATH, AccessPolicies, AccessPolicy, Attribute, Condition, Effect, PolicyTarget};
 use crate::{Pattern, Request, Text};
-
-/// Paths that an application could read as another one: with empty or dot segments, backslashes, or such characters encoded.
-pub const AMBIGUOUS_PATH: &str = r"(?i).*(//|/\.\.?(/|$)|\\|%2e|%2f|%5c).*";
 
 /// A call, as far as policies look at it.
 #[derive(Debug, Clone, Copy)]
@@ -20,6 +18,26 @@ pub struct Call<'a> {
     pub port: NonZeroU16,
     /// What the client sends.
     pub sent: Sent<'a>,
+    /// What else is known.
+    pub connection: Connection<'a>,
+}
+
+impl Call<'_> {
+    /// Whether the client sends plaintext, directly or to an east-west gateway of the trust domain `own`.
+    pub fn is_plaintext(&self, own: &TrustDomain) -> bool {
+        self.client.is_none_or(|client| client.is_gateway() && client.trust_domain() == own)
+    }
+}
+
+/// Attributes of a connection. `None`: not known.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Connection<'a> {
+    /// The address of the client.
+    pub source: Option<IpAddr>,
+    /// The address of the workload.
+    pub destination: Option<IpAddr>,
+    /// The SNI; empty without one.
+    pub server_name: Option<&'a str>,
 }
 
 /// What a client sends.
@@ -62,14 +80,17 @@ impl AccessPolicies {
         own: &TrustDomain,
         call: Call<'_>,
     ) -> Decision {
-        let evaluator = |grants| Evaluator { own, grants, call };
+        let is_sidecar = matches!(workload, PolicyTarget::Pod(_));
+        let evaluator = |grants| Evaluator { own, grants, is_sidecar, call };
+        // An authorizer decides only about requests.
+        let can_ask = |name: &str| self.authorizers.contains_key(name) && !matches!(call.sent, Sent::Tcp);
         let decisions = [&self.rules, &self.shared].map(|policies| {
             let Some(policies) = self.of(policies, namespace, workload) else {
                 let reason = "the labels of the pod are not known yet".to_owned();
                 return Decision { verdict: Verdict::Refused, reason };
             };
             let is_enforced = |(.., policy): &(&str, &str, &AccessPolicy)| !policy.is_dry_run;
-            decide(&policies.into_iter().filter(is_enforced).collect::<Vec<_>>(), call, evaluator)
+            decide(&policies.into_iter().filter(is_enforced).collect::<Vec<_>>(), call, evaluator, can_ask)
         });
         // Both must allow it.
         let [local, shared] = decisions;
@@ -84,13 +105,14 @@ fn decide<'a>(
     policies: &[(&str, &str, &AccessPolicy)],
     call: Call<'a>,
     evaluator: impl Fn(bool) -> Evaluator<'a>,
+    can_ask: impl Fn(&str) -> bool,
 ) -> Decision {
     let decision = |verdict, reason: String| Decision { verdict, reason };
     if let Sent::Request(request) = call.sent
         && policies.iter().any(|(.., policy)| policy.effect != Effect::Log && policy.has_paths())
         && is_ambiguous(&request.path)
     {
-        let reason = "the path can be read in two ways, and rules depend on paths".to_owned();
+        let reason = "the path has a dot segment or a zero byte, and rules depend on paths".to_owned();
         return decision(Verdict::Refused, reason);
     }
     let mut undecided = None;
@@ -103,6 +125,9 @@ fn decide<'a>(
                 (Effect::Log, _) | (_, Some(false)) => {}
                 (Effect::Deny, Some(true)) => return decision(Verdict::Refused, name()),
                 (Effect::Deny, None) => drop(undecided.get_or_insert_with(name)),
+                (Effect::Ask(authorizer), Some(true)) if !can_ask(authorizer) => {
+                    return decision(Verdict::Refused, format!("{}: {authorizer} cannot decide", name()));
+                }
                 (Effect::Ask(authorizer), _) => {
                     undecided.get_or_insert_with(|| format!("{}: {authorizer} decides", name()));
                 }
@@ -141,8 +166,17 @@ impl Attribute {
 impl AccessPolicy {
     /// Whether a rule depends on paths.
     pub fn has_paths(&self) -> bool {
-        let conditions = self.rules.iter().flat_map(|rule| rule.to.iter().flatten().chain(&rule.when));
-        conditions.into_iter().any(|condition| matches!(condition.attribute, Attribute::Path(_)))
+        self.conditions().any(|condition| matches!(condition.attribute, Attribute::Path(_)))
+    }
+
+    /// Whether its effect depends on HTTP requests.
+    pub fn is_about_requests(&self) -> bool {
+        matches!(self.effect, Effect::Ask(_))
+            || self.conditions().any(|condition| condition.attribute.is_about_requests())
+    }
+
+    fn conditions(&self) -> impl Iterator<Item = &Condition> {
+        self.rules.iter().flat_map(|rule| rule.from.iter().chain(&rule.to).flatten().chain(&rule.when))
     }
 }
 
@@ -150,79 +184,15 @@ fn is_ambiguous(path: &str) -> bool {
     Text::Regex(Pattern::trusted(AMBIGUOUS_PATH.to_owned())).matches(path)
 }
 
-/// Conditions are true, false, or not known.
-struct Evaluator<'a> {
-    own: &'a TrustDomain,
-    grants: bool,
-    call: Call<'a>,
-}
-
-fn any(values: impl IntoIterator<Item = Option<bool>>) -> Option<bool> {
-    all_true(values.into_iter().map(|value| value.map(|value| !value))).map(|value| !value)
-}
-
-impl Evaluator<'_> {
-    fn rule(&self, rule: &AccessRule) -> Option<bool> {
-        let conditions =
-            |conditions: &[Condition]| all_true(conditions.iter().map(|one| self.condition(one)));
-        let one_of = |entries: &[Vec<Condition>]| {
-            if entries.is_empty() { Some(true) } else { any(entries.iter().map(|entry| conditions(entry))) }
-        };
-        all_true([one_of(&rule.from), one_of(&rule.to), conditions(&rule.when)])
-    }
-
-    fn condition(&self, Condition { attribute, is_negated }: &Condition) -> Option<bool> {
-        if attribute.is_about_requests() && matches!(self.call.sent, Sent::Tcp) {
-            return Some(!self.grants);
-        }
-        self.attribute(attribute, self.grants != *is_negated).map(|matches| matches != *is_negated)
-    }
-
-    fn attribute(&self, attribute: &Attribute, grants: bool) -> Option<bool> {
-        let request = match self.call.sent {
-            Sent::Request(request) => Some(request),
-            Sent::Any | Sent::Tcp => None,
-        };
-        let globs = |globs: &[Glob], text: &str| Some(globs.iter().any(|glob| glob.matches(text)));
-        match attribute {
-            Attribute::Identity(ids) => Some(
-                self.call
-                    .client
-                    .is_some_and(|client| ids.iter().any(|id| id.includes(client, self.own, grants))),
-            ),
-            Attribute::Port(ports) => Some(ports.contains(&self.call.port)),
-            Attribute::Host(hosts) => {
-                let host = request?.authority.to_ascii_lowercase();
-                let is_port = |port: &str| port.bytes().all(|byte| byte.is_ascii_digit());
-                let host =
-                    host.rsplit_once(':').filter(|(_, port)| is_port(port)).map_or(&*host, |(host, _)| host);
-                Some(hosts.iter().any(|glob| glob.to_lowercase().matches(host)))
-            }
-            Attribute::Method(methods) => globs(methods, &request?.method),
-            Attribute::Path(paths) => {
-                let path = &request?.path;
-                Some(paths.iter().any(|condition| condition.matches(path)))
-            }
-            Attribute::Header(name, values) => match request?.headers.get(name) {
-                Some(value) => globs(values, value),
-                None => Some(false),
-            },
-            Attribute::Address(_)
-            | Attribute::ForwardedAddress(_)
-            | Attribute::Destination(_)
-            | Attribute::ServerName(_)
-            | Attribute::TokenSubject(_)
-            | Attribute::Claim(..) => None,
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
+    use std::time::Duration;
+
+    use federation_model::data_plane::ServicePortId;
 
     use super::*;
-    use crate::{ClientIdentity, Selection};
+    use crate::{AccessRule, Authorizer, AuthorizerProtocol, ClientIdentity, Glob, Selection};
 
     fn policies(all: Vec<(Effect, Vec<Attribute>)>) -> AccessPolicies {
         let policy = |(index, (effect, conditions)): (usize, (Effect, Vec<Attribute>))| {
@@ -234,7 +204,14 @@ mod tests {
             (format!("p{index}").into(), Arc::new(policy))
         };
         let of_shop = all.into_iter().enumerate().map(policy).collect();
-        AccessPolicies { rules: [("shop".into(), of_shop)].into(), ..AccessPolicies::default() }
+        let opa = Authorizer {
+            service: ServicePortId { service: "opa/opa".parse().unwrap(), port: NonZeroU16::MIN },
+            protocol: AuthorizerProtocol::Grpc,
+            timeout: Duration::ZERO,
+            allows_on_failure: false,
+        };
+        let authorizers = Arc::new([("opa".to_owned(), opa)].into());
+        AccessPolicies { rules: [("shop".into(), of_shop)].into(), authorizers, ..AccessPolicies::default() }
     }
 
     #[test]
@@ -265,11 +242,17 @@ mod tests {
             ),
             (vec![(Effect::Allow, vec![claim])], Sent::Request(&request), (Verdict::Depends, "p0, rule 1")),
             (vec![(ask, vec![web()])], Sent::Any, (Verdict::Depends, "opa decides")),
+            (vec![(Effect::Ask("unknown".to_owned()), vec![])], Sent::Any, (Verdict::Refused, "")),
             (vec![(Effect::Log, vec![])], Sent::Any, (Verdict::Allowed, "no policy refuses it")),
         ] {
             let (shop, own) = ("shop".parse().unwrap(), "east.lab".parse().unwrap());
             let client = "spiffe://east.lab/ns/web/sa/web".parse().unwrap();
-            let call = Call { client: Some(&client), port: NonZeroU16::MIN, sent };
+            let call = Call {
+                connection: Connection::default(),
+                client: Some(&client),
+                port: NonZeroU16::MIN,
+                sent,
+            };
             let policies = policies(rules);
             let decision = policies.decide(&shop, PolicyTarget::Pod(None), &own, call);
             assert_eq!(decision.verdict, expected.0, "{policies:?} {sent:?}");

@@ -49,6 +49,9 @@ pub enum LimitScope {
 }
 
 impl Selective for LimitPolicy {
+    // A request would count twice: at the gateway, and at the pod.
+    const COVERS_GATEWAYS: bool = false;
+
     fn selection(&self) -> &Selection {
         &self.selection
     }

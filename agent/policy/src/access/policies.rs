@@ -7,6 +7,7 @@ use federation_model::Namespace;
 use serde::{Deserialize, Serialize};
 
 use super::{AccessPolicy, Authorizer, LimitPolicy, TokenPolicy};
+use crate::RootNamespaces;
 
 /// Policies by their namespace and name.
 pub type ByNamespace<T> = BTreeMap<Arc<str>, BTreeMap<Arc<str>, Arc<T>>>;
@@ -24,6 +25,9 @@ pub enum Selection {
 pub trait Selective {
     /// What it applies to.
     fn selection(&self) -> &Selection;
+
+    /// Whether it also applies to ingress gateways if it has no selector.
+    const COVERS_GATEWAYS: bool = true;
 }
 
 /// What an Envoy works for.
@@ -31,15 +35,37 @@ pub trait Selective {
 pub enum PolicyTarget<'a> {
     /// A pod with these labels. `None`: they are not known yet.
     Pod(Option<&'a BTreeMap<String, String>>),
-    /// The Gateway with this name. Istio's have their [labels](gateway_labels) instead.
-    Gateway(&'a str),
+    /// An ingress gateway.
+    Gateway(&'a GatewayTarget),
+}
+
+/// An ingress gateway, as policies select it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct GatewayTarget {
+    name: String,
+    labels: BTreeMap<String, String>,
+}
+
+impl GatewayTarget {
+    /// A gateway with the labels that its pods would have in Istio, and `labels`. The name of an Istio Gateway is its
+    /// [selector](gateway_labels).
+    pub fn new(name: &str, mut labels: BTreeMap<String, String>) -> Self {
+        let selector = name.split(',').filter_map(|label| label.split_once('='));
+        let names =
+            ["gateway.networking.k8s.io/gateway-name", "istio.io/gateway-name"].map(|key| (key, name));
+        labels.extend(selector.chain(names).map(|(key, value)| (key.to_owned(), value.to_owned())));
+        if let Some(app) = labels.get("istio").map(|name| format!("istio-{name}")) {
+            labels.entry("app".to_owned()).or_insert(app);
+        }
+        Self { name: name.to_owned(), labels }
+    }
 }
 
 /// What sidecars and Gateways check about requests.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AccessPolicies {
-    /// The namespace whose policies apply to all namespaces.
-    pub root: String,
+    /// The namespaces whose policies apply to all namespaces.
+    pub root: RootNamespaces,
     /// Who may call.
     pub rules: ByNamespace<AccessPolicy>,
     /// Those of other clusters. Where they allow clients, they do not replace the ones in `rules`: both must allow them.
@@ -85,13 +111,10 @@ impl Selection {
             (Self::Pods(selector), PolicyTarget::Pod(labels)) => {
                 labels.map(|labels| selector.iter().all(|(key, value)| labels.get(key) == Some(value)))
             }
-            // A policy for all pods does not apply to Gateways.
-            (Self::Pods(selector), PolicyTarget::Gateway(name)) => {
-                let selected = gateway_labels(selector);
-                let is_own = |label: &str| name.split(',').any(|own| own == label);
-                Some(!selector.is_empty() && selected.split(',').all(is_own))
+            (Self::Pods(_), PolicyTarget::Gateway(gateway)) => {
+                self.includes(PolicyTarget::Pod(Some(&gateway.labels)))
             }
-            (Self::Gateways(names), PolicyTarget::Gateway(name)) => Some(names.iter().any(|own| own == name)),
+            (Self::Gateways(names), PolicyTarget::Gateway(gateway)) => Some(names.contains(&gateway.name)),
             _ => Some(false),
         }
     }
@@ -106,14 +129,17 @@ impl AccessPolicies {
         namespace: &'a Namespace,
         workload: PolicyTarget<'_>,
     ) -> Option<Vec<(&'a str, &'a str, &'a T)>> {
-        let own = Some(namespace.as_str()).filter(|own| *own != self.root);
-        let all = [Some(self.root.as_str()), own].into_iter().flatten().flat_map(|namespace| {
+        let needs_selector = !T::COVERS_GATEWAYS && matches!(workload, PolicyTarget::Gateway(_));
+        let all = self.root.with(namespace).flat_map(|namespace| {
             let policies = policies.get(namespace).into_iter().flatten();
             policies.map(move |(name, policy)| (namespace, name.as_ref(), policy.as_ref()))
         });
         let mut applying = Vec::new();
         for policy in all {
-            if policy.2.selection().includes(workload)? {
+            let selection = policy.2.selection();
+            if selection.includes(workload)?
+                && !(needs_selector && selection.labels().is_some_and(BTreeMap::is_empty))
+            {
                 applying.push(policy);
             }
         }
@@ -154,7 +180,8 @@ mod tests {
             ("shop".into(), shop.map(|(name, policy)| (name.into(), policy)).into()),
             ("other".into(), [("x".into(), pods(&[]))].into()),
         ];
-        let policies = AccessPolicies { root: "mesh".to_owned(), rules: rules.into(), ..Default::default() };
+        let policies =
+            AccessPolicies { root: "mesh".parse().unwrap(), rules: rules.into(), ..Default::default() };
         let of = |namespace: &str, workload| {
             let namespace = namespace.parse().unwrap();
             let found = policies.of(&policies.rules, &namespace, workload)?;
@@ -165,16 +192,20 @@ mod tests {
         assert_eq!(of("shop", PolicyTarget::Pod(None)), None);
         assert_eq!(of("other", PolicyTarget::Pod(None)).as_deref(), Some("all x"));
         assert_eq!(of("mesh", PolicyTarget::Pod(Some(&cart))).as_deref(), Some("all"));
-        assert_eq!(of("shop", PolicyTarget::Gateway("edge")).as_deref(), Some("edge"));
+        assert_eq!(
+            of("shop", PolicyTarget::Gateway(&GatewayTarget::new("edge", [].into()))).as_deref(),
+            Some("all edge every")
+        );
         for (selector, expected) in [
             (vec![("istio", "ingressgateway")], true),
             (vec![("app", "istio-ingressgateway")], true),
             (vec![("istio", "egressgateway")], false),
             (vec![("istio", "ingressgateway"), ("zone", "a")], false),
-            (vec![], false),
+            (vec![], true),
         ] {
             let selection = Selection::Pods(labels(&selector));
-            let target = PolicyTarget::Gateway("istio=ingressgateway,team=web");
+            let gateway = GatewayTarget::new("istio=ingressgateway,team=web", [].into());
+            let target = PolicyTarget::Gateway(&gateway);
             assert_eq!(selection.includes(target), Some(expected), "{selector:?}");
         }
     }

@@ -5,16 +5,18 @@
 
 mod ask;
 mod condition;
-mod identity;
+pub(super) mod gate;
+pub(super) mod identity;
 mod limits;
 mod log;
+pub(super) mod logic;
 mod rules;
 mod tokens;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use agent_envoy_api::envoy::config::core::v3::{ExtensionConfigSource, TypedExtensionConfig};
+use agent_envoy_api::envoy::config::core::v3::TypedExtensionConfig;
 use agent_envoy_api::envoy::config::listener::v3 as lds;
 use agent_envoy_api::envoy::extensions::filters::http::ext_authz::v3::ExtAuthz;
 use agent_envoy_api::envoy::extensions::filters::http::jwt_authn::v3::JwtAuthentication;
@@ -23,17 +25,20 @@ use agent_envoy_api::envoy::extensions::filters::http::ratelimit::v3::RateLimit;
 use agent_envoy_api::envoy::extensions::filters::http::rbac::v3::Rbac as HttpFilter;
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3 as hcm;
 use agent_envoy_api::envoy::extensions::filters::network::rbac::v3::Rbac as TcpFilter;
+use agent_envoy_api::envoy::extensions::filters::network::set_filter_state::v3::Config as Gate;
 use agent_policy::{AccessPolicies, AccessPolicy, LimitPolicy, PolicyTarget, TokenPolicy};
 use federation_model::data_plane::ServicePortId;
 use federation_model::{Namespace, TrustDomain};
 use prost::Name;
 
+use self::gate::{Stage, gate};
 use self::rules::Filters;
+use super::http;
 use super::listener::discovered;
-use super::messages::{ads, extension};
+use super::messages::extension;
 use crate::resource::{ByName, Resource};
 
-pub(super) use self::log::{audit_log, plain_text_log};
+pub(super) use self::log::{audit_log, open_connection_log, plain_text_log};
 
 /// The name of a filter, and the types that its configuration can have.
 type FilterTypes = (&'static str, &'static [fn() -> String]);
@@ -65,26 +70,20 @@ const TCP: [&str; 4] = ["access_log_tcp", "access_deny_tcp", "access_allow_tcp",
 
 /// The filters for HTTP connections.
 pub(super) fn http_filters() -> impl Iterator<Item = hcm::HttpFilter> {
-    HTTP.into_iter().map(|(name, types)| {
-        let type_urls = types.iter().map(|type_url| type_url()).collect();
-        let source = ExtensionConfigSource { config_source: Some(ads()), type_urls };
-        hcm::HttpFilter {
-            name: name.to_owned(),
-            config_type: Some(hcm::http_filter::ConfigType::ConfigDiscovery(source)),
-            ..hcm::HttpFilter::default()
-        }
-    })
+    HTTP.into_iter()
+        .map(|(name, types)| http::discovered(name, types.iter().map(|type_url| type_url()).collect()))
 }
 
-/// The filters for other connections.
-pub(super) fn tcp_filters() -> impl Iterator<Item = lds::Filter> {
-    TCP.into_iter().map(discovered::<TcpFilter>)
+/// The filters for other connections, whose client is known at `stage`.
+pub(super) fn tcp_filters(stage: Stage) -> impl Iterator<Item = lds::Filter> {
+    TCP.into_iter().map(discovered::<TcpFilter>).chain([discovered::<Gate>(gate_name(stage))])
 }
 
-/// Changes with the rules for other connections than HTTP.
-pub(super) fn tcp_version(filters: &ByName) -> String {
-    let version = |name| filters.get(name).map_or("", |filter| &*filter.version);
-    TCP.into_iter().skip(1).map(version).collect::<Vec<_>>().join(" ")
+fn gate_name(stage: Stage) -> &'static str {
+    match stage {
+        Stage::Accept => "access_gate",
+        Stage::Handshake => "access_gate_tls",
+    }
 }
 
 /// A policy with its namespace and name.
@@ -183,11 +182,18 @@ fn filters(filters: Filters) -> ByName {
         optional(COMMON_LIMITS, common_limits.as_ref()),
         optional(STRICT_LIMITS, strict_limits.as_ref()),
     ];
+    let enforced = [&deny, &allow, &shared].map(|filter| filter.tcp.rules.as_ref());
+    let gates = [Stage::Accept, Stage::Handshake]
+        .map(|stage| extension(gate_name(stage), &gate(stage, enforced.into_iter().flatten())));
     let tcp: [TcpFilter; TCP.len()] = [log.tcp, deny.tcp, allow.tcp, shared.tcp];
     let tcp = TCP.into_iter().zip(tcp).map(|(name, filter)| extension(name, &filter));
     let http = [(LOG, log.http), (DENY, deny.http), (ALLOW, allow.http), (SHARED, shared.http)];
     let http = http.into_iter().map(|(name, filter)| extension(name, &filter));
-    let all = http.chain(tcp).chain(optional).chain([extension(TOKENS, &tokens), extension(LIMITS, &limits)]);
+    let all = http
+        .chain(tcp)
+        .chain(gates)
+        .chain(optional)
+        .chain([extension(TOKENS, &tokens), extension(LIMITS, &limits)]);
     all.map(|filter| (filter.name.clone(), Resource::new(&filter))).collect()
 }
 

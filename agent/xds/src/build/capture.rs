@@ -8,10 +8,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use agent_envoy_api::envoy::config::cluster::v3 as cds;
-use agent_envoy_api::envoy::config::common::mutation_rules::v3 as mutation;
 use agent_envoy_api::envoy::config::core::v3::{
-    Address, BindConfig, HeaderValue, HeaderValueOption, SocketOption, TrafficDirection,
-    address::Address as Kind, header_value_option::HeaderAppendAction, socket_option,
+    Address, BindConfig, SocketOption, TrafficDirection, address::Address as Kind, socket_option,
 };
 use agent_envoy_api::envoy::config::listener::v3 as lds;
 use agent_envoy_api::envoy::config::route::v3 as rds;
@@ -20,19 +18,19 @@ use agent_envoy_api::envoy::extensions::filters::listener::http_inspector::v3::H
 use agent_envoy_api::envoy::extensions::filters::listener::original_dst::v3::OriginalDst;
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3 as hcm;
 use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::{TcpProxy, tcp_proxy};
-use agent_envoy_api::envoy::extensions::http::early_header_mutation::header_mutation::v3::HeaderMutation;
 use agent_envoy_api::envoy::r#type::v3::Int32Range;
 use agent_policy::{ConnectionLimits, HashKey};
-use federation_model::data_plane::AppProtocol;
+use federation_model::data_plane::{AppProtocol, HTTP_DETECTION};
 use federation_model::sidecars::OutboundTrafficPolicy;
 use lds::listener_filter_chain_match_predicate::{MatchSet, Rule as PortRule};
 use prost::{Message, Name};
 use rds::route_action::ClusterSpecifier;
 
-use super::destination::Unknown;
+use super::destination::{Protocol, Unknown};
+use super::http::mutation::{self, HeaderAppendAction};
 use super::listener::{filter, forward_to, tcp_proxy as forward};
-use super::messages::{address, ads, any, duration, extension};
-use super::{destination, external, filter_state, http, http_rules, route};
+use super::messages::{KEEPALIVE, address, ads, any, duration};
+use super::{destination, external, filter_state, http, http_rules, route, tls};
 
 /// The port to which outgoing connections of a pod are redirected.
 pub const OUTBOUND_PORT: u16 = 15_001;
@@ -55,8 +53,6 @@ const ROUTES: &str = "outbound";
 pub(super) const MAX_RESPONSE: u32 = 64 * 1024;
 /// How long Envoy waits for the cluster of a new destination.
 const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long the first bytes of a client decide whether it speaks HTTP. After that, the connection is forwarded as TCP.
-const HTTP_DETECTION: Duration = Duration::from_millis(100);
 /// Ports on which the server speaks first: FTP, SSH, SMTP, POP3, IMAP, MySQL, NATS. The list is fixed, because Envoy replaces
 /// the listener if it changes, and closes all connections of the old one.
 const SERVER_FIRST: [u16; 9] = [21, 22, 25, 110, 143, 587, 3306, 4222, 33060];
@@ -64,7 +60,7 @@ const SERVER_FIRST: [u16; 9] = [21, 22, 25, 110, 143, 587, 3306, 4222, 33060];
 /// The listener for connections of the application. `ports` are the services of the mesh, and `pods` the ranges of its
 /// pods.
 pub(super) fn outbound(
-    ports: &[(SocketAddr, AppProtocol)],
+    ports: &[(SocketAddr, Protocol)],
     pods: &BTreeSet<(IpAddr, u32)>,
     unknown: &Unknown,
     others: OutboundTrafficPolicy,
@@ -75,8 +71,14 @@ pub(super) fn outbound(
         (!unknown.tls.is_empty()).then(|| chain(external::TLS, vec![external::to_cluster(external::TLS)])),
         (!unknown.allowed.is_empty()).then(|| to_others(OutboundTrafficPolicy::AllowAny)),
     ];
-    let of_services =
-        [chain(destination::HTTP, http_filters(DESTINATION)), chain(destination::TCP, tcp_filters())];
+    let of_services = [
+        chain(destination::HTTP, http_filters(DESTINATION)),
+        chain(destination::TCP, tcp_filters()),
+        chain(
+            destination::IMPORTED_TCP,
+            [vec![filter_state::alpn(&tls::ALPN_UPSTREAM)], tcp_filters()].concat(),
+        ),
+    ];
     lds::Listener {
         name: "outbound".to_owned(),
         address: Some(any_address(OUTBOUND_PORT, ipv6)),
@@ -93,6 +95,7 @@ pub(super) fn outbound(
         filter_chains: of_services.into_iter().chain(of_hosts.into_iter().flatten()).collect(),
         default_filter_chain: Some(to_others(others)),
         traffic_direction: TrafficDirection::Outbound.into(),
+        tcp_keepalive: Some(KEEPALIVE),
         ..lds::Listener::default()
     }
 }
@@ -127,6 +130,7 @@ pub(super) fn clusters() -> [cds::Cluster; 2] {
         lb_policy: cds::cluster::LbPolicy::ClusterProvided.into(),
         connect_timeout: Some(duration(Duration::from_secs(10))),
         circuit_breakers: Some(super::cluster::disabled_circuit_breakers()),
+        upstream_connection_options: Some(super::cluster::tcp_keepalive(false)),
         upstream_bind_config: (!socket_options.is_empty()).then_some(BindConfig { socket_options }),
         typed_extension_protocol_options: super::cluster::protocol(
             AppProtocol::Undeclared,
@@ -167,22 +171,17 @@ pub(super) fn host_name(name: &str) -> String {
 
 /// `selector` selects the virtual host.
 fn http_filters(selector: &str) -> Vec<lds::Filter> {
-    let destination = HeaderValueOption {
-        header: Some(HeaderValue { key: DESTINATION_HEADER.to_owned(), value: selector.to_owned() }),
-        append_action: HeaderAppendAction::OverwriteIfExistsOrAdd.into(),
-    };
-    let destination =
-        mutation::HeaderMutation { action: Some(mutation::header_mutation::Action::Append(destination)) };
+    let destination = mutation::set(DESTINATION_HEADER, selector, HeaderAppendAction::OverwriteIfExistsOrAdd);
     let manager = hcm::HttpConnectionManager {
         route_specifier: Some(hcm::http_connection_manager::RouteSpecifier::Rds(hcm::Rds {
             config_source: Some(ads()),
             route_config_name: ROUTES.to_owned(),
         })),
-        early_header_mutation_extensions: vec![extension(
-            "envoy.http.early_header_mutation.header_mutation",
-            &HeaderMutation { mutations: vec![destination] },
-        )],
-        ..http::manager("outbound", http_rules::filters().into_iter().chain([await_cluster()]).collect())
+        ..http::manager(
+            "outbound",
+            vec![destination],
+            http_rules::filters().into_iter().chain([await_cluster()]).collect(),
+        )
     };
     vec![filter_state::client(), filter("envoy.filters.network.http_connection_manager", &manager)]
 }

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use agent_envoy_api::envoy::config::cluster::v3 as cds;
 use agent_envoy_api::envoy::config::core::v3::{
-    BindConfig, Http2ProtocolOptions, HttpProtocolOptions as CommonHttpProtocolOptions, KeepaliveSettings,
-    SocketOption, TcpKeepalive, socket_option,
+    BindConfig, HttpProtocolOptions as CommonHttpProtocolOptions, SocketOption, TcpKeepalive, socket_option,
 };
 use agent_envoy_api::envoy::extensions::upstreams::http::v3::{HttpProtocolOptions, http_protocol_options};
 use agent_envoy_api::envoy::r#type::v3::Percent;
@@ -16,18 +15,20 @@ use federation_model::data_plane::{AppProtocol, EgressListener, ServicePortId};
 use http_protocol_options::UpstreamProtocolOptions::{ExplicitHttpConfig, UseDownstreamProtocolConfig};
 use http_protocol_options::explicit_http_config::ProtocolConfig;
 
-use super::http::http1_options;
-use super::messages::{ads, any, duration, struct_of};
+use super::http::{MAX_HEADERS, MAX_HEADERS_KB, http1_options, http2_options};
+use super::messages::{KEEPALIVE, ads, any, duration, struct_of};
 use super::tls;
 
-/// Interval and timeout of HTTP/2 pings. Envoy closes a connection without a response, so that requests can go to
-/// another gateway.
-const PING: Duration = Duration::from_secs(2);
+/// Minimum connect timeout, except where a short one speeds up a failover. A busy server needs a retransmitted SYN, which takes 1 s,
+/// or some seconds for many TLS handshakes.
+const MIN_CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time after which the kernel closes a connection whose data is not acknowledged, in milliseconds.
 const USER_TIMEOUT_MS: i64 = 10_000;
 /// Time until an idle HTTP/1.1 connection is closed. It is shorter than the 5 s after which many servers close theirs:
 /// a request that is sent at that moment would fail, and Envoy could not retry it.
-const HTTP1_IDLE_TIMEOUT: Duration = Duration::from_secs(4);
+const GATEWAY_IDLE_TIMEOUT: Duration = Duration::from_secs(4);
+/// The same where a new connection is cheap. Gunicorn closes idle connections after 2 s.
+const IDLE_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Requests per HTTP/2 connection to a gateway, which selects one endpoint per connection. A new connection can reach
 /// another endpoint, also a new one.
 const MAX_HTTP2_REQUESTS: u32 = 50;
@@ -59,6 +60,9 @@ pub(super) fn service(
 ) -> cds::Cluster {
     let modes = tls::modes(port);
     let mtls = |mode| tls::upstream(mode, alpn);
+    let can_fail_over = behind_gateway && port.targets().nth(1).is_some();
+    let connect_timeout =
+        if can_fail_over { port.connect_timeout } else { port.connect_timeout.max(MIN_CONNECT_TIMEOUT) };
     let socket_match = |name: &str, socket| cds::cluster::TransportSocketMatch {
         name: name.to_owned(),
         r#match: Some(struct_of(tls::MATCH_KEY, name)),
@@ -75,7 +79,7 @@ pub(super) fn service(
             eds_config: Some(ads()),
             ..cds::cluster::EdsClusterConfig::default()
         }),
-        connect_timeout: Some(duration(port.connect_timeout)),
+        connect_timeout: Some(duration(connect_timeout)),
         transport_socket_matches: matches,
         // An endpoint without a match uses mTLS, never plain text.
         transport_socket: modes.values().next().map(mtls),
@@ -83,8 +87,8 @@ pub(super) fn service(
         preconnect_policy: (port.app == AppProtocol::Http2 && behind_gateway).then_some(
             cds::cluster::PreconnectPolicy { per_upstream_preconnect_ratio: Some(HTTP2_PRECONNECT_RATIO) },
         ),
-        upstream_connection_options: Some(tcp_keepalive()),
-        upstream_bind_config: Some(user_timeout()),
+        upstream_connection_options: Some(tcp_keepalive(can_fail_over)),
+        upstream_bind_config: (port.app == AppProtocol::Http2 && behind_gateway).then(user_timeout),
         lb_policy: if port.sticky { LbPolicy::Maglev } else { LbPolicy::RoundRobin }.into(),
         outlier_detection: Some(outlier_detection()),
         circuit_breakers: Some(disabled_circuit_breakers()),
@@ -135,18 +139,15 @@ fn outlier_detection() -> cds::OutlierDetection {
     }
 }
 
-/// Detects a dead connection on which nothing is sent.
-fn tcp_keepalive() -> cds::UpstreamConnectionOptions {
-    cds::UpstreamConnectionOptions {
-        tcp_keepalive: Some(TcpKeepalive {
-            keepalive_time: Some(10),
-            keepalive_interval: Some(5),
-            keepalive_probes: Some(2),
-        }),
-    }
+/// Detects a dead connection on which nothing is sent: within 20 s if its client can use another gateway.
+pub(super) fn tcp_keepalive(can_fail_over: bool) -> cds::UpstreamConnectionOptions {
+    let fast =
+        TcpKeepalive { keepalive_time: Some(10), keepalive_interval: Some(5), keepalive_probes: Some(2) };
+    cds::UpstreamConnectionOptions { tcp_keepalive: Some(if can_fail_over { fast } else { KEEPALIVE }) }
 }
 
-/// Detects a dead connection with data in flight, which keep-alive does not.
+/// Detects a dead connection with data in flight, which keepalive does not. It also ends a connection whose server pauses reading, so
+/// it is only for HTTP/2, where flow control stops the sender before TCP does.
 fn user_timeout() -> BindConfig {
     /// `IPPROTO_TCP` and `TCP_USER_TIMEOUT` on Linux.
     const OPTION: (i64, i64) = (6, 18);
@@ -165,10 +166,7 @@ pub(super) fn protocol(
     behind_gateway: bool,
     limits: &ConnectionLimits,
 ) -> BTreeMap<String, prost_types::Any> {
-    let http1 = http1_options();
-    let keepalive = KeepaliveSettings { interval: Some(duration(PING)), timeout: Some(duration(PING)) };
-    let http2 =
-        Http2ProtocolOptions { connection_keepalive: Some(keepalive), ..Http2ProtocolOptions::default() };
+    let (http1, http2) = (http1_options(), http2_options());
     let explicit = |protocol| {
         ExplicitHttpConfig(http_protocol_options::ExplicitHttpConfig { protocol_config: Some(protocol) })
     };
@@ -188,11 +186,14 @@ pub(super) fn protocol(
         _ => MAX_HTTP1_REQUESTS,
     };
     let max_requests = behind_gateway.then_some(max_requests);
-    let idle_timeout = (app != AppProtocol::Http2).then_some(HTTP1_IDLE_TIMEOUT);
+    let idle_timeout = if behind_gateway { GATEWAY_IDLE_TIMEOUT } else { IDLE_TIMEOUT };
+    let idle_timeout = (app != AppProtocol::Http2).then_some(idle_timeout);
     let options = HttpProtocolOptions {
         common_http_protocol_options: Some(CommonHttpProtocolOptions {
             idle_timeout: limits.idle_timeout.or(idle_timeout).map(duration),
             max_requests_per_connection: limits.requests_per_connection.or(max_requests),
+            max_headers_count: Some(MAX_HEADERS),
+            max_response_headers_kb: Some(MAX_HEADERS_KB),
             ..CommonHttpProtocolOptions::default()
         }),
         upstream_protocol_options: Some(protocol),

@@ -8,6 +8,7 @@ use agent_envoy_api::envoy::extensions::matching::common_inputs::network::v3::{
 };
 use agent_envoy_api::xds::core::v3::CidrRange;
 use agent_envoy_api::xds::r#type::matcher::v3::{IpMatcher, Matcher, ip_matcher::IpRangeMatcher};
+use agent_policy::Domain;
 use federation_model::data_plane::AppProtocol;
 
 use super::capture::PASSTHROUGH;
@@ -18,16 +19,30 @@ use super::matcher::{HTTP_DETECTED, OnMatch, TreeType, by_protocol, chain, exact
 pub(super) const HTTP: &str = "http";
 /// The filter chain for other protocols.
 pub(super) const TCP: &str = "tcp";
+/// The same for an imported port without a declared protocol, whose cluster would announce HTTP.
+pub(super) const IMPORTED_TCP: &str = "imported_tcp";
 
 /// The protocols of a service by port.
 type Protocols = BTreeMap<u16, Protocol>;
 
+/// The filter chains of a service port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Protocol {
-    Http,
-    Tcp,
-    /// Depends on the first bytes of the connection.
-    Detect,
+pub(super) enum Protocol {
+    /// This one.
+    Declared(&'static str),
+    /// [`HTTP`] if the first bytes of the connection are HTTP, and otherwise this one.
+    Detected(&'static str),
+}
+
+impl Protocol {
+    pub(super) fn new(domain: Domain, app: AppProtocol) -> Self {
+        match (app, domain) {
+            (AppProtocol::Http | AppProtocol::Http2, _) => Self::Declared(HTTP),
+            (AppProtocol::Tcp, _) => Self::Declared(TCP),
+            (AppProtocol::Undeclared, Domain::Clusterset) => Self::Detected(IMPORTED_TCP),
+            (AppProtocol::Undeclared, _) => Self::Detected(TCP),
+        }
+    }
 }
 
 /// Ports of other addresses whose connections are not all the same.
@@ -46,17 +61,12 @@ pub(super) struct Unknown {
 ///
 /// Services with the same protocols share an entry, so the matcher needs little more than the list of addresses.
 pub(super) fn matcher(
-    ports: impl Iterator<Item = (SocketAddr, AppProtocol)>,
+    ports: impl Iterator<Item = (SocketAddr, Protocol)>,
     pods: &BTreeSet<(IpAddr, u32)>,
     unknown: &Unknown,
 ) -> Matcher {
     let mut services: BTreeMap<IpAddr, Protocols> = BTreeMap::new();
-    for (address, app) in ports {
-        let protocol = match app {
-            AppProtocol::Http | AppProtocol::Http2 => Protocol::Http,
-            AppProtocol::Tcp => Protocol::Tcp,
-            AppProtocol::Undeclared => Protocol::Detect,
-        };
+    for (address, protocol) in ports {
         services.entry(address.ip()).or_default().insert(address.port(), protocol);
     }
     let mut addresses: BTreeMap<Protocols, BTreeSet<IpAddr>> = BTreeMap::new();
@@ -74,7 +84,7 @@ pub(super) fn matcher(
     });
     let pods = (!pods.is_empty()).then(|| IpRangeMatcher {
         ranges: pods.iter().map(|(address, length)| range(address, *length)).collect(),
-        on_match: Some(detect()),
+        on_match: Some(detect(TCP)),
     });
     let ranges = IpMatcher { range_matchers: range_matchers.chain(pods).collect() };
     let others = by_unknown_port(unknown).map(nested);
@@ -112,15 +122,14 @@ fn by_unknown_port(Unknown { http, tls, allowed }: &Unknown) -> Option<Matcher> 
 }
 
 /// Selects the filter chain by the first bytes of the connection.
-fn detect() -> OnMatch {
-    nested(by_protocol(&HTTP_DETECTED, chain(HTTP), chain(TCP)))
+fn detect(otherwise: &str) -> OnMatch {
+    nested(by_protocol(&HTTP_DETECTED, chain(HTTP), chain(otherwise)))
 }
 
 fn by_port(protocols: &Protocols) -> Matcher {
     let of = |protocol: &Protocol| match protocol {
-        Protocol::Http => chain(HTTP),
-        Protocol::Tcp => chain(TCP),
-        Protocol::Detect => detect(),
+        Protocol::Declared(name) => chain(name),
+        Protocol::Detected(otherwise) => detect(otherwise),
     };
     let ports = protocols.iter().map(|(port, protocol)| (port.to_string(), of(protocol)));
     // A Service refuses connections to other ports. So does the agent, which has no cluster for them.

@@ -33,8 +33,21 @@ fn set_client(format: &str) -> Filter {
 
 /// Sets the cluster of the TCP proxy.
 pub(super) fn cluster(format: &str) -> Filter {
-    let cluster = value("envoy.tcp_proxy.cluster", "envoy.tcp_proxy.cluster", format);
-    set(&Config { on_new_connection: vec![cluster], ..Config::default() })
+    set(&Config { on_new_connection: vec![cluster_value(format)], ..Config::default() })
+}
+
+/// The cluster of the TCP proxy. If it is empty, the configured one applies.
+pub(super) fn cluster_value(format: &str) -> FilterStateValue {
+    FilterStateValue {
+        skip_if_empty: true,
+        ..value("envoy.tcp_proxy.cluster", "envoy.tcp_proxy.cluster", format)
+    }
+}
+
+/// Replaces the ALPN protocols of the cluster.
+pub(super) fn alpn(protocols: &[&str]) -> Filter {
+    let key = "envoy.network.application_protocols";
+    set(&Config { on_new_connection: vec![value(key, key, &protocols.join(","))], ..Config::default() })
 }
 
 /// Sets `key` after the TLS handshake.
@@ -54,6 +67,7 @@ fn value(key: &str, factory: &str, format: &str) -> FilterStateValue {
     FilterStateValue {
         key: Some(filter_state_value::Key::ObjectKey(key.to_owned())),
         factory_key: factory.to_owned(),
+        skip_if_empty: false,
         value: Some(filter_state_value::Value::FormatString(SubstitutionFormatString {
             format: Some(format),
         })),

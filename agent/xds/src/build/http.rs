@@ -1,30 +1,45 @@
 //! Settings of HTTP connections, so that a proxy changes as little as possible of what clients and services send.
 
+pub(super) mod mutation;
+mod upgrade;
+
 use std::time::Duration;
 
+use agent_envoy_api::envoy::config::common::mutation_rules::v3::HeaderMutation;
 use agent_envoy_api::envoy::config::core::v3::{
-    Http1ProtocolOptions, HttpProtocolOptions, http1_protocol_options,
+    ExtensionConfigSource, Http1ProtocolOptions, Http2ProtocolOptions, HttpProtocolOptions,
+    http1_protocol_options,
 };
 use agent_envoy_api::envoy::extensions::filters::http::router::v3::Router;
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3 as hcm;
 use agent_envoy_api::envoy::extensions::http::header_formatters::preserve_case::v3::PreserveCaseFormatterConfig;
 use hcm::HttpConnectionManager;
-use hcm::http_connection_manager::{CodecType, ServerHeaderTransformation, UpgradeConfig};
+use hcm::http_connection_manager::{CodecType, ServerHeaderTransformation};
 use http1_protocol_options::{HeaderKeyFormat, header_key_format::HeaderFormat};
 use prost::{Message, Name};
 
-use super::messages::{any, duration, extension, prefix};
+use super::messages::{ads, any, duration, extension, prefix};
 
-/// Largest request headers. The default of 60 KiB is less than what some services accept.
-const MAX_HEADERS_KB: u32 = 256;
-/// Most headers of a request. The default is 100.
-const MAX_HEADERS: u32 = 1_000;
+/// Maximum size of the headers of a request or response, as in Go's server. Envoy's default is 60 KiB.
+pub(super) const MAX_HEADERS_KB: u32 = 1_024;
+/// Maximum number of them. Envoy's default is 100.
+pub(super) const MAX_HEADERS: u32 = 10_000;
+/// Maximum size of one header in HTTP/2, which is the most that Envoy allows.
+const MAX_FIELD_KB: u32 = 256;
+/// How much Envoy buffers for an HTTP/2 stream whose receiver does not read, in bytes. The default is 16 MiB.
+const STREAM_WINDOW: u32 = 1024 * 1024;
+/// The largest value of a setting in HTTP/2.
+const UNLIMITED: u32 = i32::MAX.unsigned_abs();
 
 /// HTTP/1 options for clients and for services: header names keep their case.
 pub(super) fn http1_options() -> Http1ProtocolOptions {
     let preserve_case = PreserveCaseFormatterConfig { forward_reason_phrase: true };
     Http1ProtocolOptions {
         accept_http_10: true,
+        // Envoy cannot forward a request without a host.
+        default_host_for_http_10: "unknown".to_owned(),
+        enable_trailers: true,
+        allow_custom_methods: true,
         header_key_format: Some(HeaderKeyFormat {
             header_format: Some(HeaderFormat::StatefulFormatter(extension("preserve_case", &preserve_case))),
         }),
@@ -34,27 +49,51 @@ pub(super) fn http1_options() -> Http1ProtocolOptions {
     }
 }
 
-/// A connection manager without routes. `filters` run before the router.
-pub(super) fn manager(name: &str, filters: Vec<hcm::HttpFilter>) -> HttpConnectionManager {
+/// HTTP/2 options for clients and for services. They have no pings: gRPC servers close connections that send them.
+pub(super) fn http2_options() -> Http2ProtocolOptions {
+    Http2ProtocolOptions {
+        initial_stream_window_size: Some(STREAM_WINDOW),
+        // Streams that are not read hold their part of this window, and must not stall the others.
+        initial_connection_window_size: Some(UNLIMITED),
+        max_header_field_size_kb: Some(MAX_FIELD_KB),
+        // By default, one invalid message ends all streams of its connection.
+        override_stream_error_on_invalid_http_message: Some(true),
+        ..Http2ProtocolOptions::default()
+    }
+}
+
+/// A connection manager without routes. `mutations` apply before a route is selected, and `filters` run before the router.
+pub(super) fn manager(
+    name: &str,
+    mutations: Vec<HeaderMutation>,
+    filters: Vec<hcm::HttpFilter>,
+) -> HttpConnectionManager {
     let router = http_filter("envoy.filters.http.router", &Router::default());
     HttpConnectionManager {
         stat_prefix: name.to_owned(),
         codec_type: CodecType::Auto.into(),
-        http_filters: filters.into_iter().chain([router]).collect(),
+        early_header_mutation_extensions: vec![mutation::early(
+            mutations.into_iter().chain(upgrade::rename()).collect(),
+        )],
+        http_filters: [upgrade::restore()].into_iter().chain(filters).chain([router]).collect(),
         common_http_protocol_options: Some(HttpProtocolOptions {
             max_headers_count: Some(MAX_HEADERS),
+            idle_timeout: Some(duration(Duration::ZERO)),
             ..HttpProtocolOptions::default()
         }),
         max_request_headers_kb: Some(MAX_HEADERS_KB),
         http_protocol_options: Some(http1_options()),
+        http2_protocol_options: Some(Http2ProtocolOptions {
+            max_concurrent_streams: Some(UNLIMITED),
+            ..http2_options()
+        }),
+        // The service decides whether it wants the body. This also forwards other informational responses.
+        proxy_100_continue: true,
         server_header_transformation: ServerHeaderTransformation::PassThrough.into(),
         // Only the client and the service know how long a stream may be quiet.
         stream_idle_timeout: Some(duration(Duration::ZERO)),
         strip_trailing_host_dot: true,
-        upgrade_configs: vec![UpgradeConfig {
-            upgrade_type: "websocket".to_owned(),
-            ..UpgradeConfig::default()
-        }],
+        upgrade_configs: upgrade::allowed(),
         ..HttpConnectionManager::default()
     }
 }
@@ -63,6 +102,16 @@ pub(super) fn http_filter<M: Message + Name>(name: &str, config: &M) -> hcm::Htt
     hcm::HttpFilter {
         name: name.to_owned(),
         config_type: Some(hcm::http_filter::ConfigType::TypedConfig(any(config))),
+        ..hcm::HttpFilter::default()
+    }
+}
+
+/// A filter whose configuration Envoy requests by its name.
+pub(super) fn discovered(name: &str, type_urls: Vec<String>) -> hcm::HttpFilter {
+    let source = ExtensionConfigSource { config_source: Some(ads()), type_urls };
+    hcm::HttpFilter {
+        name: name.to_owned(),
+        config_type: Some(hcm::http_filter::ConfigType::ConfigDiscovery(source)),
         ..hcm::HttpFilter::default()
     }
 }

@@ -12,10 +12,12 @@ use federation_model::{ExportScope, Revoked, TrustDomain};
 use rbac::permission::Rule;
 use rbac::principal::Identifier;
 
+use super::access::identity::authenticated;
+use super::access::logic::{all_clients, not, one_client, principal};
 use super::cluster::disabled_circuit_breakers;
 use super::filter_state;
 use super::listener::{filter, tcp_proxy};
-use super::messages::{address, exact, prefix};
+use super::messages::{KEEPALIVE, address, exact, prefix};
 use super::tls;
 use crate::node::Inbound;
 
@@ -44,6 +46,7 @@ pub fn listener(config: &GatewayConfig, inbound: &Inbound) -> lds::Listener {
             ..lds::FilterChain::default()
         }],
         traffic_direction: TrafficDirection::Inbound.into(),
+        tcp_keepalive: Some(KEEPALIVE),
         ..lds::Listener::default()
     }
 }
@@ -120,31 +123,29 @@ impl<'a> AllowedClients<'a> {
         Self { domain, revoked }
     }
 
-    fn principal(&self) -> rbac::Principal {
-        let with_id = |id| {
-            let principal_name = Some(id);
-            principal(Identifier::Authenticated(rbac::principal::Authenticated { principal_name }))
-        };
-        let all = with_id(prefix(format!("spiffe://{}/", self.domain)));
-        if self.revoked.is_empty() {
-            return all;
-        }
+    pub(super) fn principal(&self) -> rbac::Principal {
+        all_clients([self.all()].into_iter().chain(self.revoked().map(not)).collect())
+    }
+
+    /// The revoked clients of the trust domain; `None` if there are none.
+    pub(super) fn denied(&self) -> Option<rbac::Principal> {
+        Some(all_clients(vec![self.revoked()?, self.all()]))
+    }
+
+    fn all(&self) -> rbac::Principal {
+        authenticated(prefix(format!("spiffe://{}/", self.domain)))
+    }
+
+    fn revoked(&self) -> Option<rbac::Principal> {
         let revoked = |revoked: &&Revoked| match revoked {
-            Revoked::Identity(id) => with_id(exact(id.to_string())),
+            Revoked::Identity(id) => authenticated(exact(id.to_string())),
             Revoked::Certificate(serial) => principal(Identifier::FilterState(FilterStateMatcher {
                 key: CLIENT_SERIAL.to_owned(),
                 matcher: Some(filter_state_matcher::Matcher::StringMatch(exact(serial.to_string()))),
             })),
         };
-        let ids = self.revoked.iter().map(revoked).collect();
-        let revoked = principal(Identifier::OrIds(rbac::principal::Set { ids }));
-        let not_revoked = principal(Identifier::NotId(Box::new(revoked)));
-        principal(Identifier::AndIds(rbac::principal::Set { ids: vec![all, not_revoked] }))
+        (!self.revoked.is_empty()).then(|| one_client(self.revoked.iter().map(revoked).collect()))
     }
-}
-
-fn principal(identifier: Identifier) -> rbac::Principal {
-    rbac::Principal { identifier: Some(identifier) }
 }
 
 /// Allows connections that match `rule`; `None` if there are no clients.

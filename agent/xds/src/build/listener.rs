@@ -6,13 +6,16 @@ use std::time::Duration;
 use agent_envoy_api::envoy::config::core::v3::{ExtensionConfigSource, TrafficDirection};
 use agent_envoy_api::envoy::config::listener::v3 as lds;
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3 as hcm;
-use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::{TcpProxy, tcp_proxy};
+use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::{
+    TcpProxy, UpstreamConnectMode, tcp_proxy,
+};
 use agent_envoy_api::envoy::r#type::v3::{HashPolicy, hash_policy};
 use federation_model::data_plane::{AppProtocol, EgressListener, ServicePortId};
 use hcm::http_connection_manager::RouteSpecifier;
 use prost::{Message, Name};
 
-use super::messages::{address, ads, any, duration};
+use super::access::gate::Stage;
+use super::messages::{KEEPALIVE, address, ads, any, duration};
 use super::{filter_state, http};
 
 /// The name of the HTTP proxy listener and of its route configuration.
@@ -28,7 +31,7 @@ pub fn outbound_http(listen: SocketAddr) -> lds::Listener {
             config_source: Some(ads()),
             route_config_name: OUTBOUND_HTTP.to_owned(),
         })),
-        ..http::manager(OUTBOUND_HTTP, Vec::new())
+        ..http::manager(OUTBOUND_HTTP, Vec::new(), Vec::new())
     };
     let chain = lds::FilterChain {
         filters: vec![
@@ -42,6 +45,7 @@ pub fn outbound_http(listen: SocketAddr) -> lds::Listener {
         address: Some(address(listen)),
         filter_chains: vec![chain],
         traffic_direction: TrafficDirection::Outbound.into(),
+        tcp_keepalive: Some(KEEPALIVE),
         ..lds::Listener::default()
     }
 }
@@ -64,6 +68,7 @@ pub fn tcp(id: &ServicePortId, port: &EgressListener, bind: bool) -> Vec<lds::Li
         }],
         bind_to_port: Some(bind),
         traffic_direction: TrafficDirection::Outbound.into(),
+        tcp_keepalive: Some(KEEPALIVE),
         ..lds::Listener::default()
     })
     .collect()
@@ -87,6 +92,18 @@ pub(super) fn forward_to(cluster: &str, sticky: bool) -> TcpProxy {
         // Only the client and the service know how long a connection may be idle.
         idle_timeout: Some(duration(Duration::ZERO)),
         ..TcpProxy::default()
+    }
+}
+
+/// Connects upstream only when a gate at `stage` has decided.
+pub(super) fn after_gate(stage: Stage, proxy: TcpProxy) -> TcpProxy {
+    match stage {
+        Stage::Accept => proxy,
+        Stage::Handshake => TcpProxy {
+            upstream_connect_mode: UpstreamConnectMode::OnDownstreamTlsHandshake.into(),
+            max_early_data_bytes: Some(16 * 1024),
+            ..proxy
+        },
     }
 }
 

@@ -2,26 +2,29 @@
 
 mod endpoints;
 pub(super) mod services;
+mod topology;
 pub(super) mod virtual_hosts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use agent_policy::{AccessPolicies, Client, Domain, Ingress, PolicyTarget, Routing};
-use federation_model::Namespace;
-use federation_model::data_plane::{AppProtocol, EgressListener, GatewayConfig, ServicePortId};
-use federation_model::sidecars::{MeshPeer, OutboundTrafficPolicy, PortSet};
+use agent_policy::{AccessPolicies, Client, Domain, GatewayTarget, Ingress, PolicyTarget, Routing};
+use federation_model::data_plane::{EgressListener, GatewayConfig, ServicePortId};
+use federation_model::sidecars::{MeshPeer, OutboundTrafficPolicy, SidecarPod, Topology, TopologyHints};
+use federation_model::{Namespace, ServiceId};
 
 pub use self::endpoints::Endpoints;
 pub(super) use self::endpoints::TOTAL_WEIGHT;
 use self::services::Services;
+use self::topology::NearbyEndpoints;
 use self::virtual_hosts::{ClientHost, VirtualHosts};
 use super::access::AccessRules;
+use super::capture;
 use super::destination::Unknown;
 use super::external::{External, Scope, Scopes};
+use super::inbound_capture::InboundBuilder;
 use super::ingress::{IngressResources, Ingresses};
-use super::{access, capture, inbound_capture};
 use crate::resource::{ByName, Resource, Resources};
 
 /// What sidecars need to know about their own cluster.
@@ -31,16 +34,20 @@ pub struct MeshConfig {
     pub ports: BTreeMap<ServicePortId, EgressListener>,
     /// The pods with a sidecar.
     pub pods: BTreeMap<IpAddr, MeshPeer>,
-    /// The pods that require mTLS, by the ids of their nodes (`namespace/pod`).
-    pub required_mtls: BTreeMap<String, PortSet>,
+    /// The same pods by the ids of their nodes (`namespace/pod`), also those without an address.
+    pub sidecars: BTreeMap<String, Arc<SidecarPod>>,
+    /// The Services with topology hints.
+    pub hints: BTreeMap<ServiceId, TopologyHints>,
     /// What happens to connections to other destinations.
     pub outbound: OutboundTrafficPolicy,
     /// Rules for the requests to services, and how clients use services.
     pub routing: Arc<Routing>,
     /// What the Envoys of Gateways accept, by their service account (`namespace/name`).
     pub ingresses: BTreeMap<String, Arc<Ingress>>,
-    /// The names of these Gateways.
-    pub gateway_names: BTreeMap<String, Arc<str>>,
+    /// How policies select these Gateways.
+    pub gateway_targets: BTreeMap<String, GatewayTarget>,
+    /// Whether the Gateways are not known yet. Their Envoys keep the last configuration until they are.
+    pub are_ingresses_pending: bool,
     /// Who may call the pods.
     pub access: Arc<AccessPolicies>,
     /// The endpoints of UDP ports, for Gateways.
@@ -54,7 +61,6 @@ pub struct Mesh {
     pub(super) endpoints: Resources,
     /// Without and with IPv6.
     outbound: [Resources; 2],
-    pub(super) extensions: Resources,
     pub(super) routes: Resources,
     virtual_hosts: Resources,
     /// Virtual hosts that differ between clients.
@@ -113,8 +119,8 @@ pub struct MeshBuilder {
     external: External,
     scopes: Scopes,
     access: AccessRules,
-    /// The listeners for connections to pods, by the ports that require mTLS and the version of the rules for TCP.
-    inbound: BTreeMap<(PortSet, String), [Resource; 2]>,
+    pub(crate) inbound: InboundBuilder,
+    nearby: NearbyEndpoints,
     /// Clusters that get copies of requests, and those of authorizers.
     mirrors: BTreeSet<String>,
 }
@@ -125,7 +131,7 @@ impl MeshConfig {
         let (own, others) = (&self.routing, &other.routing);
         self.ports == other.ports
             && self.pods == other.pods
-            && self.required_mtls == other.required_mtls
+            && self.hints == other.hints
             && self.outbound == other.outbound
             && own.tcp == others.tcp
             && own.destination_rules == others.destination_rules
@@ -145,18 +151,10 @@ impl MeshBuilder {
         self.access.of(namespace, workload)
     }
 
-    /// The listener for connections to a pod, for the last configuration. `required` are the ports that require mTLS, and `access` are
-    /// the [rules for its clients](Self::access).
-    pub fn inbound(&mut self, required: &PortSet, ipv6: bool, access: &ByName) -> Option<Resource> {
-        let (config, ..) = self.last.as_ref()?;
-        let version = access::tcp_version(access);
-        let build = |version: &str| {
-            [false, true]
-                .map(|ipv6| Resource::new(&inbound_capture::listener(config, required, version, ipv6)))
-        };
-        let built = self.inbound.entry((required.clone(), version));
-        let [ipv4_only, dual_stack] = built.or_insert_with_key(|(_, version)| build(version));
-        Some(if ipv6 { dual_stack.clone() } else { ipv4_only.clone() })
+    /// The endpoints that depend on where a client runs, for the last configuration.
+    pub fn nearby_endpoints(&mut self, client: &[Topology]) -> ByName {
+        let Some((_, local, _)) = &self.last else { return ByName::new() };
+        self.nearby.get(client, local, &self.services)
     }
 
     /// Builds the resources for imported services, which are in `config`, and for those of the cluster.
@@ -177,7 +175,10 @@ impl MeshBuilder {
         self.virtual_hosts.update(&local.routing.http, &self.services, have_names_changed);
         self.external.update(config, local, &self.services, have_names_changed);
         self.scopes.clear();
-        self.inbound.clear();
+        self.inbound.update(config);
+        if unchanged.is_none() {
+            self.nearby = NearbyEndpoints::default();
+        }
         let cluster = |id: &ServicePortId| {
             let mut clusters = [Domain::Cluster, Domain::Clusterset]
                 .into_iter()
@@ -208,17 +209,13 @@ impl MeshBuilder {
     /// All resources that do not depend on rules for requests.
     fn services_and_listeners(&self, config: &GatewayConfig, local: &MeshConfig, last: &Mesh) -> Mesh {
         let services = Endpoints { mesh: local, imports: &config.egress };
-        let mut addresses: Vec<(SocketAddr, AppProtocol)> = services
-            .ports()
-            .flat_map(|(_, id, port)| services::addresses(id, port).map(|address| (address, port.app)))
-            .collect();
+        let mut addresses: Vec<_> = services.ports().flat_map(services::destinations).collect();
         addresses.sort_by_key(|(address, _)| *address);
         let pods: BTreeSet<(IpAddr, u32)> = local.pods.keys().copied().map(range_of).collect();
         let outbound = |ipv6| {
             let listener = capture::outbound(&addresses, &pods, &Unknown::default(), local.outbound, ipv6);
             Resources::shared([(listener.name.clone(), Resource::new(&listener))].into())
         };
-        let authorization = inbound_capture::authorization(config);
         let fixed = capture::clusters().map(|cluster| (cluster.name.clone(), Resource::new(&cluster)));
         let routes = capture::routes();
         let one = |name: &str, resource| Resources::shared([(name.to_owned(), resource)].into());
@@ -230,7 +227,6 @@ impl MeshBuilder {
                 .with_own(fixed.into()),
             endpoints: Resources::on_demand(endpoints, BTreeSet::new()).after(&last.endpoints),
             outbound: [false, true].map(outbound),
-            extensions: one(&authorization.name, Resource::new(&authorization)),
             routes: one(&routes.name, Resource::new(&routes)),
             pods,
             ..Mesh::default()

@@ -7,6 +7,7 @@ use agent_envoy_api::envoy::config::core::v3 as core;
 use agent_envoy_api::envoy::r#type::matcher::v3::{
     RegexMatcher, StringMatcher, string_matcher::MatchPattern,
 };
+use agent_policy::Glob;
 use prost::{Message, Name};
 use prost_types::{Any, Struct, Value, value::Kind};
 
@@ -48,6 +49,11 @@ pub(super) fn ads() -> core::ConfigSource {
     }
 }
 
+/// Detects a dead peer within 5 minutes. The probes also keep idle and half-closed connections in connection tracking, which forgets
+/// the latter after 60 s, and in load balancers: the keepalive of an application ends at its sidecar.
+pub(super) const KEEPALIVE: core::TcpKeepalive =
+    core::TcpKeepalive { keepalive_time: Some(30), keepalive_interval: Some(30), keepalive_probes: Some(9) };
+
 pub(super) fn inline(text: String) -> core::DataSource {
     core::DataSource { specifier: Some(core::data_source::Specifier::InlineString(text)) }
 }
@@ -62,6 +68,19 @@ pub(super) fn prefix(text: String) -> StringMatcher {
 
 pub(super) fn suffix(text: String) -> StringMatcher {
     StringMatcher { match_pattern: Some(MatchPattern::Suffix(text)), ..StringMatcher::default() }
+}
+
+pub(super) fn contains(text: String) -> StringMatcher {
+    StringMatcher { match_pattern: Some(MatchPattern::Contains(text)), ..StringMatcher::default() }
+}
+
+pub(super) fn glob(value: &Glob) -> StringMatcher {
+    match value {
+        Glob::Any => regex(".+".to_owned()),
+        Glob::Exact(text) => exact(text.clone()),
+        Glob::Prefix(text) => prefix(text.clone()),
+        Glob::Suffix(text) => suffix(text.clone()),
+    }
 }
 
 /// Matches the whole text.

@@ -12,6 +12,7 @@ use federation_model::ServiceId;
 use federation_model::data_plane::{
     AppProtocol, EgressListener, GatewayConfig, ServicePortId, UNREACHED_HEADER,
 };
+use rds::route_match::{ConnectMatcher, PathSpecifier};
 
 use rds::route_action::ClusterSpecifier;
 
@@ -19,7 +20,8 @@ use super::filter_state;
 use super::listener::OUTBOUND_HTTP;
 use super::messages::{any, duration};
 
-/// Maximum size of a request body that Envoy keeps to retry the request, in bytes.
+/// Maximum size of a request body that a standalone Envoy keeps to retry the request, in bytes. Sidecars keep Envoy's default of 1 MiB,
+/// because parallel uploads would exceed their memory limit.
 const MAX_RETRIED_BODY: u64 = 16 * 1024 * 1024;
 
 /// One virtual host per imported port that may serve HTTP, with the domains `<host>:<port>` and `<vip>:<port>`. The
@@ -73,7 +75,11 @@ fn unreached_header() -> rds::HeaderMatcher {
 fn virtual_host(id: &ServicePortId, port: &EgressListener, domains: Vec<String>) -> rds::VirtualHost {
     let cluster = ClusterSpecifier::Cluster(id.envoy_cluster());
     let sticky = port.sticky.then_some(&HashKey::Client);
-    rds::VirtualHost { domains, ..forward_all(id.envoy_cluster(), cluster, sticky) }
+    rds::VirtualHost {
+        domains,
+        request_body_buffer_limit: Some(MAX_RETRIED_BODY),
+        ..forward_all(id.envoy_cluster(), cluster, sticky)
+    }
 }
 
 /// Forwards requests; those with the same key to the same target.
@@ -131,19 +137,12 @@ pub(super) fn forward_all(
     cluster: ClusterSpecifier,
     hash: Option<&HashKey>,
 ) -> rds::VirtualHost {
-    let all_paths = rds::RouteMatch {
-        path_specifier: Some(rds::route_match::PathSpecifier::Prefix("/".to_owned())),
-        ..rds::RouteMatch::default()
-    };
-    let route = rds::Route {
-        r#match: Some(all_paths),
-        action: Some(rds::route::Action::Route(forward(cluster, hash))),
+    let route = |path| rds::Route {
+        r#match: Some(rds::RouteMatch { path_specifier: Some(path), ..rds::RouteMatch::default() }),
+        action: Some(rds::route::Action::Route(forward(cluster.clone(), hash))),
         ..rds::Route::default()
     };
-    rds::VirtualHost {
-        name,
-        routes: vec![route],
-        request_body_buffer_limit: Some(MAX_RETRIED_BODY),
-        ..rds::VirtualHost::default()
-    }
+    // `CONNECT` requests have no path.
+    let all = [PathSpecifier::Prefix("/".to_owned()), PathSpecifier::ConnectMatcher(ConnectMatcher {})];
+    rds::VirtualHost { name, routes: all.map(route).into(), ..rds::VirtualHost::default() }
 }

@@ -23,8 +23,6 @@ pub const PLAIN: &str = "plain";
 pub(super) const ALPN_UPSTREAM: [&str; 1] = ["istio"];
 /// ALPN protocols accepted from clients, the preferred one first.
 const ALPN_DOWNSTREAM: [&str; 3] = ["istio", "h2", "http/1.1"];
-/// The same for sidecars. If a client names its HTTP version, the sidecar handles requests instead of a connection.
-const ALPN_SIDECAR: [&str; 3] = ["h2", "http/1.1", "istio"];
 
 /// The mTLS settings for a target.
 #[derive(Debug, Clone, Copy)]
@@ -106,9 +104,10 @@ pub fn downstream() -> TransportSocket {
     server(&ALPN_DOWNSTREAM)
 }
 
-/// The same for connections to a pod that are redirected to its sidecar.
+/// The same for connections to a pod that are redirected to its sidecar. It negotiates no ALPN protocol, so that Envoy detects the
+/// version of HTTP from the data.
 pub(super) fn sidecar() -> TransportSocket {
-    server(&ALPN_SIDECAR)
+    server(&[])
 }
 
 fn server(alpn: &[&str]) -> TransportSocket {

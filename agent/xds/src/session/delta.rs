@@ -125,6 +125,11 @@ impl Session for Delta {
         if is_cluster { &request.resource_names_subscribe } else { &[] }
     }
 
+    fn held_listener<'r>(request: &'r Self::Request, name: &str) -> Option<&'r str> {
+        let version = request.initial_resource_versions.get(name)?;
+        (ResourceType::from_type_url(&request.type_url) == Some(ResourceType::Listener)).then_some(version)
+    }
+
     fn on_request(&mut self, request: Self::Request) -> Outcome<Self::Response> {
         let Some(kind) = ResourceType::from_type_url(&request.type_url) else { return Outcome::ignored() };
         let acknowledgement = self.acknowledge(kind, &request);

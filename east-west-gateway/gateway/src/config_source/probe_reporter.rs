@@ -20,8 +20,8 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 pub(super) struct ProbeReporter {
     gateway: String,
     links: watch::Receiver<BTreeMap<Peer, Link>>,
-    /// Time of the last report and the reachability of each cluster in it.
-    last_report: Option<(Instant, BTreeMap<String, bool>)>,
+    /// Time of the last report and the unreachable gateways of each cluster in it.
+    last_report: Option<(Instant, BTreeMap<String, Vec<String>>)>,
 }
 
 impl ProbeReporter {
@@ -40,13 +40,13 @@ impl ProbeReporter {
         }
     }
 
-    /// Sends a report if the reachability of a cluster has changed, or if the last report is too old.
+    /// Sends a report if the reachability of a gateway has changed, or if the last report is too old.
     pub(super) async fn report(&mut self, agent: &mut AgentClient) {
         let clusters = summary(&self.links.borrow_and_update());
-        let reachable: BTreeMap<String, bool> =
-            clusters.iter().map(|line| (line.cluster.clone(), line.answers)).collect();
-        let is_current = |(at, last_report): &(Instant, BTreeMap<String, bool>)| {
-            *last_report == reachable && at.elapsed() < REPORT_INTERVAL
+        let unreachable: BTreeMap<String, Vec<String>> =
+            clusters.iter().map(|line| (line.cluster.clone(), line.unreachable.clone())).collect();
+        let is_current = |(at, last_report): &(Instant, BTreeMap<String, Vec<String>>)| {
+            *last_report == unreachable && at.elapsed() < REPORT_INTERVAL
         };
         if self.last_report.as_ref().is_some_and(is_current) {
             return;
@@ -56,6 +56,6 @@ impl ProbeReporter {
         if let Ok(Err(status)) = timeout(CALL_TIMEOUT, agent.probed(request)).await {
             tracing::debug!(%status, "the agent did not accept the probe results");
         }
-        self.last_report = Some((Instant::now(), reachable));
+        self.last_report = Some((Instant::now(), unreachable));
     }
 }

@@ -10,8 +10,8 @@ use federation_model::data_plane::{ServicePortId, Target};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-use super::peer_watchdog;
 use super::upstream::{Upstream, connect_first, dial_target};
+use super::{detect, peer_watchdog};
 use crate::health::HealthKey;
 use crate::listen::Accepted;
 use crate::metrics::{Direction, Mode};
@@ -63,7 +63,9 @@ async fn connect(
     let choice = Choice::new(rand::random(), key);
     let mut order = pick::targets(outbound, choice, MAX_ATTEMPTS, health).into_iter();
     let mut buffered = Vec::new();
-    let dial = |target| dial_target(proxy, target, address);
+    let is_http = detect::announces_http(outbound, client, &mut buffered).await;
+    let is_http = is_http.map_err(|_disconnected| RefusalReason::ClientClosed)?;
+    let dial = |target| dial_target(proxy, target, address, is_http);
     while let Some((target, mut server)) = connect_first(proxy, port, &mut order, dial).await {
         proxy.health.record_success(None, target.address);
         let verified = match &server {
@@ -77,7 +79,10 @@ async fn connect(
             Err(CloseReason::TrustWithdrawn) => continue,
             Err(_) => return Err(RefusalReason::UnknownName),
         };
-        let mut tracked = tracked.with_peer(peer_watchdog::watch_peer(proxy, target));
+        // Without another target, the client gains nothing from a reset, and its connection can outlast a short outage.
+        let can_fail_over = outbound.targets().any(|other| other.address != target.address);
+        let watched = can_fail_over.then(|| peer_watchdog::watch_peer(proxy, target));
+        let mut tracked = tracked.with_peer(watched.flatten());
         match send_buffered(client, key, &mut server, &mut buffered, &mut tracked).await {
             ConnectReply::Connected => {
                 proxy.health.record_success(Some(port), target.address);

@@ -50,7 +50,8 @@ async fn watch(
                 Ok(result) => result.err().and_then(|error| ping::failure(&error)),
             };
             match failure {
-                Some(failure) if peer_activity.is_still_silent(&silence) => {
+                // A draining gateway refuses new connections and still serves the open ones. Those of a killed one get a reset.
+                Some(failure @ Failure::NoResponse) if peer_activity.is_still_silent(&silence) => {
                     record_failure(&proxy, &target, failure);
                     proxy.sessions.close(target.address);
                     return peer_activity.close_connections();

@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 use east_west_gateway_route::health::Failure;
 use federation_kit::exit::chain;
 use federation_model::data_plane::{ServicePortId, Target, Via};
-use federation_trust::infra::gateway_id;
 use federation_trust::verify::VerifiedPeer;
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
@@ -49,8 +48,17 @@ pub(crate) async fn connect_first<'a, U, F: Future<Output = Result<U, DialError>
         DialOutcome::Slow => record_failure(proxy, target, Failure::NoResponse),
         DialOutcome::Failed(error) => {
             proxy.metrics.dial_failures.inc();
-            if let Some(failure) = error.failure() {
-                record_failure(proxy, target, failure);
+            match (&error, error.failure()) {
+                // The gateway accepted the connection, so its other services can still work. The sidecar may only be busy, so the
+                // target stays the last resort.
+                (DialError::Handshake(_) | DialError::HandshakeTimedOut(_), _)
+                    if target.via.reaches_workload() =>
+                {
+                    let key = HealthKey { address: target.address, port: Some(port.clone()) };
+                    proxy.health.record_failure(key, Failure::Refused);
+                }
+                (_, Some(failure)) => record_failure(proxy, target, failure),
+                (_, None) => {}
             }
             proxy.calls.attempt_failed(&port.service, &target.cluster);
             let error = chain(&error);
@@ -77,23 +85,28 @@ pub(super) async fn dial_target(
     proxy: &ProxyState,
     target: &Target,
     client: SocketAddr,
+    is_http: bool,
 ) -> Result<Upstream, DialError> {
-    let limit = proxy.limits.dial();
+    // A session ends at the other gateway, so a sidecar behind it would not see the identity of this one.
+    let uses_session = !target.via.reaches_workload();
+    // A busy sidecar needs longer than a gateway. Other targets are tried in the meantime.
+    let limit = proxy.limits.dial() * if uses_session { 1 } else { 3 };
     match &target.via {
         Via::Plain => dial::connect_tcp(target.address, FirstData::Unknown, limit).await.map(Upstream::Local),
         Via::Mtls { sni, trust_domain, expect } => {
             let target = MtlsTarget { address: target.address, sni, trust_domain, expect };
-            // Otherwise, the gateway relays the connection to a workload.
-            if expect.accepts(trust_domain, &gateway_id(trust_domain))
-                && let Some(request) = ConnectRequest::of_sni(sni, Transport::Tcp, Some(client))
-            {
+            if uses_session && let Some(request) = ConnectRequest::of_sni(sni, Transport::Tcp, Some(client)) {
                 let opened = proxy.sessions.open(target, &request, proxy.credentials(), limit).await?;
                 return Ok(match opened {
                     Opened::Stream(stream, server) => Upstream::Tunnelled(stream, server),
                     Opened::Single(stream, server) => Upstream::Remote(stream, server),
                 });
             }
-            let (stream, server) = dial::connect_mtls(target, proxy.credentials(), limit).await?;
+            let (stream, server) = if is_http {
+                dial::connect_http(target, proxy.credentials(), limit).await?
+            } else {
+                dial::connect_mtls(target, proxy.credentials(), limit).await?
+            };
             Ok(Upstream::Remote(Box::new(stream), server))
         }
     }

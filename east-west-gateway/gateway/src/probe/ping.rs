@@ -51,7 +51,9 @@ pub fn failure(error: &PingError) -> Option<Failure> {
         PingError::Dial(DialError::Handshake(cause)) if cause.kind() != io::ErrorKind::InvalidData => {
             Some(Failure::Refused)
         }
-        PingError::Dial(error @ (DialError::TimedOut(_) | DialError::Connect(_))) => error.failure(),
+        PingError::Dial(
+            error @ (DialError::TimedOut(_) | DialError::HandshakeTimedOut(_) | DialError::Connect(_)),
+        ) => error.failure(),
         PingError::Dial(_) | PingError::Broken(_) => None,
         PingError::TimedOut(_) => Some(Failure::NoResponse),
     }

@@ -27,7 +27,12 @@ pub fn summary(links: &BTreeMap<Peer, Link>) -> Vec<wire::ProbedCluster> {
             },
         )
     };
-    nearest.into_iter().map(|(cluster, link)| line(cluster, link, total(cluster))).collect()
+    let entry = |(cluster, link): (&ClusterId, &Link)| {
+        let down = links.iter().filter(|(peer, link)| peer.cluster == *cluster && link.is_down());
+        let unreachable = down.map(|(peer, _)| peer.address.to_string()).collect();
+        wire::ProbedCluster { unreachable, ..line(cluster, link, total(cluster)) }
+    };
+    nearest.into_iter().map(entry).collect()
 }
 
 fn line(cluster: &ClusterId, link: &Link, [probes, lost]: [u64; 2]) -> wire::ProbedCluster {
@@ -45,6 +50,7 @@ fn line(cluster: &ClusterId, link: &Link, [probes, lost]: [u64; 2]) -> wire::Pro
         p90_micros: micros(90),
         p99_micros: micros(99),
         lost_percent: link.loss_percent(),
+        unreachable: Vec::new(),
         probes,
         lost,
     }

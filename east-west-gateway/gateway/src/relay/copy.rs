@@ -8,14 +8,18 @@ use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::{Sleep, sleep};
 
 use super::flow::Flow;
 
 /// Maximum number of bytes per read.
 const SHARED_BUFFER: usize = 64 * 1024;
+/// How long data is still read from a side that accepts none. A server can respond and close before it has read the request.
+const LINGER: Duration = Duration::from_secs(1);
 
 thread_local! {
     static BUFFER: RefCell<Box<[u8]>> = RefCell::new(vec![0; SHARED_BUFFER].into_boxed_slice());
@@ -34,10 +38,18 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let (mut up, mut down) = (Transfer::default(), Transfer::default());
+    let mut linger: Option<Pin<Box<Sleep>>> = None;
     poll_fn(move |cx| {
-        let up = up.poll(cx, client, server, from_client)?;
-        let down = down.poll(cx, server, client, to_client)?;
-        if up.is_ready() && down.is_ready() { Poll::Ready(Ok(())) } else { Poll::Pending }
+        let is_up_done = up.poll(cx, client, server, from_client, down.step)?.is_ready();
+        let is_down_done = down.poll(cx, server, client, to_client, up.step)?.is_ready();
+        let is_done = is_up_done && is_down_done;
+        if up.step != Step::Broken && down.step != Step::Broken {
+            return if is_done { Poll::Ready(Ok(())) } else { Poll::Pending };
+        }
+        if !is_done {
+            ready!(linger.get_or_insert_with(|| Box::pin(sleep(LINGER))).as_mut().poll(cx));
+        }
+        Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()))
     })
 }
 
@@ -51,24 +63,57 @@ struct Transfer {
     is_unflushed: bool,
 }
 
-#[derive(Debug, Default, Clone, Copy)]
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 enum Step {
     #[default]
     Copy,
     /// The sender has closed its side.
     Close,
     Closed,
+    /// The receiver accepts no more data.
+    Broken,
+}
+
+/// Which side of a direction failed.
+enum Failed {
+    Sender(io::Error),
+    Receiver,
 }
 
 impl Transfer {
-    /// Copies until there is no data. Does not wait while it uses the shared buffer.
+    /// Copies until there is no data. Fails if the sender does. `reverse` is the step of the other direction.
     fn poll<F: AsyncRead + Unpin, T: AsyncWrite + Unpin>(
         &mut self,
         cx: &mut Context<'_>,
         from: &mut F,
         to: &mut T,
         flow: Flow<'_>,
+        reverse: Step,
     ) -> Poll<io::Result<()>> {
+        match ready!(self.poll_copy(cx, from, to, flow)) {
+            Ok(()) => {}
+            Err(Failed::Sender(error)) => return Poll::Ready(Err(error)),
+            Err(Failed::Receiver) => self.step = Step::Broken,
+        }
+        // The end of a broken connection is not forwarded as a proper close: the data can be truncated.
+        if self.step == Step::Close && reverse != Step::Broken {
+            self.step = match ready!(Pin::new(to).poll_shutdown(cx)) {
+                // With `NotConnected`, the other side has already disconnected.
+                Err(error) if error.kind() != io::ErrorKind::NotConnected => Step::Broken,
+                _ => Step::Closed,
+            };
+        }
+        Poll::Ready(Ok(()))
+    }
+
+    /// Does not wait while it uses the shared buffer.
+    fn poll_copy<F: AsyncRead + Unpin, T: AsyncWrite + Unpin>(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: &mut F,
+        to: &mut T,
+        flow: Flow<'_>,
+    ) -> Poll<Result<(), Failed>> {
         while let Step::Copy = self.step {
             while !self.rest.is_empty() {
                 let written = ready!(write(cx, to, &self.rest, flow))?;
@@ -76,7 +121,7 @@ impl Transfer {
             }
             let read = BUFFER.with_borrow_mut(|buffer| {
                 let mut read = ReadBuf::new(buffer);
-                ready!(Pin::new(&mut *from).poll_read(cx, &mut read))?;
+                ready!(Pin::new(&mut *from).poll_read(cx, &mut read)).map_err(Failed::Sender)?;
                 let mut data = read.filled();
                 if data.is_empty() {
                     self.step = Step::Close;
@@ -91,23 +136,15 @@ impl Transfer {
                         }
                     }
                 }
-                Poll::Ready(io::Result::Ok(()))
+                Poll::Ready(Ok::<_, Failed>(()))
             });
             if read?.is_pending() {
                 if self.is_unflushed {
-                    ready!(Pin::new(&mut *to).poll_flush(cx))?;
+                    ready!(Pin::new(&mut *to).poll_flush(cx)).map_err(|_| Failed::Receiver)?;
                     self.is_unflushed = false;
                 }
                 return Poll::Pending;
             }
-        }
-        if let Step::Close = self.step {
-            match ready!(Pin::new(to).poll_shutdown(cx)) {
-                // The other side has already disconnected.
-                Err(error) if error.kind() == io::ErrorKind::NotConnected => {}
-                closed => closed?,
-            }
-            self.step = Step::Closed;
         }
         Poll::Ready(Ok(()))
     }
@@ -118,11 +155,10 @@ fn write(
     to: &mut (impl AsyncWrite + Unpin),
     data: &[u8],
     flow: Flow<'_>,
-) -> Poll<io::Result<usize>> {
-    let written = ready!(Pin::new(to).poll_write(cx, data))?;
-    if written == 0 {
-        return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
-    }
+) -> Poll<Result<usize, Failed>> {
+    let Ok(written @ 1..) = ready!(Pin::new(to).poll_write(cx, data)) else {
+        return Poll::Ready(Err(Failed::Receiver));
+    };
     flow.moved(written);
     Poll::Ready(Ok(written))
 }

@@ -112,15 +112,16 @@ async fn new_connection_is_checked_against_current_configuration() {
 }
 
 #[tokio::test]
-async fn relayed_connections_need_an_end_to_end_export() {
+async fn relayed_connections_stay_open_until_the_export_ends() {
     let end_to_end = |config: &mut GatewayConfig| {
         config.ingress.values_mut().for_each(|route| route.end_to_end = true);
     };
     let tracker = ConnectionTracker::default();
     apply(&tracker, end_to_end);
     let mut tracked = tracker.register(ConnectionKind::Relayed { target: target() }).unwrap();
-    assert_eq!(apply(&tracker, |_| ()), 1);
-    assert_eq!(tracked.closed().await, CloseReason::NoLongerAllowed(RefusalReason::NotExportedToCaller));
+    assert_eq!(apply(&tracker, |_| ()), 0);
+    assert_eq!(apply(&tracker, |config| config.ingress.clear()), 1);
+    assert_eq!(tracked.closed().await, CloseReason::NoLongerAllowed(RefusalReason::UnknownName));
 }
 
 #[tokio::test]

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use east_west_gateway_route::decide::is_gateway;
 use east_west_gateway_route::{ClientKey, RefusalReason};
 use federation_trust::verify::VerifiedPeer;
 use h2::server::{Builder, SendResponse};
@@ -70,7 +69,7 @@ async fn handle(
 ) {
     let connected = async {
         let request = ConnectRequest::from_http(&request)?;
-        let client = request.client.filter(|_| is_gateway(&caller.id)).unwrap_or(from);
+        let client = request.client.filter(|_| caller.id.is_gateway()).unwrap_or(from);
         if request.transport == Transport::Udp {
             return datagrams::ingress::Opened::new(&proxy, &request, &caller, client).map(Server::Datagrams);
         }

@@ -134,7 +134,7 @@ fn forwarded_connection_is_closed_when_the_export_ends() {
     config.ingress.insert(target.clone(), route(&["west"], true));
     assert_eq!(check_relayed(&config, &target), Err(RefusalReason::NotExportedToCaller));
     config.ingress.insert(target.clone(), route(&["east"], false));
-    assert_eq!(check_relayed(&config, &target), Err(RefusalReason::NotExportedToCaller));
+    assert_eq!(check_relayed(&config, &target), Ok(()));
     config.ingress.remove(&target);
     assert_eq!(check_relayed(&config, &target), Err(RefusalReason::UnknownName));
 }

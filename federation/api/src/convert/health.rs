@@ -43,15 +43,15 @@ impl From<&CallProblem> for wire::CallProblem {
 
 impl From<wire::ProxyProblems> for ProxyProblems {
     fn from(from: wire::ProxyProblems) -> Self {
-        let wire::ProxyProblems { cluster, pods_without_sidecar, rejecting, error } = from;
-        Self { cluster, pods_without_sidecar, rejecting, error }
+        let wire::ProxyProblems { cluster, pods_without_sidecar, policies, rejecting, error } = from;
+        Self { cluster, pods_without_sidecar, policies, rejecting, error }
     }
 }
 
 impl From<ProxyProblems> for wire::ProxyProblems {
     fn from(from: ProxyProblems) -> Self {
-        let ProxyProblems { cluster, pods_without_sidecar, rejecting, error } = from;
-        Self { cluster, pods_without_sidecar, rejecting, error }
+        let ProxyProblems { cluster, pods_without_sidecar, policies, rejecting, error } = from;
+        Self { cluster, pods_without_sidecar, policies, rejecting, error }
     }
 }
 

@@ -44,6 +44,9 @@ impl TryFrom<wire::Measurements> for Measurements {
                 let state = ProxyState { connected_ms: proxy.connected_millis, problem };
                 Ok((field::bounded("name", proxy.name, MAX_TEXT_BYTES)?, state))
             })?,
+            policy_problems: field::list("policy_problems", from.policy_problems, MAX_PODS, |policy| {
+                field::bounded("", policy, MAX_TEXT_BYTES)
+            })?,
             pods_without_sidecar: field::list(
                 "pods_without_sidecar",
                 from.pods_without_sidecar,
@@ -101,6 +104,7 @@ impl From<&Measurements> for wire::Measurements {
             calls: from.calls.iter().map(calls_to_wire).collect(),
             failing_targets: from.failing_targets.iter().map(failing).collect(),
             proxies: from.proxies.iter().map(proxy).collect(),
+            policy_problems: from.policy_problems.clone(),
             pods_without_sidecar: from.pods_without_sidecar.iter().cloned().collect(),
             rules: from.rules.iter().map(rules).collect(),
             access: from.access.iter().map(access).collect(),

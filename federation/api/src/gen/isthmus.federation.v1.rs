@@ -545,6 +545,9 @@ pub struct Measurements {
     /// The rules about who may call the pods of exported services. Long lists are cut.
     #[prost(message, repeated, tag = "13")]
     pub access: ::prost::alloc::vec::Vec<AccessRules>,
+    /// Security policies that are not enforced as written, each with the cause. Long lists are cut.
+    #[prost(string, repeated, tag = "14")]
+    pub policy_problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AccessRules {
@@ -1965,6 +1968,9 @@ pub struct ProxyProblems {
     pub rejecting: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, tag = "4")]
     pub error: ::prost::alloc::string::String,
+    /// Security policies that are not enforced as written, each with the cause.
+    #[prost(string, repeated, tag = "5")]
+    pub policies: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DisconnectedAgent {

@@ -301,6 +301,9 @@ pub struct ProbedCluster {
     pub probes: u64,
     #[prost(uint64, tag = "8")]
     pub lost: u64,
+    /// Its gateways (address:port) that no longer respond to probes.
+    #[prost(string, repeated, tag = "9")]
+    pub unreachable: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ProbedResponse {}

@@ -467,6 +467,7 @@ pub(crate) fn measurements() -> impl Strategy<Value = Measurements> {
                 calls,
                 failing_targets,
                 proxies: proxies.0,
+                policy_problems: proxies.1.iter().rev().cloned().collect(),
                 pods_without_sidecar: proxies.1,
                 access: [("demo/a".parse().unwrap(), vec![RouteRule::default()])].into(),
                 rules: proxies.2,

@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use federation_model::Namespace;
+
 use super::KubectlArgs;
 
 /// What to analyse.
@@ -17,6 +19,9 @@ pub struct AnalyzeArgs {
     /// the agent of the cluster.
     #[arg(long)]
     pub live: bool,
+    /// A root namespace beside isthmus-system, as in the chart value sidecars.rootNamespaces. Can be repeated.
+    #[arg(long, value_name = "NAMESPACE")]
+    pub root_namespace: Vec<Namespace>,
     /// The cluster for --live.
     #[command(flatten)]
     pub cluster: KubectlArgs,

@@ -1,5 +1,7 @@
 //! Arguments of `authz`.
 
+use std::net::IpAddr;
+
 use clap::Subcommand;
 use federation_model::ServiceId;
 
@@ -11,6 +13,8 @@ Examples:
   isthmus authz check --from web/frontend --to payments.shop --port 80 --path /pay --method POST
   isthmus authz check --from west/web/frontend --to payments.shop    # a client of the cluster west
   isthmus authz check --from none --to payments.shop                 # a client without mTLS
+  isthmus authz check --from west/none --to payments.shop            # the same, under the clusterset name from west
+  isthmus authz check --from none --address 203.0.113.7 --to istio-ingressgateway.isthmus-system
 
 Exit code 1: some pods of the service refuse the call.";
 
@@ -33,9 +37,16 @@ pub enum AuthzCommand {
     /// Asks the agent of the called cluster, with kubectl.
     #[command(after_help = CHECK_EXAMPLES)]
     Check {
-        /// The client: [CLUSTER/]NAMESPACE/SERVICE-ACCOUNT, a SPIFFE id, or none.
+        /// The client: [CLUSTER/]NAMESPACE/SERVICE-ACCOUNT, a SPIFFE id, none, or CLUSTER/none for a pod without a sidecar that calls
+        /// the clusterset name.
         #[arg(long, value_name = "CLIENT")]
         from: String,
+        /// The IP address of the client, for rules with ipBlocks.
+        #[arg(long, value_name = "IP")]
+        address: Option<IpAddr>,
+        /// The client sends another protocol than HTTP.
+        #[arg(long)]
+        tcp: bool,
         /// The called service: payments.shop or shop/payments.
         #[arg(long, value_name = "SERVICE", value_parser = parse_service)]
         to: ServiceId,

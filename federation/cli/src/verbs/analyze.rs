@@ -32,7 +32,7 @@ pub async fn run(arguments: &AnalyzeArgs, output: Format) -> Result<(), Failure>
     for path in &arguments.paths {
         add(path, &mut files)?;
     }
-    let analysis = analyze(&files);
+    let analysis = analyze(&files, &arguments.root_namespace.iter().cloned().collect());
     let mut findings = analysis.problems.clone();
     if arguments.live {
         findings.extend(plain_text::fetch(&arguments.cluster).await?.refused_by(&analysis));
@@ -160,7 +160,8 @@ mod tests {
         let mut files = Vec::new();
         add(root.path(), &mut files).unwrap();
         assert_eq!(files.len(), 2);
-        let agent_manifests::analysis::Analysis { objects, problems: findings, .. } = analyze(&files);
+        let agent_manifests::analysis::Analysis { objects, problems: findings, .. } =
+            analyze(&files, &Default::default());
         let analysis = Analysis { files: files.len(), objects, findings };
         let text = analysis.to_text();
         assert!(

@@ -43,7 +43,7 @@ pub struct Decision {
     pub verdict: String,
     /// The rule, or another reason.
     pub reason: String,
-    /// `sidecar` or `gateway`; absent if nothing enforces policies.
+    /// `sidecar`, `gateway` or `ingress`; absent if nothing enforces policies.
     pub enforced_by: Option<String>,
     /// The addresses of the pods.
     pub pods: Vec<String>,
@@ -68,8 +68,14 @@ pub struct Pair {
 /// Runs a subcommand.
 pub async fn run(command: AuthzCommand, output: Format) -> Result<(), Failure> {
     match command {
-        AuthzCommand::Check { from, to, port, request, cluster } => {
-            let mut check = check(&cluster, &from, &to, &request).await?;
+        AuthzCommand::Check { from, address, tcp, to, port, request, cluster } => {
+            let client = [
+                ("client", Some(from)),
+                ("address", address.map(|address| address.to_string())),
+                ("tcp", tcp.then(String::new)),
+            ];
+            let client = client.into_iter().filter_map(|(name, value)| Some((name, value?)));
+            let mut check = check(&cluster, client, &to, &request).await?;
             if let Some(port) = port {
                 check.ports.retain(|known| known.port == port);
             }
@@ -91,11 +97,11 @@ pub async fn run(command: AuthzCommand, output: Format) -> Result<(), Failure> {
 
 async fn check(
     cluster: &KubectlArgs,
-    from: &str,
+    client: impl Iterator<Item = (&'static str, String)>,
     to: &ServiceId,
     request: &RequestArgs,
 ) -> Result<Check, Failure> {
-    let query = explain_request::encode([("client", from.to_owned())].into_iter(), request)?;
+    let query = explain_request::encode(client, request)?;
     parse(&page(cluster, &format!("access/{}/{}?{query}", to.namespace, to.name)).await?)
 }
 

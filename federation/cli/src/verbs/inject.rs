@@ -3,8 +3,8 @@
 use std::io::Read;
 use std::path::Path;
 
+use agent_inject::Settings;
 use agent_inject::manifest::inject_manifest;
-use agent_inject::{NotInjected, Settings};
 use serde_json::Value;
 
 use crate::arguments::{Format, InjectArgs, KubectlArgs};
@@ -33,7 +33,7 @@ fn inject(manifests: &str, settings: &Settings, output: Format) -> Result<String
             match injection.result {
                 Ok(()) => {}
                 Err(reason) if reason.is_expected() => {}
-                Err(invalid @ NotInjected::Annotation(_)) => {
+                Err(invalid) if invalid.rejects_pod() => {
                     return Err(Failure::new(Kind::Usage, format!("{}: {invalid}", injection.object)));
                 }
                 Err(reason) => note(format_args!("{} gets no sidecar: {reason}", injection.object)),

@@ -47,6 +47,8 @@ pub struct ProxyProblems {
     pub cluster: String,
     /// Running pods (`namespace/name`) that should have a sidecar but have none.
     pub pods_without_sidecar: Vec<String>,
+    /// Security policies that are not enforced as written, each with the cause.
+    pub policies: Vec<String>,
     /// Envoys that reject their configuration.
     pub rejecting: Vec<String>,
     /// The error of the first one.
@@ -157,8 +159,11 @@ impl FederationHealth {
         let disconnected = self.disconnected_agents.iter().filter(|_| !is_consequence).cloned();
         problems.extend(disconnected.map(|(cluster, millis)| Problem::AgentDisconnected { cluster, millis }));
         problems.extend(self.calls.iter().cloned().map(Problem::Calls));
-        for ProxyProblems { cluster, pods_without_sidecar, rejecting, error } in self.proxies.iter().cloned()
-        {
+        for proxies in self.proxies.iter().cloned() {
+            let ProxyProblems { cluster, pods_without_sidecar, policies, rejecting, error } = proxies;
+            if !policies.is_empty() {
+                problems.push(Problem::PolicyNotEnforced { cluster: cluster.clone(), policies });
+            }
             if !pods_without_sidecar.is_empty() {
                 let cluster = cluster.clone();
                 problems.push(Problem::PodsWithoutSidecar { cluster, pods: pods_without_sidecar });
@@ -194,6 +199,7 @@ mod tests {
     fn proxies_that_need_attention_are_problems() {
         let proxies = ProxyProblems {
             cluster: "east".to_owned(),
+            policies: Vec::new(),
             pods_without_sidecar: ["a", "b", "c", "d", "e"].map(|name| format!("shop/{name}")).into(),
             rejecting: vec!["shop/f".to_owned()],
             error: "lds: invalid".to_owned(),

@@ -128,6 +128,13 @@ pub enum Problem {
         /// Number of services.
         services: u32,
     },
+    /// Security policies are invalid, or miss the workloads that they are meant for.
+    PolicyNotEnforced {
+        /// Their cluster.
+        cluster: String,
+        /// The policies, each with the cause.
+        policies: Vec<String>,
+    },
     /// Pods should have a sidecar but have none.
     PodsWithoutSidecar {
         /// Their cluster.
@@ -177,6 +184,7 @@ impl Problem {
             | Self::AgentDisconnected { .. }
             | Self::ConflictingExports { .. }
             | Self::PodsWithoutSidecar { .. }
+            | Self::PolicyNotEnforced { .. }
             | Self::ConfigurationRejected { .. }
             | Self::MixedVersions { .. } => false,
         };
@@ -199,6 +207,7 @@ impl Problem {
             Self::AgentDisconnected { .. } => "agent_disconnected",
             Self::ConflictingExports { .. } => "conflicting_exports",
             Self::PodsWithoutSidecar { .. } => "pods_without_sidecar",
+            Self::PolicyNotEnforced { .. } => "policy_not_enforced",
             Self::ConfigurationRejected { .. } => "configuration_rejected",
             Self::CertificateExpiring { .. } => "certificate_ending",
             Self::MixedVersions { .. } => "mixed_versions",
@@ -231,6 +240,7 @@ impl Problem {
             | Self::ClusterExpired { cluster, .. }
             | Self::AgentDisconnected { cluster, .. }
             | Self::PodsWithoutSidecar { cluster, .. }
+            | Self::PolicyNotEnforced { cluster, .. }
             | Self::ConfigurationRejected { cluster, .. } => vec![cluster.clone()],
             Self::NoLeader { .. }
             | Self::NoQuorum { .. }

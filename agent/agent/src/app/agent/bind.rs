@@ -114,7 +114,9 @@ impl Agent {
             (Some((kubernetes, _)), Some(feeds)) => Some(Sidecars {
                 objects: feeds.mesh.clone(),
                 trust_domain: config.trust_domain.clone(),
-                system: kubernetes.namespace.clone(),
+                root: kubernetes.root_namespaces(),
+                cluster: config.cluster.clone(),
+                view: view_seen.clone(),
                 rollout: EndToEndRollout::default(),
                 shared_policies: shared_policies_seen.clone(),
             }),
@@ -135,7 +137,7 @@ impl Agent {
         let ingresses = sidecars.as_ref().map(SidecarTasks::ingresses);
         let route_checks = config.kubernetes().zip(kubernetes_feeds.as_ref());
         let route_checks = route_checks.map(|(kubernetes, feeds)| RouteCheckTask {
-            root: kubernetes.namespace.clone(),
+            root: kubernetes.root_namespaces(),
             source: source_state.clone(),
             mesh: feeds.mesh.clone(),
             view: view_seen.clone(),

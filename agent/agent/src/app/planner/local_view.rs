@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use agent_plan::mesh::{self, EndToEndRollout, MeshObjects, PeerPolicies, Peers};
 use agent_plan::{LocalView, LocalViewBuilder};
-use agent_policy::AccessPolicies;
-use federation_model::{Namespace, TrustDomain, UnixMillis};
+use agent_policy::{AccessPolicies, RootNamespaces};
+use federation_model::{ClusterId, FederationView, TrustDomain, UnixMillis};
 use tokio::sync::watch;
 
 use crate::app::shared_policies::SharedPolicies;
@@ -27,8 +27,10 @@ pub(in crate::app) struct LocalViewCache {
 pub(in crate::app) struct Sidecars {
     pub(in crate::app) objects: watch::Receiver<Option<Arc<MeshObjects>>>,
     pub(in crate::app) trust_domain: TrustDomain,
-    /// The namespace of Isthmus.
-    pub(in crate::app) system: Namespace,
+    pub(in crate::app) root: RootNamespaces,
+    pub(in crate::app) cluster: ClusterId,
+    /// Has what the cluster published before the agent started.
+    pub(in crate::app) view: watch::Receiver<Arc<FederationView>>,
     pub(in crate::app) rollout: EndToEndRollout,
     pub(in crate::app) shared_policies: watch::Receiver<SharedPolicies>,
 }
@@ -85,7 +87,7 @@ impl Sidecars {
         let shared = self.shared_policies.borrow_and_update().clone().unwrap_or_default();
         let access = AccessPolicies {
             shared: shared.as_ref().clone(),
-            ..mesh::access_policies(&source.objects, &self.system)
+            ..mesh::access_policies(&source.objects, &self.root)
         };
         mesh::add_gateway_access(view, &source.objects, &access);
         next_change_at
@@ -98,10 +100,16 @@ impl Sidecars {
         source: &SourceState,
         now: UnixMillis,
     ) -> Option<UnixMillis> {
-        let objects = self.objects.borrow_and_update().clone()?;
-        let policies = PeerPolicies::new(&source.objects.peer_authentications, &self.system);
+        let Some(objects) = self.objects.borrow_and_update().clone() else {
+            let published = Arc::clone(&self.view.borrow());
+            EndToEndRollout::keep(view, &source.objects, |id| {
+                published.exports.get(id)?.get(&self.cluster).map(AsRef::as_ref)
+            });
+            return None;
+        };
+        let policies = PeerPolicies::new(&source.objects.peer_authentications, &self.root);
         let peers = Peers::new(&objects, &policies, &self.trust_domain);
-        let rules = mesh::destination_rules(&source.objects.destination_rules, &self.system);
+        let rules = mesh::destination_rules(&source.objects.destination_rules, &self.root);
         mesh::add_subsets(view, &rules, &peers);
         self.rollout.apply(view, &source.objects, &peers, &self.trust_domain, now)
     }

@@ -83,7 +83,7 @@ async fn watch_kubernetes(
     if let Some(mesh) = mesh.borrow().as_ref() {
         // The services of other clusters are unknown here.
         let services = KnownServices::in_cluster(mesh, None);
-        let findings = route_checks::check(&state.borrow().objects, &services, &config.namespace);
+        let findings = route_checks::check(&state.borrow().objects, &services, &config.root_namespaces());
         problems(findings.into_iter().map(Problem::from), report);
     }
     let gateways = Arc::clone(&gateways.borrow());

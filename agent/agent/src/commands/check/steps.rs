@@ -26,7 +26,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 pub(super) async fn permissions(client: &Client, config: &KubernetesConfig, report: &mut Report) {
     let coredns = config.coredns.map(|_| Scope::KubeSystem);
     let sidecars = config.sidecars.as_ref().map(|_| Scope::Sidecars);
-    let ingress = config.sidecars.as_ref().and_then(|sidecars| sidecars.ingress).map(|_| Scope::Ingress);
+    let ingress =
+        config.sidecars.as_ref().and_then(|sidecars| sidecars.ingress.as_ref()).map(|_| Scope::Ingress);
     let optional: Vec<Scope> = coredns.into_iter().chain(sidecars).chain(ingress).collect();
     match permissions::missing_permissions(client, &config.namespace, &optional).await {
         Ok(missing) if missing.is_empty() => {

@@ -10,9 +10,9 @@ use super::*;
 struct FakeReviewer(Mutex<fn() -> Result<AccountName, TokenReviewError>>);
 
 impl ReviewToken for FakeReviewer {
-    fn review<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Result<AccountName, TokenReviewError>> {
+    fn review<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Result<TokenOwner, TokenReviewError>> {
         let result = *self.0.lock().unwrap();
-        async move { result() }.boxed()
+        async move { result().map(|account| TokenOwner { account, pod: None }) }.boxed()
     }
 }
 

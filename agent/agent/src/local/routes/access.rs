@@ -1,27 +1,24 @@
 //! `/access/NAMESPACE/SERVICE?client=CLIENT`: whether a client may call the pods of a service, and why. `/access` answers this for all
 //! services, and the clients that it names or that are in the cluster.
 //!
-//! `CLIENT` is `none` (without mTLS), a SPIFFE id, `NAMESPACE/ACCOUNT` or `CLUSTER/NAMESPACE/ACCOUNT`.
+//! `CLIENT` is `none` (without mTLS), a SPIFFE id, `NAMESPACE/ACCOUNT`, `CLUSTER/NAMESPACE/ACCOUNT`, or `CLUSTER/none`
+//! (through the east-west gateway of that cluster). `address` is its IP address, and `tcp` says that it sends no HTTP.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::num::NonZeroU16;
 
-use agent_policy::{
-    AccessPolicies, AccessPolicy, Call, Decision, Domain, Effect, PolicyTarget, Sent, Verdict,
-};
-use federation_model::data_plane::{AppProtocol, EgressListener, ServicePortId};
+use agent_policy::{AccessPolicies, AccessPolicy, Decision, Domain, Effect, PolicyTarget, Verdict};
+use federation_model::data_plane::{EgressListener, ServicePortId};
 use federation_model::measurements::{MAX_RULES, RouteRule};
 use federation_model::{ServiceId, SpiffeId, TrustDomain};
+use federation_trust::infra::gateway_id;
 use serde_json::{Value, json};
 
-use super::request::ClientRequest;
+use super::enforcement::{Traffic, decide};
 use super::{Current, MAX_TEXT};
 
 /// The name of a client without mTLS.
 const NONE: &str = "none";
-/// What enforces the policies of pods that have one.
-const SIDECAR: Option<&str> = Some("sidecar");
 /// Most pairs of a service port and a client.
 const MAX_PAIRS: usize = 100_000;
 
@@ -38,36 +35,17 @@ fn client(current: &Current, text: &str) -> Result<Option<SpiffeId>, String> {
     let id = |domain: &TrustDomain, namespace, account| {
         parse(&format!("spiffe://{domain}/ns/{namespace}/sa/{account}"))
     };
+    let domain = |cluster: &str| {
+        let found = domains.iter().find(|(_, known)| known.as_str() == cluster);
+        found.map(|(domain, _)| domain).ok_or_else(|| format!("there is no cluster {cluster}"))
+    };
     match text.split('/').collect::<Vec<_>>().as_slice() {
+        [cluster, NONE] if let Ok(domain) = domain(cluster) => Ok(Some(gateway_id(domain))),
         [namespace, account] => id(own, namespace, account),
-        [cluster, namespace, account] => match domains.iter().find(|(_, known)| known.as_str() == *cluster) {
-            Some((domain, _)) => id(domain, namespace, account),
-            None => Err(format!("there is no cluster {cluster}")),
-        },
+        [cluster, namespace, account] => id(domain(cluster)?, namespace, account),
         _ => {
             Err(format!("{text:?} is no client: use CLUSTER/NAMESPACE/SERVICE-ACCOUNT, a SPIFFE id, or none"))
         }
-    }
-}
-
-/// What the gateway decides about a client of another cluster; `None` for the own one.
-fn gateway_decision(current: &Current, id: &ServicePortId, client: &SpiffeId) -> Option<Decision> {
-    let config = &current.imports.as_ref()?.config;
-    if *client.trust_domain() == config.trust_domain {
-        return None;
-    }
-    let refused = |reason: String| Some(Decision { verdict: Verdict::Refused, reason });
-    let cluster = config.cluster_domains.get(client.trust_domain());
-    match (cluster, config.ingress.get(id)) {
-        (None, _) => refused(format!("no cluster has the trust domain {}", client.trust_domain())),
-        (Some(cluster), Some(route)) if route.scope.includes(&config.cluster, cluster) => {
-            if route.clients.allow(client, &config.trust_domain) {
-                let reason = "the service is exported, and no AuthorizationPolicy refuses it".to_owned();
-                return Some(Decision { verdict: Verdict::Allowed, reason });
-            }
-            refused("AuthorizationPolicies do not allow it at the gateway".to_owned())
-        }
-        (Some(cluster), _) => refused(format!("the service is not exported to {cluster}")),
     }
 }
 
@@ -75,42 +53,12 @@ fn gateway_decision(current: &Current, id: &ServicePortId, client: &SpiffeId) ->
 fn decisions(
     current: &Current,
     port: &EgressListener,
-    (host, id): (&str, &ServicePortId),
+    id: &ServicePortId,
     client: Option<&SpiffeId>,
-    request: Option<&ClientRequest>,
+    traffic: Traffic<'_>,
 ) -> Vec<Value> {
-    let Some((own, _)) = current.trust() else { return Vec::new() };
-    let request = request.map(|request| request.to(host, id.port));
-    let sent = match (&request, port.app) {
-        (_, AppProtocol::Tcp) => Sent::Tcp,
-        (Some(request), _) => Sent::Request(request),
-        (None, _) => Sent::Any,
-    };
-    let by_gateway = client.and_then(|client| gateway_decision(current, id, client));
-    let decide = |address: SocketAddr| {
-        let pod = current.mesh.pods.get(&address.ip());
-        if let Some(decision) = &by_gateway
-            && (pod.is_none() || decision.verdict == Verdict::Refused)
-        {
-            return (decision.clone(), Some("gateway"));
-        }
-        let Some(pod) = pod else {
-            let reason = "the pod has no sidecar, so no policy applies".to_owned();
-            return (Decision { verdict: Verdict::Allowed, reason }, None);
-        };
-        let (Some(namespace), Some(port)) =
-            (pod.id.namespace().and_then(|name| name.parse().ok()), NonZeroU16::new(address.port()))
-        else {
-            return (Decision { verdict: Verdict::Refused, reason: "unknown pod".to_owned() }, SIDECAR);
-        };
-        if client.is_none() && pod.required.contains(port.get()) {
-            let reason = "a PeerAuthentication requires mTLS".to_owned();
-            return (Decision { verdict: Verdict::Refused, reason }, SIDECAR);
-        }
-        let call = Call { client, port, sent };
-        let workload = PolicyTarget::Pod(Some(&pod.labels));
-        (current.mesh.access.decide(&namespace, workload, own, call), SIDECAR)
-    };
+    let Some(imports) = &current.imports else { return Vec::new() };
+    let decide = |address| decide(&imports.config, &current.mesh, (id, port.app, address), client, traffic);
     let mut pods: BTreeMap<(String, &str, Option<&str>), BTreeSet<SocketAddr>> = BTreeMap::new();
     for target in port.groups.iter().flat_map(|group| &group.targets) {
         let (Decision { verdict, reason }, enforced_by) = decide(target.address);
@@ -135,12 +83,12 @@ pub(super) fn check(
     current: &Current,
     service: &ServiceId,
     name: &str,
-    request: Option<&ClientRequest>,
+    traffic: Traffic<'_>,
 ) -> Result<Value, String> {
     let client = client(current, name)?;
     let host = Domain::Cluster.host(service);
     let ports = current.mesh.ports.iter().filter(|(id, _)| id.service == *service).map(|(id, port)| {
-        let pods = decisions(current, port, (&host, id), client.as_ref(), request);
+        let pods = decisions(current, port, id, client.as_ref(), traffic);
         json!({ "port": id.port, "protocol": port.app.to_string(), "decisions": pods })
     });
     Ok(json!({ "host": host, "client": client, "ports": ports.collect::<Vec<_>>() }))
@@ -155,8 +103,7 @@ pub(super) fn matrix(current: &Current, names: &[String]) -> Result<Value, Strin
     }
     let pairs = current.mesh.ports.iter().flat_map(|pair| clients.iter().map(move |client| (pair, client)));
     let render = |((id, port), client): ((&ServicePortId, &EgressListener), &Option<SpiffeId>)| {
-        let host = Domain::Cluster.host(&id.service);
-        let pods = decisions(current, port, (&host, id), client.as_ref(), None);
+        let pods = decisions(current, port, id, client.as_ref(), Traffic::default());
         json!({ "service": id.to_string(), "client": client, "decisions": pods })
     };
     Ok(pairs.take(MAX_PAIRS).map(render).collect())

@@ -25,7 +25,8 @@ pub(super) struct Edge {
 impl Edge {
     pub(super) async fn start() -> Self {
         let (mut gateway, port) = Gateway::start_http().await;
-        gateway.config.gateway_names = [("demo/gateway".to_owned(), "edge".into())].into();
+        gateway.config.gateway_targets =
+            [("demo/gateway".to_owned(), agent_policy::GatewayTarget::new("edge", [].into()))].into();
         gateway.apply_http(port, hosts(&[(HOST, to(&[("web", 1)]))])).await;
         Self { gateway, port, others: AccessPolicies::default() }
     }

@@ -48,7 +48,7 @@ async fn each_kind_of_rule_decides_about_each_kind_of_client() {
     ];
     for (name, policy, expected) in cases {
         let required = if name == "STRICT" { PortSet::all() } else { PortSet::default() };
-        target.sidecar.config.required_mtls = [("client".to_owned(), required)].into();
+        target.sidecar.known_pod().required = required;
         target.apply(&policy.into_iter().collect::<Vec<_>>()).await;
         let [for_own, for_other, for_plain] = expected;
         for (caller, client, refusal) in [

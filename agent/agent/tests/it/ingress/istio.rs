@@ -92,7 +92,7 @@ async fn virtual_services_for_one_host_apply_together() {
 async fn https_replaces_http_and_can_need_certificates_of_clients() {
     let (mut gateway, http) = Gateway::start_http().await;
     let (https, ca) = (unused_port(), WebCa::new());
-    let key = |name: &str| ObjectKey::from(format!("isthmus-system/{name}"));
+    let key = |name: &str| ObjectKey::from(format!("demo/{name}"));
     let contents = Contents {
         certificates: BTreeMap::from([(key("all"), Ok(ca.issue("*.example.com")))]),
         secret_authorities: BTreeMap::from([(key("all-cacert"), Ok(ca.pem()))]),

@@ -12,6 +12,7 @@ use std::time::Duration;
 use agent_xds::NodeMeta;
 use agent_xds::bootstrap::Protocol;
 use federation_model::data_plane::AppProtocol;
+use federation_model::sidecars::SidecarPod;
 use federation_trust::infra;
 use serde_json::Value;
 use tokio::sync::{Mutex, MutexGuard};
@@ -88,6 +89,12 @@ impl Sidecar {
         let mut mesh = Mesh::start().await;
         let pod = unused_address();
         let meta = NodeMeta { pod_ips: Some(pod.to_string()), ..workload() };
+        let labels = BTreeMap::from([("app".to_owned(), "client".to_owned())]);
+        mesh.add_labels(pod, labels.clone());
+        let service_account = meta.service_account.clone().unwrap();
+        let known = SidecarPod { service_account, labels: labels.into(), ..SidecarPod::default() };
+        mesh.config.sidecars.insert("client".to_owned(), known.into());
+        mesh.sender.send_replace(Some(Arc::new(mesh.config.clone())));
         let envoy =
             Envoy::start(&mesh.agent, "client", Protocol::Delta, meta, &["cds", "lds", "rds", "vhds"]).await;
         envoy.wait_ready(2).await;
@@ -97,8 +104,12 @@ impl Sidecar {
             .timeout(Duration::from_secs(20))
             .build()
             .unwrap();
-        mesh.add_labels(pod, [("app".to_owned(), "client".to_owned())].into());
         Self { mesh, pod, envoy, client, _port: port }
+    }
+
+    /// What the agent knows about the pod.
+    pub fn known_pod(&mut self) -> &mut SidecarPod {
+        Arc::make_mut(self.config.sidecars.get_mut("client").unwrap())
     }
 
     /// Adds a service of the clusterset with one pod here, and the gateway of `west`. Returns the calls that the gateway gets.

@@ -5,8 +5,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
-use agent_agent::config::AccountName;
-use agent_agent::control::{LocalApi, ReviewToken, TlsListener, TokenReviewError};
+use agent_agent::control::{LocalApi, ReviewToken, TlsListener, TokenOwner, TokenReviewError};
 use agent_xds::MeshConfig;
 use federation_kit::grpc::connect_tls;
 use federation_trust::authorize::AllowOnly;
@@ -30,9 +29,9 @@ const GATEWAY_ACCOUNT: &str = "isthmus-system/isthmus-gateway";
 pub struct FakeReviewer(pub Mutex<BTreeMap<String, Result<&'static str, &'static str>>>);
 
 impl ReviewToken for FakeReviewer {
-    fn review<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Result<AccountName, TokenReviewError>> {
+    fn review<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Result<TokenOwner, TokenReviewError>> {
         let result = match self.0.lock().unwrap().get(token).copied() {
-            Some(Ok(account)) => Ok(account.parse().unwrap()),
+            Some(Ok(account)) => Ok(TokenOwner { account: account.parse().unwrap(), pod: None }),
             Some(Err(error)) => Err(TokenReviewError::Unavailable(error.into())),
             None => Err(TokenReviewError::Invalid("unknown token".into())),
         };

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use agent_objects::{ObjectKey, Resource, RouteObject, put};
 use agent_plan::mesh::{MeshObjects, MeshPod, MeshService};
-use federation_model::{Namespace, ServiceId};
+use federation_model::{Namespace, ServiceId, Zone};
 
 use super::local::LocalIndex;
 
@@ -60,6 +60,19 @@ impl MeshIndex {
         self.objects_changed |= match labels.filter(|_| self.enabled) {
             Some(labels) => put(namespaces, name.clone(), Arc::new(labels)),
             None => namespaces.remove(name).is_some(),
+        };
+    }
+
+    /// Whether the zones of nodes matter.
+    pub(in crate::source) fn needs_nodes(&self) -> bool {
+        self.objects.services.values().any(|service| !service.hints.is_empty())
+    }
+
+    pub(in crate::source) fn set_zone(&mut self, node: &Arc<str>, zone: Option<Zone>) {
+        let zones = &mut self.objects.zones;
+        self.objects_changed |= match zone.filter(|_| self.enabled) {
+            Some(zone) => put(zones, Arc::clone(node), Arc::new(zone)),
+            None => zones.remove(node).is_some(),
         };
     }
 

@@ -1,4 +1,4 @@
-//! Nodes: the addresses of a gateways' Service of type NodePort.
+//! Nodes: the addresses of a gateways' Service of type NodePort, and the zones of sidecars.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -97,10 +97,14 @@ impl WatchedKind for Nodes {
             zone: metadata.labels.get(ZONE).and_then(|zone| zone.parse().ok()),
         };
         let name = document.key().name.clone();
-        Ok(Box::new(move |index| Touched::gateways(index.gateways.set_node(name, node))))
+        Ok(Box::new(move |index| {
+            index.mesh.set_zone(&name, node.zone.clone());
+            Touched::gateways(index.gateways.set_node(name, node))
+        }))
     }
 
     fn remove(&self, key: &ObjectKey, index: &mut Index) -> Touched {
+        index.mesh.set_zone(&key.name, None);
         Touched::gateways(index.gateways.nodes.remove(&key.name).is_some())
     }
 

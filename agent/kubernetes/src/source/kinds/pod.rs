@@ -33,6 +33,7 @@ struct Metadata {
 #[serde(default, rename_all = "camelCase")]
 struct Spec {
     service_account_name: Option<String>,
+    node_name: Option<String>,
 }
 
 #[derive(Default, Deserialize)]
@@ -82,6 +83,7 @@ impl WatchedKind for Pods {
             namespace: document.namespace()?,
             service_account: spec.service_account_name.unwrap_or_else(|| "default".to_owned()),
             addresses: addresses.collect(),
+            node: spec.node_name,
             labels: metadata.labels.into(),
             // A pod with an invalid annotation gets no sidecar. It was changed later, without effect.
             inbound_ports: inbound_ports(&metadata.annotations).unwrap_or_else(|_| PortSet::all()),

@@ -9,7 +9,9 @@ use agent_plan::mcs::names::{SLICE_MANAGED_BY, SLICE_MANAGED_BY_VALUE};
 use agent_plan::mcs::observed::{ObjectName, ObservedObject};
 use agent_plan::mcs::parse;
 use federation_model::ServiceId;
-use k8s_openapi::api::discovery::v1::{Endpoint, EndpointConditions, EndpointPort, EndpointSlice};
+use k8s_openapi::api::discovery::v1::{
+    Endpoint, EndpointConditions, EndpointHints, EndpointPort, EndpointSlice,
+};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Deserialize;
 
@@ -28,7 +30,7 @@ pub(super) struct SliceItem {
 }
 
 /// The fields that exports need, in a sixth of the memory of [`EndpointSlice`].
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub(in crate::source) struct LeanSlice {
     pub(in crate::source) address_type: Box<str>,
     pub(in crate::source) ports: Box<[LeanPort]>,
@@ -48,7 +50,7 @@ pub(in crate::source) struct LeanPort {
     pub(in crate::source) app_protocol: Option<Box<str>>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(in crate::source) struct LeanEndpoint {
     #[serde(default)]
@@ -59,6 +61,8 @@ pub(in crate::source) struct LeanEndpoint {
     pub(in crate::source) hostname: Option<Box<str>>,
     #[serde(default)]
     pub(in crate::source) zone: Option<Box<str>>,
+    #[serde(default)]
+    pub(in crate::source) hints: Option<Box<EndpointHints>>,
     /// Kept only for the slices of the gateways.
     #[serde(default)]
     pub(in crate::source) node_name: Option<Box<str>>,
@@ -68,6 +72,10 @@ pub(in crate::source) struct LeanEndpoint {
 pub(in crate::source) struct LeanConditions {
     #[serde(default)]
     pub(in crate::source) ready: Option<bool>,
+    #[serde(default)]
+    pub(in crate::source) serving: Option<bool>,
+    #[serde(default)]
+    pub(in crate::source) terminating: Option<bool>,
 }
 
 #[derive(Deserialize)]
@@ -167,10 +175,14 @@ impl LeanSlice {
         });
         let endpoints = self.endpoints.iter().map(|endpoint| Endpoint {
             addresses: endpoint.addresses.iter().map(|address| address.clone().into_string()).collect(),
-            conditions: endpoint
-                .conditions
-                .ready
-                .map(|ready| EndpointConditions { ready: Some(ready), ..EndpointConditions::default() }),
+            conditions: Some(endpoint.conditions)
+                .filter(|conditions| *conditions != LeanConditions::default())
+                .map(|LeanConditions { ready, serving, terminating }| EndpointConditions {
+                    ready,
+                    serving,
+                    terminating,
+                }),
+            hints: endpoint.hints.as_deref().cloned(),
             hostname: text(&endpoint.hostname),
             zone: text(&endpoint.zone),
             ..Endpoint::default()
@@ -198,7 +210,16 @@ impl LeanSlice {
         });
         let endpoints = slice.endpoints.iter().flatten().map(|endpoint| LeanEndpoint {
             addresses: endpoint.addresses.iter().map(|address| address.as_str().into()).collect(),
-            conditions: LeanConditions { ready: endpoint.conditions.as_ref().and_then(|c| c.ready) },
+            conditions: endpoint
+                .conditions
+                .clone()
+                .map(|EndpointConditions { ready, serving, terminating }| LeanConditions {
+                    ready,
+                    serving,
+                    terminating,
+                })
+                .unwrap_or_default(),
+            hints: endpoint.hints.clone().map(Box::new),
             hostname: text(&endpoint.hostname),
             zone: text(&endpoint.zone),
             node_name: None,

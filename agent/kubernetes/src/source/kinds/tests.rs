@@ -45,7 +45,8 @@ fn slice_keeps_only_what_exports_need() {
         "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice",
         "metadata": {"namespace": "demo", "name": "echo-x"}, "addressType": "IPv4",
         "ports": [{"name": "http", "port": 8080, "protocol": "TCP", "appProtocol": "http"}],
-        "endpoints": [{"addresses": ["10.0.0.1"], "hostname": "h", "zone": "z", "conditions": {"ready": false}},
+        "endpoints": [{"addresses": ["10.0.0.1"], "hostname": "h", "zone": "z", "hints": {"forZones": [{"name": "z"}]},
+                       "conditions": {"ready": false, "serving": true, "terminating": true}},
                       {"addresses": ["10.0.0.2"]}],
     });
     assert_eq!(serde_json::to_value(&slice).unwrap(), kept);

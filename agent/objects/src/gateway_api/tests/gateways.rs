@@ -23,6 +23,7 @@ fn omitted_fields_have_the_defaults_of_the_api_server() {
     long["hostname"] = json!("*.example.com");
     long["tls"] =
         json!({ "mode": "Terminate", "certificateRefs": [{ "group": "", "kind": "Secret", "name": "a" }] });
+    long["tls"]["options"] = short["tls"]["options"].clone();
     long["allowedRoutes"]["kinds"][0]["group"] = json!("gateway.networking.k8s.io");
     assert_eq!(listener(&short), listener(&long));
     let passthrough = json!({ "name": "a", "port": 1, "protocol": "TLS", "tls": { "mode": "Passthrough" } });

@@ -1,4 +1,4 @@
-//! The Secrets that Gateways of Istio name: in the namespace of Isthmus, or in that of the Gateway.
+//! The Secrets that Gateways of Istio name: in the system namespace if a ReferenceGrant allows it, or in that of the Gateway.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::source_state::{Reason, Severity};
 /// Finds certificates, and collects those in use.
 pub(super) struct Certificates<'a> {
     contents: &'a Contents,
-    root: &'a Namespace,
+    lookup: Lookup<'a>,
     pub(super) used: BTreeMap<String, Arc<Certificate>>,
     pub(super) problems: Vec<RouteFinding>,
 }
@@ -23,43 +23,54 @@ pub(super) struct Certificates<'a> {
 /// All Secrets that Gateways of Istio may use.
 pub fn references(objects: &LocalObjects, root: &Namespace) -> BTreeSet<Reference> {
     let mut all = BTreeSet::new();
+    let lookup = Lookup { objects, system: root };
     for (key, IstioGateway { servers, .. }) in objects.istio_gateways.iter().map(|(key, one)| (key, &**one)) {
         for server in servers {
             let (ServerKind::Https(tls) | ServerKind::Tls(tls)) = &server.kind else { continue };
-            let certificates = tls.credentials.iter().flat_map(|name| secrets(key, root, [name]));
+            let certificates = tls.credentials.iter().flat_map(|name| lookup.secrets(key, &[name]));
             all.extend(certificates.map(Reference::Certificate));
-            let authorities = tls.clients.iter().flat_map(|(name, _)| authorities(key, root, name));
+            let authorities = tls.clients.iter().flat_map(|(name, _)| lookup.authorities(key, name));
             all.extend(authorities.map(Reference::SecretAuthorities));
         }
     }
     all
 }
 
-/// The Secrets that can be meant, the preferred one first.
-fn secrets<'n>(
-    gateway: &ObjectKey,
-    root: &Namespace,
-    names: impl IntoIterator<Item = &'n String> + Clone,
-) -> Vec<ObjectKey> {
-    let key = |namespace: &str, name: &String| ObjectKey {
-        namespace: namespace.into(),
-        name: name.as_str().into(),
-    };
-    let namespaces = [root.as_str(), &*gateway.namespace];
-    namespaces
-        .iter()
-        .flat_map(|namespace| names.clone().into_iter().map(|name| key(namespace, name)))
-        .collect()
+/// Where Secrets can be.
+#[derive(Clone, Copy)]
+struct Lookup<'a> {
+    objects: &'a LocalObjects,
+    system: &'a Namespace,
 }
 
-/// In Istio, CA certificates can have a Secret of their own.
-fn authorities(gateway: &ObjectKey, root: &Namespace, name: &String) -> Vec<ObjectKey> {
-    secrets(gateway, root, [&format!("{name}-cacert"), name])
+impl Lookup<'_> {
+    /// The Secrets that can be meant, the preferred one first.
+    fn secrets(self, gateway: &ObjectKey, names: &[&str]) -> Vec<ObjectKey> {
+        let key = |namespace: &str, name: &str| ObjectKey { namespace: namespace.into(), name: name.into() };
+        let granted = names
+            .iter()
+            .filter(|name| self.is_granted(gateway, name))
+            .map(|name| key(self.system.as_str(), name));
+        granted.chain(names.iter().map(|name| key(&gateway.namespace, name))).collect()
+    }
+
+    /// In Istio, CA certificates can have a Secret of their own.
+    fn authorities(self, gateway: &ObjectKey, name: &str) -> Vec<ObjectKey> {
+        self.secrets(gateway, &[&format!("{name}-cacert"), name])
+    }
+
+    fn is_granted(self, gateway: &ObjectKey, secret: &str) -> bool {
+        let Ok(namespace) = gateway.namespace.parse() else { return false };
+        let from = (IstioGateway::RESOURCE.group, IstioGateway::RESOURCE.kind);
+        let mut grants =
+            self.objects.reference_grants.iter().filter(|(key, _)| *key.namespace == *self.system.as_str());
+        grants.any(|(_, grant)| grant.allows(from, &namespace, ("", "Secret"), secret))
+    }
 }
 
 impl<'a> Certificates<'a> {
-    pub(super) fn new(contents: &'a Contents, root: &'a Namespace) -> Self {
-        Self { contents, root, used: BTreeMap::new(), problems: Vec::new() }
+    pub(super) fn new(contents: &'a Contents, objects: &'a LocalObjects, system: &'a Namespace) -> Self {
+        Self { contents, lookup: Lookup { objects, system }, used: BTreeMap::new(), problems: Vec::new() }
     }
 
     /// The names of the certificates of a server, and those that its clients need. Without a certificate, Envoy refuses connections:
@@ -72,7 +83,7 @@ impl<'a> Certificates<'a> {
         let gateway = server.gateway;
         let mut names = Vec::new();
         for name in &tls.credentials {
-            match find(&self.contents.certificates, secrets(gateway, self.root, [name])) {
+            match find(&self.contents.certificates, self.lookup.secrets(gateway, &[name])) {
                 Ok((key, certificate)) => {
                     self.used.insert(key.to_string(), certificate);
                     names.push(key.to_string());
@@ -81,7 +92,7 @@ impl<'a> Certificates<'a> {
             }
         }
         let Some((name, mode)) = &tls.clients else { return (names, None) };
-        match find(&self.contents.secret_authorities, authorities(gateway, self.root, name)) {
+        match find(&self.contents.secret_authorities, self.lookup.authorities(gateway, name)) {
             Ok((_, authorities)) => (names, Some(ClientCertificates { authorities, mode: *mode })),
             Err(message) => {
                 self.report(server, message);
@@ -97,7 +108,10 @@ impl<'a> Certificates<'a> {
             field: FieldPath::of(&["spec", "servers"]).index(server.position).key("tls"),
             severity: Severity::Error,
             reason: Reason::InvalidCertificate,
-            message,
+            message: format!(
+                "{message}; a Secret in {} needs a ReferenceGrant for Gateways of other namespaces",
+                self.lookup.system
+            ),
         });
     }
 }

@@ -7,13 +7,16 @@ use serde_json::{Value, json};
 use super::*;
 
 /// Plans documents, which are in `shop` unless their name says more. The valid Secrets are `isthmus-system/tls` and `shop/own`, and
-/// `isthmus-system/tls-cacert` has CA certificates.
+/// `isthmus-system/tls-cacert` has CA certificates. Only `shop` has a ReferenceGrant for those of `isthmus-system`.
 fn planned(documents: &[Value]) -> IstioGateways {
     let mut objects = LocalObjects::default();
-    for document in documents {
+    let from = json!([{ "group": "networking.istio.io", "kind": "Gateway", "namespace": "shop" }]);
+    let grant = json!({ "from": from, "to": [{ "group": "", "kind": "Secret" }] });
+    let grant = document("ReferenceGrant", "isthmus-system/shop", grant);
+    for document in documents.iter().chain([&grant]) {
         let kind = document["kind"].as_str().unwrap();
         let is_known = |known: &&agent_objects::AnyKind| {
-            known.resource.group == "networking.istio.io" && known.resource.kind == kind
+            known.resource.kind == kind && (kind != "Gateway" || known.resource.is_of_istio())
         };
         let document = Document::from_value(document).unwrap();
         let object = (KINDS.iter().find(is_known).unwrap().decode)(&document).unwrap();
@@ -196,13 +199,19 @@ fn names_of_tls_connections_select_destinations() {
     let problems: Vec<_> =
         planned.problems.iter().map(|one| (one.field.to_string(), one.message.clone())).collect();
     assert_eq!(problems.len(), 2);
-    assert_eq!(
-        problems[0],
-        (
-            "spec.servers[3].tls".to_owned(),
-            "Secret isthmus-system/missing does not exist; Secret shop/missing does not exist".to_owned(),
-        )
-    );
+    let (field, message) = &problems[0];
+    assert_eq!(field, "spec.servers[3].tls");
+    assert!(message.contains("Secret shop/missing does not exist"), "{message}");
+}
+
+#[test]
+fn secrets_of_the_system_namespace_need_a_grant() {
+    let servers = json!([server(443, "HTTPS", &["*"], json!({ "mode": "SIMPLE", "credentialName": "tls" }))]);
+    for (name, expected) in [("shop/web", 1), ("other/web", 0)] {
+        let planned = planned(&[gateway(name, servers.clone())]);
+        let certificates = planned.envoys.values().flat_map(|envoys| envoys.ingress.certificates.keys());
+        assert_eq!(certificates.count(), expected, "{name}");
+    }
 }
 
 #[test]

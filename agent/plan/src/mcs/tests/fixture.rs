@@ -129,6 +129,7 @@ pub(crate) fn views(federation: &Federation) -> (FederationView, LocalView) {
         let export = export(spec);
         if spec.cluster == here && !spec.withdrawn {
             let own = LocalExport {
+                sidecars: [].into(),
                 export: Arc::new(export.clone()),
                 backends: vec![],
                 gateways_forward: false,

@@ -33,6 +33,7 @@ fn access(specs: &[Value], protocol: Protocol) -> ([bool; 3], Option<String>) {
         Vec::from_iter((of == protocol).then_some(backend))
     });
     let own = LocalExport {
+        sidecars: [].into(),
         export: Arc::new(export),
         backends: tcp,
         gateways_forward: protocol == Protocol::Udp,

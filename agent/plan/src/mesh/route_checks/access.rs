@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use agent_objects::{FieldPath, Kind, LocalObjects, ObjectKey};
 use agent_policy::{
-    AccessPolicy, AccessRule, Attribute, ClientIdentity, Condition, Effect, Glob, PolicyTarget, Selection,
-    TokenPolicy, gateway_labels,
+    AccessPolicy, AccessRule, Attribute, ClientIdentity, Condition, Effect, Glob, PolicyTarget,
+    RootNamespaces, Selection, TokenPolicy,
 };
-use federation_model::Namespace;
 use federation_model::data_plane::AppProtocol;
 use k8s_openapi::api::core::v1::Service;
 
 use super::Checker;
+use super::root_namespace::selects_istio_gateway;
 use super::services::KnownPod;
 use crate::mesh::PeerPolicies;
 use crate::source_state::{Reason, Severity};
@@ -19,8 +19,7 @@ use crate::source_state::{Reason, Severity};
 /// All documents about access.
 pub(super) struct AccessDocuments<'a> {
     pub(super) objects: &'a LocalObjects,
-    /// The namespace of Isthmus.
-    pub(super) root: &'a Namespace,
+    pub(super) root: &'a RootNamespaces,
 }
 
 fn conditions(rule: &AccessRule) -> impl Iterator<Item = &Condition> {
@@ -46,7 +45,7 @@ impl AccessDocuments<'_> {
         namespace: &str,
         labels: &BTreeMap<String, String>,
     ) -> bool {
-        (*key.namespace == *self.root.as_str() || *key.namespace == *namespace)
+        (self.root.contains(&key.namespace) || *key.namespace == *namespace)
             && selection.includes(PolicyTarget::Pod(Some(labels))) == Some(true)
     }
 
@@ -73,16 +72,14 @@ impl Checker<'_> {
     /// Labels that no pod has.
     fn selection(&mut self, selector: &BTreeMap<String, String>, documents: &AccessDocuments<'_>) {
         let Some(pods) = self.services.pods() else { return };
-        let is_root = *self.key.namespace == *documents.root.as_str();
+        let is_root = documents.root.contains(&self.key.namespace);
         let selects = |pod: &KnownPod| {
             (is_root || *self.key.namespace == *pod.namespace.as_str())
                 && selector.iter().all(|(key, value)| pod.labels.get(key) == Some(value))
         };
-        let gateways = documents.objects.istio_gateways.values().filter(|_| is_root);
-        let mut gateways = gateways.map(|gateway| gateway_labels(&gateway.selector));
-        let selection = Selection::Pods(selector.clone());
-        let is_selected = |labels: String| selection.includes(PolicyTarget::Gateway(&labels)) == Some(true);
-        if !selector.is_empty() && !pods.iter().any(selects) && !gateways.any(is_selected) {
+        let is_for_gateway = selector.keys().any(|key| key.ends_with("/gateway-name"))
+            || selects_istio_gateway(documents.objects, &Selection::Pods(selector.clone()));
+        if !selector.is_empty() && !pods.iter().any(selects) && !is_for_gateway {
             let message = "no pod with a sidecar has these labels; correct them, or remove the document";
             let field = FieldPath::of(&["spec", "selector"]);
             self.add(Severity::Warning, Reason::SelectsNothing, field, message.to_owned());
@@ -165,7 +162,7 @@ impl Checker<'_> {
         if names_ports || !conditions(rule).any(|condition| condition.attribute.is_about_requests()) {
             return;
         }
-        let is_root = *self.key.namespace == *documents.root.as_str();
+        let is_root = documents.root.contains(&self.key.namespace);
         let is_tcp = self.services.in_namespace(&self.key.namespace, is_root).find_map(|(id, service)| {
             let is_selected = service.endpoints.iter().any(|labels| {
                 !labels.is_empty() && selector.iter().all(|(key, value)| labels.get(key) == Some(value))
@@ -218,9 +215,7 @@ impl Checker<'_> {
         };
         let is_in_scope = |key: &ObjectKey| {
             key.namespace == self.key.namespace
-                || [&key.namespace, &self.key.namespace]
-                    .iter()
-                    .any(|name| ***name == *documents.root.as_str())
+                || [&key.namespace, &self.key.namespace].iter().any(|name| documents.root.contains(name))
         };
         let mut policies = documents.objects.access_policies.iter();
         if !policy.issuers.is_empty()
@@ -246,7 +241,7 @@ impl Checker<'_> {
         let has_others = enforced().any(|(key, _)| key.namespace == self.key.namespace);
         let could_apply = |(key, policy): (&ObjectKey, &std::sync::Arc<AccessPolicy>)| {
             let Selection::Pods(selector) = &policy.selection else { return false };
-            let in_scope = key.namespace == self.key.namespace || *key.namespace == *documents.root.as_str();
+            let in_scope = key.namespace == self.key.namespace || documents.root.contains(&key.namespace);
             in_scope && selector.iter().all(|(key, value)| labels.get(key).is_none_or(|own| own == value))
         };
         if has_others && !enforced().any(could_apply) {

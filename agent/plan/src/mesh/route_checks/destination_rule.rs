@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use agent_objects::FieldPath;
 use agent_policy::DestinationRule;
+use agent_policy::RootNamespaces;
 
 use super::Checker;
 use crate::mesh::routing::is_for_all;
@@ -14,7 +15,7 @@ use crate::source_state::{Reason, Severity};
 const PLACE_LABELS: &str = "topology.istio.io/";
 
 impl Checker<'_> {
-    pub(super) fn destination_rule(&mut self, rule: &Arc<DestinationRule>, root: &str) {
+    pub(super) fn destination_rule(&mut self, rule: &Arc<DestinationRule>, root: &RootNamespaces) {
         let host = FieldPath::of(&["spec", "host"]);
         if !is_for_all(self.key, &rule.service, root) {
             let namespace = &rule.service.id.namespace;

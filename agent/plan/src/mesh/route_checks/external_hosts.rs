@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use agent_objects::{FieldPath, ObjectKey, Table};
-use agent_policy::{DestinationRule, Hostname, ServiceEntry};
+use agent_policy::{DestinationRule, Hostname, RootNamespaces, ServiceEntry};
 
 use super::{Checker, list};
 use crate::mesh::external::{self, Entries};
@@ -16,11 +16,11 @@ impl Checker<'_> {
         rule: &Arc<DestinationRule>,
         all: &Table<DestinationRule>,
         entries: &[(&ObjectKey, &Hostname, &Arc<ServiceEntry>)],
-        root: &str,
+        root: &RootNamespaces,
     ) {
         let field = FieldPath::of(&["spec", "host"]);
         let mut owners = entries.iter().map(|(key, ..)| &*key.namespace);
-        let owner = if *self.key.namespace == *root {
+        let owner = if root.contains(&self.key.namespace) {
             owners.next()
         } else {
             owners.find(|own| **own == *self.key.namespace)

@@ -22,6 +22,7 @@ fn decode<K: Kind>(spec: &Value) -> (ObjectKey, Arc<K>) {
 fn mesh(name: &str) -> MeshObjects {
     let address: IpAddr = "10.1.0.1".parse().unwrap();
     let pod = MeshPod {
+        node: None,
         namespace: "shop".parse().unwrap(),
         service_account: "web".to_owned(),
         addresses: vec![address],
@@ -29,6 +30,7 @@ fn mesh(name: &str) -> MeshObjects {
         inbound_ports: PortSet::all(),
     };
     let port = MeshPort {
+        unready: [].into(),
         port: 80.try_into().unwrap(),
         name: None,
         app: AppProtocol::Http,
@@ -128,4 +130,13 @@ fn policies_are_compared_with_pods_and_trust_domains() {
         let codes: Vec<_> = findings.iter().map(|finding| finding.reason.as_str()).collect();
         assert_eq!(codes, expected, "{spec}");
     }
+}
+
+#[test]
+fn mesh_wide_policy_in_istio_system_needs_it_as_root_namespace() {
+    let (_, policy) = decode(&json!({ "mtls": { "mode": "STRICT" } }));
+    let peer_authentications = [(ObjectKey::from("istio-system/default".to_owned()), policy)].into();
+    let objects = LocalObjects { peer_authentications, ..LocalObjects::default() };
+    let findings = |root: &str| root_namespace::check(&objects, &root.parse().unwrap()).len();
+    assert_eq!([findings("isthmus-system"), findings("istio-system")], [1, 0]);
 }

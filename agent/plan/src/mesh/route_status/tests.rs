@@ -29,6 +29,7 @@ fn route<K: Kind>(spec: &Value, status: &Value) -> Option<RouteObject> {
 /// The Services `web` with the ports 80 and 81, and `rpc` with port 80 and the GRPCRoute `shop/rpc`.
 fn mesh() -> MeshObjects {
     let port = |port: u16| MeshPort {
+        unready: [].into(),
         port: port.try_into().unwrap(),
         name: None,
         app: federation_model::data_plane::AppProtocol::Http,

@@ -35,6 +35,7 @@ fn decide(in_east: &[Value], in_west: &[Value]) -> [bool; 2] {
     let (east, west) = (objects(in_east), objects(in_west));
     let id: ServiceId = "shop/web".parse().unwrap();
     let own = LocalExport {
+        sidecars: [].into(),
         export: Arc::new(testing::export("east", "shop/web")),
         backends: Vec::new(),
         gateways_forward: false,
@@ -58,7 +59,12 @@ fn decide(in_east: &[Value], in_west: &[Value]) -> [bool; 2] {
     let labels = BTreeMap::from([("app".to_owned(), "web".to_owned())]);
     ["spiffe://east.lab/ns/shop/sa/web", "spiffe://west.lab/ns/shop/sa/web"].map(|client| {
         let client: SpiffeId = client.parse().unwrap();
-        let call = Call { client: Some(&client), port: NonZeroU16::MIN, sent: Sent::Any };
+        let call = Call {
+            connection: agent_policy::Connection::default(),
+            client: Some(&client),
+            port: NonZeroU16::MIN,
+            sent: Sent::Any,
+        };
         let (shop, west) = ("shop".parse().unwrap(), "west.lab".parse().unwrap());
         policies.decide(&shop, PolicyTarget::Pod(Some(&labels)), &west, call).verdict == Verdict::Allowed
     })

@@ -4,15 +4,18 @@ use agent_envoy_api::envoy::config::core::v3::CidrRange;
 use agent_envoy_api::envoy::config::rbac::v3 as rbac;
 use agent_envoy_api::envoy::config::route::v3::{HeaderMatcher, header_matcher::HeaderMatchSpecifier};
 use agent_envoy_api::envoy::r#type::matcher::v3::{PathMatcher, StringMatcher, path_matcher};
-use agent_policy::{AMBIGUOUS_PATH, AccessRule, Attribute, Condition, Glob, IpRange, glob_regex};
+use agent_policy::{
+    AMBIGUOUS_PATH, AccessRule, Attribute, Condition, Glob, IpRange, glob_regex, path_condition,
+};
 use federation_model::TrustDomain;
 use rbac::permission::Rule;
 use rbac::principal::Identifier;
 
-use super::identity::identity;
+use super::identity::{behind_gateway, gateway, identity};
+use super::logic::{all_clients, all_requests, not, one_client, one_request, permission, policy, principal};
 use super::tokens;
 use crate::build::http_rules::text;
-use crate::build::messages::{exact, regex};
+use crate::build::messages::{exact, glob, regex};
 
 /// What a connection carries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,6 +32,8 @@ pub(super) struct Translator<'a> {
     /// Whether the rules let clients in.
     pub(super) grants: bool,
     pub(super) protocol: Protocol,
+    /// Otherwise, the rules are for an ingress gateway.
+    pub(super) is_sidecar: bool,
 }
 
 /// A condition about the client, or about what it does.
@@ -76,34 +81,28 @@ impl Translator<'_> {
             let any = one_request(rules.into_iter().map(permission).collect());
             Part::Request(if *is_negated { permission(Rule::NotRule(Box::new(any))) } else { any })
         };
-        let client = |identifiers: Vec<Identifier>| {
-            let any = one_client(identifiers.into_iter().map(principal).collect());
-            Part::Client(if *is_negated { principal(Identifier::NotId(Box::new(any))) } else { any })
-        };
-        let ranges = |ranges: &[IpRange], identifier: fn(CidrRange) -> Identifier| {
-            client(ranges.iter().map(range).map(identifier).collect())
-        };
+        let client = |matching| Part::Client(if *is_negated { not(matching) } else { matching });
+        let token = |claims: Vec<Identifier>| client(one_client(claims.into_iter().map(principal).collect()));
         let header = |name: &str, matchers: Vec<HeaderMatchSpecifier>| {
-            let matcher = |specifier| HeaderMatcher {
-                name: name.to_owned(),
-                header_match_specifier: Some(specifier),
-                ..HeaderMatcher::default()
-            };
-            (self.protocol == Protocol::Http)
-                .then(|| request(matchers.into_iter().map(matcher).map(Rule::Header).collect()))
+            let rules = matchers.into_iter().map(|matcher| Rule::Header(header(name, matcher)));
+            (self.protocol == Protocol::Http).then(|| request(rules.collect()))
         };
         let grants = self.grants != *is_negated;
         Some(match attribute {
-            Attribute::Identity(ids) => client(ids.iter().map(|id| identity(id, self.own, grants)).collect()),
-            Attribute::Address(all) => ranges(all, Identifier::DirectRemoteIp),
-            Attribute::ForwardedAddress(all) => ranges(all, Identifier::RemoteIp),
+            Attribute::Identity(ids) => {
+                let named = one_client(ids.iter().map(|id| identity(id, self.own, grants)).collect());
+                // The local gateway connects for pods without an identity.
+                client(all_clients(vec![named, not(gateway(self.own.as_str()))]))
+            }
+            Attribute::Address(all) => client(self.source(all, false, grants)),
+            Attribute::ForwardedAddress(all) => client(self.source(all, true, grants)),
             Attribute::Destination(all) => request(all.iter().map(range).map(Rule::DestinationIp).collect()),
             Attribute::Port(ports) => {
                 request(ports.iter().map(|port| Rule::DestinationPort(port.get().into())).collect())
             }
-            Attribute::ServerName(names) => request(
-                names.iter().map(|name| Rule::RequestedServerName(regex(glob_regex(name, ".")))).collect(),
-            ),
+            Attribute::ServerName(names) => {
+                request(names.iter().map(|name| Rule::RequestedServerName(glob(name))).collect())
+            }
             Attribute::Host(hosts) => {
                 let host = |host: &Glob| {
                     let pattern = format!("(?i){}(:[0-9]+)?", glob_regex(host, "."));
@@ -111,31 +110,63 @@ impl Translator<'_> {
                 };
                 header(":authority", hosts.iter().map(host).collect())?
             }
-            Attribute::Method(methods) => header(":method", methods.iter().map(value).collect())?,
+            Attribute::Method(methods) => {
+                // Some servers read `post` as `POST`.
+                let method = |name| {
+                    HeaderMatchSpecifier::StringMatch(StringMatcher { ignore_case: !grants, ..glob(name) })
+                };
+                header(":method", methods.iter().map(method).collect())?
+            }
             Attribute::Header(name, values) => header(name, values.iter().map(value).collect())?,
             Attribute::Path(_) | Attribute::TokenSubject(_) | Attribute::Claim(..)
                 if self.protocol == Protocol::Tcp =>
             {
                 return None;
             }
-            Attribute::TokenSubject(subjects) => client(subjects.iter().flat_map(tokens::subject).collect()),
+            Attribute::TokenSubject(subjects) => token(subjects.iter().flat_map(tokens::subject).collect()),
             Attribute::Claim(names, values) => {
-                client(values.iter().map(|value| tokens::claim(names, value)).collect())
+                token(values.iter().map(|value| tokens::claim(names, value)).collect())
             }
-            Attribute::Path(paths) => request(paths.iter().map(|path| url_path(text(path))).collect()),
+            Attribute::Path(paths) => {
+                request(paths.iter().map(|path| url_path(text(&path_condition(path, grants)))).collect())
+            }
         })
+    }
+
+    /// Clients with an address in the ranges. An east-west gateway hides the address, which can then be in any range.
+    fn source(self, ranges: &[IpRange], is_forwarded: bool, grants: bool) -> rbac::Principal {
+        let identifier = if is_forwarded { Identifier::RemoteIp } else { Identifier::DirectRemoteIp };
+        let in_range = one_client(ranges.iter().map(range).map(identifier).map(principal).collect());
+        if !self.is_sidecar {
+            return in_range;
+        }
+        let mut hidden = behind_gateway(self.own);
+        if is_forwarded && self.protocol == Protocol::Http {
+            let named = header("x-forwarded-for", HeaderMatchSpecifier::PresentMatch(true));
+            hidden = all_clients(vec![hidden, not(principal(Identifier::Header(named)))]);
+        }
+        if grants { all_clients(vec![in_range, not(hidden)]) } else { one_client(vec![in_range, hidden]) }
     }
 }
 
 /// Requests with an ambiguous path.
 pub(super) fn ambiguous_path() -> rbac::Policy {
-    let permissions = vec![permission(url_path(regex(AMBIGUOUS_PATH.to_owned())))];
-    rbac::Policy { permissions, principals: vec![all_clients(Vec::new())] }
+    policy(url_path(regex(AMBIGUOUS_PATH.to_owned())), all_clients(Vec::new()))
+}
+
+/// `CONNECT` requests. If the server answers 200, Envoy does not read the requests that follow.
+pub(super) fn tunnel() -> rbac::Policy {
+    let method = header(":method", HeaderMatchSpecifier::StringMatch(exact("CONNECT".to_owned())));
+    policy(Rule::Header(method), all_clients(Vec::new()))
 }
 
 /// All requests and connections.
 pub(super) fn everything() -> rbac::Policy {
-    rbac::Policy { permissions: vec![all_requests(Vec::new())], principals: vec![all_clients(Vec::new())] }
+    policy(Rule::Any(true), all_clients(Vec::new()))
+}
+
+fn header(name: &str, matcher: HeaderMatchSpecifier) -> HeaderMatcher {
+    HeaderMatcher { name: name.to_owned(), header_match_specifier: Some(matcher), ..HeaderMatcher::default() }
 }
 
 fn split(parts: Vec<Part>) -> (Vec<rbac::Principal>, Vec<rbac::Permission>) {
@@ -149,48 +180,6 @@ fn split(parts: Vec<Part>) -> (Vec<rbac::Principal>, Vec<rbac::Permission>) {
     (clients, requests)
 }
 
-pub(super) fn principal(identifier: Identifier) -> rbac::Principal {
-    rbac::Principal { identifier: Some(identifier) }
-}
-
-fn permission(rule: Rule) -> rbac::Permission {
-    rbac::Permission { rule: Some(rule) }
-}
-
-fn all_clients(mut ids: Vec<rbac::Principal>) -> rbac::Principal {
-    match (ids.pop(), ids.is_empty()) {
-        (None, _) => principal(Identifier::Any(true)),
-        (Some(only), true) => only,
-        (Some(last), false) => {
-            ids.push(last);
-            principal(Identifier::AndIds(rbac::principal::Set { ids }))
-        }
-    }
-}
-
-/// No client without `ids`: Envoy refuses a configuration with an empty list.
-fn one_client(ids: Vec<rbac::Principal>) -> rbac::Principal {
-    if ids.is_empty() {
-        return principal(Identifier::NotId(Box::new(all_clients(ids))));
-    }
-    principal(Identifier::OrIds(rbac::principal::Set { ids }))
-}
-
-fn all_requests(mut rules: Vec<rbac::Permission>) -> rbac::Permission {
-    match (rules.pop(), rules.is_empty()) {
-        (None, _) => permission(Rule::Any(true)),
-        (Some(only), true) => only,
-        (Some(last), false) => {
-            rules.push(last);
-            permission(Rule::AndRules(rbac::permission::Set { rules }))
-        }
-    }
-}
-
-fn one_request(rules: Vec<rbac::Permission>) -> rbac::Permission {
-    permission(Rule::OrRules(rbac::permission::Set { rules }))
-}
-
 fn range(IpRange { address, length }: &IpRange) -> CidrRange {
     CidrRange { address_prefix: address.to_string(), prefix_len: Some((*length).into()) }
 }
@@ -199,10 +188,9 @@ fn url_path(path: StringMatcher) -> Rule {
     Rule::UrlPath(PathMatcher { rule: Some(path_matcher::Rule::Path(path)) })
 }
 
-fn value(glob: &Glob) -> HeaderMatchSpecifier {
-    match glob {
+fn value(value: &Glob) -> HeaderMatchSpecifier {
+    match value {
         Glob::Any => HeaderMatchSpecifier::PresentMatch(true),
-        Glob::Exact(text) => HeaderMatchSpecifier::StringMatch(exact(text.clone())),
-        glob => HeaderMatchSpecifier::StringMatch(regex(glob_regex(glob, "."))),
+        _ => HeaderMatchSpecifier::StringMatch(glob(value)),
     }
 }

@@ -1,28 +1,73 @@
-//! The identities of clients.
+//! The identities of clients. [`ClientIdentity::includes`] says the same without Envoy.
+//!
+//! Matchers compare text where they can: it is faster than a regular expression, and [`super::gate`] can do it too.
 
-use agent_envoy_api::envoy::config::rbac::v3 as rbac;
+use agent_envoy_api::envoy::config::rbac::v3::Principal;
+use agent_envoy_api::envoy::config::rbac::v3::principal::{Authenticated, Identifier};
 use agent_envoy_api::envoy::r#type::matcher::v3::StringMatcher;
-use agent_policy::{ClientIdentity, ClientIds};
-use federation_model::TrustDomain;
-use rbac::principal::{Authenticated, Identifier, Set};
+use agent_policy::{ClientIdentity, Glob, glob_regex};
+use federation_model::{SpiffeId, TrustDomain};
 
-use super::condition::principal;
-use crate::build::http_rules::text;
-use crate::build::messages::prefix;
+use super::logic::{all_clients, not, one_client, principal};
+use crate::build::messages::{contains, exact, prefix, regex, suffix};
+
+const SCHEME: &str = "spiffe://";
 
 /// The clients with an identity. `own` is the trust domain of the cluster; `grants` says whether they get access.
-pub(super) fn identity(identity: &ClientIdentity, own: &TrustDomain, grants: bool) -> Identifier {
-    let ClientIds { id, prefix: start } = ClientIds::new(identity, own, grants);
-    let id = authenticated(text(&id));
-    match start {
-        None => id,
-        Some(start) => {
-            let ids = [id, authenticated(prefix(start))].map(principal).into();
-            Identifier::AndIds(Set { ids })
+pub(super) fn identity(identity: &ClientIdentity, own: &TrustDomain, grants: bool) -> Principal {
+    let domains = || prefix(if grants { format!("{SCHEME}{own}/") } else { SCHEME.to_owned() });
+    let matchers = match identity {
+        ClientIdentity::Principal(glob) => match glob.with_domain(own) {
+            (Glob::Exact(name), _) => vec![exact(format!("{SCHEME}{name}"))],
+            (Glob::Prefix(start), true) => vec![prefix(format!("{SCHEME}{start}"))],
+            (Glob::Prefix(start), false) => vec![prefix(format!("{SCHEME}{start}")), domains()],
+            (Glob::Suffix(end), _) => vec![suffix(end), domains()],
+            (Glob::Any, _) => vec![domains()],
+        },
+        ClientIdentity::Namespace(glob) => {
+            let path = |start: String| {
+                if grants { prefix(format!("{SCHEME}{own}{start}")) } else { contains(start) }
+            };
+            match glob {
+                Glob::Exact(name) => vec![path(format!("/ns/{name}/sa/"))],
+                Glob::Prefix(start) => vec![path(format!("/ns/{start}"))],
+                Glob::Any => vec![path("/ns/".to_owned())],
+                Glob::Suffix(_) => {
+                    vec![regex(format!("{SCHEME}[^/]+/ns/{}/sa/.*", glob_regex(glob, "[^/]"))), domains()]
+                }
+            }
         }
+        ClientIdentity::Account { namespace, name } => {
+            let path = format!("/ns/{namespace}/sa/{name}");
+            vec![if grants { exact(format!("{SCHEME}{own}{path}")) } else { suffix(path) }]
+        }
+    };
+    let named = all_clients(matchers.into_iter().map(authenticated).collect());
+    if grants {
+        return named;
     }
+    one_client(vec![named, identity.trust_domain(own).map_or_else(any_gateway, |domain| gateway(&domain))])
 }
 
-fn authenticated(id: StringMatcher) -> Identifier {
-    Identifier::Authenticated(Authenticated { principal_name: Some(id) })
+/// The east-west gateways of a trust domain.
+pub(in crate::build) fn gateway(domain: &str) -> Principal {
+    authenticated(exact(format!("{SCHEME}{domain}{}", SpiffeId::GATEWAY_PATH)))
+}
+
+fn any_gateway() -> Principal {
+    authenticated(suffix(SpiffeId::GATEWAY_PATH.to_owned()))
+}
+
+/// Clients with mTLS.
+pub(in crate::build) fn any_identity() -> Principal {
+    authenticated(prefix(SCHEME.to_owned()))
+}
+
+/// Clients whose connections come from an east-west gateway: all with mTLS, except local workloads.
+pub(super) fn behind_gateway(own: &TrustDomain) -> Principal {
+    all_clients(vec![any_identity(), not(authenticated(prefix(format!("{SCHEME}{own}/ns/"))))])
+}
+
+pub(in crate::build) fn authenticated(id: StringMatcher) -> Principal {
+    principal(Identifier::Authenticated(Authenticated { principal_name: Some(id) }))
 }

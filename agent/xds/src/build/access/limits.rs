@@ -14,7 +14,7 @@ use agent_envoy_api::envoy::extensions::common::ratelimit::v3 as ratelimit;
 use agent_envoy_api::envoy::extensions::filters::http::local_ratelimit::v3::LocalRateLimit;
 use agent_envoy_api::envoy::extensions::filters::http::ratelimit::v3::RateLimit as CommonLimits;
 use agent_envoy_api::envoy::r#type::v3::{FractionalPercent, HttpStatus, StatusCode, TokenBucket};
-use agent_policy::{LimitScope, RequestLimit, Text, glob_regex};
+use agent_policy::{LimitScope, RequestLimit, any_reading, glob_regex};
 
 use super::Applying;
 use crate::build::messages::{agent, duration, regex};
@@ -97,13 +97,16 @@ fn matching(id: &str, limit: &RequestLimit, is_gateway: bool) -> RateLimit {
         ..HeaderMatcher::default()
     };
     let methods = limit.methods.iter().map(|method| glob_regex(method, ".")).collect::<Vec<_>>();
-    let paths = limit.paths.iter().map(path).collect::<Vec<_>>();
+    let paths = limit.paths.iter().map(any_reading).collect::<Vec<_>>();
     let any = |patterns: Vec<String>| {
         if patterns.is_empty() { ".*".to_owned() } else { format!("(?:{})", patterns.join("|")) }
     };
     let request = HeaderValueMatch {
         descriptor_value: id.to_owned(),
-        headers: vec![header(":method", any(methods)), header(":path", format!(r"{}(?:\?.*)?", any(paths)))],
+        headers: vec![
+            header(":method", format!("(?i){}", any(methods))),
+            header(":path", format!(r"{}(?:\?.*)?", any(paths))),
+        ],
     };
     let client =
         if is_gateway { "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%" } else { "%DOWNSTREAM_PEER_URI_SAN%" };
@@ -116,12 +119,4 @@ fn matching(id: &str, limit: &RequestLimit, is_gateway: bool) -> RateLimit {
     });
     let actions = [ActionSpecifier::HeaderValueMatch(request)].into_iter().chain(client);
     RateLimit { actions: actions.map(|specifier| Action { action_specifier: Some(specifier) }).collect() }
-}
-
-fn path(path: &Text) -> String {
-    match path {
-        Text::Exact(text) => regex::escape(text),
-        Text::Prefix(text) => format!("{}.*", regex::escape(text)),
-        Text::Regex(pattern) => pattern.as_str().to_owned(),
-    }
 }

@@ -1,19 +1,24 @@
-//! Logs: of requests that a policy wants to be logged, and of connections without mTLS.
+//! Logs: of requests that a policy wants to be logged, of connections without mTLS, and of those that stay open.
 
+use accesslog::access_log_filter::FilterSpecifier;
 use agent_envoy_api::envoy::config::accesslog::v3 as accesslog;
 use agent_envoy_api::envoy::config::core::v3::{
     ApiVersion, SubstitutionFormatString, substitution_format_string::Format,
 };
+use agent_envoy_api::envoy::data::accesslog::v3::AccessLogType;
 use agent_envoy_api::envoy::extensions::access_loggers::filters::cel::v3::ExpressionFilter;
 use agent_envoy_api::envoy::extensions::access_loggers::grpc::v3::{
     CommonGrpcAccessLogConfig, TcpGrpcAccessLogConfig,
 };
+use agent_envoy_api::envoy::extensions::access_loggers::stats::v3 as stats;
 use agent_envoy_api::envoy::extensions::access_loggers::stream::v3::{StdoutAccessLog, stdout_access_log};
 use agent_envoy_api::envoy::r#type::matcher::v3::{ValueMatcher, value_matcher};
+use agent_envoy_api::envoy::r#type::v3::Scope;
 use prost_types::{Struct, Value, value::Kind};
 
 use super::tokens::metadata;
 use crate::build::messages::{agent, any};
+use crate::open_connections::report;
 
 /// The fields, with Envoy's variables.
 const FIELDS: [(&str, &str); 11] = [
@@ -46,9 +51,7 @@ pub(in crate::build) fn plain_text_log() -> accesslog::AccessLog {
     };
     accesslog::AccessLog {
         name: "plain_text".to_owned(),
-        filter: Some(accesslog::AccessLogFilter {
-            filter_specifier: Some(accesslog::access_log_filter::FilterSpecifier::ExtensionFilter(filter)),
-        }),
+        filter: Some(only(FilterSpecifier::ExtensionFilter(filter))),
         config_type: Some(accesslog::access_log::ConfigType::TypedConfig(any(&config))),
     }
 }
@@ -69,9 +72,41 @@ pub(in crate::build) fn audit_log() -> accesslog::AccessLog {
     };
     accesslog::AccessLog {
         name: "audit".to_owned(),
-        filter: Some(accesslog::AccessLogFilter {
-            filter_specifier: Some(accesslog::access_log_filter::FilterSpecifier::MetadataFilter(marked)),
-        }),
+        filter: Some(only(FilterSpecifier::AndFilter(accesslog::AndFilter {
+            filters: vec![periodic(false), only(FilterSpecifier::MetadataFilter(marked))],
+        }))),
         config_type: Some(accesslog::access_log::ConfigType::TypedConfig(any(&config))),
     }
+}
+
+/// Counts the connections and requests of a filter chain periodically while they are open, by their client.
+pub(in crate::build) fn open_connection_log(chain: &str, generation: u32) -> accesslog::AccessLog {
+    let [scope, name, tag] = report::NAME.map(str::to_owned);
+    let tags = vec![stats::config::Tag { name: tag, value_format: report::format(chain, generation) }];
+    let config = stats::Config {
+        stats_scope: Some(Scope {
+            max_counters: Some(report::MAX_SERIES),
+            enable_eviction: true,
+            prefix: scope.clone(),
+            sharing_name: scope,
+        }),
+        counters: vec![stats::config::Counter {
+            stat: Some(stats::config::Stat { name, tags }),
+            value_fixed: Some(1),
+        }],
+    };
+    accesslog::AccessLog {
+        name: "open_connections".to_owned(),
+        filter: Some(periodic(true)),
+        config_type: Some(accesslog::access_log::ConfigType::TypedConfig(any(&config))),
+    }
+}
+
+fn periodic(is_periodic: bool) -> accesslog::AccessLogFilter {
+    let types = vec![AccessLogType::TcpPeriodic.into(), AccessLogType::DownstreamPeriodic.into()];
+    only(FilterSpecifier::LogTypeFilter(accesslog::LogTypeFilter { types, exclude: !is_periodic }))
+}
+
+fn only(filter: FilterSpecifier) -> accesslog::AccessLogFilter {
+    accesslog::AccessLogFilter { filter_specifier: Some(filter) }
 }

@@ -13,7 +13,7 @@ use agent_policy::{AccessPolicies, AccessPolicy, Effect};
 use federation_model::TrustDomain;
 use rbac::rbac::Action;
 
-use super::condition::{Protocol, Translator, ambiguous_path, everything};
+use super::condition::{Protocol, Translator, ambiguous_path, everything, tunnel};
 use super::{Applying, Named, ask, limits, tokens};
 
 /// What the statistics of a dry run begin with.
@@ -91,7 +91,12 @@ impl Filters {
                         is_relevant: &dyn Fn(&AccessPolicy) -> bool| {
             let relevant: Vec<_> =
                 policies.iter().filter(|(.., policy)| is_relevant(policy)).copied().collect();
-            let translator = Translator { own, grants: action == Action::Allow, protocol };
+            let translator = Translator {
+                own,
+                grants: action == Action::Allow,
+                protocol,
+                is_sidecar: !applying.is_gateway,
+            };
             (!relevant.is_empty()).then(|| rbac(&relevant, action, translator))
         };
         let build = |action, protocol, is_relevant: &dyn Fn(&AccessPolicy) -> bool| {
@@ -119,7 +124,7 @@ impl Filters {
 
         let (http, tcp) = (Protocol::Http, Protocol::Tcp);
         let log = |protocol| build(Action::Log, protocol, &enforced(Effect::Log));
-        let refused = with_ambiguous_paths(build(Action::Deny, http, &is_refused), &all);
+        let refused = deny_evasions(build(Action::Deny, http, &is_refused), applying);
         let deny = |protocol| build(Action::Deny, protocol, &dry_run(Effect::Deny));
         let allow = |policies: &[Named<'_, AccessPolicy>]| {
             let of = |protocol| {
@@ -161,18 +166,21 @@ fn rbac(policies: &[Named<'_, AccessPolicy>], action: Action, translator: Transl
     rbac::Rbac { action: action.into(), policies: policies.collect() }
 }
 
-/// Also refuses requests whose path the application could read as another one, if rules depend on paths.
-fn with_ambiguous_paths(
-    rules: Option<rbac::Rbac>,
-    policies: &[Named<'_, AccessPolicy>],
-) -> Option<rbac::Rbac> {
-    let mut enforced =
-        policies.iter().filter(|(.., policy)| !policy.is_dry_run && policy.effect != Effect::Log);
-    if !enforced.any(|(.., policy)| policy.has_paths()) {
+/// Also denies requests that could get around the policies.
+fn deny_evasions(rules: Option<rbac::Rbac>, applying: &Applying<'_>) -> Option<rbac::Rbac> {
+    let policies = applying.rules.iter().chain(&applying.shared).map(|(.., policy)| *policy);
+    let mut enforced = policies.filter(|policy| !policy.is_dry_run && policy.effect != Effect::Log);
+    if !enforced.clone().any(AccessPolicy::is_about_requests)
+        && applying.tokens.is_empty()
+        && applying.limits.is_empty()
+    {
         return rules;
     }
     let mut rules =
         rules.unwrap_or_else(|| rbac::Rbac { action: Action::Deny.into(), ..rbac::Rbac::default() });
-    rules.policies.insert("ambiguous path".to_owned(), ambiguous_path());
+    rules.policies.insert("tunnel".to_owned(), tunnel());
+    if enforced.any(AccessPolicy::has_paths) {
+        rules.policies.insert("ambiguous path".to_owned(), ambiguous_path());
+    }
     Some(rules)
 }

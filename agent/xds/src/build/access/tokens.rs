@@ -13,10 +13,11 @@ use agent_envoy_api::envoy::r#type::matcher::v3::{
 use agent_policy::{Glob, TokenIssuer, TokenPolicy};
 use jwt::{jwt_provider, jwt_requirement, requirement_rule};
 use rbac::principal::{Identifier, Set};
+use serde_json::{Value, json};
 use value_matcher::MatchPattern;
 
-use super::condition::principal;
-use crate::build::messages::{exact, inline, prefix, regex, suffix};
+use super::logic::principal;
+use crate::build::messages::{exact, glob, inline, prefix, suffix};
 
 /// Where Envoy keeps the claims of a valid token.
 const FILTER: &str = "envoy.filters.http.jwt_authn";
@@ -71,7 +72,9 @@ fn provider(issuer: &TokenIssuer, keys: &BTreeMap<String, Arc<str>>) -> jwt::Jwt
     jwt::JwtProvider {
         issuer: issuer.issuer.clone(),
         audiences: issuer.audiences.clone(),
-        jwks_source_specifier: Some(jwt_provider::JwksSourceSpecifier::LocalJwks(inline(keys))),
+        jwks_source_specifier: Some(jwt_provider::JwksSourceSpecifier::LocalJwks(inline(with_unusable_key(
+            &keys,
+        )))),
         forward: issuer.is_forwarded,
         from_headers: headers.collect(),
         from_params: issuer.parameters.clone(),
@@ -85,14 +88,29 @@ fn provider(issuer: &TokenIssuer, keys: &BTreeMap<String, Arc<str>>) -> jwt::Jwt
     }
 }
 
+/// Adds a key that verifies no token. Envoy rejects a JWKS without a valid key, and would keep the filter that it had before.
+fn with_unusable_key(jwks: &str) -> String {
+    let jwks: Value = serde_json::from_str(jwks).unwrap_or_default();
+    let keys = jwks.get("keys").and_then(Value::as_array).into_iter().flatten().filter(|key| key.is_object());
+    // The point of P-256 with x = 5. It was not derived from a private key.
+    let unusable = json!({
+        "kty": "EC",
+        "crv": "P-256",
+        "kid": "isthmus-unusable",
+        "x": "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAU",
+        "y": "RZJDuapYGAb-kTvOmYF63hHKUDxk2aPFM0FcCDJI-8w",
+    });
+    json!({ "keys": keys.chain([&unusable]).collect::<Vec<_>>() }).to_string()
+}
+
 /// Whether a claim is a text that matches, or a list that contains one.
 pub(super) fn claim(names: &[String], value: &Glob) -> Identifier {
-    matching(names, text(value))
+    matching(names, glob(value))
 }
 
 /// The issuers and subjects that match together, with a slash between them. Both can contain slashes, too.
 pub(super) fn subject(value: &Glob) -> Vec<Identifier> {
-    let any = || text(&Glob::Any);
+    let any = || glob(&Glob::Any);
     let or_any = |text: &str, matcher: fn(String) -> StringMatcher| {
         if text.is_empty() { any() } else { matcher(text.to_owned()) }
     };
@@ -116,15 +134,6 @@ pub(super) fn subject(value: &Glob) -> Vec<Identifier> {
         Identifier::AndIds(Set { ids: ids.into() })
     };
     whole.into_iter().chain(split).map(both).collect()
-}
-
-fn text(value: &Glob) -> StringMatcher {
-    match value {
-        Glob::Any => regex(".+".to_owned()),
-        Glob::Exact(text) => exact(text.clone()),
-        Glob::Prefix(text) => prefix(text.clone()),
-        Glob::Suffix(text) => suffix(text.clone()),
-    }
 }
 
 fn matching(names: &[String], matcher: StringMatcher) -> Identifier {

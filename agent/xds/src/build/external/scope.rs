@@ -11,7 +11,7 @@ use federation_model::sidecars::OutboundTrafficPolicy;
 
 use super::{External, Port, addresses, listener};
 use crate::build::capture;
-use crate::build::destination::Unknown;
+use crate::build::destination::{Protocol, Unknown};
 use crate::build::mesh::services;
 use crate::build::mesh::virtual_hosts::ClientHost;
 use crate::build::{Endpoints, Mesh};
@@ -117,15 +117,16 @@ impl Scope {
             host.is_ok_and(|host| sidecar.knows(client, &id.namespace, &host))
         };
         let of_services = services.ports().filter(|(domain, id, _)| is_known(*domain, &id.service));
-        let of_services =
-            of_services.flat_map(|(_, id, port)| services::addresses(id, port).map(|it| (it, port.app)));
-        let mut known: BTreeMap<SocketAddr, AppProtocol> = of_services.collect();
+        let of_services = of_services.flat_map(services::destinations);
+        let mut known: BTreeMap<SocketAddr, Protocol> = of_services.collect();
         let mut unknown = Unknown::default();
         for port in ports {
             let entry = &port.host.entry;
             let number = port.id.port.get();
             for address in addresses(&port.host, &port.port) {
-                known.entry(address).or_insert(port.port.app);
+                known
+                    .entry(address)
+                    .or_insert_with(|| Protocol::new(agent_policy::Domain::External, port.port.app));
             }
             match (port.port.tls, port.port.app) {
                 (true, _) => drop(unknown.tls.insert(number)),

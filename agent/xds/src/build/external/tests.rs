@@ -96,7 +96,8 @@ fn only_concerned_sidecars_get_another_listener() {
         (namespace("closed"), vec![sidecar(Some(OutboundTrafficPolicy::RegistryOnly))]),
         (namespace("open"), vec![sidecar(None)]),
     ];
-    let sidecars = Sidecars { by_namespace: by_namespace.into(), root: None };
+    let sidecars =
+        Sidecars { by_namespace: by_namespace.into(), root: agent_policy::RootNamespaces::default() };
     let private = host("private", Clients::In([namespace("private")].into()));
     let external = [(private.host.id().unwrap(), vec![private])].into();
     let routing = Routing { external, sidecars, ..Routing::default() };

@@ -67,7 +67,7 @@ fn allow_requested() -> HeaderMutationPerRoute {
         replace("access-control-allow-methods", "access-control-request-method"),
         replace("access-control-allow-headers", "access-control-request-headers"),
     ];
-    HeaderMutationPerRoute { mutations: Some(Mutations { response_mutations }) }
+    HeaderMutationPerRoute { mutations: Some(Mutations { response_mutations, ..Mutations::default() }) }
 }
 
 fn faults(fault: &Fault) -> HttpFault {

@@ -2,13 +2,9 @@
 
 use std::time::Duration;
 
-use agent_envoy_api::envoy::config::common::mutation_rules::v3::{HeaderMutation, header_mutation as rule};
-use agent_envoy_api::envoy::config::core::v3::{
-    Http2ProtocolOptions, HttpProtocolOptions, http_protocol_options::HeadersWithUnderscoresAction,
-};
+use agent_envoy_api::envoy::config::core::v3::{Http2ProtocolOptions, HttpProtocolOptions};
 use agent_envoy_api::envoy::config::listener::v3::Filter;
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3 as hcm;
-use agent_envoy_api::envoy::extensions::http::early_header_mutation::header_mutation::v3::HeaderMutation as EarlyMutation;
 use agent_policy::{ClientCertificateMode, ClientCertificates};
 use hcm::http_connection_manager::{
     ForwardClientCertDetails, InternalAddressConfig, PathWithEscapedSlashesAction, RouteSpecifier,
@@ -17,54 +13,42 @@ use hcm::http_connection_manager::{
 
 use crate::build::capture::await_cluster;
 use crate::build::listener::filter;
-use crate::build::messages::{ads, duration, extension, prefix};
+use crate::build::messages::{ads, duration};
 use crate::build::{access, filter_state, http, http_rules};
 
 /// Parallel requests of an HTTP/2 connection.
-const MAX_STREAMS: u32 = 100;
-/// What a client can send before a service reads it, in bytes: per request, and per connection.
-const WINDOWS: [u32; 2] = [64 * 1024, 1024 * 1024];
+const MAX_STREAMS: u32 = 1_024;
+/// What a client can send for a request before the service reads it, in bytes.
+const STREAM_WINDOW: u32 = 64 * 1024;
+/// Maximum size and number of request headers. They are lower than in sidecars, because clients are not trusted.
+const MAX_HEADERS_KB: u32 = 256;
+const MAX_HEADERS: u32 = 1_000;
 /// How long a client may take for the headers of a request.
 const HEADERS_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a request may be quiet. WebSockets can be for a long time, but clients can also disappear.
-const STREAM_IDLE_TIMEOUT: Duration = Duration::from_secs(3_600);
-/// The beginnings of headers that only proxies set.
-const INTERNAL_HEADERS: [&str; 3] = ["x-envoy-", "x-isthmus-", "isthmus-"];
+/// Headers that only proxies set. CGI and WSGI servers read `_` as `-`, so this includes such spellings of `x-forwarded-*`.
+const INTERNAL_HEADERS: &str = "(x[-_]envoy|x[-_]isthmus|isthmus|x_forwarded)[-_].*|x-forwarded(-.*)?_.*";
 
 /// Handles requests with the routes `name`.
 pub(super) fn filters(name: &str, clients: Option<&ClientCertificates>) -> Vec<Filter> {
-    let [stream_window, connection_window] = WINDOWS;
-    let remove = |beginning: &str| HeaderMutation {
-        action: Some(rule::Action::RemoveOnMatch(rule::RemoveOnMatch {
-            key_matcher: Some(prefix(beginning.to_owned())),
-        })),
-    };
     let manager = hcm::HttpConnectionManager {
         route_specifier: Some(RouteSpecifier::Rds(hcm::Rds {
             config_source: Some(ads()),
             route_config_name: name.to_owned(),
         })),
         common_http_protocol_options: Some(HttpProtocolOptions {
-            // Some servers read `a_b` as `a-b`, and would take such a header for one that only proxies set.
-            headers_with_underscores_action: HeadersWithUnderscoresAction::DropHeader.into(),
+            max_headers_count: Some(MAX_HEADERS),
             ..HttpProtocolOptions::default()
         }),
-        max_request_headers_kb: None,
+        max_request_headers_kb: Some(MAX_HEADERS_KB),
         http2_protocol_options: Some(Http2ProtocolOptions {
             max_concurrent_streams: Some(MAX_STREAMS),
-            initial_stream_window_size: Some(stream_window),
-            initial_connection_window_size: Some(connection_window),
-            ..Http2ProtocolOptions::default()
+            initial_stream_window_size: Some(STREAM_WINDOW),
+            ..http::http2_options()
         }),
         request_headers_timeout: Some(duration(HEADERS_TIMEOUT)),
-        stream_idle_timeout: Some(duration(STREAM_IDLE_TIMEOUT)),
         use_remote_address: Some(true),
         // Clients with private addresses are clients too.
         internal_address_config: Some(InternalAddressConfig {}),
-        early_header_mutation_extensions: vec![extension(
-            "envoy.http.early_header_mutation.header_mutation",
-            &EarlyMutation { mutations: INTERNAL_HEADERS.map(remove).into() },
-        )],
         // Otherwise `/public/../admin` would follow the rules of `/public`. Escaped and double slashes remain, because the names of
         // packages and objects can have them.
         normalize_path: Some(true),
@@ -75,10 +59,11 @@ pub(super) fn filters(name: &str, clients: Option<&ClientCertificates>) -> Vec<F
         }
         .into(),
         set_current_client_cert_details: clients.map(certificate_details),
-        // A route can name a new service before Envoy has its endpoints.
         access_log: vec![access::audit_log()],
         ..http::manager(
             name,
+            vec![http::mutation::remove_matching(INTERNAL_HEADERS)],
+            // A route can name a new service before Envoy has its endpoints.
             access::http_filters().chain(http_rules::gateway_filters()).chain([await_cluster()]).collect(),
         )
     };

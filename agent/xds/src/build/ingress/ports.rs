@@ -14,10 +14,11 @@ use tcp_proxy::{ClusterSpecifier, WeightedCluster};
 use super::clusters::{Clusters, Protocol};
 use super::routes::{self, TlsConnection};
 use super::{BUFFER_LIMIT, http, tls, udp};
+use crate::build::access::gate::Stage;
 use crate::build::capture::{REFUSED, any_address, await_tcp_cluster, listener_filter, refuse};
-use crate::build::filter_state;
-use crate::build::listener::{discovered, forward_to};
-use crate::build::messages::{duration, extension};
+use crate::build::listener::{after_gate, discovered, forward_to};
+use crate::build::messages::{KEEPALIVE, duration, extension};
+use crate::build::{access, filter_state};
 use crate::resource::{ByName, Resource};
 
 /// How long a TLS handshake may take.
@@ -59,7 +60,9 @@ impl<'a> Ports<'a> {
         let chain = |filters| lds::FilterChain { filters, ..lds::FilterChain::default() };
         let (listener_filters, filter_chains) = match port {
             TcpPort::Http(hosts) => (Vec::new(), vec![chain(self.http(&name, number, hosts, None, None))]),
-            TcpPort::Tcp(targets) => (Vec::new(), vec![chain(self.tcp(&name, targets, Protocol::Tcp))]),
+            TcpPort::Tcp(targets) => {
+                (Vec::new(), vec![chain(self.tcp(&name, targets, Protocol::Tcp, Stage::Accept))])
+            }
             TcpPort::Tls(hosts) => {
                 let all: Vec<&Hostname> = hosts.keys().collect();
                 let chains = hosts
@@ -74,6 +77,7 @@ impl<'a> Ports<'a> {
             filter_chains,
             per_connection_buffer_limit_bytes: Some(BUFFER_LIMIT),
             traffic_direction: TrafficDirection::Inbound.into(),
+            tcp_keepalive: Some(KEEPALIVE),
             ..lds::Listener::default()
         }
     }
@@ -88,7 +92,7 @@ impl<'a> Ports<'a> {
     ) -> lds::FilterChain {
         let name = format!("{listener}/{}", connection.host);
         let (filters, transport_socket) = match then {
-            TlsHost::Passthrough(targets) => (self.tcp(&name, targets, Protocol::Tls), None),
+            TlsHost::Passthrough(targets) => (self.tcp(&name, targets, Protocol::Tls, Stage::Accept), None),
             TlsHost::Terminate { certificates, clients, min_version, then } => {
                 let exists = |name: &&String| self.ingress.certificates.contains_key(*name);
                 let certificates: Vec<&String> = certificates.iter().filter(exists).collect();
@@ -99,7 +103,9 @@ impl<'a> Ports<'a> {
                     Decrypted::Http(hosts) => {
                         (self.http(&name, number, hosts, Some(connection), clients), HTTPS.as_slice())
                     }
-                    Decrypted::Tcp(targets) => (self.tcp(&name, targets, Protocol::Tcp), [].as_slice()),
+                    Decrypted::Tcp(targets) => {
+                        (self.tcp(&name, targets, Protocol::Tcp, Stage::Handshake), [].as_slice())
+                    }
                 };
                 let socket = tls::from_clients(&certificates, clients, *min_version, alpn);
                 (filters, (!certificates.is_empty()).then_some(socket))
@@ -135,7 +141,7 @@ impl<'a> Ports<'a> {
     }
 
     /// Forwards connections to weighted destinations. Those for a missing one are closed.
-    fn tcp(&mut self, name: &str, targets: &Targets, protocol: Protocol) -> Vec<lds::Filter> {
+    fn tcp(&mut self, name: &str, targets: &Targets, protocol: Protocol, stage: Stage) -> Vec<lds::Filter> {
         let weight = |(to, weight): &(Option<_>, u32)| {
             let cluster = to.as_ref().and_then(|to| self.clusters.get(to, protocol));
             let name = cluster.map_or(REFUSED, |cluster| &cluster.name).to_owned();
@@ -144,15 +150,19 @@ impl<'a> Ports<'a> {
         let clusters: Vec<_> = targets.iter().filter(|(_, weight)| *weight > 0).map(weight).collect();
         let mut proxy = TcpProxy {
             stat_prefix: name.to_owned(),
-            // The default of one hour: clients on the internet can disappear without closing their connections.
-            idle_timeout: None,
+            access_log: vec![access::audit_log()],
             on_demand: Some(await_tcp_cluster()),
             ..forward_to(REFUSED, true)
         };
-        if !clusters.is_empty() {
+        // Envoy ignores the decision of the gate if there are weights, and then denies only at the client's first byte.
+        if let [only] = clusters.as_slice() {
+            proxy.cluster_specifier = Some(ClusterSpecifier::Cluster(only.name.clone()));
+        } else if !clusters.is_empty() {
             proxy.cluster_specifier = Some(ClusterSpecifier::WeightedClusters(WeightedCluster { clusters }));
         }
-        self.extensions.insert(name.to_owned(), Resource::new(&extension(name, &proxy)));
-        vec![filter_state::client_address(), discovered::<TcpProxy>(name)]
+        self.extensions.insert(name.to_owned(), Resource::new(&extension(name, &after_gate(stage, proxy))));
+        access::tcp_filters(stage)
+            .chain([filter_state::client_address(), discovered::<TcpProxy>(name)])
+            .collect()
     }
 }

@@ -84,7 +84,6 @@ pub(super) fn cluster(
     };
     let cluster = Cluster {
         // These are options of TCP sockets.
-        upstream_bind_config: None,
         upstream_connection_options: None,
         ..clusters::service(name(port), &settings, false, &[])
     };

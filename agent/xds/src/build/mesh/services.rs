@@ -9,10 +9,13 @@ use std::sync::Arc;
 use agent_envoy_api::envoy::config::cluster::v3::Cluster;
 use agent_policy::{Balancing, Destination, Domain, HashKey, Subset, TlsMode, TrafficPolicy};
 use federation_model::ServiceId;
-use federation_model::data_plane::{AppProtocol, EgressListener, ServicePortId, Target, TargetGroup, Via};
+use federation_model::data_plane::{
+    AppProtocol, EgressListener, HTTP_ALPN, ServicePortId, Target, TargetGroup, Via,
+};
 use federation_model::sidecars::MeshPeer;
 
 use super::Endpoints;
+use crate::build::destination::Protocol;
 use crate::build::{cluster, endpoint, external, server_tls, tls, traffic_policy};
 use crate::resource::{ByName, Resource};
 
@@ -88,6 +91,23 @@ impl Services {
     pub(super) fn clusters_of(&self, domain: Domain, id: &ServicePortId) -> impl Iterator<Item = &str> {
         let found = self.find(domain, id, None);
         found.into_iter().flat_map(|service| &service.resources).map(|(name, ..)| name.as_str())
+    }
+
+    /// The endpoints of all clusters of a local Service, for clients that prefer some of them.
+    pub(super) fn preferring(&self, service: &ServiceId, preferred: &BTreeSet<IpAddr>) -> ByName {
+        let id = ServicePortId { service: service.clone(), port: NonZeroU16::MIN };
+        let all = self.clusters.range(Key { domain: Domain::Cluster, id, subset: None }..);
+        let mut endpoints = ByName::new();
+        for (_, clusters) in
+            all.take_while(|(key, _)| key.domain == Domain::Cluster && key.id.service == *service)
+        {
+            let mut port = clusters.port.clone();
+            port.demote(|target| !preferred.contains(&target.address.ip()));
+            for (name, ..) in &clusters.resources {
+                endpoints.insert(name.clone(), Resource::new(&endpoint::assignment(name.clone(), &port)));
+            }
+        }
+        endpoints
     }
 
     /// How requests to a service port are distributed.
@@ -169,11 +189,15 @@ impl Services {
 }
 
 /// The addresses that clients connect to.
-pub(in crate::build) fn addresses(
-    id: &ServicePortId,
-    port: &EgressListener,
-) -> impl Iterator<Item = SocketAddr> {
+fn addresses(id: &ServicePortId, port: &EgressListener) -> impl Iterator<Item = SocketAddr> {
     port.vip.iter().map(|vip| SocketAddr::new(*vip, id.port.get()))
+}
+
+/// The same with their filter chains.
+pub(in crate::build) fn destinations(
+    (domain, id, port): (Domain, &ServicePortId, &EgressListener),
+) -> impl Iterator<Item = (SocketAddr, Protocol)> {
+    addresses(id, port).map(move |address| (address, Protocol::new(domain, port.app)))
 }
 
 /// By what the requests to a service port are distributed.
@@ -204,6 +228,8 @@ pub(in crate::build) fn cluster(
         (AppProtocol::Http, _) => &["http/1.1", "istio"],
         (AppProtocol::Http2, _) => &["h2", "istio"],
         (AppProtocol::Undeclared, Domain::Cluster) => &[],
+        // Gateways require a protocol of the mesh. The filter chain for TCP replaces this list.
+        (AppProtocol::Undeclared, Domain::Clusterset) => &[HTTP_ALPN, "istio"],
         _ => &tls::ALPN_UPSTREAM,
     };
     let mut cluster = Cluster { alt_stat_name, ..cluster::service(name, port, behind_gateway, alpn) };
@@ -259,7 +285,14 @@ impl Clusters {
                 None => address,
                 Some(subset) => format!("{address}/{subset}"),
             };
-            let cluster = cluster(name.clone(), (key.domain, &key.id), &port, &policy);
+            let mut cluster = cluster(name.clone(), (key.domain, &key.id), &port, &policy);
+            if port.app == AppProtocol::Http && !matches!(policy.tls, Some(TlsMode::Server(_))) {
+                // Requests keep their version: many ports with the name `http` also serve gRPC.
+                let behind_gateway = key.domain == Domain::Clusterset && !tls::modes(&port).is_empty();
+                let limits = policy.limits.clone().unwrap_or_default();
+                cluster.typed_extension_protocol_options =
+                    cluster::protocol(AppProtocol::Undeclared, behind_gateway, &limits);
+            }
             let endpoints = endpoint::assignment(name.clone(), &port);
             (name, Resource::new(&cluster), Resource::new(&endpoints))
         };

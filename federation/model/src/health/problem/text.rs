@@ -25,6 +25,7 @@ impl Problem {
                 "isthmus clusters".to_owned()
             }
             Self::ConflictingExports { .. } => "isthmus services".to_owned(),
+            Self::PolicyNotEnforced { .. } => "kubectl events -A --types=Warning".to_owned(),
             Self::PodsWithoutSidecar { .. } | Self::ConfigurationRejected { .. } => {
                 "isthmus proxy status".to_owned()
             }
@@ -91,6 +92,9 @@ impl fmt::Display for Problem {
                     format!("{services} services have")
                 };
                 write!(f, "{services} conflicting exports; the oldest takes precedence")
+            }
+            Self::PolicyNotEnforced { cluster, policies } => {
+                write!(f, "policies of {cluster} are not enforced as written: {}", some_of(policies))
             }
             Self::PodsWithoutSidecar { cluster, pods } => {
                 write!(

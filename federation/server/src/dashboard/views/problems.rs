@@ -109,6 +109,7 @@ fn runbook(problem: &Problem) -> &'static str {
         | Problem::SharedCa { .. }
         | Problem::AgentRefused(_)
         | Problem::PodsWithoutSidecar { .. }
+        | Problem::PolicyNotEnforced { .. }
         | Problem::ConfigurationRejected { .. }
         | Problem::ConflictingExports { .. } => "problems",
     }
@@ -124,6 +125,7 @@ fn page(problem: &Problem) -> String {
         Problem::ClusterExpired { cluster, .. }
         | Problem::AgentDisconnected { cluster, .. }
         | Problem::PodsWithoutSidecar { cluster, .. }
+        | Problem::PolicyNotEnforced { cluster, .. }
         | Problem::ConfigurationRejected { cluster, .. }
         | Problem::AgentRefused(RefusedAgent { cluster, .. }) => format!("clusters/{cluster}"),
         Problem::ConflictingExports { .. } => "services?show=disagreeing".to_owned(),

@@ -21,8 +21,7 @@ pub(super) async fn closed_after_revocation(context: &KindContext) -> anyhow::Re
     run_commands(context, &format!("{revoke} --lift")).await
 }
 
-/// Waits until the server has the connection of the pod `held`. Envoy refuses later ones only at their first byte, which this
-/// client does not send.
+/// Waits until the server has the connection of the pod `held`.
 pub(super) async fn is_open(context: &KindContext) -> anyhow::Result<()> {
     kubectl(context, "-n shop wait --timeout=90s --for=condition=Ready pod/held").await?;
     let stats = "http://127.0.0.1:15000/stats?filter=web_82.ssl.handshake";

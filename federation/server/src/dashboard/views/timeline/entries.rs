@@ -66,6 +66,7 @@ impl EntryKind {
             | "agent_disconnected"
             | "agent_refused"
             | "pods_without_sidecar"
+            | "policy_not_enforced"
             | "configuration_rejected" => Self::Cluster,
             "certificate_ending" | "shared_ca" => Self::Certificate,
             _ => match Cause::from_code(code) {

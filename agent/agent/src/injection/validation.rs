@@ -1,0 +1,63 @@
+//! Answers the AdmissionReviews for mesh resources.
+
+use agent_objects::admission::{self, Objection};
+use agent_objects::is_security_policy;
+use serde_json::{Value, json};
+
+/// The response to a review; `None` if it is not one. `has_istio` says whether an Istio in the cluster validates its kinds. It can know
+/// newer fields, so nothing of these kinds is rejected then.
+pub async fn respond(review: &Value, has_istio: impl Future<Output = bool>) -> Option<Value> {
+    let request = review.get("request")?;
+    let (uid, object) = (request.get("uid")?.as_str()?, request.get("object")?);
+    // Finalizers and labels of a stored resource must remain editable.
+    let is_unchanged =
+        request.get("oldObject").is_some_and(|old| old.is_object() && old.get("spec") == object.get("spec"));
+    let response = match admission::review(object) {
+        None => json!({ "uid": uid, "allowed": true }),
+        Some(Objection { resource, finding, is_certain }) => {
+            if is_certain && !is_unchanged && !(resource.is_of_istio() && has_istio.await) {
+                json!({ "uid": uid, "allowed": false, "status": { "code": 400, "message": finding.to_string() } })
+            } else {
+                let effect = if is_security_policy(resource) { "fails closed" } else { "ignores it" };
+                let warning = format!(
+                    "Isthmus cannot use this {}, and keeps its last valid version or {effect}: {finding}",
+                    resource.title()
+                );
+                json!({ "uid": uid, "allowed": true, "warnings": [warning.replace(char::is_control, " ")] })
+            }
+        }
+    };
+    Some(json!({ "apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "response": response }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn invalid_resource_is_rejected_unless_it_is_stored_or_istio_decides() {
+        let policy = |mode: &str| {
+            json!({
+                "apiVersion": "security.istio.io/v1", "kind": "PeerAuthentication",
+                "metadata": { "namespace": "shop", "name": "web" }, "spec": { "mtls": { "mode": mode } },
+            })
+        };
+        // Whether it is allowed, and whether there is a warning.
+        for (mode, old, has_istio, expected) in [
+            ("STRICT", None, false, (true, false)),
+            ("STRIKT", None, false, (false, false)),
+            ("STRIKT", Some("STRICT"), false, (false, false)),
+            ("STRIKT", Some("STRIKT"), false, (true, true)),
+            ("STRIKT", None, true, (true, true)),
+        ] {
+            let review =
+                json!({ "request": { "uid": "1", "object": policy(mode), "oldObject": old.map(policy) } });
+            let response = &respond(&review, async { has_istio }).await.unwrap()["response"];
+            assert_eq!(
+                (response["allowed"] == true, response["warnings"].is_array()),
+                expected,
+                "{response}"
+            );
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! Which proxy decides about a call to one endpoint, and what it decides.
+
+use std::net::{IpAddr, SocketAddr};
+use std::num::NonZeroU16;
+
+use agent_policy::{
+    Call, Connection, Decision, Decrypted, Domain, PolicyTarget, Sent, TcpPort, TlsHost, Verdict,
+};
+use agent_xds::MeshConfig;
+use federation_model::SpiffeId;
+use federation_model::data_plane::{AppProtocol, GatewayConfig, ServicePortId};
+
+use super::request::ClientRequest;
+
+/// What is known of a call, apart from the identity of its client.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Traffic<'a> {
+    pub(super) request: Option<&'a ClientRequest>,
+    pub(super) source: Option<IpAddr>,
+    /// Whether the client sends another protocol than HTTP.
+    pub(super) is_tcp: bool,
+}
+
+/// The decision, and the proxy that enforces it.
+pub(super) fn decide(
+    config: &GatewayConfig,
+    mesh: &MeshConfig,
+    (id, app, endpoint): (&ServicePortId, AppProtocol, SocketAddr),
+    client: Option<&SpiffeId>,
+    traffic: Traffic<'_>,
+) -> (Decision, Option<&'static str>) {
+    let (own, namespace) = (&config.trust_domain, &id.service.namespace);
+    let port = NonZeroU16::new(endpoint.port()).unwrap_or(id.port);
+    let request = traffic.request.map(|request| request.to(&Domain::Cluster.host(&id.service), id.port));
+    let call = |client, is_tcp: bool| Call {
+        client,
+        port,
+        sent: if is_tcp || traffic.is_tcp {
+            Sent::Tcp
+        } else {
+            request.as_ref().map_or(Sent::Any, Sent::Request)
+        },
+        connection: Connection {
+            source: traffic.source,
+            destination: Some(endpoint.ip()),
+            server_name: None,
+        },
+    };
+    // The Service of an ingress gateway has the name of its service account.
+    let account = id.service.to_string();
+    if let Some((gateway, ingress)) = mesh.gateway_targets.get(&account).zip(mesh.ingresses.get(&account)) {
+        let call = call(None, !ingress.tcp.get(&port).is_some_and(serves_http));
+        return (mesh.access.decide(namespace, PolicyTarget::Gateway(gateway), own, call), Some("ingress"));
+    }
+    let remote = client.filter(|client| client.trust_domain() != own);
+    if let Some(reason) = remote.and_then(|client| denied_by_gateway(config, id, client)) {
+        return (decision(Verdict::Refused, &reason), Some("gateway"));
+    }
+    let Some(pod) = mesh.pods.get(&endpoint.ip()) else {
+        return match remote {
+            Some(_) => (
+                decision(Verdict::Allowed, "the service is exported, and no AuthorizationPolicy refuses it"),
+                Some("gateway"),
+            ),
+            None => (decision(Verdict::Allowed, "the pod has no sidecar, so no policy applies"), None),
+        };
+    };
+    // A gateway that terminates mTLS sends plaintext to the pod.
+    let is_terminated = remote.is_some() && config.ingress.get(id).is_some_and(|route| !route.end_to_end);
+    let call = call(client.filter(|_| !is_terminated), app == AppProtocol::Tcp);
+    let decision = match pod.id.namespace().and_then(|name| name.parse().ok()) {
+        None => decision(Verdict::Refused, "unknown pod"),
+        Some(_) if call.is_plaintext(own) && pod.required.contains(port.get()) => {
+            decision(Verdict::Refused, "a PeerAuthentication requires mTLS")
+        }
+        Some(namespace) => mesh.access.decide(&namespace, PolicyTarget::Pod(Some(&pod.labels)), own, call),
+    };
+    (decision, Some("sidecar"))
+}
+
+fn decision(verdict: Verdict, reason: &str) -> Decision {
+    Decision { verdict, reason: reason.to_owned() }
+}
+
+fn serves_http(port: &TcpPort) -> bool {
+    match port {
+        TcpPort::Http(_) => true,
+        TcpPort::Tcp(_) => false,
+        TcpPort::Tls(hosts) => {
+            hosts.values().any(|host| matches!(host, TlsHost::Terminate { then: Decrypted::Http(_), .. }))
+        }
+    }
+}
+
+/// Why the east-west gateway denies a client of another cluster.
+fn denied_by_gateway(config: &GatewayConfig, id: &ServicePortId, client: &SpiffeId) -> Option<String> {
+    match (config.cluster_domains.get(client.trust_domain()), config.ingress.get(id)) {
+        (None, _) => Some(format!("no cluster has the trust domain {}", client.trust_domain())),
+        (Some(cluster), Some(route)) if route.scope.includes(&config.cluster, cluster) => {
+            let is_allowed = route.end_to_end || route.clients.allow(client, &config.trust_domain);
+            (!is_allowed).then(|| "AuthorizationPolicies do not allow it at the gateway".to_owned())
+        }
+        (Some(cluster), _) => Some(format!("the service is not exported to {cluster}")),
+    }
+}

@@ -1,0 +1,134 @@
+//! The Services of an ingress gateway.
+//!
+//! In Istio, the operator chooses the ports of the load balancer, and a Gateway cannot add one. Resources that were written for Istio
+//! rely on that, so their other ports stay inside the cluster here too.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::{GATEWAY_LABEL, GatewayPods, MAX_NAME, resource_name};
+
+/// In Istio, the Service maps these ports to others. Gateways name the latter.
+const PORTS_OF_ISTIO: [(u16, u16); 2] = [(80, 8_080), (443, 8_443)];
+/// Words in the selectors of Istio Gateways that serve only the cluster.
+const INTERNAL: [&str; 3] = ["egress", "internal", "local"];
+
+/// The type of a Service.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ServiceType {
+    /// Through a load balancer.
+    #[default]
+    LoadBalancer,
+    /// At the addresses of the nodes.
+    NodePort,
+    /// Only from the network of the cluster.
+    ClusterIP,
+}
+
+/// How clients reach ingress gateways.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Exposure {
+    /// The type of their Services.
+    pub service_type: ServiceType,
+    /// The ports of Istio Gateways that are reachable from outside of the cluster.
+    pub published_ports: BTreeSet<u16>,
+}
+
+impl Default for Exposure {
+    fn default() -> Self {
+        Self { service_type: ServiceType::default(), published_ports: [80, 443].into() }
+    }
+}
+
+/// The name of the Service for ports that are not published, from that of the Deployment.
+pub fn internal_name(name: &str) -> String {
+    const SUFFIX: &str = "-unpublished";
+    name.chars().take(MAX_NAME - SUFFIX.len()).chain(SUFFIX.chars()).collect()
+}
+
+/// A port of a Service, that of the pods, and whether it is for UDP.
+type Port = (u16, u16, bool);
+
+impl GatewayPods {
+    pub(super) fn services(&self) -> Vec<Value> {
+        let Exposure { service_type, published_ports } = &self.exposure;
+        let is_internal = INTERNAL.iter().any(|word| self.name.contains(word));
+        let publishes_all = self.uid.is_some() || *service_type == ServiceType::ClusterIP;
+        let is_published =
+            |(port, ..): &Port| publishes_all || (!is_internal && published_ports.contains(port));
+        let own = self.ports.iter().map(|(port, is_udp)| (port.get(), port.get(), *is_udp));
+        let (published, others): (Vec<_>, Vec<_>) = own.chain(self.ports_of_istio()).partition(is_published);
+        let services = [(*service_type, published), (ServiceType::ClusterIP, others)]
+            .into_iter()
+            .filter(|(_, ports)| !ports.is_empty());
+        let name = resource_name(&self.name);
+        services
+            .zip([name.clone(), internal_name(&name)])
+            .map(|((kind, ports), name)| self.service(name, kind, &ports))
+            .collect()
+    }
+
+    fn service(&self, name: String, kind: ServiceType, ports: &[Port]) -> Value {
+        let port = |(port, target, is_udp): &Port| {
+            let protocol = if *is_udp { "UDP" } else { "TCP" };
+            let name = format!("{}-{port}", protocol.to_lowercase());
+            json!({ "name": name, "port": port, "targetPort": target, "protocol": protocol })
+        };
+        let ports: Vec<Value> = ports.iter().map(port).collect();
+        let spec = json!({ "type": kind, "selector": { GATEWAY_LABEL: self.label() }, "ports": ports });
+        let mut service = self.object("v1", "Service", json!({ "spec": spec }));
+        crate::object(&mut service, "metadata").insert("name".to_owned(), name.into());
+        service
+    }
+
+    /// Additional ports of the Service.
+    fn ports_of_istio(&self) -> impl Iterator<Item = Port> {
+        let has = |port: u16| self.ports.iter().any(|(own, _)| own.get() == port);
+        let is_used = move |(port, target): &(u16, u16)| self.uid.is_none() && has(*target) && !has(*port);
+        PORTS_OF_ISTIO.into_iter().filter(is_used).map(|(port, target)| (port, target, false))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn services(selector: &str, ports: &[u16]) -> Vec<String> {
+        let gateway = GatewayPods {
+            namespace: "isthmus-system".to_owned(),
+            name: selector.to_owned(),
+            uid: None,
+            labels: [].into(),
+            annotations: [].into(),
+            ports: ports.iter().map(|port| ((*port).try_into().unwrap(), false)).collect(),
+            exposure: Exposure::default(),
+        };
+        let describe = |service: &Value| {
+            let ports: Vec<_> = service["spec"]["ports"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .map(|port| port["port"].to_string())
+                .collect();
+            format!("{} {} {}", service["metadata"]["name"], service["spec"]["type"], ports.join(","))
+                .replace('"', "")
+        };
+        gateway.services().iter().map(describe).collect()
+    }
+
+    #[test]
+    fn istio_gateway_publishes_only_the_configured_ports() {
+        assert_eq!(
+            services("istio=ingressgateway", &[443, 8080, 8085]),
+            [
+                "istio-ingressgateway LoadBalancer 443,80",
+                "istio-ingressgateway-unpublished ClusterIP 8080,8085"
+            ]
+        );
+        assert_eq!(services("istio=ingressgateway", &[8085]), ["istio-ingressgateway ClusterIP 8085"]);
+        assert_eq!(services("istio=egressgateway", &[80, 443]), ["istio-egressgateway ClusterIP 80,443"]);
+    }
+}

@@ -1,0 +1,58 @@
+//! Security policies that would reach further in Istio than they do here.
+
+use agent_objects::{FieldPath, Kind, LocalObjects, ObjectKey, PeerAuthentication, Resource};
+use agent_policy::{
+    AccessPolicy, GatewayTarget, PolicyTarget, RootNamespaces, Selection, TokenPolicy, gateway_labels,
+};
+
+use super::RouteFinding;
+use crate::source_state::{Reason, Severity};
+
+/// The default root namespace of Istio.
+const ISTIO_ROOT: &str = "istio-system";
+
+pub(super) fn check(objects: &LocalObjects, root: &RootNamespaces) -> Vec<RouteFinding> {
+    let mesh_wide = Selection::Pods([].into());
+    let peers = objects.peer_authentications.iter().filter(|(_, policy)| policy.selector.is_empty());
+    let peers = peers.map(|(key, _)| (&PeerAuthentication::RESOURCE, key, &mesh_wide));
+    let access =
+        objects.access_policies.iter().map(|(key, policy)| (&AccessPolicy::RESOURCE, key, &policy.selection));
+    let tokens =
+        objects.token_policies.iter().map(|(key, policy)| (&TokenPolicy::RESOURCE, key, &policy.selection));
+    let finding = |(kind, key, selection): (&'static Resource, &ObjectKey, &Selection)| {
+        let message = match selection {
+Selection::Pods(_) if *key.namespace == *ISTIO_ROOT => {
+format!("applies only to {ISTIO_ROOT}, which is not a root namespace; add it to the chart value sidecars.rootNamespaces")
+}
+_ if selects_istio_gateway(objects, selection) => {
+"selects an Istio Gateway, which runs in the system namespace; move the policy to a root namespace".to_owned()
+}
+_ => return None,
+};
+        let field = FieldPath::of(&["metadata", "namespace"]);
+        Some(RouteFinding {
+            kind,
+            key: key.clone(),
+            field,
+            severity: Severity::Warning,
+            reason: Reason::NotRootNamespace,
+            message,
+        })
+    };
+    peers
+        .chain(access)
+        .chain(tokens)
+        .filter(|(_, key, _)| !root.contains(&key.namespace))
+        .filter_map(finding)
+        .collect()
+}
+
+/// Whether the labels of a selector match the pods of an Istio Gateway.
+pub(super) fn selects_istio_gateway(objects: &LocalObjects, selection: &Selection) -> bool {
+    let mut gateways = objects
+        .istio_gateways
+        .values()
+        .map(|gateway| GatewayTarget::new(&gateway_labels(&gateway.selector), [].into()));
+    selection.labels().is_some_and(|labels| !labels.is_empty())
+        && gateways.any(|gateway| selection.includes(PolicyTarget::Gateway(&gateway)) == Some(true))
+}

@@ -1,0 +1,51 @@
+//! What each sidecar must know about its pod.
+
+use std::collections::{BTreeMap, HashMap};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use federation_model::data_plane::{AppProtocol, ServicePortId};
+use federation_model::sidecars::{SidecarPod, Topology};
+
+use super::{MeshObjects, MeshPod, PeerPolicies};
+
+/// The pods with a sidecar, by `namespace/name`.
+pub fn sidecar_pods(objects: &MeshObjects, policies: &PeerPolicies<'_>) -> BTreeMap<String, Arc<SidecarPod>> {
+    let mut served: HashMap<IpAddr, Vec<_>> = HashMap::new();
+    for (id, service) in &objects.services {
+        for port in &service.ports {
+            for endpoint in port.endpoints.iter().chain(&port.unready) {
+                served.entry(endpoint.ip()).or_default().push((id, port, endpoint.port()));
+            }
+        }
+    }
+    let sidecar = |pod: &MeshPod| {
+        let zone = pod.node.as_deref().and_then(|node| objects.zones.get(node)).map(ToString::to_string);
+        let mut sidecar = SidecarPod {
+            service_account: pod.service_account.clone(),
+            labels: Arc::clone(&pod.labels),
+            required: policies.required(pod),
+            topology: pod
+                .node
+                .clone()
+                .map(Topology::Node)
+                .into_iter()
+                .chain(zone.map(Topology::Zone))
+                .collect(),
+            ..SidecarPod::default()
+        };
+        for &(id, port, target) in pod.addresses.iter().filter_map(|address| served.get(address)).flatten() {
+            sidecar.services.insert(ServicePortId { service: id.clone(), port: port.port });
+            // A Service of another namespace must not decide which policies apply.
+            if port.app != AppProtocol::Undeclared && id.namespace == pod.namespace {
+                let app = if port.app == AppProtocol::Tcp { AppProtocol::Tcp } else { AppProtocol::Http };
+                let known = sidecar.protocols.entry(target).or_insert(app);
+                if *known != app {
+                    *known = AppProtocol::Undeclared;
+                }
+            }
+        }
+        Arc::new(sidecar)
+    };
+    objects.pods.iter().map(|(key, pod)| (key.to_string(), sidecar(pod))).collect()
+}

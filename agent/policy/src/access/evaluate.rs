@@ -1,0 +1,111 @@
+//! Whether a rule matches a call.
+
+use std::net::IpAddr;
+
+use federation_model::TrustDomain;
+
+use super::{AccessRule, Attribute, Call, Condition, Glob, IpRange, Sent, path_condition};
+
+/// Conditions are true, false, or not known.
+pub(super) struct Evaluator<'a> {
+    pub(super) own: &'a TrustDomain,
+    /// Whether a match gives access.
+    pub(super) grants: bool,
+    pub(super) is_sidecar: bool,
+    pub(super) call: Call<'a>,
+}
+
+/// `None` if the result depends on an unknown value.
+fn all_true(values: impl IntoIterator<Item = Option<bool>>) -> Option<bool> {
+    let mut are_known = true;
+    for value in values {
+        match value {
+            Some(false) => return Some(false),
+            Some(true) => {}
+            None => are_known = false,
+        }
+    }
+    are_known.then_some(true)
+}
+
+fn is_in(ranges: &[IpRange], address: Option<IpAddr>) -> Option<bool> {
+    address.map(|address| ranges.iter().any(|range| range.contains(address)))
+}
+
+fn any(values: impl IntoIterator<Item = Option<bool>>) -> Option<bool> {
+    all_true(values.into_iter().map(|value| value.map(|value| !value))).map(|value| !value)
+}
+
+impl Evaluator<'_> {
+    pub(super) fn rule(&self, rule: &AccessRule) -> Option<bool> {
+        let conditions =
+            |conditions: &[Condition]| all_true(conditions.iter().map(|one| self.condition(one)));
+        let one_of = |entries: &[Vec<Condition>]| {
+            if entries.is_empty() { Some(true) } else { any(entries.iter().map(|entry| conditions(entry))) }
+        };
+        all_true([one_of(&rule.from), one_of(&rule.to), conditions(&rule.when)])
+    }
+
+    fn condition(&self, Condition { attribute, is_negated }: &Condition) -> Option<bool> {
+        if attribute.is_about_requests() && matches!(self.call.sent, Sent::Tcp) {
+            return Some(!self.grants);
+        }
+        self.attribute(attribute, self.grants != *is_negated).map(|matches| matches != *is_negated)
+    }
+
+    /// An east-west gateway hides the address of its client, which can then be in any range.
+    fn source(&self, ranges: &[IpRange], grants: bool) -> Option<bool> {
+        let client = self.call.client.filter(|_| self.is_sidecar);
+        if client.is_some_and(|client| client.is_gateway() || client.trust_domain() != self.own) {
+            return Some(!grants);
+        }
+        is_in(ranges, self.call.connection.source)
+    }
+
+    fn attribute(&self, attribute: &Attribute, grants: bool) -> Option<bool> {
+        let request = match self.call.sent {
+            Sent::Request(request) => Some(request),
+            Sent::Any | Sent::Tcp => None,
+        };
+        let globs = |globs: &[Glob], text: &str| Some(globs.iter().any(|glob| glob.matches(text)));
+        match attribute {
+            Attribute::Identity(ids) => Some(
+                self.call
+                    .client
+                    .is_some_and(|client| ids.iter().any(|id| id.includes(client, self.own, grants))),
+            ),
+            Attribute::Port(ports) => Some(ports.contains(&self.call.port)),
+            Attribute::Host(hosts) => {
+                let host = request?.authority.to_ascii_lowercase();
+                let is_port = |port: &str| port.bytes().all(|byte| byte.is_ascii_digit());
+                let host =
+                    host.rsplit_once(':').filter(|(_, port)| is_port(port)).map_or(&*host, |(host, _)| host);
+                Some(hosts.iter().any(|glob| glob.to_lowercase().matches(host)))
+            }
+            Attribute::Method(methods) if grants => globs(methods, &request?.method),
+            Attribute::Method(methods) => {
+                let method = request?.method.to_ascii_lowercase();
+                Some(methods.iter().any(|glob| glob.to_lowercase().matches(&method)))
+            }
+            Attribute::Path(paths) => {
+                let path = &request?.path;
+                Some(paths.iter().any(|condition| path_condition(condition, grants).matches(path)))
+            }
+            Attribute::Header(name, values) => match request?.headers.get(name) {
+                Some(value) => globs(values, value),
+                None => Some(false),
+            },
+            Attribute::Address(ranges) => self.source(ranges, grants),
+            Attribute::ForwardedAddress(ranges) => {
+                let can_have_header = self.is_sidecar && !matches!(self.call.sent, Sent::Tcp);
+                if can_have_header && let Some(header) = request?.headers.get("x-forwarded-for") {
+                    return is_in(ranges, header.rsplit(',').next()?.trim().parse().ok());
+                }
+                self.source(ranges, grants)
+            }
+            Attribute::Destination(ranges) => is_in(ranges, self.call.connection.destination),
+            Attribute::ServerName(names) => globs(names, self.call.connection.server_name?),
+            Attribute::TokenSubject(_) | Attribute::Claim(..) => None,
+        }
+    }
+}
