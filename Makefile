@@ -10,7 +10,7 @@ SEEDS ?= 1000
 LAB := $(addprefix -p ,federation-server federation-cli agent-agent east-west-gateway-gateway multi-cluster-e2e-lab)
 
 .DEFAULT_GOAL := help
-.PHONY: help lab test check torture bench sim setup envoy kubernetes prometheus chromium build fmt lint deny clean kind kind-down images conformance gateway-conformance interop
+.PHONY: help lab test e2e programs rust-tests lab-check kind-check kind-e2e check torture bench sim setup envoy kubernetes prometheus chromium build fmt lint deny clean kind kind-down images conformance gateway-conformance interop
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-19s %s\n", $$1, $$2 }' Makefile
@@ -19,17 +19,30 @@ lab: envoy ## Build and run three clusters and three federation servers as local
 	$(CARGO) build --locked $(LAB)
 	exec $(TARGET)/debug/isthmus-lab up --envoy $(ARGS)
 
-# The tests start the programs in $(TARGET)/debug, so these are built first. Many tests wait for timeouts, so more of them
-# run than there are cores. Clippy checks the examples, which take long to link. The only documentation tests are those
-# of agent-objects.
-test: setup ## Run all checks: formatting, lints, all tests, and end-to-end checks in the lab and on kind clusters
-	$(CARGO) fmt --all -- --check
-	$(CARGO) clippy --locked --workspace --all-targets -- -D warnings
+test: ## Run formatting checks, lints, all Rust tests, and end-to-end checks in the lab and on kind clusters
+	@deploy/setup/stages.sh setup lint programs rust-tests lab-check kind-check
+
+e2e: ## Run the longer suites on kind clusters: failures, transparency and the policy matrix
+	@deploy/setup/stages.sh programs kind-e2e
+
+# The stages of `test` and `e2e`. The later ones start the programs in $(TARGET)/debug.
+programs:
 	$(CARGO) build --locked --workspace --bins
+
+# Many tests wait for timeouts, so more of them run than there are cores. Clippy checks the examples, which take long to link.
+# The only documentation tests are those of agent-objects.
+rust-tests:
 	RUST_TEST_THREADS=$$((2 * $$(nproc))) $(CARGO) test --locked --workspace --tests
 	$(CARGO) test --locked --doc -p agent-objects
+
+lab-check:
 	$(TARGET)/debug/isthmus-lab check --require-envoy $(ARGS)
+
+kind-check:
 	@deploy/kind/test.sh --from $(TARGET)/debug
+
+kind-e2e:
+	@ISTHMUS_REQUIRE=all deploy/kind/test.sh --from $(TARGET)/debug --long
 
 # With the package `features`, cargo reuses the dependencies that other targets built.
 check: ## Lint a crate and the crates that use it, and run its tests: make check CRATE=federation-model
@@ -95,6 +108,7 @@ fmt: ## Format the sources
 lint: ## Check formatting and lints
 	$(CARGO) fmt --all -- --check
 	$(CARGO) clippy --locked --workspace --all-targets -- -D warnings
+	multi-cluster-e2e/pods/lint.sh
 
 deny: ## Check licences, advisories and sources of dependencies (requires cargo-deny)
 	@if $(CARGO) deny --version >/dev/null 2>&1; then \

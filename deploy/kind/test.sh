@@ -1,10 +1,11 @@
 #!/bin/sh
 # Runs the tests that need real pods: starts the kind lab, runs `isthmus-lab kind-check`, and removes the lab.
 #
-#   deploy/kind/test.sh [--from DIR] [--keep]
+#   deploy/kind/test.sh [--from DIR] [--keep] [--long]
 #
 #   --from   use the programs in DIR, including isthmus-lab, instead of building them
 #   --keep   do not remove the lab
+#   --long   run the longer suites instead: multi-cluster-e2e/pods, and the steps that kill or restart a component
 #
 # Without a container engine, it prints how many tests were skipped. The exit code is then 0, or 1 if ISTHMUS_REQUIRE is
 # `all`.
@@ -13,9 +14,21 @@ here=$(cd "$(dirname "$0")" && pwd)
 . "$here/lib.sh"
 
 from_and_keep "$@"
-[ -z "$rest" ] || fail "unknown argument$rest; usage: see the top of $0" 64
+names=$(sed -n 's/^    Step { name: "\([^"]*\)".*/\1/p' "$root/multi-cluster-e2e/lab/src/kind/steps.rs")
+case $rest in
+'') steps=$(echo "$names" | sed '/^server-killed$/,$d') ;;
+' --long') steps=$(echo "$names" | sed -n '/^server-killed$/,$p') ;;
+*) fail "unknown argument$rest; usage: see the top of $0" 64 ;;
+esac
 
-tests=$(grep -c '^    Step {' "$root/multi-cluster-e2e/lab/src/kind/steps.rs")
+run_tests() {
+    [ -z "$rest" ] || ISTHMUS_BIN=$(cd "$from" && pwd) "$root/multi-cluster-e2e/pods/run.sh" || return
+    for step in $steps; do
+        "$from/isthmus-lab" kind-check --state "$state" --step "$step" || return
+    done
+}
+
+tests=$(echo "$steps" | wc -l)
 if ! engine=$("$root/deploy/setup/engine.sh" 2>&1); then
     printf '%s tests on kind clusters skipped: no container engine (%s)\n' "$tests" "$(printf '%s' "$engine" | tail -n1)"
     [ "${ISTHMUS_REQUIRE:-}" != all ] || exit 1
@@ -29,7 +42,7 @@ fi
 [ ! -f "$state/clusters" ] || fail "a kind lab is already running; remove it first: deploy/kind/down.sh"
 remove_at_end
 "$here/up.sh" --from "$from" >/dev/null
-"$from/isthmus-lab" kind-check --state "$state" || {
+run_tests || {
     # Print the pods' logs before the lab is removed.
     kubectl=$(sed -n 's/^KUBECTL=//p' "$state/env")
     for cluster in $(cat "$state/clusters"); do

@@ -62,7 +62,21 @@ write_kubeconfig() {
     one_at_a_time "$cache/.kubeconfig.lock"
     "$kind" export kubeconfig --quiet --name "$name" --kubeconfig "$kubeconfig"
 }
+# Drops packets that would leave the network of the lab, such as those for a pod of another cluster. Without this, they take the node's
+# default route. The node itself can still pull images.
+fence() {
+    # shellcheck disable=SC2016 # for the shell of the node
+    docker exec "$name-control-plane" sh -ec 'router=$(ip -4 route show default | cut -d" " -f3)
+        leaving="rt ip nexthop $router ip daddr != $router"
+        nft "add table ip isthmus-lab; flush table ip isthmus-lab
+            add chain ip isthmus-lab pods { type filter hook forward priority 0; }
+            add rule ip isthmus-lab pods $leaving counter drop
+            add chain ip isthmus-lab node { type filter hook postrouting priority 0; }
+            add rule ip isthmus-lab node $leaving ip daddr { 10.91.0.0-10.105.255.255, 10.240.0.0/12, 240.0.0.0/4 } counter drop"' ||
+        fail "could not restrict the traffic of the cluster $name to the lab"
+}
 if exists; then
+    fence
     write_kubeconfig
     exit 0
 fi
@@ -118,6 +132,7 @@ YAML
 fi
 "$kind" create cluster --quiet --image "$image" --config "$config" --kubeconfig "$cache/$name.kubeconfig" --wait 120s ||
     fail "kind could not create the cluster $name; see the error above"
+fence
 # A ready node does not yet have the default service account and a running CoreDNS.
 in_node() {
     docker exec "$name-control-plane" kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=0 "$@" >/dev/null

@@ -1,0 +1,122 @@
+"""The resources of the tests, and the pods that all of them share."""
+
+from functools import partial
+from typing import Any
+
+from lab import CALLERS, HERE, LOCAL_PLAIN, MESHED, PLAIN, Json, apply, host, kubectl, wait_for, wait_ready
+from workload import CERTIFICATE, GREETING, HTTP, HTTPS, KEY, PORTS
+
+VERSIONS = {
+    "apps/v1": ["Deployment"],
+    "discovery.k8s.io/v1": ["EndpointSlice"],
+    "multicluster.x-k8s.io/v1beta1": ["ServiceExport"],
+    "security.istio.io/v1": ["AuthorizationPolicy", "PeerAuthentication", "RequestAuthentication"],
+    "networking.istio.io/v1": ["DestinationRule", "VirtualService"],
+    "gateway.networking.k8s.io/v1": ["Gateway", "HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute"],
+}
+# The label of the servers and ingress gateways, by which policies select them.
+TARGET = {"role": "target"}
+INGRESS = "edge-isthmus"
+# The ingress gateways terminate TLS here, and forward to GREETING.
+TERMINATED_TLS = 7443
+
+
+def resource(kind: str, name: str, namespace: str = MESHED, **spec: Any) -> Json:
+    version = next((version for version, kinds in VERSIONS.items() if kind in kinds), "v1")
+    return {"apiVersion": version, "kind": kind, "metadata": {"name": name, "namespace": namespace}} | (
+        {"spec": spec} if spec else {}
+    )
+
+
+def policy(kind: str = "AuthorizationPolicy", **spec: Any) -> Json:
+    return resource(kind, "test", selector={"matchLabels": {"app": "server"}}, **spec)
+
+
+def container(name: str = "app", **fields: Any) -> Json:
+    return {
+        "name": name,
+        "image": "isthmus-workload:kind",
+        "command": ["python3", "-m", "workload.servers"],
+        "workingDir": "/opt",
+        "volumeMounts": [{"name": "workload", "mountPath": "/opt/workload"}],
+        **fields,
+    }
+
+
+def deployment(name: str, namespace: str, *containers: Json, replicas: int = 1, grace_seconds: int = 1) -> Json:
+    labels = {"app": name, **(TARGET if name == "server" else {})}
+    volume = {"name": "workload", "configMap": {"name": "workload"}}
+    pod = {"containers": containers, "volumes": [volume], "terminationGracePeriodSeconds": grace_seconds}
+    template = {"metadata": {"labels": labels}, "spec": pod}
+    return resource("Deployment", name, namespace, replicas=replicas, selector={"matchLabels": labels}, template=template)
+
+
+def server(name: str, namespace: str = MESHED, replicas: int = 1, grace_seconds: int = 1, **fields: Any) -> list[Json]:
+    probe = {"httpGet": {"port": HTTP}, "periodSeconds": 2, "timeoutSeconds": 10, "failureThreshold": 100}
+    pods = deployment(name, namespace, container(readinessProbe=probe, **fields), replicas=replicas, grace_seconds=grace_seconds)
+    ports = [{"name": name, "port": port} for port, name in PORTS.items()]
+    service = resource("Service", name, namespace, selector=pods["spec"]["selector"]["matchLabels"], ports=ports)
+    return [pods, service, resource("ServiceExport", name, namespace)]
+
+
+def ingress(namespace: str) -> list[Json]:
+    """A Gateway with the ports of the server."""
+    listeners, routes = [], []
+    for port, name in {**PORTS, TERMINATED_TLS: "tls-terminated"}.items():
+        kind = next((kind for kind in ("GRPC", "HTTP", "TLS") if kind.lower() in name), "TCP")
+        listener: Json = {"name": name, "port": port, "protocol": "HTTP" if kind == "GRPC" else kind}
+        backend = {"name": "server", "port": GREETING if port == TERMINATED_TLS else port}
+        route = resource(
+            f"{kind}Route",
+            name,
+            namespace,
+            parentRefs=[{"name": "edge", "sectionName": name}],
+            rules=[{"backendRefs": [backend]}],
+        )
+        if kind == "TLS":
+            listener["tls"] = (
+                {"mode": "Passthrough"} if port == HTTPS else {"mode": "Terminate", "certificateRefs": [{"name": "edge"}]}
+            )
+            route["spec"]["hostnames"] = ["server.test", host(INGRESS, namespace)]
+        listeners.append(listener)
+        routes.append(route)
+    files = {"tls.crt": LOCAL_PLAIN.exec("cat", CERTIFICATE), "tls.key": LOCAL_PLAIN.exec("cat", KEY)}
+    secret = resource("Secret", "edge", namespace) | {"type": "kubernetes.io/tls", "stringData": files}
+    return [
+        secret,
+        resource(
+            "Gateway", "edge", namespace, gatewayClassName="isthmus", listeners=listeners, infrastructure={"labels": TARGET}
+        ),
+        *routes,
+    ]
+
+
+def wait_reachable(service: str, namespace: str = MESHED) -> None:
+    wait_ready(namespace, service)
+    for caller in CALLERS:
+        wait_for(partial(caller.call, "status", host(service, namespace, "clusterset")), 200)
+
+
+def set_up() -> None:
+    files = {path.name: path.read_text() for path in HERE.glob("workload/*.py")}
+    for caller in CALLERS:
+        labels = {"isthmus.dev/inject": "enabled"} if caller.namespace == MESHED else {}
+        apply(
+            {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": caller.namespace, "labels": labels}},
+            resource("ConfigMap", "workload", caller.namespace) | {"data": files},
+            deployment("client", caller.namespace, container(command=["sleep", "infinity"])),
+            cluster=caller.cluster,
+        )
+    for caller in CALLERS:
+        wait_ready(caller.namespace, "client", caller.cluster)
+    for namespace in (PLAIN, MESHED):
+        apply(*server("server", namespace, args=["all"]), *ingress(namespace))
+    for namespace in (PLAIN, MESHED):
+        wait_reachable("server", namespace)
+        wait_ready(namespace, INGRESS)
+        wait_for(partial(LOCAL_PLAIN.call, "status", host(INGRESS, namespace)), 200)
+
+
+def tear_down() -> None:
+    for cluster in ("east", "west"):
+        kubectl("delete", "namespace", PLAIN, MESHED, "--ignore-not-found", cluster=cluster)

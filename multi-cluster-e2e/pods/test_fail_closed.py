@@ -1,0 +1,149 @@
+"""Invalid, unsupported and misplaced policies, and changes of policies while connections are open."""
+
+import json
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from lab import (
+    KUBECTL,
+    LOCAL,
+    LOCAL_PLAIN,
+    MESHED,
+    PLAIN,
+    REMOTE,
+    STATE,
+    SYSTEM,
+    Json,
+    applied,
+    apply,
+    host,
+    kubectl,
+    pod_field,
+    replace_pods,
+    run,
+    wait_for,
+    wait_ready,
+)
+from resources import INGRESS, container, policy, resource
+from workload import GREETING, HTTP
+
+SERVER, IMPORTED = host("server"), host("server", domain="clusterset")
+# The agent checks open connections for this long after a change, and Envoy then drains.
+CLOSING_SECONDS = 20
+
+
+def allow(**operation: list[str]) -> Json:
+    return policy(rules=[{"to": [{"operation": operation}]}])
+
+
+def submit(manifest: Json) -> tuple[bool, str]:
+    result = run(
+        KUBECTL, "--context", "kind-west", "apply", "--dry-run=server", "-f", "-", stdin=json.dumps(manifest), check=False
+    )
+    return result.returncode == 0, result.stderr
+
+
+def problems() -> str:
+    return run(STATE / "isthmus", "check", check=False).stdout
+
+
+@contextmanager
+def without_agent() -> Iterator[None]:
+    try:
+        kubectl("-n", SYSTEM, "scale", "deployment/isthmus-agent", "--replicas=0")
+        kubectl("-n", SYSTEM, "wait", "--for=delete", "pod", "-l", "app.kubernetes.io/name=isthmus-agent", "--timeout=90s")
+        yield
+    finally:
+        kubectl("-n", SYSTEM, "scale", "deployment/isthmus-agent", "--replicas=1")
+        wait_ready(SYSTEM, "isthmus-agent")
+
+
+@contextmanager
+def revoked(identity: str) -> Iterator[None]:
+    run(STATE / "isthmus", "trust", "revoke", identity)
+    try:
+        yield
+    finally:
+        run(STATE / "isthmus", "trust", "revoke", identity, "--lift")
+
+
+def test_admission_rejects_invalid_and_warns_about_unsupported() -> None:
+    accepted, message = submit(allow(method=["GET"]))
+    assert not accepted and "spec.rules[0].to[0].operation.method" in message and "did you mean methods?" in message
+    accepted, message = submit(allow(paths=["/a/**"]))
+    assert accepted and "Warning" in message
+    assert submit(allow(methods=["GET"])) == (True, "")
+    # Stands for the webhook of an Istio.
+    metadata = {"name": "fake-istio", "labels": {"app": "istiod"}}
+    with applied(
+        {"apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration", "metadata": metadata}
+    ):
+        accepted, message = submit(allow(method=["GET"]))
+        assert accepted and "Warning" in message
+
+
+def test_invalid_policy_that_gets_in_fails_closed() -> None:
+    with applied(allow(methods=["GET"])):
+        with without_agent():
+            apply(allow(method=["GET"]))
+        wait_for(lambda: LOCAL.call("status", SERVER), 403)
+        wait_for(lambda: f"{MESHED}/test: is invalid, it fails closed" in problems(), True)
+        apply(allow(methods=["GET"]))
+        wait_for(lambda: LOCAL.call("status", SERVER), 200)
+        wait_for(lambda: "not enforced" in problems(), False)
+
+
+def test_unusable_jwks_rejects_only_tokens() -> None:
+    rules = [
+        {"issuer": "a", "jwksUri": f"http://{SERVER}:{HTTP}/status/500"},
+        {"issuer": "b", "jwks": '{"keys":[{"kty":"RSA"}]}'},
+    ]
+    with applied(policy("RequestAuthentication", jwtRules=rules)):
+        wait_for(lambda: LOCAL.call("status", SERVER, "/", {"Authorization": "Bearer bad"}), 401)
+        assert LOCAL.call("status", SERVER) == 200
+
+
+def test_policies_of_root_namespace_reach_sidecars_and_ingress() -> None:
+    apply(resource("Namespace", "istio-system"))
+    with applied(resource("PeerAuthentication", "test", "istio-system", mtls={"mode": "STRICT"})):
+        wait_for(lambda: LOCAL_PLAIN.call("is_answered", SERVER, GREETING, "", "hello", False), False)
+    with applied(resource("AuthorizationPolicy", "test", "istio-system", action="DENY", rules=[{}])):
+        wait_for(lambda: [LOCAL_PLAIN.call("status", name) for name in (SERVER, host(INGRESS, PLAIN))], [403, 403])
+
+
+def test_user_of_sidecar_never_starts_a_pod_without_one() -> None:
+    ordinary, as_proxy = container(volumeMounts=[]), container("other", volumeMounts=[], securityContext={"runAsUser": 1337})
+    accepted, message = submit(resource("Pod", "test", containers=[as_proxy]))
+    assert not accepted and "1337" in message
+    pod = resource("Pod", "test", initContainers=[as_proxy], containers=[ordinary])
+    assert "isthmus-proxy" in kubectl("apply", "--dry-run=server", "-o", "json", "-f", "-", stdin=json.dumps(pod))
+
+
+def test_probe_port_reveals_no_response() -> None:
+    url = f"http://{pod_field(MESHED, 'server', 'status.podIP')}:15100/?user=admin"
+    assert LOCAL_PLAIN.exec("curl", "-sS", "-d", "a", "-w", "%{http_code}", url) == "200"
+
+
+def test_change_closes_connections_only_if_it_denies_one() -> None:
+    def deny(namespace: str) -> Json:
+        return policy(action="DENY", rules=[{"from": [{"source": {"namespaces": [namespace]}}]}])
+
+    with LOCAL.during("hold", SERVER) as denied, LOCAL_PLAIN.during("hold", SERVER) as allowed, applied(deny(MESHED)):
+        assert denied.result(60) == "closed"
+    assert allowed.result() == "open"
+
+    wait_for(lambda: REMOTE.call("status", IMPORTED), 200)
+    with REMOTE.during("hold", IMPORTED) as held:
+        with applied(deny("other")):
+            # The next agent must continue with the filter chains that the first one replaced above.
+            replace_pods(SYSTEM, "isthmus-agent")
+            time.sleep(CLOSING_SECONDS)
+            assert not held.done()
+    with LOCAL.during("hold", SERVER) as held:
+        with revoked("spiffe://west.lab/ns/other/sa/default"):
+            time.sleep(CLOSING_SECONDS)
+            assert not held.done()
+        with revoked(f"spiffe://west.lab/ns/{MESHED}/sa/default"):
+            assert held.result(60) == "closed"
+    wait_for(lambda: LOCAL.call("status", SERVER), 200)

@@ -1,0 +1,164 @@
+"""Probes, endpoints that come and go, and replaced components."""
+
+import json
+import time
+from functools import partial
+
+from lab import (
+    CALLERS,
+    LOCAL,
+    LOCAL_PLAIN,
+    MESHED,
+    PLAIN,
+    REMOTE,
+    REMOTE_PLAIN,
+    SYSTEM,
+    Json,
+    applied,
+    apply,
+    host,
+    kubectl,
+    pod_field,
+    replace_pods,
+    wait_for,
+)
+from resources import INGRESS, container, deployment, policy, resource, server, wait_reachable
+from workload import GRPC_GO, HTTP, HTTPS, PAUSE_SECONDS, TCP
+
+IMPORTED, IMPORTED_PLAIN = (host("server", namespace, "clusterset") for namespace in (MESHED, PLAIN))
+
+
+def get(path: str, **more: object) -> Json:
+    return {"httpGet": {"port": HTTP, "path": path, **more}}
+
+
+# Each probe, and whether it succeeds.
+PROBES = {
+    "redirect": (get("/redirect//status/200"), True),
+    "redirect-to-error": (get("/redirect//status/500"), False),
+    "redirect-loop": (get("/redirect"), False),
+    "redirect-to-other-host": (get("/redirect/http://other.invalid/status/500"), True),
+    "redirect-to-tls": (get(f"/redirect/https://POD:{HTTPS}/status/200"), True),
+    "redirect-to-tls-error": (get(f"/redirect/https://POD:{HTTPS}/status/500"), False),
+    "odd-path": (get("a b/$(POD_IP)'?c=d"), True),
+    "default-host": (get(f"/host/:{HTTP}"), True),
+    "own-host": (get("/host/shop", httpHeaders=[{"name": "Host", "value": "shop"}]), True),
+    "many-headers": (get("/headers/200x1"), True),
+    "large-body": (get("/download/5000000"), True),
+    "tls": (get("/", port=HTTPS, scheme="HTTPS"), True),
+    "open-port": ({"tcpSocket": {"port": TCP}}, True),
+    "closed-port": ({"tcpSocket": {"port": 1}}, False),
+    "grpc": ({"grpc": {"port": GRPC_GO, "service": "0s"}}, True),
+    "grpc-error": ({"grpc": {"port": GRPC_GO, "service": "unknown"}}, False),
+}
+
+
+def test_probes_have_the_same_results_with_a_sidecar() -> None:
+    def wrong(namespace: str) -> list[str]:
+        ready = {
+            one["name"]: one["ready"] for one in json.loads(pod_field(namespace, "probed", "status.containerStatuses") or "[]")
+        }
+        return [name for name, (_, succeeds) in PROBES.items() if ready.get(name) != succeeds]
+
+    timing = {"periodSeconds": 3, "timeoutSeconds": 3}
+    probed = [
+        container(name, command=["sleep", "infinity"], readinessProbe=probe | timing) for name, (probe, _) in PROBES.items()
+    ]
+    strict = resource("PeerAuthentication", "test", mtls={"mode": "STRICT"})
+    with applied(strict, *(deployment("probed", namespace, container(), *probed) for namespace in (PLAIN, MESHED))):
+        for namespace in (PLAIN, MESHED):
+            wait_for(partial(wrong, namespace), [], seconds=90)
+
+
+def test_pod_with_hung_sidecar_is_not_ready() -> None:
+    pods = deployment("hung", MESHED, container(command=["sleep", "infinity"], securityContext={"runAsUser": 0}))
+    pods["spec"]["template"]["spec"]["shareProcessNamespace"] = True
+    ready = partial(pod_field, MESHED, "hung", 'status.conditions[?(@.type=="Ready")].status')
+    with applied(pods):
+        wait_for(ready, "True")
+        kubectl("-n", MESHED, "exec", "deployment/hung", "-c", "app", "--", "pkill", "-STOP", "-x", "envoy")
+        wait_for(ready, "False")
+
+
+def test_last_pod_serves_while_it_terminates() -> None:
+    name = host("last", domain="clusterset")
+    with applied(*server("last", grace_seconds=40, lifecycle={"preStop": {"sleep": {"seconds": 40}}})):
+        wait_reachable("last")
+        with REMOTE.during("hold", name) as meshed, REMOTE_PLAIN.during("hold", name) as plain:
+            kubectl("-n", MESHED, "scale", "deployment/last", "--replicas=0")
+            query = ("-l", "kubernetes.io/service-name=last", "-o", "jsonpath={..terminating}")
+            wait_for(lambda: kubectl("-n", MESHED, "get", "endpointslices", *query), "true")
+            assert [caller.call("status", name) for caller in CALLERS] + [LOCAL.call("status", host("last"))] == [200] * 5
+    assert (meshed.result(), plain.result()) == ("open", "open")
+
+
+def test_subset_selects_pods_of_another_cluster() -> None:
+    name = host("canary", domain="clusterset")
+    rule = resource("DestinationRule", "canary", host="canary", subsets=[{"name": "new", "labels": {"track": "new"}}])
+    route = resource(
+        "VirtualService", "canary", hosts=["canary"], http=[{"route": [{"destination": {"host": "canary", "subset": "new"}}]}]
+    )
+    with applied(*server("canary", replicas=2), rule):
+        wait_reachable("canary")
+        with applied(rule, route, cluster="east"):
+            for pod in pod_field(MESHED, "canary", "metadata.name").split():
+                kubectl("-n", MESHED, "label", "pod", pod, "track=new")
+                # Idle connections to the first pod end meanwhile.
+                time.sleep(5)
+                wait_for(lambda: REMOTE.call("pods", name), [pod], seconds=15)
+                kubectl("-n", MESHED, "label", "pod", pod, "track-")
+
+
+def test_sidecar_follows_topology_hints_as_kube_proxy_does() -> None:
+    def endpoints(zones: str) -> Json:
+        addresses = [pod_field(namespace, "server", "status.podIP") for namespace in (PLAIN, MESHED)]
+        hinted = [
+            {"addresses": [address], "hints": {"forZones": [{"name": zone}]}}
+            for address, zone in zip(addresses, zones, strict=True)
+        ]
+        manifest = resource("EndpointSlice", "zoned") | {"addressType": "IPv4", "ports": ports, "endpoints": hinted}
+        manifest["metadata"]["labels"] = {"kubernetes.io/service-name": "zoned"}
+        return manifest
+
+    ports = [{"name": "http", "port": HTTP}]
+    first, second = (pod_field(namespace, "server", "metadata.name") for namespace in (PLAIN, MESHED))
+    kubectl("label", "nodes", "--all", "--overwrite", "topology.kubernetes.io/zone=a")
+    try:
+        with applied(resource("Service", "zoned", ports=ports, trafficDistribution="PreferClose"), endpoints("ab")):
+            for zones, expected in (("ab", [first]), ("ba", [second]), ("bc", sorted([first, second]))):
+                apply(endpoints(zones))
+                wait_for(lambda: [caller.call("pods", host("zoned")) for caller in (LOCAL_PLAIN, LOCAL)], [expected] * 2)
+    finally:
+        kubectl("label", "nodes", "--all", "topology.kubernetes.io/zone-")
+
+
+def test_slow_readers_stall_no_other_connection() -> None:
+    with REMOTE_PLAIN.during("stall", IMPORTED_PLAIN, 330), REMOTE_PLAIN.during("load", IMPORTED_PLAIN, False) as requests:
+        time.sleep(PAUSE_SECONDS)
+    assert list(requests.result()) == ["200"], requests.result()
+
+
+def test_replaced_agent_fails_no_request() -> None:
+    with (
+        applied(policy("PeerAuthentication", mtls={"mode": "STRICT"})),
+        REMOTE.during("hold", IMPORTED) as held,
+        REMOTE.during("load", IMPORTED, False) as remote,
+        LOCAL_PLAIN.during("load", host(INGRESS), False) as ingress,
+    ):
+        replace_pods(SYSTEM, "isthmus-agent")
+        # Proxies reconnect with a backoff.
+        time.sleep(10)
+    assert (held.result(), list(remote.result()), list(ingress.result())) == ("open", ["200"], ["200"])
+
+
+def test_replaced_east_west_gateways_fail_no_request() -> None:
+    with REMOTE_PLAIN.during("load", IMPORTED, False) as meshed, REMOTE_PLAIN.during("load", IMPORTED_PLAIN, False) as plain:
+        for cluster in ("east", "west"):
+            replace_pods(SYSTEM, "isthmus-gateway", cluster)
+    assert (list(meshed.result()), list(plain.result())) == (["200"], ["200"]), (meshed.result(), plain.result())
+
+
+def test_replaced_ingress_gateway_drains_its_connections() -> None:
+    with LOCAL_PLAIN.during("load", host(INGRESS), True) as requests:
+        replace_pods(MESHED, INGRESS)
+    assert list(requests.result()) == ["200"], requests.result()

@@ -1,0 +1,168 @@
+"""Kind of rule x caller x name x listener. In each cell, the proxies and `isthmus authz check` must decide as the row says."""
+
+import json
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from functools import cache
+from typing import Any, NamedTuple
+
+import pytest
+import yaml
+
+from lab import (
+    BINARIES,
+    CALLERS,
+    LOCAL,
+    LOCAL_PLAIN,
+    MESHED,
+    PLAIN,
+    POOL,
+    REMOTE,
+    REMOTE_PLAIN,
+    Caller,
+    applied,
+    host,
+    pod_field,
+    run,
+    wait_for,
+)
+from resources import INGRESS, TARGET, TERMINATED_TLS, resource
+from workload import GREETING, HTTP, HTTPS, TCP, UNDECLARED
+
+ADMIN_PATHS = ["/admin", "/%61dmin", "//admin"]
+
+
+class Cell(NamedTuple):
+    caller: Caller
+    # What enforces the policy: the sidecar, the east-west gateway for a pod without one, or an ingress gateway.
+    proxy: str
+    name: str
+    port: int
+    # None if the client sends no HTTP.
+    path: str | None
+
+    def __repr__(self) -> str:
+        return " ".join(map(str, self))
+
+    @property
+    def is_http(self) -> bool:
+        """Whether the proxy reads requests."""
+        return self.path is not None and self.proxy != "gateway"
+
+    @property
+    def hides_address(self) -> bool:
+        return self.name == "clusterset" and self.caller != LOCAL
+
+    @property
+    def service(self) -> tuple[str, str]:
+        return {"sidecar": ("server", MESHED), "gateway": ("server", PLAIN), "ingress": (INGRESS, PLAIN)}[self.proxy]
+
+
+REQUESTS = [(HTTP, path) for path in ["/", "/a%2Fb", *ADMIN_PATHS]]
+STREAMS = [(TCP, None), (GREETING, None)]
+LISTENERS = [*REQUESTS, *STREAMS, (UNDECLARED, "/"), (UNDECLARED, "/admin")]
+CELLS = [
+    *(Cell(caller, "sidecar", "clusterset", *listener) for caller in CALLERS for listener in LISTENERS),
+    *(
+        Cell(caller, "sidecar", name, *listener)
+        for caller in (LOCAL, LOCAL_PLAIN)
+        for name in ("cluster", "pod")
+        for listener in LISTENERS
+    ),
+    *(
+        Cell(caller, "gateway", "clusterset", *listener)
+        for caller in (REMOTE, REMOTE_PLAIN)
+        for listener in [(HTTP, "/"), *STREAMS]
+    ),
+    *(
+        Cell(LOCAL_PLAIN, "ingress", "cluster", *listener)
+        for listener in [*REQUESTS, *STREAMS, (HTTPS, None), (TERMINATED_TLS, None)]
+    ),
+]
+
+
+def source(action: str, condition: str) -> str:
+    return f"{{action: {action}, rules: [from: [source: {{{condition}}}]]}}"
+
+
+def operation(action: str, condition: str) -> str:
+    return f"{{action: {action}, rules: [to: [operation: {{{condition}}}]]}}"
+
+
+# The `spec` of a policy, and the cells that it allows. ADDRESS is that of the local caller without a sidecar.
+RULES: dict[str, tuple[str, Callable[[Cell], bool]]] = {
+    "audit": ("{action: AUDIT, rules: [{}]}", lambda _: True),
+    "allow nothing": ("{}", lambda _: False),
+    "strict": ("mtls: {mode: STRICT}", lambda cell: cell.caller != LOCAL_PLAIN or cell.proxy != "sidecar"),
+    "allow any principal": (source("ALLOW", "principals: ['*']"), lambda cell: cell.caller == LOCAL),
+    "allow remote workload": (
+        source("ALLOW", f"principals: [east.lab/ns/{MESHED}/sa/default]"),
+        lambda cell: cell.caller == REMOTE,
+    ),
+    "allow namespace": (source("ALLOW", f"namespaces: [{MESHED}, {PLAIN}]"), lambda cell: cell.caller == LOCAL),
+    "allow remote cluster": (source("ALLOW", "principals: [east.lab/*]"), lambda cell: cell.caller.cluster == "east"),
+    "deny namespace": (source("DENY", f"namespaces: [{PLAIN}]"), lambda cell: cell.caller != REMOTE_PLAIN),
+    "deny without principal": (source("DENY", "notPrincipals: ['*']"), lambda cell: cell.caller == LOCAL),
+    "deny remote workload": (
+        source("DENY", f"principals: [east.lab/ns/{MESHED}/sa/default]"),
+        lambda cell: cell.caller.cluster == "west",
+    ),
+    "deny address": (source("DENY", "ipBlocks: [ADDRESS]"), lambda cell: cell.caller == LOCAL),
+    "allow pod range": (source("ALLOW", "ipBlocks: [10.240.0.0/12]"), lambda cell: not cell.hides_address),
+    "deny port": (operation("DENY", f"ports: ['{GREETING}', '{HTTP}']"), lambda cell: cell.port not in (GREETING, HTTP)),
+    "deny path": (operation("DENY", "paths: [/admin*]"), lambda cell: cell.is_http and cell.path not in ADMIN_PATHS),
+    "allow method": (operation("ALLOW", "methods: [GET]"), lambda cell: cell.is_http),
+    "unknown authorizer": ("{action: CUSTOM, provider: {name: missing}, rules: [{}]}", lambda _: False),
+    "unsupported deny": (operation("DENY", f"ports: ['{TCP}'], paths: [/a/**]"), lambda cell: cell.port != TCP),
+    "unsupported allow": (operation("ALLOW", "notPaths: [/a/**]"), lambda _: False),
+}
+
+
+@cache
+def address(namespace: str, app: str, cluster: str = "west") -> str:
+    return pod_field(namespace, app, "status.podIP", cluster)
+
+
+def observe(caller: Caller) -> dict[Cell, Any]:
+    def call(cell: Cell) -> tuple[object, ...]:
+        target = address(MESHED, "server") if cell.name == "pod" else host(*cell.service, cell.name)
+        if cell.path or cell.port == HTTPS:
+            data, expected = f"GET {cell.path or '/'} HTTP/1.1\r\nHost: a\r\n\r\n", "HTTP/1.1 200"
+        else:
+            # A denied client must not receive the greeting, although it sends nothing.
+            data, expected = ("ping\n", "ping") if cell.port == TCP else ("", "hello")
+        return "calls.is_answered", target, cell.port, data, expected, cell.port in (HTTPS, TERMINATED_TLS)
+
+    cells = [cell for cell in CELLS if cell.caller == caller]
+    return dict(zip(cells, caller.call_all([call(cell) for cell in cells]), strict=True))
+
+
+def question(cell: Cell) -> tuple[str, ...]:
+    caller = cell.caller
+    anonymous = f"{caller.cluster}/none" if cell.name == "clusterset" else "none"
+    client = ("--from", f"{caller}/default" if caller.namespace == MESHED else anonymous)
+    traffic = ("--path", cell.path) if cell.path else ("--tcp",)
+    return *client, "--address", address(caller.namespace, "client", caller.cluster), "--to", ".".join(cell.service), *traffic
+
+
+def ask(arguments: tuple[str, ...]) -> dict[int, list[str]]:
+    result = run(BINARIES / "isthmus", "authz", "check", "--context", "kind-west", "-o", "json", *arguments, check=False)
+    assert result.stdout, result.stderr
+    return {port["port"]: [decision["verdict"] for decision in port["decisions"]] for port in json.loads(result.stdout)["ports"]}
+
+
+@pytest.mark.parametrize("rule", RULES)
+def test_policy_decides_alike_everywhere(rule: str) -> None:
+    text, allows = RULES[rule]
+    spec = yaml.safe_load(text.replace("ADDRESS", address(PLAIN, "client")))
+    kind = "PeerAuthentication" if "mtls" in spec else "AuthorizationPolicy"
+
+    def wrong() -> dict[Cell, Any]:
+        return {cell: seen for cells in POOL.map(observe, CALLERS) for cell, seen in cells.items() if seen != allows(cell)}
+
+    with applied(*(resource(kind, "matrix", name, selector={"matchLabels": TARGET}, **spec) for name in (PLAIN, MESHED))):
+        wait_for(wrong, {}, seconds=15)
+        questions = list({question(cell) for cell in CELLS})
+        answers = dict(zip(questions, ThreadPoolExecutor(2).map(ask, questions), strict=True))
+    verdicts = {cell: answers[question(cell)][cell.port] for cell in CELLS}
+    assert not {cell: seen for cell, seen in verdicts.items() if seen != ["allowed" if allows(cell) else "refused"]}

@@ -1,0 +1,113 @@
+"""Small clients for the behaviors and for the other tests."""
+
+import json
+import socket
+import ssl
+import time
+from collections import Counter
+from http.client import HTTPConnection, HTTPException, HTTPResponse
+from pathlib import Path
+from typing import Any
+
+from workload import HTTP, TCP
+
+
+def request(
+    host: str,
+    path: str = "/",
+    method: str = "GET",
+    headers: dict[str, str] | None = None,
+    body: bytes | None = None,
+    port: int = HTTP,
+) -> HTTPResponse:
+    connection = HTTPConnection(host, port)
+    connection.request(method, path, body, headers or {})
+    return connection.getresponse()
+
+
+def received(response: HTTPResponse) -> Any:
+    """The request, as the server saw it."""
+    body = response.read()
+    assert response.status == 200, (response.status, body)
+    return json.loads(body)
+
+
+def send(host: str, port: int, data: str) -> socket.socket:
+    connection = socket.create_connection((host, port))
+    connection.sendall(data.encode())
+    return connection
+
+
+def read_until(connection: socket.socket, end: str) -> str:
+    text = ""
+    while not text.endswith(end) and (byte := connection.recv(1)):
+        text += byte.decode()
+    return text
+
+
+def status(host: str, path: str = "/", headers: dict[str, str] | None = None) -> int:
+    return request(host, path, headers=headers).status
+
+
+def pods(host: str) -> list[str]:
+    return sorted({received(request(host))["pod"] for _ in range(20)})
+
+
+def is_answered(host: str, port: int, data: str, expected: str, uses_tls: bool) -> bool:
+    """Whether the application answers. Anything else than a closed connection or status 403 is an error."""
+    try:
+        connection = socket.create_connection((host, port), 20)
+        if uses_tls:
+            connection = ssl._create_unverified_context().wrap_socket(connection, server_hostname="server.test")
+        connection.sendall(data.encode())
+        line = read_until(connection, "\n")
+    except (ConnectionError, ssl.SSLError):
+        return False
+    # The sidecar of a client reports a closed connection as 503.
+    assert not line or line.startswith((expected, "HTTP/1.1 403", "HTTP/1.1 503")), line
+    return line.startswith(expected)
+
+
+def is_running(flag: str) -> bool:
+    """Tells the test that the call has begun. The test ends it with another file."""
+    Path(f"/tmp/{flag}.begun").touch()
+    time.sleep(0.05)
+    return not Path(f"/tmp/{flag}.end").exists()
+
+
+def hold(host: str, flag: str) -> str:
+    connection = send(host, TCP, "ping\n")
+    try:
+        while read_until(connection, "\n"):
+            if not is_running(flag):
+                return "open"
+            connection.sendall(b"ping\n")
+    except ConnectionError:
+        pass
+    return "closed"
+
+
+def load(host: str, keeps_connection: bool, flag: str) -> dict[str, int]:
+    """Sends requests without retries, and counts their results."""
+    results: Counter[str] = Counter()
+    connection = HTTPConnection(host, HTTP, timeout=10)
+    while is_running(flag):
+        try:
+            connection.request("GET", "/")
+            response = connection.getresponse()
+            response.read()
+            results[str(response.status)] += 1
+        except (OSError, HTTPException) as error:
+            results[type(error).__name__] += 1
+            connection.close()
+        if not keeps_connection:
+            connection.close()
+    return results
+
+
+def stall(host: str, count: int, flag: str) -> int:
+    """Opens downloads and does not read them."""
+    connections = [send(host, TCP, "download 16000000\n") for _ in range(count)]
+    while is_running(flag):
+        pass
+    return len(connections)
