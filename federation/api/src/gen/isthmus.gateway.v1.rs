@@ -196,6 +196,9 @@ pub struct EgressListener {
     /// Session affinity: a client keeps its target while that exists.
     #[prost(bool, tag = "8")]
     pub sticky: bool,
+    /// The port declares no protocol. `app` is then TCP, which gateways of earlier releases accept.
+    #[prost(bool, tag = "9")]
+    pub undeclared: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TargetGroup {

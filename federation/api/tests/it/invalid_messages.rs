@@ -361,6 +361,7 @@ fn valid_config() -> gateway::GatewayConfig {
             service,
             port: 80,
             app: gateway::AppProtocol::Http.into(),
+            undeclared: false,
             groups: vec![gateway::TargetGroup { targets: vec![target] }],
             ..gateway::EgressListener::default()
         }],

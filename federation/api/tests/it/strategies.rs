@@ -368,7 +368,12 @@ fn target() -> impl Strategy<Value = Target> {
 }
 
 fn egress_listener() -> impl Strategy<Value = EgressListener> {
-    let app = prop_oneof![Just(AppProtocol::Http), Just(AppProtocol::Http2), Just(AppProtocol::Tcp)];
+    let app = prop_oneof![
+        Just(AppProtocol::Http),
+        Just(AppProtocol::Http2),
+        Just(AppProtocol::Tcp),
+        Just(AppProtocol::Undeclared)
+    ];
     let group = vec(target(), 1..4).prop_map(|targets| TargetGroup { targets });
     let listen_port = option::of(any::<NonZeroU16>());
     (vec(ip(), 0..=2), listen_port, app, vec(group, 0..4)).prop_map(|(vip, listen_port, app, groups)| {

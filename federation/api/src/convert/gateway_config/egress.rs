@@ -23,6 +23,7 @@ impl TryFrom<wire::EgressListener> for (ServicePortId, EgressListener) {
         let app = match field::variant("app", from.app)? {
             wire::AppProtocol::Http => AppProtocol::Http,
             wire::AppProtocol::Http2 => AppProtocol::Http2,
+            wire::AppProtocol::Tcp if from.undeclared => AppProtocol::Undeclared,
             wire::AppProtocol::Tcp | wire::AppProtocol::Unspecified => AppProtocol::Tcp,
         };
         let vip = field::list("vip", from.vip, MAX_VIP_ADDRESSES, |text| field::ip("", &text))?;
@@ -79,7 +80,6 @@ impl From<(&ServicePortId, &EgressListener)> for wire::EgressListener {
         let app = match listener.app {
             AppProtocol::Http => wire::AppProtocol::Http,
             AppProtocol::Http2 => wire::AppProtocol::Http2,
-            // Only Envoys, which the agent configures itself, distinguish the two.
             AppProtocol::Tcp | AppProtocol::Undeclared => wire::AppProtocol::Tcp,
         };
         Self {
@@ -93,6 +93,7 @@ impl From<(&ServicePortId, &EgressListener)> for wire::EgressListener {
                 .map(|group| wire::TargetGroup { targets: group.targets.iter().map(Into::into).collect() })
                 .collect(),
             app: app.into(),
+            undeclared: listener.app == AppProtocol::Undeclared,
             sticky: listener.sticky,
             listen_port: listener.listen_port.map_or(0, |port| port.get().into()),
         }
