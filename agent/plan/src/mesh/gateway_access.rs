@@ -19,7 +19,7 @@ use federation_model::{ServiceId, ServicePort};
 use super::shared_policies::selector;
 use crate::local::{LocalExport, LocalView};
 
-/// Adds the rules for clients to exports, and warns about rules that the gateways must check but cannot. Exports with sidecars need the
+/// Adds authorization rules to exports, and warns about rules that the gateways must check but cannot. Exports with sidecars need the
 /// rules too: the gateway terminates mTLS for a client that opens a session with it.
 pub fn add_gateway_access(view: &mut LocalView, objects: &LocalObjects, policies: &AccessPolicies) {
     if policies.rules.is_empty() && policies.shared.is_empty() {
