@@ -71,7 +71,8 @@ def ingress(namespace: str) -> list[Json]:
             name,
             namespace,
             parentRefs=[{"name": "edge", "sectionName": name}],
-            rules=[{"backendRefs": [backend]}],
+            # Two backends make it a traffic split.
+            rules=[{"backendRefs": [backend] * (2 if backend["port"] == GREETING else 1)}],
         )
         if kind == "TLS":
             listener["tls"] = (

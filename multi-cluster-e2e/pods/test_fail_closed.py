@@ -147,3 +147,17 @@ def test_change_closes_connections_only_if_it_denies_one() -> None:
         with revoked(f"spiffe://west.lab/ns/{MESHED}/sa/default"):
             assert held.result(60) == "closed"
     wait_for(lambda: LOCAL.call("status", SERVER), 200)
+
+
+def test_ingress_gateway_closes_connections_that_a_new_policy_denies() -> None:
+    def deny(address: str) -> Json:
+        rules = [{"from": [{"source": {"ipBlocks": [address]}}]}]
+        target = {"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "edge"}
+        return resource("AuthorizationPolicy", "test", PLAIN, action="DENY", targetRefs=[target], rules=rules)
+
+    with LOCAL_PLAIN.during("hold", host(INGRESS, PLAIN)) as held, applied(deny("192.0.2.1")):
+        time.sleep(CLOSING_SECONDS)
+        assert not held.done()
+        apply(deny("10.0.0.0/8"))
+        assert held.result(60) == "closed"
+    wait_for(lambda: LOCAL_PLAIN.call("status", host(INGRESS, PLAIN)), 200)

@@ -100,6 +100,7 @@ RULES: dict[str, tuple[str, Callable[[Cell], bool]]] = {
         lambda cell: cell.caller == REMOTE,
     ),
     "allow namespace": (source("ALLOW", f"namespaces: [{MESHED}, {PLAIN}]"), lambda cell: cell.caller == LOCAL),
+    "allow namespace suffix": (source("ALLOW", f"namespaces: ['*{MESHED[1:]}']"), lambda cell: cell.caller == LOCAL),
     "allow remote cluster": (source("ALLOW", "principals: [east.lab/*]"), lambda cell: cell.caller.cluster == "east"),
     "deny namespace": (source("DENY", f"namespaces: [{PLAIN}]"), lambda cell: cell.caller != REMOTE_PLAIN),
     "deny without principal": (source("DENY", "notPrincipals: ['*']"), lambda cell: cell.caller == LOCAL),

@@ -28,6 +28,7 @@ pub use limits::{LimitPolicy, LimitScope, RequestLimit};
 pub use path::{AMBIGUOUS_PATH, any_reading, path_condition};
 pub use policies::{
     AccessPolicies, ByNamespace, GatewayTarget, PolicyTarget, Selection, Selective, gateway_labels,
+    selects_gateways,
 };
 pub use tokens::{ClaimHeader, TokenHeader, TokenIssuer, TokenKeys, TokenPolicy};
 

@@ -29,7 +29,7 @@ pub use access::{
     ByNamespace, Call, ClaimHeader, ClientIdentity, Condition, Connection, Decision, Effect, GatewayTarget,
     Glob, IpRange, LimitPolicy, LimitScope, PolicyTarget, RequestLimit, Selection, Selective, Sent,
     TokenHeader, TokenIssuer, TokenKeys, TokenPolicy, Verdict, any_reading, gateway_labels, glob_regex,
-    path_condition,
+    path_condition, selects_gateways,
 };
 pub use action::{Action, HeaderChanges, PathRewrite, Redirect, RedirectPort};
 pub use destination::{Destination, Domain, ServiceRef};

@@ -11,7 +11,7 @@ pub mod cluster;
 mod destination;
 pub mod endpoint;
 mod external;
-mod filter_state;
+pub(crate) mod filter_state;
 mod http;
 mod http_rules;
 pub mod inbound;

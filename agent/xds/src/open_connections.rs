@@ -1,8 +1,9 @@
 //! Closes the open connections that a changed policy or a revocation denies, and keeps the others.
 //!
-//! Envoy authorizes a connection only once, and can close only all connections of a filter chain. So each sidecar reports the clients
+//! Envoy authorizes a connection only once, and can close only all connections of a filter chain. So each Envoy reports the clients
 //! of its open connections with its statistics, and the agent replaces a chain only if one of them is now denied.
 
+mod generations;
 pub(crate) mod report;
 
 use std::collections::HashMap;
@@ -10,8 +11,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::watch;
 
+use self::generations::{ALL_CHAINS, Generations};
 use self::report::{OpenConnection, Report};
-use crate::build::inbound_capture::{Chain, Generations};
 
 /// Number of reports that are checked after a change. A connection that began just before it appears in the second or third.
 const CHECKED_REPORTS: u8 = 4;
@@ -79,13 +80,12 @@ impl ConnectionMonitor {
             return;
         }
         let report = self.reports.borrow_and_update();
-        let closes_all = report.is_truncated && std::mem::take(&mut self.has_changed);
-        for chain in Chain::ALL {
-            let generation = self.generations.get(chain);
-            let mut open =
-                report.connections.iter().filter(|open| (open.chain, open.generation) == (chain, generation));
-            if closes_all || open.any(&is_denied) {
-                self.generations.advance(chain);
+        if report.is_truncated && std::mem::take(&mut self.has_changed) {
+            self.generations.advance(ALL_CHAINS);
+        }
+        for open in &report.connections {
+            if open.generation == self.generations.get(&open.chain) && is_denied(open) {
+                self.generations.advance(&open.chain);
             }
         }
     }
@@ -99,16 +99,18 @@ mod tests {
     fn only_a_chain_with_a_denied_connection_is_replaced_once() {
         let all = OpenConnections::default();
         let mut monitor = all.monitor("shop/web");
-        let connections =
-            ["mtls_tcp|0|spiffe://e/ns/a/sa/b|1f|::1|[::2]:80|name", "plain_tcp|0|||10.0.0.1|10.0.0.2:80|"];
+        let connections = [
+            "mtls_tcp|-|false|spiffe://e/ns/a/sa/b|1f|::1|[::2]:80|name",
+            "plain_tcp|-|false|||10.0.0.1|10.0.0.2:80|",
+        ];
         let connections: Vec<_> = connections.map(|text| OpenConnection::parse(text).unwrap()).into();
         all.publish("shop/web", || Report { connections, is_truncated: false });
         monitor.check("first", |_| false);
         monitor.check("second", |_| false);
         assert_eq!(monitor.generations, Generations::default());
         for _ in 0..2 {
-            monitor.check("third", |open| open.chain == Chain::PlainTcp);
-            assert_eq!(Some(monitor.generations), Generations::from_version("a/0/0/0/1"));
+            monitor.check("third", |open| open.chain == "plain_tcp");
+            assert_eq!(["mtls_tcp", "plain_tcp"].map(|chain| monitor.generations.get(chain)), [0, 1]);
         }
     }
 
@@ -119,7 +121,7 @@ mod tests {
         all.publish("shop/web", || Report { connections: Vec::new(), is_truncated: true });
         for (rules, expected) in [("first", 0), ("second", 1), ("second", 1)] {
             monitor.check(rules, |_| false);
-            assert_eq!(monitor.generations.get(Chain::MtlsTcp), expected, "{rules}");
+            assert_eq!(monitor.generations.get("mtls_tcp"), expected, "{rules}");
         }
     }
 }

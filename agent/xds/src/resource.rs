@@ -257,6 +257,11 @@ impl Snapshot {
         self.sequence
     }
 
+    /// The listeners.
+    pub(crate) fn listeners_mut(&mut self) -> &mut Resources {
+        self.types.entry(ResourceType::Listener).or_default()
+    }
+
     /// The resources of a type.
     pub fn resources(&self, kind: ResourceType) -> &Resources {
         static EMPTY: std::sync::LazyLock<Resources> = std::sync::LazyLock::new(Resources::default);

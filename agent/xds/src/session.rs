@@ -78,9 +78,9 @@ pub trait Session: Send + 'static {
 
     /// The clusters that a request subscribes to by name.
     fn requested_clusters(request: &Self::Request) -> &[String];
-    /// The version of a listener that Envoy has from an earlier stream. Only the delta variant says it.
-    fn held_listener<'r>(_request: &'r Self::Request, _name: &str) -> Option<&'r str> {
-        None
+    /// The versions of the listeners that Envoy has from an earlier stream. Only the delta variant says it.
+    fn held_listeners(_request: &Self::Request) -> Vec<&str> {
+        Vec::new()
     }
 
     /// Starts a session with this snapshot.

@@ -5,6 +5,7 @@
 
 mod authorizer;
 mod gateway;
+mod greeting;
 mod limits;
 mod matrix;
 mod tokens;
@@ -209,6 +210,7 @@ async fn authorization_policies_decide_who_may_call_a_pod() {
             [false, true, false, false],
         ),
         (allow(from(json!({ "principals": ["*/ns/other/sa/web"] }))), "GET /", [false, false, true, false]),
+        (allow(from(json!({ "namespaces": ["*op"] }))), "GET /", [false, true, false, false]),
         (allow(from(json!({ "principals": ["*"] }))), "GET /", [false, true, true, false]),
         (allow(from(json!({ "principals": ["west.lab/ns/shop/*"] }))), "GET /", [false, false, false, true]),
         (allow(from(json!({ "serviceAccounts": ["shop/web"] }))), "GET /", [false, true, false, false]),

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use agent_objects::LocalObjects;
 use agent_policy::{
     AccessPolicies, AccessPolicy, AccessRule, Attribute, ByNamespace, Condition, Effect, PolicyTarget,
-    RootNamespaces, Selection,
+    RootNamespaces, Selection, selects_gateways,
 };
 use federation_model::client_rules::{ClientCondition, ClientRule, ClientRules};
 use federation_model::export::Protocol;
@@ -83,7 +83,9 @@ fn applying<'a>(
         let contradicts = |(key, value): (&String, &String)| known.get(key).is_some_and(|own| own != value);
         let is_relevant = !policy.is_dry_run && policy.effect != Effect::Log;
         let is_certain = policy.selection.includes(PolicyTarget::Pod(Some(known))) == Some(true);
-        (is_relevant && !selector.iter().any(contradicts)).then(|| Applying {
+        // A policy for an ingress gateway in a root namespace would otherwise close the exports of all namespaces.
+        let is_for_ingress = !is_certain && selects_gateways(selector);
+        (is_relevant && !is_for_ingress && !selector.iter().any(contradicts)).then(|| Applying {
             name: format!("{namespace}/{name}"),
             policy,
             is_certain,

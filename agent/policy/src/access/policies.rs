@@ -95,6 +95,15 @@ pub fn gateway_labels(labels: &BTreeMap<String, String>) -> String {
     labels.join(",")
 }
 
+/// Whether a selector has a label that identifies ingress or egress gateways.
+pub fn selects_gateways(selector: &BTreeMap<String, String>) -> bool {
+    selector.iter().any(|(key, value)| {
+        let is_of_istio = key == "istio" || (key == "app" && value.starts_with("istio-"));
+        key.ends_with("/gateway-name")
+            || (is_of_istio && ["ingress", "egress", "gateway"].iter().any(|role| value.contains(role)))
+    })
+}
+
 impl Selection {
     /// The labels of pods.
     pub fn labels(&self) -> Option<&BTreeMap<String, String>> {

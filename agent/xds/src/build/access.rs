@@ -26,6 +26,7 @@ use agent_envoy_api::envoy::extensions::filters::http::rbac::v3::Rbac as HttpFil
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3 as hcm;
 use agent_envoy_api::envoy::extensions::filters::network::rbac::v3::Rbac as TcpFilter;
 use agent_envoy_api::envoy::extensions::filters::network::set_filter_state::v3::Config as Gate;
+use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
 use agent_policy::{AccessPolicies, AccessPolicy, LimitPolicy, PolicyTarget, TokenPolicy};
 use federation_model::data_plane::ServicePortId;
 use federation_model::{Namespace, TrustDomain};
@@ -34,11 +35,11 @@ use prost::Name;
 use self::gate::{Stage, gate};
 use self::rules::Filters;
 use super::http;
-use super::listener::discovered;
+use super::listener::{after_gate, discovered, filter};
 use super::messages::extension;
 use crate::resource::{ByName, Resource};
 
-pub(super) use self::log::{audit_log, open_connection_log, plain_text_log};
+pub(super) use self::log::{plain_text_log, with_logs};
 
 /// The name of a filter, and the types that its configuration can have.
 type FilterTypes = (&'static str, &'static [fn() -> String]);
@@ -74,9 +75,10 @@ pub(super) fn http_filters() -> impl Iterator<Item = hcm::HttpFilter> {
         .map(|(name, types)| http::discovered(name, types.iter().map(|type_url| type_url()).collect()))
 }
 
-/// The filters for other connections, whose client is known at `stage`.
-pub(super) fn tcp_filters(stage: Stage) -> impl Iterator<Item = lds::Filter> {
-    TCP.into_iter().map(discovered::<TcpFilter>).chain([discovered::<Gate>(gate_name(stage))])
+/// Authorizes and forwards other connections, whose client is known at `stage`.
+pub(super) fn authorized_tcp_proxy(stage: Stage, proxy: TcpProxy) -> impl Iterator<Item = lds::Filter> {
+    let proxy = filter("envoy.filters.network.tcp_proxy", &after_gate(stage, log::with_tcp_logs(proxy)));
+    TCP.into_iter().map(discovered::<TcpFilter>).chain([discovered::<Gate>(gate_name(stage)), proxy])
 }
 
 fn gate_name(stage: Stage) -> &'static str {

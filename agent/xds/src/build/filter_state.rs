@@ -52,10 +52,35 @@ pub(super) fn alpn(protocols: &[&str]) -> Filter {
 
 /// Sets `key` after the TLS handshake.
 pub(super) fn on_handshake(key: &str, format: &str) -> Filter {
-    set(&Config {
-        on_downstream_tls_handshake: vec![value(key, "envoy.string", format)],
-        ..Config::default()
-    })
+    set(&Config { on_downstream_tls_handshake: vec![string(key, format)], ..Config::default() })
+}
+
+/// Sets `key` when the connection is accepted.
+pub(crate) fn on_accept(key: &str, format: &str) -> Filter {
+    set(&Config { on_new_connection: vec![string(key, format)], ..Config::default() })
+}
+
+/// Selects the cluster of the TCP proxy by weight. With its own weights, the proxy would ignore the cluster that a gate sets.
+pub(super) fn weighted_cluster(clusters: &[(&str, u32)]) -> Config {
+    const RANDOM: &str = "isthmus.random";
+    let total: u128 = clusters.iter().map(|(_, weight)| u128::from(*weight)).sum();
+    // A UUID begins with 32 random bits.
+    let mut values = Vec::from_iter((clusters.len() > 1).then(|| string(RANDOM, "%UNIQUE_ID%")));
+    let mut before = 0;
+    for (name, weight) in clusters.iter().filter(|(_, weight)| *weight > 0) {
+        values.push(match (before << 32) / total {
+            0 => cluster_value(name),
+            start => {
+                cluster_value(&format!("%CEL(filter_state['{RANDOM}'] >= b'{start:08x}' ? '{name}' : '')%"))
+            }
+        });
+        before += u128::from(*weight);
+    }
+    Config { on_new_connection: values, ..Config::default() }
+}
+
+pub(super) fn string(key: &str, format: &str) -> FilterStateValue {
+    value(key, "envoy.string", format)
 }
 
 fn set(config: &Config) -> Filter {

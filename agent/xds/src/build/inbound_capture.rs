@@ -11,7 +11,7 @@ mod selection;
 use std::time::Duration;
 
 use agent_envoy_api::envoy::config::accesslog::v3::{
-    AccessLog, AccessLogFilter, ResponseFlagFilter, access_log_filter::FilterSpecifier,
+    AccessLogFilter, ResponseFlagFilter, access_log_filter::FilterSpecifier,
 };
 use agent_envoy_api::envoy::config::core::v3::{HeaderValue, HeaderValueOption, TrafficDirection};
 use agent_envoy_api::envoy::config::listener::v3 as lds;
@@ -20,25 +20,19 @@ use agent_envoy_api::envoy::extensions::filters::listener::http_inspector::v3::H
 use agent_envoy_api::envoy::extensions::filters::listener::original_dst::v3::OriginalDst;
 use agent_envoy_api::envoy::extensions::filters::listener::tls_inspector::v3::TlsInspector;
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3 as hcm;
-use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::{
-    TcpProxy, tcp_proxy::TcpAccessLogOptions,
-};
 use federation_model::data_plane::UNREACHED_HEADER;
 use federation_model::sidecars::{PortSet, SidecarPod};
-use hcm::http_connection_manager::{
-    ForwardClientCertDetails, HcmAccessLogOptions, RouteSpecifier, SetCurrentClientCertDetails,
-};
+use hcm::http_connection_manager::{ForwardClientCertDetails, RouteSpecifier, SetCurrentClientCertDetails};
 use rds::route_action::ClusterSpecifier;
 
 pub(crate) use self::builder::InboundBuilder;
-pub(crate) use self::chain::{Chain, Generations};
+use self::chain::Chain;
 use super::access::gate::Stage;
 use super::capture::{APPLICATION, REFUSED, any_address, listener_filter, refuse};
 use super::http::mutation::{self, HeaderAppendAction};
-use super::listener::{after_gate, filter, forward_to};
+use super::listener::{filter, forward_to};
 use super::messages::{KEEPALIVE, duration};
 use super::{access, http, route, tls};
-use crate::open_connections::report;
 
 /// The name of the listener.
 pub(crate) const LISTENER: &str = "inbound";
@@ -49,14 +43,13 @@ const INBOUND_PORT: u16 = 15_006;
 /// server's first bytes gets them after this time.
 const DETECTION: Duration = Duration::from_millis(500);
 
-/// The listener. Its filter chains depend only on what must close their connections: their generation, and the first moment at which
+/// The listener. Its filter chains depend only on what must close their connections: the first moment at which
 /// all ports require mTLS. [`peers`] and [`access`] have the rules.
-fn listener(pod: &SidecarPod, generations: Generations, ipv6: bool) -> lds::Listener {
+fn listener(pod: &SidecarPod, ipv6: bool) -> lds::Listener {
     let refused =
         lds::FilterChain { name: REFUSED.to_owned(), filters: vec![refuse()], ..lds::FilterChain::default() };
     let chains = Chain::ALL.into_iter().filter(|chain| chain.is_mtls() || pod.required != PortSet::all());
-    let filter_chains =
-        chains.map(|chain| filter_chain(chain, generations.get(chain))).chain([refused]).collect();
+    let filter_chains = chains.map(filter_chain).chain([refused]).collect();
     lds::Listener {
         name: LISTENER.to_owned(),
         tcp_keepalive: Some(KEEPALIVE),
@@ -76,15 +69,15 @@ fn listener(pod: &SidecarPod, generations: Generations, ipv6: bool) -> lds::List
     }
 }
 
-fn filter_chain(chain: Chain, generation: u32) -> lds::FilterChain {
-    let logs = vec![access::audit_log(), access::open_connection_log(chain.name(), generation)];
+fn filter_chain(chain: Chain) -> lds::FilterChain {
+    let tcp_proxy = |stage| access::authorized_tcp_proxy(stage, forward_to(APPLICATION, false));
     let mut filters = if chain.is_mtls() { peers::network_filters().into() } else { Vec::new() };
     match chain {
-        Chain::MtlsHttp | Chain::PlainHttp => filters.push(http_proxy(chain.is_mtls(), logs)),
+        Chain::MtlsHttp | Chain::PlainHttp => filters.push(http_proxy(chain.is_mtls())),
         Chain::MtlsTcp => {
-            filters.extend([peers::tcp_gate()].into_iter().chain(tcp_proxy(Stage::Handshake, logs)));
+            filters.extend([peers::tcp_gate()].into_iter().chain(tcp_proxy(Stage::Handshake)));
         }
-        Chain::PlainTcp => filters.extend(tcp_proxy(Stage::Accept, logs)),
+        Chain::PlainTcp => filters.extend(tcp_proxy(Stage::Accept)),
     }
     lds::FilterChain {
         name: chain.name().to_owned(),
@@ -92,12 +85,6 @@ fn filter_chain(chain: Chain, generation: u32) -> lds::FilterChain {
         transport_socket: chain.is_mtls().then(tls::sidecar),
         ..lds::FilterChain::default()
     }
-}
-
-fn tcp_proxy(stage: Stage, access_log: Vec<AccessLog>) -> impl Iterator<Item = lds::Filter> {
-    let options = TcpAccessLogOptions { access_log_flush_interval: Some(duration(report::INTERVAL)) };
-    let proxy = TcpProxy { access_log, access_log_options: Some(options), ..forward_to(APPLICATION, false) };
-    access::tcp_filters(stage).chain([filter("envoy.filters.network.tcp_proxy", &after_gate(stage, proxy))])
 }
 
 /// Marks responses to requests that could not reach the application, for example because it has just stopped. The sidecar of
@@ -118,7 +105,7 @@ fn mark_unreached() -> hcm::LocalReplyConfig {
 
 /// Forwards requests. With mTLS, the header `x-forwarded-client-cert` contains the identity of the client; otherwise it is
 /// removed, because the client could have written anything.
-fn http_proxy(is_mtls: bool, access_log: Vec<AccessLog>) -> lds::Filter {
+fn http_proxy(is_mtls: bool) -> lds::Filter {
     let mutations = vec![
         // Envoy would write `https` for the mTLS of a gateway, and applications would redirect to that scheme.
         mutation::set("x-forwarded-proto", "http", HeaderAppendAction::AddIfAbsent),
@@ -145,15 +132,11 @@ fn http_proxy(is_mtls: bool, access_log: Vec<AccessLog>) -> lds::Filter {
         local_reply_config: Some(mark_unreached()),
         set_current_client_cert_details: is_mtls
             .then(|| SetCurrentClientCertDetails { uri: true, ..SetCurrentClientCertDetails::default() }),
-        access_log,
-        access_log_options: Some(HcmAccessLogOptions {
-            access_log_flush_interval: Some(duration(report::INTERVAL)),
-        }),
         ..http::manager(
             "inbound",
             mutations,
             [peers::http_filter()].into_iter().chain(access::http_filters()).collect(),
         )
     };
-    filter("envoy.filters.network.http_connection_manager", &manager)
+    filter("envoy.filters.network.http_connection_manager", &access::with_logs(manager))
 }

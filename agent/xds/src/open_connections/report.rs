@@ -5,12 +5,12 @@ use std::num::NonZeroU16;
 use std::time::Duration;
 
 use agent_envoy_api::io::prometheus::client::MetricFamily;
-use agent_policy::{AccessPolicies, Call, Connection, PolicyTarget, Sent, Verdict};
+use agent_policy::{Call, Connection, Sent};
 use federation_model::data_plane::{GatewayConfig, ServicePortId};
 use federation_model::sidecars::SidecarPod;
-use federation_model::{Namespace, Revoked, SpiffeId};
+use federation_model::{Revoked, SpiffeId};
 
-use crate::build::inbound_capture::Chain;
+use super::generations;
 
 /// The scope, the name and the tag of the counter.
 pub(crate) const NAME: [&str; 3] = ["isthmus_inbound", "open_intervals", "client"];
@@ -20,10 +20,11 @@ pub(crate) const INTERVAL: Duration = Duration::from_secs(4);
 pub(crate) const MAX_SERIES: u32 = 4_096;
 
 /// The value of the tag. The client chooses the SNI, so it comes last.
-pub(crate) fn format(chain: &str, generation: u32) -> String {
+pub(crate) fn format(is_http: bool) -> String {
+    let chain = format!("%FILTER_CHAIN_NAME%|%FILTER_STATE({}:PLAIN)%", generations::KEY);
     let client =
         "%DOWNSTREAM_PEER_URI_SAN%|%DOWNSTREAM_PEER_SERIAL%|%DOWNSTREAM_DIRECT_REMOTE_ADDRESS_WITHOUT_PORT%";
-    format!("{chain}|{generation}|{client}|%DOWNSTREAM_LOCAL_ADDRESS%|%REQUESTED_SERVER_NAME%")
+    format!("{chain}|{is_http}|{client}|%DOWNSTREAM_LOCAL_ADDRESS%|%REQUESTED_SERVER_NAME%")
 }
 
 /// The connections of a sidecar that were open since its last report.
@@ -53,8 +54,9 @@ impl Report {
 /// The connections of one client to one port.
 #[derive(Debug)]
 pub(crate) struct OpenConnection {
-    pub(super) chain: Chain,
+    pub(super) chain: String,
     pub(super) generation: u32,
+    is_http: bool,
     client: Option<SpiffeId>,
     serial: String,
     source: IpAddr,
@@ -64,44 +66,42 @@ pub(crate) struct OpenConnection {
 
 impl OpenConnection {
     pub(super) fn parse(tag: &str) -> Option<Self> {
-        let fields: Vec<&str> = tag.splitn(7, '|').collect();
-        let [chain, generation, client, serial, source, destination, server_name] = fields.try_into().ok()?;
+        let fields: Vec<&str> = tag.splitn(8, '|').collect();
+        let [chain, generation, is_http, client, serial, source, destination, server_name] =
+            fields.try_into().ok()?;
         Some(Self {
-            chain: Chain::ALL.into_iter().find(|known| known.name() == chain)?,
-            generation: generation.parse().ok()?,
+            chain: chain.to_owned(),
+            generation: generation.parse().unwrap_or_default(),
+            is_http: is_http.parse().ok()?,
             client: client.parse().ok(),
             serial: serial.to_owned(),
             source: source.parse().ok()?,
             destination: destination.parse().ok()?,
-            server_name: server_name.to_owned(),
+            // Envoy writes a missing value as a hyphen.
+            server_name: server_name.trim_start_matches('-').to_owned(),
         })
     }
 
-    /// Whether the sidecar would deny the connection now, or all of its requests.
-    pub(crate) fn is_denied(
-        &self,
-        config: &GatewayConfig,
-        policies: &AccessPolicies,
-        namespace: &Namespace,
-        pod: &SidecarPod,
-    ) -> bool {
-        let Some(port) = NonZeroU16::new(self.destination.port()) else { return false };
-        let call = Call {
+    /// The connection, or any of its requests, as policies see it.
+    pub(crate) fn call(&self) -> Call<'_> {
+        Call {
             client: self.client.as_ref(),
-            port,
-            sent: if self.chain.is_http() { Sent::Any } else { Sent::Tcp },
+            port: NonZeroU16::new(self.destination.port()).unwrap_or(NonZeroU16::MAX),
+            sent: if self.is_http { Sent::Any } else { Sent::Tcp },
             connection: Connection {
                 source: Some(self.source),
                 destination: Some(self.destination.ip()),
                 server_name: Some(&self.server_name),
             },
-        };
-        let (own, workload) = (&config.trust_domain, PolicyTarget::Pod(Some(&pod.labels)));
-        (call.is_plaintext(own) && pod.required.contains(port.get()))
-            || call.client.is_some_and(|client| {
+        }
+    }
+
+    /// Whether a sidecar would now deny the client before it evaluates any AuthorizationPolicy.
+    pub(crate) fn is_peer_denied(&self, config: &GatewayConfig, pod: &SidecarPod) -> bool {
+        (self.call().is_plaintext(&config.trust_domain) && pod.required.contains(self.destination.port()))
+            || self.client.as_ref().is_some_and(|client| {
                 self.is_revoked(client, config) || self.is_out_of_scope(client, config, pod)
             })
-            || policies.decide(namespace, workload, own, call).verdict == Verdict::Refused
     }
 
     fn is_revoked(&self, client: &SpiffeId, config: &GatewayConfig) -> bool {

@@ -125,9 +125,9 @@ impl Session for Delta {
         if is_cluster { &request.resource_names_subscribe } else { &[] }
     }
 
-    fn held_listener<'r>(request: &'r Self::Request, name: &str) -> Option<&'r str> {
-        let version = request.initial_resource_versions.get(name)?;
-        (ResourceType::from_type_url(&request.type_url) == Some(ResourceType::Listener)).then_some(version)
+    fn held_listeners(request: &Self::Request) -> Vec<&str> {
+        let is_listener = ResourceType::from_type_url(&request.type_url) == Some(ResourceType::Listener);
+        request.initial_resource_versions.values().take_while(|_| is_listener).map(String::as_str).collect()
     }
 
     fn on_request(&mut self, request: Self::Request) -> Outcome<Self::Response> {

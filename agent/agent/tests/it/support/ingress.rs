@@ -95,7 +95,7 @@ impl Gateway {
         let mesh = Mesh::start().await;
         let address = unused_address();
         let meta = NodeMeta {
-            pod_ips: Some(address.to_string()),
+            pod_ips: Some(format!("{address},::1")),
             gateway: true,
             service_account: Some("gateway".to_owned()),
             ..workload()

@@ -77,6 +77,7 @@ fn gateways_check_identities_and_ports_and_refuse_what_only_sidecars_can_check()
         (vec![json!({ "rules": [{ "from": web, "to": right_port }] })], [true, false, false], false),
         (vec![json!({ "selector": app("other"), "action": "DENY", "rules": [{}] })], [true; 3], false),
         (vec![json!({ "selector": app("web"), "rules": [{ "from": web }] })], [true, false, false], false),
+        (vec![json!({ "selector": { "matchLabels": { "istio": "ingressgateway" } } })], [true; 3], false),
         // The pods can have this label, or not.
         (vec![json!({ "selector": version, "rules": [{ "from": web }] })], [true, false, false], false),
         (

@@ -1,15 +1,15 @@
 //! The identities of clients. [`ClientIdentity::includes`] says the same without Envoy.
 //!
-//! Matchers compare text where they can: it is faster than a regular expression, and [`super::gate`] can do it too.
+//! Matchers only compare text: it is faster than a regular expression, and [`super::gate`] can do it too.
 
 use agent_envoy_api::envoy::config::rbac::v3::Principal;
 use agent_envoy_api::envoy::config::rbac::v3::principal::{Authenticated, Identifier};
 use agent_envoy_api::envoy::r#type::matcher::v3::StringMatcher;
-use agent_policy::{ClientIdentity, Glob, glob_regex};
+use agent_policy::{ClientIdentity, Glob};
 use federation_model::{SpiffeId, TrustDomain};
 
 use super::logic::{all_clients, not, one_client, principal};
-use crate::build::messages::{contains, exact, prefix, regex, suffix};
+use crate::build::messages::{contains, exact, prefix, suffix};
 
 const SCHEME: &str = "spiffe://";
 
@@ -32,9 +32,7 @@ pub(super) fn identity(identity: &ClientIdentity, own: &TrustDomain, grants: boo
                 Glob::Exact(name) => vec![path(format!("/ns/{name}/sa/"))],
                 Glob::Prefix(start) => vec![path(format!("/ns/{start}"))],
                 Glob::Any => vec![path("/ns/".to_owned())],
-                Glob::Suffix(_) => {
-                    vec![regex(format!("{SCHEME}[^/]+/ns/{}/sa/.*", glob_regex(glob, "[^/]"))), domains()]
-                }
+                Glob::Suffix(end) => vec![path("/ns/".to_owned()), contains(format!("{end}/sa/"))],
             }
         }
         ClientIdentity::Account { namespace, name } => {
@@ -42,7 +40,12 @@ pub(super) fn identity(identity: &ClientIdentity, own: &TrustDomain, grants: boo
             vec![if grants { exact(format!("{SCHEME}{own}{path}")) } else { suffix(path) }]
         }
     };
-    let named = all_clients(matchers.into_iter().map(authenticated).collect());
+    let mut named: Vec<_> = matchers.into_iter().map(authenticated).collect();
+    // In the identities of a namespace `sa`, the segment `ns` also precedes `/sa/`.
+    if matches!(identity, ClientIdentity::Namespace(Glob::Suffix(end)) if "ns".ends_with(end.as_str())) {
+        named.push(not(authenticated(contains("/ns/sa/sa/".to_owned()))));
+    }
+    let named = all_clients(named);
     if grants {
         return named;
     }

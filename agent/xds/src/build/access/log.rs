@@ -12,12 +12,18 @@ use agent_envoy_api::envoy::extensions::access_loggers::grpc::v3::{
 };
 use agent_envoy_api::envoy::extensions::access_loggers::stats::v3 as stats;
 use agent_envoy_api::envoy::extensions::access_loggers::stream::v3::{StdoutAccessLog, stdout_access_log};
+use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3::{
+    HttpConnectionManager, http_connection_manager::HcmAccessLogOptions,
+};
+use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::{
+    TcpProxy, tcp_proxy::TcpAccessLogOptions,
+};
 use agent_envoy_api::envoy::r#type::matcher::v3::{ValueMatcher, value_matcher};
 use agent_envoy_api::envoy::r#type::v3::Scope;
 use prost_types::{Struct, Value, value::Kind};
 
 use super::tokens::metadata;
-use crate::build::messages::{agent, any};
+use crate::build::messages::{agent, any, duration};
 use crate::open_connections::report;
 
 /// The fields, with Envoy's variables.
@@ -56,8 +62,30 @@ pub(in crate::build) fn plain_text_log() -> accesslog::AccessLog {
     }
 }
 
+/// Adds the audit log and the report of open requests.
+pub(in crate::build) fn with_logs(manager: HttpConnectionManager) -> HttpConnectionManager {
+    HttpConnectionManager {
+        access_log: vec![audit_log(), open_connection_log(true)],
+        access_log_options: Some(HcmAccessLogOptions {
+            access_log_flush_interval: Some(duration(report::INTERVAL)),
+        }),
+        ..manager
+    }
+}
+
+/// The same for connections.
+pub(super) fn with_tcp_logs(proxy: TcpProxy) -> TcpProxy {
+    TcpProxy {
+        access_log: vec![audit_log(), open_connection_log(false)],
+        access_log_options: Some(TcpAccessLogOptions {
+            access_log_flush_interval: Some(duration(report::INTERVAL)),
+        }),
+        ..proxy
+    }
+}
+
 /// Writes one line of JSON for each request or connection that an earlier filter has marked.
-pub(in crate::build) fn audit_log() -> accesslog::AccessLog {
+fn audit_log() -> accesslog::AccessLog {
     let field = |(name, value): (&str, &str)| {
         (name.to_owned(), Value { kind: Some(Kind::StringValue(value.to_owned())) })
     };
@@ -80,9 +108,9 @@ pub(in crate::build) fn audit_log() -> accesslog::AccessLog {
 }
 
 /// Counts the connections and requests of a filter chain periodically while they are open, by their client.
-pub(in crate::build) fn open_connection_log(chain: &str, generation: u32) -> accesslog::AccessLog {
+fn open_connection_log(is_http: bool) -> accesslog::AccessLog {
     let [scope, name, tag] = report::NAME.map(str::to_owned);
-    let tags = vec![stats::config::Tag { name: tag, value_format: report::format(chain, generation) }];
+    let tags = vec![stats::config::Tag { name: tag, value_format: report::format(is_http) }];
     let config = stats::Config {
         stats_scope: Some(Scope {
             max_counters: Some(report::MAX_SERIES),

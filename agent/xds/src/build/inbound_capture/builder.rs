@@ -6,14 +6,14 @@ use std::sync::Arc;
 use federation_model::data_plane::{AppProtocol, GatewayConfig};
 use federation_model::sidecars::{PortSet, SidecarPod};
 
+use super::listener;
 use super::peers::PeerRules;
-use super::{Generations, listener};
 use crate::resource::{ByName, Resource};
 
 /// Above this number of entries, a cache is emptied. It then loses those of deleted pods.
 const MAX_CACHED: usize = 4_096;
 
-type ListenerKey = (PortSet, BTreeMap<u16, AppProtocol>, Generations, bool);
+type ListenerKey = (PortSet, BTreeMap<u16, AppProtocol>, bool);
 
 /// The resources that pods have needed so far.
 #[derive(Debug, Default)]
@@ -41,14 +41,10 @@ impl InboundBuilder {
         }
     }
 
-    /// The listener of a pod. Its version contains the generations, which the next agent gets back from Envoy.
-    pub(crate) fn listener(&mut self, pod: &SidecarPod, generations: Generations, ipv6: bool) -> Resource {
-        let build = || {
-            let Resource { version, body } = Resource::new(&listener(pod, generations, ipv6));
-            Resource { version: generations.append_to(&version).into(), body }
-        };
-        let key = (pod.required.clone(), pod.protocols.clone(), generations, ipv6);
-        self.listeners.entry(key).or_insert_with(build).clone()
+    /// The listener of a pod.
+    pub(crate) fn listener(&mut self, pod: &SidecarPod, ipv6: bool) -> Resource {
+        let key = (pod.required.clone(), pod.protocols.clone(), ipv6);
+        self.listeners.entry(key).or_insert_with(|| Resource::new(&listener(pod, ipv6))).clone()
     }
 
     /// The filters that check the peers of a pod.

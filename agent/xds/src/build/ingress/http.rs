@@ -59,7 +59,6 @@ pub(super) fn filters(name: &str, clients: Option<&ClientCertificates>) -> Vec<F
         }
         .into(),
         set_current_client_cert_details: clients.map(certificate_details),
-        access_log: vec![access::audit_log()],
         ..http::manager(
             name,
             vec![http::mutation::remove_matching(INTERNAL_HEADERS)],
@@ -67,7 +66,10 @@ pub(super) fn filters(name: &str, clients: Option<&ClientCertificates>) -> Vec<F
             access::http_filters().chain(http_rules::gateway_filters()).chain([await_cluster()]).collect(),
         )
     };
-    vec![filter_state::client_address(), filter("envoy.filters.network.http_connection_manager", &manager)]
+    vec![
+        filter_state::client_address(),
+        filter("envoy.filters.network.http_connection_manager", &access::with_logs(manager)),
+    ]
 }
 
 /// What services learn in `x-forwarded-client-cert`. The names in a certificate say nothing unless it was verified.

@@ -6,17 +6,16 @@ use std::time::Duration;
 use agent_envoy_api::envoy::config::core::v3::TrafficDirection;
 use agent_envoy_api::envoy::config::listener::v3 as lds;
 use agent_envoy_api::envoy::extensions::filters::listener::tls_inspector::v3::TlsInspector;
-use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::{TcpProxy, tcp_proxy};
+use agent_envoy_api::envoy::extensions::filters::network::set_filter_state::v3::Config as SetFilterState;
+use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
 use agent_policy::{ClientCertificates, Decrypted, Hostname, HttpHosts, Ingress, Targets, TcpPort, TlsHost};
-use tcp_proxy::weighted_cluster::ClusterWeight;
-use tcp_proxy::{ClusterSpecifier, WeightedCluster};
 
 use super::clusters::{Clusters, Protocol};
 use super::routes::{self, TlsConnection};
 use super::{BUFFER_LIMIT, http, tls, udp};
 use crate::build::access::gate::Stage;
 use crate::build::capture::{REFUSED, any_address, await_tcp_cluster, listener_filter, refuse};
-use crate::build::listener::{after_gate, discovered, forward_to};
+use crate::build::listener::{discovered, forward_to};
 use crate::build::messages::{KEEPALIVE, duration, extension};
 use crate::build::{access, filter_state};
 use crate::resource::{ByName, Resource};
@@ -57,7 +56,7 @@ impl<'a> Ports<'a> {
 
     fn tcp_listener(&mut self, number: NonZeroU16, port: &TcpPort) -> lds::Listener {
         let name = format!("ingress_{number}");
-        let chain = |filters| lds::FilterChain { filters, ..lds::FilterChain::default() };
+        let chain = |filters| lds::FilterChain { name: name.clone(), filters, ..lds::FilterChain::default() };
         let (listener_filters, filter_chains) = match port {
             TcpPort::Http(hosts) => (Vec::new(), vec![chain(self.http(&name, number, hosts, None, None))]),
             TcpPort::Tcp(targets) => {
@@ -142,27 +141,19 @@ impl<'a> Ports<'a> {
 
     /// Forwards connections to weighted destinations. Those for a missing one are closed.
     fn tcp(&mut self, name: &str, targets: &Targets, protocol: Protocol, stage: Stage) -> Vec<lds::Filter> {
-        let weight = |(to, weight): &(Option<_>, u32)| {
+        let backend = |(to, weight): &(Option<_>, u32)| {
             let cluster = to.as_ref().and_then(|to| self.clusters.get(to, protocol));
-            let name = cluster.map_or(REFUSED, |cluster| &cluster.name).to_owned();
-            ClusterWeight { name, weight: *weight }
+            (cluster.map_or(REFUSED, |cluster| &cluster.name), *weight)
         };
-        let clusters: Vec<_> = targets.iter().filter(|(_, weight)| *weight > 0).map(weight).collect();
-        let mut proxy = TcpProxy {
+        let selection = filter_state::weighted_cluster(&targets.iter().map(backend).collect::<Vec<_>>());
+        let backends = format!("{name}/backends");
+        self.extensions.insert(backends.clone(), Resource::new(&extension(&backends, &selection)));
+        let proxy = TcpProxy {
             stat_prefix: name.to_owned(),
-            access_log: vec![access::audit_log()],
             on_demand: Some(await_tcp_cluster()),
             ..forward_to(REFUSED, true)
         };
-        // Envoy ignores the decision of the gate if there are weights, and then denies only at the client's first byte.
-        if let [only] = clusters.as_slice() {
-            proxy.cluster_specifier = Some(ClusterSpecifier::Cluster(only.name.clone()));
-        } else if !clusters.is_empty() {
-            proxy.cluster_specifier = Some(ClusterSpecifier::WeightedClusters(WeightedCluster { clusters }));
-        }
-        self.extensions.insert(name.to_owned(), Resource::new(&extension(name, &after_gate(stage, proxy))));
-        access::tcp_filters(stage)
-            .chain([filter_state::client_address(), discovered::<TcpProxy>(name)])
-            .collect()
+        let first = [filter_state::client_address(), discovered::<SetFilterState>(&backends)];
+        first.into_iter().chain(access::authorized_tcp_proxy(stage, proxy)).collect()
     }
 }

@@ -129,7 +129,7 @@ fn envoy_gets_only_what_its_gateway_needs() {
     cds: grpc|80||web.shop.svc.cluster.local http|80||web.shop.svc.cluster.local ingress_udp_53 refused tcp|443||web.shop.svc.cluster.local tls|443||web.shop.svc.cluster.local
     eds: grpc|80||web.shop.svc.cluster.local http|80||web.shop.svc.cluster.local ingress_udp_53 tcp|443||web.shop.svc.cluster.local tls|443||web.shop.svc.cluster.local
     lds: ingress_443 ingress_5432 ingress_80 ingress_udp_53
-    ecds: ingress_443/*.example.com ingress_5432
+    ecds: ingress_443/*.example.com/backends ingress_5432/backends
     rds: ingress_443/www.example.com ingress_80
     vhds: 
     sds: certificate/shop/www

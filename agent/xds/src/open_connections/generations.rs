@@ -1,0 +1,70 @@
+//! Closes the connections of a filter chain by changing the chain.
+
+use std::collections::BTreeMap;
+
+use agent_envoy_api::envoy::config::core::v3::TrafficDirection;
+use agent_envoy_api::envoy::config::listener::v3::Listener;
+use prost::Message;
+
+use crate::build::filter_state;
+use crate::resource::{Resource, Resources};
+
+/// The filter state with the generation of a connection. The first generation has none.
+pub(super) const KEY: &str = "isthmus.generation";
+/// Stands for all filter chains.
+pub(super) const ALL_CHAINS: &str = "*";
+/// Maximum number of entries. Envoy chooses the names that it reports.
+const MAX_CHAINS: usize = 1_024;
+
+/// How often the connections of each filter chain of one Envoy were closed, by the name of the chain.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Generations(BTreeMap<String, u32>);
+
+impl Generations {
+    pub(super) fn get(&self, chain: &str) -> u32 {
+        let [own, all] = [chain, ALL_CHAINS].map(|name| self.0.get(name).copied().unwrap_or_default());
+        own.wrapping_add(all)
+    }
+
+    /// Closes the connections of a chain.
+    pub(super) fn advance(&mut self, chain: &str) {
+        let chain = if self.0.len() < MAX_CHAINS { chain } else { ALL_CHAINS };
+        let generation = self.0.entry(chain.to_owned()).or_default();
+        *generation = generation.wrapping_add(1);
+    }
+
+    /// Marks the chains of inbound listeners. Their versions contain the generations, which the next agent gets back from Envoy.
+    pub(crate) fn apply(&self, listeners: &mut Resources) {
+        if !self.0.is_empty() {
+            let marked = listeners.iter().map(|(name, listener)| {
+                (name.clone(), self.mark(listener).unwrap_or_else(|| listener.clone()))
+            });
+            *listeners = Resources::shared(marked.collect());
+        }
+    }
+
+    fn mark(&self, listener: &Resource) -> Option<Resource> {
+        let listener = Listener::decode(listener.body.value.as_slice()).ok();
+        let mut listener =
+            listener.filter(|listener| listener.traffic_direction() == TrafficDirection::Inbound)?;
+        let mut suffix = String::new();
+        for chain in &mut listener.filter_chains {
+            if let generation @ 1.. = self.get(&chain.name) {
+                chain.filters.insert(0, filter_state::on_accept(KEY, &generation.to_string()));
+                suffix += &format!(" {}={generation}", chain.name);
+            }
+        }
+        let Resource { version, body } = Resource::new(&listener);
+        Some(Resource { version: format!("{version}{suffix}").into(), body })
+    }
+
+    /// Continues with the generations of listeners that Envoy already has. Returns whether there are any.
+    pub(crate) fn restore(&mut self, versions: &[&str]) -> bool {
+        let entries = versions.iter().flat_map(|version| version.split(' ')).filter_map(|entry| {
+            let (chain, generation) = entry.split_once('=')?;
+            Some((chain.to_owned(), generation.parse().ok()?))
+        });
+        let held = Self(entries.take(MAX_CHAINS).collect());
+        !held.0.is_empty() && std::mem::replace(self, held) != *self
+    }
+}
