@@ -9,7 +9,7 @@ use agent_plan::source_state::{Problem, Reason};
 
 use crate::merge::merge;
 use crate::object::{Contents, Found};
-use crate::yaml::{self, Mistake};
+use crate::yaml::{self, Diagnostic};
 
 /// The result for some files.
 #[derive(Debug, Default)]
@@ -64,8 +64,8 @@ fn locate(finding: RouteFinding, found: &[(&str, Vec<Found>)]) -> Option<Problem
     // The first definition applies.
     let (file, object) =
         found.iter().find_map(|(file, objects)| Some((file, objects.iter().find(is_concerned)?)))?;
-    let mistake = Mistake::at(object.document.as_ref()?, &field, message);
-    Some(Mistake { reason, ..mistake }.into_problem(severity, file))
+    let mistake = Diagnostic::at(object.document.as_ref()?, &field, message);
+    Some(Diagnostic { reason, ..mistake }.into_problem(severity, file))
 }
 
 #[cfg(test)]

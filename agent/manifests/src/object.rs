@@ -8,7 +8,7 @@ use agent_objects::{
 use serde_json::Value;
 
 use crate::limits;
-use crate::yaml::{Mistake, Node, Position};
+use crate::yaml::{Diagnostic, Node, Position};
 use agent_plan::source_state::{Problem, Reason, Severity};
 
 /// One object of a file.
@@ -40,9 +40,9 @@ pub struct Contents {
     /// The valid ones.
     pub objects: Vec<Found>,
     /// If there are any, the file is invalid.
-    pub mistakes: Vec<Mistake>,
+    pub mistakes: Vec<Diagnostic>,
     /// Objects that the agent does not use, although they can be valid.
-    pub warnings: Vec<Mistake>,
+    pub warnings: Vec<Diagnostic>,
 }
 
 impl Contents {
@@ -59,7 +59,7 @@ impl Contents {
 
     /// The objects, and all problems of the file `name`.
     pub fn into_parts(self, name: &str) -> (Vec<Found>, Vec<Problem>) {
-        let problems = |mistakes: Vec<Mistake>, severity| {
+        let problems = |mistakes: Vec<Diagnostic>, severity| {
             mistakes.into_iter().map(move |mistake| mistake.into_problem(severity, name))
         };
         let errors = problems(self.mistakes, Severity::Error);
@@ -78,7 +78,7 @@ impl Contents {
             }
             Ok(Type::Unused(reason, message)) => {
                 let kind = base.clone().key("kind");
-                self.warnings.push(Mistake { reason, ..Mistake::at(document, &kind, message) });
+                self.warnings.push(Diagnostic { reason, ..Diagnostic::at(document, &kind, message) });
                 return;
             }
             Err(finding) => Err(finding),
@@ -86,11 +86,11 @@ impl Contents {
         match read {
             Ok(found) => self.objects.push(found),
             Err(Finding { field, message, verdict }) => {
-                let mistake = Mistake::at(document, &base.clone().join(field), message);
+                let mistake = Diagnostic::at(document, &base.clone().join(field), message);
                 match verdict {
                     Verdict::Invalid => self.mistakes.push(mistake),
                     Verdict::Unsupported => self.warnings.push(mistake),
-                    Verdict::Unused => self.warnings.push(Mistake { reason: Reason::NotRead, ..mistake }),
+                    Verdict::Unused => self.warnings.push(Diagnostic { reason: Reason::NotRead, ..mistake }),
                 }
             }
         }
@@ -208,9 +208,9 @@ fn type_of(node: &Node) -> Result<Type<'_>, Finding> {
     }
 }
 
-impl From<Mistake> for Contents {
+impl From<Diagnostic> for Contents {
     /// A file that cannot be read.
-    fn from(mistake: Mistake) -> Self {
+    fn from(mistake: Diagnostic) -> Self {
         Self { mistakes: vec![mistake], ..Self::default() }
     }
 }

@@ -14,14 +14,14 @@ use agent_plan::source_state::{Problem, Reason, Severity};
 
 /// Something wrong in a file, and where.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Mistake {
+pub struct Diagnostic {
     pub(crate) reason: Reason,
     pub(crate) position: Option<Position>,
     pub(crate) field: Option<String>,
     pub(crate) message: String,
 }
 
-impl Mistake {
+impl Diagnostic {
     /// In a field of a document.
     pub fn at(document: &Node, path: &FieldPath, message: impl ToString) -> Self {
         Self {
@@ -54,7 +54,7 @@ impl Mistake {
 
 /// The documents of a file, in order and without empty ones. Duplicate keys, deep nesting, too many nodes and anchors
 /// that expand too far are mistakes as well.
-pub fn documents(bytes: &[u8]) -> Result<Vec<Node>, Mistake> {
+pub fn documents(bytes: &[u8]) -> Result<Vec<Node>, Diagnostic> {
     let text = text::decode(bytes)?;
     let mut documents = Vec::new();
     for (first_line, part) in text::json_objects(&text).unwrap_or_else(|| vec![(0, &text)]) {
@@ -62,7 +62,7 @@ pub fn documents(bytes: &[u8]) -> Result<Vec<Node>, Mistake> {
         let moved = |position: Position| Position { line: position.line + first_line, ..position };
         let parsed = parsed.map_err(|error| {
             let mistake = mistake(&error);
-            Mistake { position: mistake.position.map(moved), ..mistake }
+            Diagnostic { position: mistake.position.map(moved), ..mistake }
         })?;
         documents.extend(
             parsed
@@ -97,7 +97,7 @@ fn options() -> Options {
     }
 }
 
-fn mistake(error: &Error) -> Mistake {
+fn mistake(error: &Error) -> Diagnostic {
     let position = error.location().map(|at| Position { line: at.line(), column: at.column() });
     // An error inside an alias is reported without the alias around it.
     let mut inner = error.without_snippet();
@@ -114,9 +114,9 @@ fn mistake(error: &Error) -> Mistake {
         | Error::AliasReplayLimitExceeded { .. }
         | Error::AliasExpansionLimitExceeded { .. } => {
             let message = format!("too complex, or anchors that multiply: {message}");
-            Mistake { reason: Reason::TooComplex, position, field: None, message }
+            Diagnostic { reason: Reason::TooComplex, position, field: None, message }
         }
-        _ => Mistake { reason: Reason::Syntax, position, field: None, message },
+        _ => Diagnostic { reason: Reason::Syntax, position, field: None, message },
     }
 }
 

@@ -19,7 +19,7 @@ const MAX_SECONDS: u64 = 3_600;
 
 /// A valid FailoverPolicy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PolicyObject {
+pub struct FailoverPolicyResource {
     /// The services that it applies to.
     pub scopes: BTreeSet<Scope>,
     /// Its rules.
@@ -55,7 +55,7 @@ struct RampUpSpec {
     over_seconds: Option<u64>,
 }
 
-impl Kind for PolicyObject {
+impl Kind for FailoverPolicyResource {
     const RESOURCE: Resource = Resource {
         kind: "FailoverPolicy",
         plural: "FailoverPolicies",
@@ -168,7 +168,7 @@ mod tests {
 
     use super::*;
 
-    fn read(namespace: &str, spec: Value) -> Result<PolicyObject, String> {
+    fn read(namespace: &str, spec: Value) -> Result<FailoverPolicyResource, String> {
         let object = json!({"metadata": {"namespace": namespace, "name": "policy"}, "spec": spec});
         let document = Document::from_value(&object).unwrap();
         crate::decode(&document).map_err(|finding| finding.to_string())

@@ -81,7 +81,7 @@ mod service_export;
 pub use document::{DEFAULT_NAMESPACE, Document, Finding, Verdict};
 pub use endpoint_slice::{SERVICE_NAME_LABEL, Slices};
 pub use fail_closed::{fail_closed, is_security_policy};
-pub use failover_policy::{GLOBAL_NAMESPACE, PolicyObject};
+pub use failover_policy::{FailoverPolicyResource, GLOBAL_NAMESPACE};
 pub use field_path::{FieldPath, Step};
 pub use gateway_api::{
     BackendTlsPolicy, GATEWAY_CONTROLLER, Gateway, GatewayClass, GrpcRoute, HttpRoute, ListenerSet,

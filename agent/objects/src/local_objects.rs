@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use agent_policy::{
-    AccessPolicy, DestinationRule, LimitPolicy, ServiceEntry, Sidecar, TokenPolicy, WorkloadEntry,
+    AuthorizationPolicy, DestinationRule, RateLimitPolicy, RequestAuthentication, ServiceEntry, Sidecar,
+    WorkloadEntry,
 };
 use federation_model::{Namespace, ServiceId};
 use k8s_openapi::api::core::v1::{Endpoints, Service};
@@ -13,9 +14,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::serialize::{pairs, slices};
 use crate::{
-    AnyKind, BackendTlsPolicy, Gateway, GatewayClass, GrpcRoute, HttpRoute, IstioGateway, ListenerSet,
-    ObjectKey, PeerAuthentication, PolicyObject, ReferenceGrant, ServiceExport, Slices, Stored, Table,
-    TcpRoute, TlsRoute, UdpRoute, VirtualService,
+    AnyKind, BackendTlsPolicy, FailoverPolicyResource, Gateway, GatewayClass, GrpcRoute, HttpRoute,
+    IstioGateway, ListenerSet, ObjectKey, PeerAuthentication, ReferenceGrant, ServiceExport, Slices, Stored,
+    Table, TcpRoute, TlsRoute, UdpRoute, VirtualService,
 };
 
 /// Declares [`LocalObjects`], [`KINDS`] and [`TABLE_KINDS`] from the list of kinds at the end of this file.
@@ -91,15 +92,15 @@ pub const FILE_KINDS: &[AnyKind] = &[AnyKind::of::<Endpoints>()];
 
 kinds! {
     /// FailoverPolicies.
-    policies: PolicyObject,
+    policies: FailoverPolicyResource,
     /// PeerAuthentications, for sidecars.
     peer_authentications: PeerAuthentication,
     /// AuthorizationPolicies, for sidecars.
-    access_policies: AccessPolicy,
+    access_policies: AuthorizationPolicy,
     /// RequestAuthentications, for sidecars and Gateways.
-    token_policies: TokenPolicy,
+    token_policies: RequestAuthentication,
     /// RateLimitPolicies, for sidecars.
-    limit_policies: LimitPolicy,
+    limit_policies: RateLimitPolicy,
     /// VirtualServices.
     virtual_services: VirtualService,
     /// DestinationRules, for sidecars.

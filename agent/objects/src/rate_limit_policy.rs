@@ -3,7 +3,7 @@
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-use agent_policy::{Glob, LimitPolicy, LimitScope, RequestLimit};
+use agent_policy::{Glob, LimitScope, RateLimitPolicy, RequestLimit};
 use serde::Deserialize;
 
 use crate::istio::{PathText, Selector, TargetRef, selection};
@@ -49,7 +49,7 @@ enum OnFailure {
     Refuse,
 }
 
-impl Kind for LimitPolicy {
+impl Kind for RateLimitPolicy {
     const RESOURCE: Resource = Resource {
         kind: "RateLimitPolicy",
         plural: "RateLimitPolicies",

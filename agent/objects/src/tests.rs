@@ -133,7 +133,8 @@ fn stored_objects_are_shared_and_survive_a_snapshot() {
     assert_eq!(snapshot["exports"][0][0], "demo/echo");
     assert!(snapshot["policies"]["demo/all"].is_object());
     assert_eq!(serde_json::from_value::<LocalObjects>(snapshot).unwrap(), objects);
-    let policies = TABLE_KINDS.iter().find(|table| table.kind.resource == PolicyObject::RESOURCE).unwrap();
+    let policies =
+        TABLE_KINDS.iter().find(|table| table.kind.resource == FailoverPolicyResource::RESOURCE).unwrap();
     let key = (policies.keys)(&objects).pop_first().unwrap();
     assert_eq!(key.to_string(), "demo/all");
     assert!((policies.remove)(&mut objects, &key) && !(policies.remove)(&mut objects, &key));

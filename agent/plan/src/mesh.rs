@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
-use agent_objects::{ObjectKey, Resource, RouteObject, Slices};
+use agent_objects::{LocalObjects, ObjectKey, Resource, RouteObject, Slices};
 use federation_model::data_plane::{
     AppProtocol, DEFAULT_CONNECT_TIMEOUT, EgressListener, ExpectedPeer, ServicePortId, Target, TargetGroup,
     Via,
@@ -59,6 +59,20 @@ pub struct MeshObjects {
     pub zones: BTreeMap<Arc<str>, Arc<Zone>>,
     /// The routes of services and Gateways, for their status.
     pub routes: BTreeMap<RouteKey, Arc<RouteObject>>,
+}
+
+impl MeshObjects {
+    /// The Services in files. An invalid one has no ports.
+    pub fn from_files(objects: &LocalObjects) -> Self {
+        let services = objects.services.iter().filter_map(|(id, service)| {
+            let spec = service.spec.as_ref().filter(|spec| spec.type_.as_deref() != Some("ExternalName"))?;
+            let addresses = spec.cluster_ip.iter().filter_map(|address| address.parse().ok()).collect();
+            let slices = objects.slices.get(id).cloned().unwrap_or_default();
+            let service = MeshService::new(service, addresses, &slices).transpose()?.unwrap_or_default();
+            Some((id.clone(), Arc::new(service)))
+        });
+        Self { services: services.collect(), ..Self::default() }
+    }
 }
 
 /// The kind of a route, with its namespace and name.

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use agent_objects::{ObjectKey, PolicyObject, Table};
+use agent_objects::{FailoverPolicyResource, ObjectKey, Table};
 use federation_model::policy::{FailoverPolicy, Order, Scope};
 use federation_model::{Cluster, ClusterId, SharedMap};
 
 /// Policies by namespace and name.
-pub type Policies = Table<PolicyObject>;
+pub type Policies = Table<FailoverPolicyResource>;
 
 /// The policy in effect for each scope. If several have the same scope, the first by name wins.
 pub fn effective_policies(policies: &Policies) -> BTreeMap<Scope, FailoverPolicy> {
@@ -64,7 +64,7 @@ mod tests {
 
     use super::*;
 
-    fn object(spec: Value) -> Arc<PolicyObject> {
+    fn object(spec: Value) -> Arc<FailoverPolicyResource> {
         let object = json!({"metadata": {"namespace": "shop", "name": "policy"}, "spec": spec});
         Arc::new(decode(&Document::from_value(&object).unwrap()).unwrap())
     }

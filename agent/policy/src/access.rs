@@ -1,7 +1,7 @@
 //! Who may call a workload, in one neutral form.
 //!
-//! A request is refused if an authorizer refuses it, or if a policy of [`Effect::Deny`] matches it. Otherwise it is allowed if the
-//! workload has no policies of [`Effect::Allow`], or if one of them matches.
+//! A request is refused if an authorizer refuses it, or if a policy of [`PolicyAction::Deny`] matches it. Otherwise it is allowed if the
+//! workload has no policies of [`PolicyAction::Allow`], or if one of them matches.
 
 mod authorizer;
 mod decide;
@@ -24,45 +24,48 @@ pub use authorizer::{Authorizer, AuthorizerProtocol};
 pub use decide::{Call, Connection, Decision, Sent, Verdict};
 pub use federation_model::client_rules::{ClientIdentity, Glob};
 pub use glob::glob_regex;
-pub use limits::{LimitPolicy, LimitScope, RequestLimit};
+pub use limits::{LimitScope, RateLimitPolicy, RequestLimit};
 pub use path::{AMBIGUOUS_PATH, any_reading, path_condition};
 pub use policies::{
-    AccessPolicies, ByNamespace, GatewayTarget, PolicyTarget, Selection, Selective, gateway_labels,
+    ByNamespace, GatewayTarget, PolicyTarget, SecurityPolicies, Selection, Selective, gateway_labels,
     selects_gateways,
 };
-pub use tokens::{ClaimHeader, TokenHeader, TokenIssuer, TokenKeys, TokenPolicy};
+pub use tokens::{ClaimHeader, RequestAuthentication, TokenHeader, TokenIssuer, TokenKeys};
 
 /// A policy for some workloads.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AccessPolicy {
+pub struct AuthorizationPolicy {
     /// What it applies to.
     pub selection: Selection,
     /// What happens to requests that match.
-    pub effect: Effect,
+    #[serde(rename = "effect")]
+    pub action: PolicyAction,
     /// Whether it only counts what it would refuse.
     pub is_dry_run: bool,
     /// Its `spec` as JSON, if it holds in all clusters.
     pub shared: Option<Arc<str>>,
     /// One of them must match. Without rules, the policy matches nothing.
-    pub rules: Vec<AccessRule>,
+    pub rules: Vec<AuthorizationRule>,
 }
 
 /// What a policy does with requests that match.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Effect {
+pub enum PolicyAction {
     /// They are allowed, and others are not.
     Allow,
     /// They are refused.
     Deny,
     /// The [`Authorizer`] with this name decides whether they are refused.
-    Ask(String),
+    #[serde(rename = "Ask")]
+    Custom(String),
     /// They are logged.
-    Log,
+    #[serde(rename = "Log")]
+    Audit,
 }
 
 /// A part of a policy. All of its fields must match.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AccessRule {
+pub struct AuthorizationRule {
     /// Clients: all conditions of one entry must be true. Empty: all clients.
     pub from: Vec<Vec<Condition>>,
     /// The same for requests.

@@ -83,7 +83,7 @@ pub struct TrafficPolicy {
     /// Limits.
     pub limits: Option<ConnectionLimits>,
     /// When a failing endpoint gets no requests.
-    pub outliers: Option<Outliers>,
+    pub outliers: Option<OutlierDetection>,
     /// How connections are encrypted.
     pub tls: Option<TlsMode>,
 }
@@ -142,7 +142,7 @@ pub struct ConnectionLimits {
 
 /// When a failing endpoint gets no requests for a while.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Outliers {
+pub struct OutlierDetection {
     /// Consecutive responses with a status from 500; 0: they do not matter.
     pub server_errors: Option<u32>,
     /// Consecutive responses with status 502, 503 or 504; 0: they do not matter.

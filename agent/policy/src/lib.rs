@@ -4,7 +4,7 @@
 //! Reading order: [`Destination`] → [`Text`] → [`HttpMatch`] → [`Action`] → [`HttpRule`] → [`HttpRoutes`], which is what
 //! one document says → [`PortRoutes`], which combines the documents for a service → [`Routing`]. [`DestinationRule`] says how
 //! clients use a service, [`ServiceEntry`] declares hosts outside of the clusterset, [`Sidecar`] says what a sidecar may connect
-//! to, and [`Ingress`] what a Gateway accepts. [`AccessPolicies`] say who may call a workload.
+//! to, and [`Ingress`] what a Gateway accepts. [`SecurityPolicies`] say who may call a workload.
 
 mod access;
 mod action;
@@ -25,16 +25,16 @@ mod tcp;
 mod text;
 
 pub use access::{
-    AMBIGUOUS_PATH, AccessPolicies, AccessPolicy, AccessRule, Attribute, Authorizer, AuthorizerProtocol,
-    ByNamespace, Call, ClaimHeader, ClientIdentity, Condition, Connection, Decision, Effect, GatewayTarget,
-    Glob, IpRange, LimitPolicy, LimitScope, PolicyTarget, RequestLimit, Selection, Selective, Sent,
-    TokenHeader, TokenIssuer, TokenKeys, TokenPolicy, Verdict, any_reading, gateway_labels, glob_regex,
-    path_condition, selects_gateways,
+    AMBIGUOUS_PATH, Attribute, AuthorizationPolicy, AuthorizationRule, Authorizer, AuthorizerProtocol,
+    ByNamespace, Call, ClaimHeader, ClientIdentity, Condition, Connection, Decision, GatewayTarget, Glob,
+    IpRange, LimitScope, PolicyAction, PolicyTarget, RateLimitPolicy, RequestAuthentication, RequestLimit,
+    SecurityPolicies, Selection, Selective, Sent, TokenHeader, TokenIssuer, TokenKeys, Verdict, any_reading,
+    gateway_labels, glob_regex, path_condition, selects_gateways,
 };
 pub use action::{Action, HeaderChanges, PathRewrite, Redirect, RedirectPort};
 pub use destination::{Destination, Domain, ServiceRef};
 pub use destination_rule::{
-    Balancing, ConnectionLimits, DestinationRule, HashKey, Outliers, ServerTls, Subset, TlsMode,
+    Balancing, ConnectionLimits, DestinationRule, HashKey, OutlierDetection, ServerTls, Subset, TlsMode,
     TrafficPolicy,
 };
 pub use forward::{Abort, Cors, Delay, Fault, Forward, Mirror, Retries, Share, WeightedDestination};

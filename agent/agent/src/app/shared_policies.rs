@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use agent_plan::SourceState;
 use agent_plan::mesh;
-use agent_policy::{AccessPolicy, ByNamespace};
+use agent_policy::{AuthorizationPolicy, ByNamespace};
 use federation_kit::drain::DrainWatcher;
 use federation_model::{ClusterId, FederationView};
 use tokio::sync::watch;
 
 /// The policies of other clusters for pods of this one; `None` until the Services of this cluster are known. Without them, pods would
 /// accept what they must refuse.
-pub(super) type SharedPolicies = Option<Arc<ByNamespace<AccessPolicy>>>;
+pub(super) type SharedPolicies = Option<Arc<ByNamespace<AuthorizationPolicy>>>;
 
 /// Updates `policies` until the drain. They change rarely, but the view of the federation changes with every endpoint.
 pub(super) async fn follow(

@@ -10,7 +10,7 @@ use agent_envoy_api::envoy::extensions::common::ratelimit::v3::RateLimitDescript
 use agent_envoy_api::envoy::service::ratelimit::v3::rate_limit_response::Code;
 use agent_envoy_api::envoy::service::ratelimit::v3::rate_limit_service_server::RateLimitService;
 use agent_envoy_api::envoy::service::ratelimit::v3::{RateLimitRequest, RateLimitResponse};
-use agent_policy::{AccessPolicies, LimitScope, RequestLimit};
+use agent_policy::{LimitScope, RequestLimit, SecurityPolicies};
 use agent_xds::{MeshReceiver, Workload};
 use federation_client::RequestCounts;
 use federation_kit::drain::DrainWatcher;
@@ -52,7 +52,7 @@ impl RequestLimits {
     pub async fn follow_policies(self, drain: DrainWatcher) {
         let mut mesh = self.mesh.clone();
         loop {
-            let limits = |policies: &AccessPolicies| {
+            let limits = |policies: &SecurityPolicies| {
                 let mut policies = policies.limits.values().flat_map(|policies| policies.values());
                 policies.any(|policy| policy.limits.iter().any(|limit| limit.scope == LimitScope::ClusterSet))
             };
@@ -95,7 +95,7 @@ impl RequestLimits {
 }
 
 /// The limit with the id `namespace/policy/index`, if it can apply to pods in the namespace `caller`.
-fn find<'a>(policies: &'a AccessPolicies, id: &str, caller: Option<&str>) -> Option<&'a RequestLimit> {
+fn find<'a>(policies: &'a SecurityPolicies, id: &str, caller: Option<&str>) -> Option<&'a RequestLimit> {
     let mut parts = id.splitn(3, '/');
     let (namespace, name, index) = (parts.next()?, parts.next()?, parts.next()?);
     let is_relevant = policies.root.contains(namespace) || caller.is_none_or(|caller| caller == namespace);

@@ -79,7 +79,7 @@ fn decide(policy: &Value, client: Option<&str>, request: &str) -> Option<bool> {
     let (demo, own) = ("demo".parse().unwrap(), "east.lab".parse().unwrap());
     match policies.decide(&demo, PolicyTarget::Pod(None), &own, call).verdict {
         Verdict::Allowed => Some(true),
-        Verdict::Refused => Some(false),
+        Verdict::Denied => Some(false),
         Verdict::Depends => None,
     }
 }

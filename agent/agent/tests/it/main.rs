@@ -15,6 +15,7 @@ mod fake_api;
 mod fake_federation;
 mod gateway_control;
 mod gateway_control_tls;
+mod golden;
 mod ingress;
 mod routes_page;
 mod routing;

@@ -304,7 +304,7 @@ fn rules_about_exported_services_are_reported() {
     assert_eq!(serde_json::to_value(rules).unwrap(), expected);
 }
 
-fn exported() -> IngressRoute {
+pub(crate) fn exported() -> IngressRoute {
     IngressRoute {
         scope: ExportScope::All,
         end_to_end: true,

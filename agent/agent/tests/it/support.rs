@@ -7,6 +7,7 @@ pub mod envoy;
 pub mod ingress;
 pub mod mesh;
 pub mod peers;
+pub mod resources;
 pub mod routes_page;
 pub mod sidecar;
 pub mod tls_api;

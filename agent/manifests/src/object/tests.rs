@@ -7,7 +7,7 @@ fn contents(text: &str) -> Contents {
     Contents::of(&yaml::documents(text.as_bytes()).unwrap())
 }
 
-fn text(mistake: &Mistake) -> String {
+fn text(mistake: &Diagnostic) -> String {
     let line = mistake.position.map_or(0, |position| position.line);
     format!("{line} {}: {}", mistake.field.as_deref().unwrap_or("-"), mistake.message)
 }

@@ -5,19 +5,19 @@ use std::borrow::Cow;
 use federation_trust::pem::decode_utf16;
 use serde::de::IgnoredAny;
 
-use super::{Mistake, Position};
+use super::{Diagnostic, Position};
 use crate::limits::MAX_DOCUMENTS;
 use agent_plan::source_state::Reason;
 
 /// Decodes UTF-8, or UTF-16 with a byte order mark.
-pub(super) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, Mistake> {
+pub(super) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, Diagnostic> {
     match decode_utf16(bytes) {
         Some(text) => text.map(Cow::Owned).map_err(|before| not_text("is not UTF-16 text", &before)),
         None => utf8(bytes.strip_prefix(b"\xEF\xBB\xBF").unwrap_or(bytes)),
     }
 }
 
-fn utf8(bytes: &[u8]) -> Result<Cow<'_, str>, Mistake> {
+fn utf8(bytes: &[u8]) -> Result<Cow<'_, str>, Diagnostic> {
     let text = str::from_utf8(bytes);
     text.map(Cow::Borrowed).map_err(|error| {
         let valid = bytes.get(..error.valid_up_to()).unwrap_or_default();
@@ -26,11 +26,11 @@ fn utf8(bytes: &[u8]) -> Result<Cow<'_, str>, Mistake> {
 }
 
 /// A mistake behind the text `before`.
-fn not_text(message: &str, before: &str) -> Mistake {
+fn not_text(message: &str, before: &str) -> Diagnostic {
     let line = before.rsplit('\n').next().unwrap_or_default();
     let number = |count: usize| u64::try_from(count).unwrap_or(u64::MAX).saturating_add(1);
     let position = Position { line: number(newlines(before)), column: number(line.chars().count()) };
-    Mistake { reason: Reason::NotText, position: Some(position), field: None, message: message.to_owned() }
+    Diagnostic { reason: Reason::NotText, position: Some(position), field: None, message: message.to_owned() }
 }
 
 fn newlines(text: &str) -> usize {

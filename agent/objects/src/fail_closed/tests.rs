@@ -1,6 +1,6 @@
 use std::fmt::Debug;
 
-use agent_policy::{AccessPolicy, LimitPolicy, TokenPolicy};
+use agent_policy::{AuthorizationPolicy, RateLimitPolicy, RequestAuthentication};
 
 use super::*;
 use crate::{Kind, PeerAuthentication, decode};
@@ -36,7 +36,7 @@ fn unreadable_allow_rule_matches_nothing_and_unreadable_deny_condition_is_true()
         (json!({ "action": "DENY", "rules": vec![&admin; 1_001] }), all),
         (json!({ "action": "CUSTOM", "rules": [admin] }), deny(&admin)),
     ] {
-        assert_replaced::<AccessPolicy>(&invalid, &expected);
+        assert_replaced::<AuthorizationPolicy>(&invalid, &expected);
     }
 }
 
@@ -49,13 +49,13 @@ fn other_unreadable_policies_require_mtls_reject_tokens_and_keep_limits() {
     let valid = json!({ "issuer": "https://a" });
     let typo = json!({ "issuer": "b", "jwksUri": "https://b", "audience": ["c"], "fromCookies": ["d"] });
     let rejecting = json!({ "issuer": "b", "jwks": NO_KEYS, "fromCookies": ["d"] });
-    assert_replaced::<TokenPolicy>(
+    assert_replaced::<RequestAuthentication>(
         &json!({ "jwtRules": [valid, typo] }),
         &json!({ "jwtRules": [valid, rejecting] }),
     );
 
     let limits = |limits| json!({ "selector": web, "limits": limits });
-    assert_replaced::<LimitPolicy>(
+    assert_replaced::<RateLimitPolicy>(
         &limits(json!([{ "requests": 0 }, { "requests": 1 }])),
         &limits(json!([{ "requests": 1 }])),
     );

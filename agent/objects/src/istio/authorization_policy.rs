@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use agent_policy::{
-    AccessPolicy, AccessRule, Attribute, ClientIdentity, Condition, Effect, Glob, IpRange, Selection,
+    Attribute, AuthorizationPolicy, AuthorizationRule, ClientIdentity, Condition, Glob, IpRange,
+    PolicyAction, Selection,
 };
 use serde::Deserialize;
 use serde_json::{Map, Value};
@@ -48,17 +49,17 @@ enum Action {
 }
 
 impl Action {
-    fn effect(self, provider: Option<Provider>) -> Result<Effect, Finding> {
+    fn with_provider(self, provider: Option<Provider>) -> Result<PolicyAction, Finding> {
         let field = FieldPath::of(&["spec", "provider"]);
         Ok(match (self, provider) {
-            (Self::Custom, Some(Provider { name })) => Effect::Ask(name),
+            (Self::Custom, Some(Provider { name })) => PolicyAction::Custom(name),
             (Self::Custom, None) => {
                 return Err(Finding::new(field, "is missing: CUSTOM asks one of the agent's authorizers"));
             }
             (_, Some(_)) => return Err(Finding::new(field, "is only possible with the action CUSTOM")),
-            (Self::Allow, None) => Effect::Allow,
-            (Self::Deny, None) => Effect::Deny,
-            (Self::Audit, None) => Effect::Log,
+            (Self::Allow, None) => PolicyAction::Allow,
+            (Self::Deny, None) => PolicyAction::Deny,
+            (Self::Audit, None) => PolicyAction::Audit,
         })
     }
 }
@@ -139,7 +140,7 @@ impl Operation {
     }
 }
 
-impl Kind for AccessPolicy {
+impl Kind for AuthorizationPolicy {
     const RESOURCE: Resource = Resource {
         kind: "AuthorizationPolicy",
         plural: "AuthorizationPolicies",
@@ -168,18 +169,18 @@ impl Kind for AccessPolicy {
                     .map_err(|message| Finding::new(field("when").index(index).key("key"), message))
             });
             let when: Vec<Vec<Condition>> = when.collect::<Result<_, _>>()?;
-            Ok(AccessRule {
+            Ok(AuthorizationRule {
                 from: is_complete("from", "source", sources)?,
                 to: is_complete("to", "operation", operations)?,
                 when: when.into_iter().flatten().collect(),
             })
         };
         let selection = selection(selector, target_ref, target_refs)?;
-        let effect = action.effect(provider)?;
+        let action = action.with_provider(provider)?;
         Ok(Self {
-            shared: shared(&metadata, &selection, &effect)?.then(|| raw_spec(document)).transpose()?,
+            shared: shared(&metadata, &selection, &action)?.then(|| raw_spec(document)).transpose()?,
             selection,
-            effect,
+            action,
             is_dry_run: metadata.annotations.get("istio.io/dry-run").is_some_and(|value| value == "true"),
             rules: rules.0.into_iter().enumerate().map(rule).collect::<Result<_, Finding>>()?,
         })
@@ -187,11 +188,11 @@ impl Kind for AccessPolicy {
 }
 
 /// Whether the document holds in all clusters.
-fn shared(metadata: &Metadata, selection: &Selection, effect: &Effect) -> Result<bool, Finding> {
+fn shared(metadata: &Metadata, selection: &Selection, action: &PolicyAction) -> Result<bool, Finding> {
     let Some(value) = metadata.labels.get(SHARE) else { return Ok(false) };
     let invalid = |message: &str| Err(Finding::new(FieldPath::of(&["metadata", "labels", SHARE]), message));
-    match (value.as_str(), selection, effect) {
-        ("clusterset", Selection::Pods(_), Effect::Ask(_)) => {
+    match (value.as_str(), selection, action) {
+        ("clusterset", Selection::Pods(_), PolicyAction::Custom(_)) => {
             invalid("is not possible with CUSTOM: other clusters do not have the authorizer")
         }
         ("clusterset", Selection::Pods(_), _) => Ok(true),
@@ -212,12 +213,12 @@ mod tests {
 
     use super::*;
 
-    fn decode(spec: &Value) -> Result<AccessPolicy, String> {
+    fn decode(spec: &Value) -> Result<AuthorizationPolicy, String> {
         let metadata =
             json!({ "namespace": "demo", "name": "a", "annotations": { "istio.io/dry-run": "true" } });
         let object = json!({ "metadata": metadata, "spec": spec });
         let document = Document::from_value(&object).unwrap();
-        crate::decode::<AccessPolicy>(&document).map_err(|finding| finding.to_string())
+        crate::decode::<AuthorizationPolicy>(&document).map_err(|finding| finding.to_string())
     }
 
     #[test]
@@ -252,10 +253,13 @@ mod tests {
             .map(|(attribute, is_negated)| Condition { attribute, is_negated });
         assert_eq!(rule.when, [header, claim]);
         let selection = Selection::Pods([("app".to_owned(), "web".to_owned())].into());
-        assert_eq!((policy.effect, policy.is_dry_run, policy.selection), (Effect::Deny, true, selection));
+        assert_eq!(
+            (policy.action, policy.is_dry_run, policy.selection),
+            (PolicyAction::Deny, true, selection)
+        );
         // It allows nothing.
         let empty = decode(&json!({})).unwrap();
-        assert_eq!((empty.effect, empty.rules.len()), (Effect::Allow, 0));
+        assert_eq!((empty.action, empty.rules.len()), (PolicyAction::Allow, 0));
     }
 
     #[test]

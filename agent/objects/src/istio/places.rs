@@ -9,10 +9,10 @@ use crate::ObjectKey;
 const SIDECARS: &str = "mesh";
 
 /// A Gateway of Istio; `None`: all sidecars.
-pub(super) type Place = Option<ObjectKey>;
+pub(super) type GatewayRef = Option<ObjectKey>;
 
 /// The gateway that a document of the namespace `own` means.
-pub(super) fn place(name: &str, own: &Namespace) -> Place {
+pub(super) fn place(name: &str, own: &Namespace) -> GatewayRef {
     if name == SIDECARS {
         return None;
     }
@@ -29,7 +29,7 @@ pub(super) fn place(name: &str, own: &Namespace) -> Place {
 
 /// Conditions of a rule, with the places at which each applies; none: everywhere.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Matches<M>(Vec<(Vec<Place>, M)>);
+pub(super) struct Matches<M>(Vec<(Vec<GatewayRef>, M)>);
 
 impl<M: Clone> Matches<M> {
     /// The names are those in a document of the namespace `own`.
@@ -48,8 +48,8 @@ impl<M: Clone> Matches<M> {
     }
 
     /// The conditions at a place. `None` if the rule does not apply there.
-    pub(super) fn at(&self, place: &Place) -> Option<Vec<M>> {
-        let applies = |places: &[Place]| places.is_empty() || places.contains(place);
+    pub(super) fn at(&self, place: &GatewayRef) -> Option<Vec<M>> {
+        let applies = |places: &[GatewayRef]| places.is_empty() || places.contains(place);
         let applied = self.0.iter().filter(|(places, _)| applies(places));
         let applied: Vec<M> = applied.map(|(_, condition)| condition.clone()).collect();
         (self.0.is_empty() || !applied.is_empty()).then_some(applied)

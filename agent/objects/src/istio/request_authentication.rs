@@ -1,6 +1,6 @@
 //! `RequestAuthentication`: which JSON Web Tokens (JWTs) workloads accept.
 
-use agent_policy::{ClaimHeader, TokenHeader, TokenIssuer, TokenKeys, TokenPolicy};
+use agent_policy::{ClaimHeader, RequestAuthentication, TokenHeader, TokenIssuer, TokenKeys};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -111,7 +111,7 @@ pub fn is_key_set(text: &str) -> bool {
     keys.is_some_and(|keys| keys.iter().any(|key| key["kty"].is_string()))
 }
 
-impl Kind for TokenPolicy {
+impl Kind for RequestAuthentication {
     const RESOURCE: Resource = Resource {
         kind: "RequestAuthentication",
         plural: "RequestAuthentications",
@@ -139,7 +139,7 @@ mod tests {
 
     use super::*;
 
-    fn decode(rule: &Value) -> Result<TokenPolicy, String> {
+    fn decode(rule: &Value) -> Result<RequestAuthentication, String> {
         let metadata = json!({ "namespace": "demo", "name": "a" });
         let object = json!({ "metadata": metadata, "spec": { "jwtRules": [rule] } });
         crate::decode(&Document::from_value(&object).unwrap()).map_err(|finding| finding.to_string())

@@ -7,7 +7,7 @@ use federation_model::Namespace;
 use serde::{Deserialize, Serialize};
 
 use super::http_route::HttpRoute;
-use super::places::{Matches, Place};
+use super::places::{GatewayRef, Matches};
 use super::tcp_route::TcpRoute;
 use super::tls_route::{TlsMatch, TlsRoute};
 use super::virtual_service::{Delegation, TlsRule, VirtualService};
@@ -76,7 +76,7 @@ impl Rules {
     }
 
     /// What a document says at a place. `routes` has its other properties.
-    pub(super) fn at(&self, place: &Place, mut routes: HttpRoutes) -> VirtualService {
+    pub(super) fn at(&self, place: &GatewayRef, mut routes: HttpRoutes) -> VirtualService {
         let (mut positions, mut delegations) = (Vec::new(), Vec::new());
         for (position, Http { matches, rule, delegate }) in self.http.iter().enumerate() {
             let Some(matches) = matches.at(place) else { continue };

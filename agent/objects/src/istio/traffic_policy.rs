@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use agent_policy::{Outliers, ServerTls, TlsMode, TrafficPolicy};
+use agent_policy::{OutlierDetection, ServerTls, TlsMode, TrafficPolicy};
 use serde::Deserialize;
 
 use super::connection_pool::ConnectionPool;
@@ -23,7 +23,7 @@ pub(super) struct Policies {
 struct Fields {
     load_balancer: LoadBalancer,
     connection_pool: Option<ConnectionPool>,
-    outlier_detection: Option<OutlierDetection>,
+    outlier_detection: Option<OutlierDetectionSpec>,
     tls: Option<Tls>,
     port_level_settings: Ports,
     tunnel: Unsupported,
@@ -38,7 +38,7 @@ struct PortFields {
     #[serde(default)]
     load_balancer: LoadBalancer,
     connection_pool: Option<ConnectionPool>,
-    outlier_detection: Option<OutlierDetection>,
+    outlier_detection: Option<OutlierDetectionSpec>,
     tls: Option<Tls>,
 }
 
@@ -74,7 +74,7 @@ impl From<Fields> for Policies {
 fn policy(
     balancer: LoadBalancer,
     pool: Option<ConnectionPool>,
-    outliers: Option<OutlierDetection>,
+    outliers: Option<OutlierDetectionSpec>,
     tls: Option<Tls>,
 ) -> TrafficPolicy {
     TrafficPolicy {
@@ -89,7 +89,7 @@ fn policy(
 /// When a failing endpoint gets no requests.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
-struct OutlierDetection {
+struct OutlierDetectionSpec {
     /// Deprecated. It counts only gateway errors.
     consecutive_errors: Option<Count>,
     split_external_local_origin_errors: Unsupported,
@@ -104,8 +104,8 @@ struct OutlierDetection {
     outlier_detection_http_error_codes: Unsupported,
 }
 
-impl From<OutlierDetection> for Outliers {
-    fn from(fields: OutlierDetection) -> Self {
+impl From<OutlierDetectionSpec> for OutlierDetection {
+    fn from(fields: OutlierDetectionSpec) -> Self {
         let deprecated = fields.consecutive_errors.and_then(Count::non_zero);
         let count = |count: Option<Count>| count.map(|count| count.0);
         Self {

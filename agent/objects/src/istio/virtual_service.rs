@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::host::{ExportTo, Host};
 use super::http_route::HttpRoute;
-use super::places::{Place, place};
+use super::places::{GatewayRef, place};
 use super::rules::Rules;
 use super::tcp_route::TcpRoute;
 use super::tls_route::TlsRoute;
@@ -93,7 +93,7 @@ impl Kind for VirtualService {
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         let Manifest::<Spec> { metadata, spec } = document.parse()?;
         let namespace = document.namespace()?;
-        let places: Vec<Place> = spec.gateways.0.iter().map(|name| place(name, &namespace)).collect();
+        let places: Vec<GatewayRef> = spec.gateways.0.iter().map(|name| place(name, &namespace)).collect();
         let is_for_sidecars = places.is_empty() || places.contains(&None);
         let names: Vec<ObjectKey> = places.into_iter().flatten().collect();
         let hosts = spec.hosts.0;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use agent_objects::{LocalObjects, ObjectKey, Table};
 use agent_policy::{
-    AccessPolicies, ByNamespace, Call, Connection, GatewayTarget, Ingress, PolicyTarget, RootNamespaces,
+    ByNamespace, Call, Connection, GatewayTarget, Ingress, PolicyTarget, RootNamespaces, SecurityPolicies,
     Sent, Verdict,
 };
 use federation_model::TrustDomain;
@@ -12,13 +12,13 @@ use federation_model::TrustDomain;
 use crate::ingress::PlannedGateway;
 
 /// All policies. Those of `root` apply to all namespaces.
-pub fn access_policies(objects: &LocalObjects, root: &RootNamespaces) -> AccessPolicies {
-    AccessPolicies {
+pub fn access_policies(objects: &LocalObjects, root: &RootNamespaces) -> SecurityPolicies {
+    SecurityPolicies {
         root: root.clone(),
         rules: by_namespace(&objects.access_policies),
         tokens: by_namespace(&objects.token_policies),
         limits: by_namespace(&objects.limit_policies),
-        ..AccessPolicies::default()
+        ..SecurityPolicies::default()
     }
 }
 
@@ -27,7 +27,7 @@ pub fn access_policies(objects: &LocalObjects, root: &RootNamespaces) -> AccessP
 pub fn gateway_with_policies(
     key: &ObjectKey,
     gateway: &PlannedGateway,
-    policies: &AccessPolicies,
+    policies: &SecurityPolicies,
     own: &TrustDomain,
 ) -> (GatewayTarget, Arc<Ingress>) {
     let labels = gateway.object.as_ref().map(|object| object.spec.infrastructure.labels.clone());

@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use agent_objects::LocalObjects;
 use agent_policy::{
-    AccessPolicies, AccessPolicy, AccessRule, Attribute, ByNamespace, Condition, Effect, PolicyTarget,
-    RootNamespaces, Selection, selects_gateways,
+    Attribute, AuthorizationPolicy, AuthorizationRule, ByNamespace, Condition, PolicyAction, PolicyTarget,
+    RootNamespaces, SecurityPolicies, Selection, selects_gateways,
 };
 use federation_model::client_rules::{ClientCondition, ClientRule, ClientRules};
 use federation_model::export::Protocol;
@@ -21,7 +21,7 @@ use crate::local::{LocalExport, LocalView};
 
 /// Adds authorization rules to exports, and warns about rules that the gateways must check but cannot. Exports with sidecars need the
 /// rules too: the gateway terminates mTLS for a client that opens a session with it.
-pub fn add_gateway_access(view: &mut LocalView, objects: &LocalObjects, policies: &AccessPolicies) {
+pub fn add_gateway_access(view: &mut LocalView, objects: &LocalObjects, policies: &SecurityPolicies) {
     if policies.rules.is_empty() && policies.shared.is_empty() {
         return;
     }
@@ -65,13 +65,13 @@ pub fn add_gateway_access(view: &mut LocalView, objects: &LocalObjects, policies
 /// A policy, and whether it certainly applies.
 struct Applying<'a> {
     name: String,
-    policy: &'a AccessPolicy,
+    policy: &'a AuthorizationPolicy,
     is_certain: bool,
 }
 
 /// The policies that can apply to pods with these labels, and possibly more.
 fn applying<'a>(
-    policies: &'a ByNamespace<AccessPolicy>,
+    policies: &'a ByNamespace<AuthorizationPolicy>,
     root: &'a RootNamespaces,
     id: &'a ServiceId,
     known: &BTreeMap<String, String>,
@@ -81,7 +81,7 @@ fn applying<'a>(
     let applying = all.filter_map(|(namespace, (name, policy))| {
         let Selection::Pods(selector) = &policy.selection else { return None };
         let contradicts = |(key, value): (&String, &String)| known.get(key).is_some_and(|own| own != value);
-        let is_relevant = !policy.is_dry_run && policy.effect != Effect::Log;
+        let is_relevant = !policy.is_dry_run && policy.action != PolicyAction::Audit;
         let is_certain = policy.selection.includes(PolicyTarget::Pod(Some(known))) == Some(true);
         // A policy for an ingress gateway in a root namespace would otherwise close the exports of all namespaces.
         let is_for_ingress = !is_certain && selects_gateways(selector);
@@ -107,7 +107,7 @@ impl Gateway<'_> {
         let (mut certain, mut others) = (None, Vec::new());
         let mut deny = Vec::new();
         for Applying { name, policy, is_certain } in applying {
-            let grants = policy.effect == Effect::Allow;
+            let grants = policy.action == PolicyAction::Allow;
             let rules = policy.rules.iter().flat_map(|rule| self.rule(rule, name, grants));
             let rules: Vec<ClientRule> = rules.collect();
             match (grants, is_certain) {
@@ -115,7 +115,7 @@ impl Gateway<'_> {
                 (true, true) => certain.get_or_insert_with(Vec::new).extend(rules),
                 (true, false) => others.push(rules),
             }
-            if matches!(policy.effect, Effect::Ask(_)) {
+            if matches!(policy.action, PolicyAction::Custom(_)) {
                 self.unchecked.insert(name.clone());
             }
         }
@@ -125,7 +125,7 @@ impl Gateway<'_> {
     }
 
     /// One rule for each entry of `from`.
-    fn rule(&mut self, rule: &AccessRule, policy: &str, grants: bool) -> Vec<ClientRule> {
+    fn rule(&mut self, rule: &AuthorizationRule, policy: &str, grants: bool) -> Vec<ClientRule> {
         let Some(when) = self.conditions(&rule.when, policy, grants) else { return Vec::new() };
         let to: Vec<_> = rule.to.iter().filter_map(|entry| self.conditions(entry, policy, grants)).collect();
         if !rule.to.is_empty() && to.is_empty() {

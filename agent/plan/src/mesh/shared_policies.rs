@@ -7,7 +7,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use agent_objects::{Document, LocalObjects};
-use agent_policy::{AccessPolicy, AccessRule, Attribute, ByNamespace, Condition, Effect, Selection};
+use agent_policy::{
+    Attribute, AuthorizationPolicy, AuthorizationRule, ByNamespace, Condition, PolicyAction, Selection,
+};
 use federation_model::export::{MAX_POLICIES, MAX_POLICY_SPEC, SharedPolicy};
 use federation_model::{Cluster, ClusterId, Export, FederationView, ServiceId, TrustDomain};
 use serde_json::{Value, json};
@@ -55,7 +57,7 @@ pub fn shared_policies(
     view: &FederationView,
     own: &ClusterId,
     objects: &LocalObjects,
-) -> ByNamespace<AccessPolicy> {
+) -> ByNamespace<AuthorizationPolicy> {
     let mut policies = ByNamespace::new();
     let exports =
         view.exports.iter().flat_map(|(id, exports)| exports.values().map(move |export| (id, export)));
@@ -68,7 +70,7 @@ pub fn shared_policies(
                 None => (refuse_all(), BTreeMap::new()),
             };
             if let Some(selector) = merge(&selector, labels) {
-                let policy = AccessPolicy { selection: Selection::Pods(selector), ..policy };
+                let policy = AuthorizationPolicy { selection: Selection::Pods(selector), ..policy };
                 let name = format!("{name} of {} for {}", export.cluster, id.name);
                 let of_namespace: &mut BTreeMap<_, _> =
                     policies.entry(id.namespace.as_str().into()).or_default();
@@ -92,14 +94,14 @@ fn merge(a: &BTreeMap<String, String>, b: &BTreeMap<String, String>) -> Option<B
     is_possible.then(|| a.iter().chain(b).map(|(key, value)| (key.clone(), value.clone())).collect())
 }
 
-fn decode(id: &ServiceId, name: &str, spec: &str, origin: &TrustDomain) -> Option<AccessPolicy> {
+fn decode(id: &ServiceId, name: &str, spec: &str, origin: &TrustDomain) -> Option<AuthorizationPolicy> {
     let spec: Value = serde_json::from_str(spec).ok()?;
     let object = json!({ "metadata": { "namespace": id.namespace, "name": name }, "spec": spec });
     let document = Document::from_value(&object).ok()?;
-    let mut policy: AccessPolicy = agent_objects::decode(&document).ok()?;
-    let allows = policy.effect == Effect::Allow;
+    let mut policy: AuthorizationPolicy = agent_objects::decode(&document).ok()?;
+    let allows = policy.action == PolicyAction::Allow;
     for rule in &mut policy.rules {
-        let AccessRule { from, to, when } = rule;
+        let AuthorizationRule { from, to, when } = rule;
         for Condition { attribute, is_negated } in from.iter_mut().chain(to).flatten().chain(when) {
             if let Attribute::Identity(clients) = attribute {
                 // `cluster.local` means the cluster of the document.
@@ -111,13 +113,13 @@ fn decode(id: &ServiceId, name: &str, spec: &str, origin: &TrustDomain) -> Optio
     Some(policy)
 }
 
-fn refuse_all() -> AccessPolicy {
-    AccessPolicy {
+fn refuse_all() -> AuthorizationPolicy {
+    AuthorizationPolicy {
         selection: Selection::Pods(BTreeMap::new()),
-        effect: Effect::Deny,
+        action: PolicyAction::Deny,
         is_dry_run: false,
         shared: None,
-        rules: vec![AccessRule::default()],
+        rules: vec![AuthorizationRule::default()],
     }
 }
 

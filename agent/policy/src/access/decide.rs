@@ -6,7 +6,9 @@ use std::num::NonZeroU16;
 use federation_model::{Namespace, SpiffeId, TrustDomain};
 
 use super::evaluate::Evaluator;
-use super::{AMBIGUOUS_PATH, AccessPolicies, AccessPolicy, Attribute, Condition, Effect, PolicyTarget};
+use super::{
+    AMBIGUOUS_PATH, Attribute, AuthorizationPolicy, Condition, PolicyAction, PolicyTarget, SecurityPolicies,
+};
 use crate::{Pattern, Request, Text};
 
 /// A call, as far as policies look at it.
@@ -57,7 +59,7 @@ pub enum Verdict {
     /// It is.
     Allowed,
     /// It is not.
-    Refused,
+    Denied,
     /// It depends on what is not known: the rest of the request, a token, an address, or another service.
     Depends,
 }
@@ -71,7 +73,7 @@ pub struct Decision {
     pub reason: String,
 }
 
-impl AccessPolicies {
+impl SecurityPolicies {
     /// Decides about a call to a workload. `own` is the trust domain of the cluster.
     pub fn decide(
         &self,
@@ -87,14 +89,14 @@ impl AccessPolicies {
         let decisions = [&self.rules, &self.shared].map(|policies| {
             let Some(policies) = self.of(policies, namespace, workload) else {
                 let reason = "the labels of the pod are not known yet".to_owned();
-                return Decision { verdict: Verdict::Refused, reason };
+                return Decision { verdict: Verdict::Denied, reason };
             };
-            let is_enforced = |(.., policy): &(&str, &str, &AccessPolicy)| !policy.is_dry_run;
+            let is_enforced = |(.., policy): &(&str, &str, &AuthorizationPolicy)| !policy.is_dry_run;
             decide(&policies.into_iter().filter(is_enforced).collect::<Vec<_>>(), call, evaluator, can_ask)
         });
         // Both must allow it.
         let [local, shared] = decisions;
-        let is_stricter = shared.verdict == Verdict::Refused
+        let is_stricter = shared.verdict == Verdict::Denied
             || (shared.verdict == Verdict::Depends && local.verdict == Verdict::Allowed);
         if is_stricter { shared } else { local }
     }
@@ -102,36 +104,37 @@ impl AccessPolicies {
 
 /// Decides by policies that belong together.
 fn decide<'a>(
-    policies: &[(&str, &str, &AccessPolicy)],
+    policies: &[(&str, &str, &AuthorizationPolicy)],
     call: Call<'a>,
     evaluator: impl Fn(bool) -> Evaluator<'a>,
     can_ask: impl Fn(&str) -> bool,
 ) -> Decision {
     let decision = |verdict, reason: String| Decision { verdict, reason };
     if let Sent::Request(request) = call.sent
-        && policies.iter().any(|(.., policy)| policy.effect != Effect::Log && policy.has_paths())
+        && policies.iter().any(|(.., policy)| policy.action != PolicyAction::Audit && policy.has_paths())
         && is_ambiguous(&request.path)
     {
         let reason = "the path has a dot segment or a zero byte, and rules depend on paths".to_owned();
-        return decision(Verdict::Refused, reason);
+        return decision(Verdict::Denied, reason);
     }
     let mut undecided = None;
-    let mut allowing = policies.iter().any(|(.., policy)| policy.effect == Effect::Allow).then_some(None);
+    let mut allowing =
+        policies.iter().any(|(.., policy)| policy.action == PolicyAction::Allow).then_some(None);
     for (namespace, name, policy) in policies {
-        let evaluator = evaluator(policy.effect == Effect::Allow);
+        let evaluator = evaluator(policy.action == PolicyAction::Allow);
         for (index, rule) in policy.rules.iter().enumerate() {
             let name = || format!("AuthorizationPolicy {namespace}/{name}, rule {}", index.saturating_add(1));
-            match (&policy.effect, evaluator.rule(rule)) {
-                (Effect::Log, _) | (_, Some(false)) => {}
-                (Effect::Deny, Some(true)) => return decision(Verdict::Refused, name()),
-                (Effect::Deny, None) => drop(undecided.get_or_insert_with(name)),
-                (Effect::Ask(authorizer), Some(true)) if !can_ask(authorizer) => {
-                    return decision(Verdict::Refused, format!("{}: {authorizer} cannot decide", name()));
+            match (&policy.action, evaluator.rule(rule)) {
+                (PolicyAction::Audit, _) | (_, Some(false)) => {}
+                (PolicyAction::Deny, Some(true)) => return decision(Verdict::Denied, name()),
+                (PolicyAction::Deny, None) => drop(undecided.get_or_insert_with(name)),
+                (PolicyAction::Custom(authorizer), Some(true)) if !can_ask(authorizer) => {
+                    return decision(Verdict::Denied, format!("{}: {authorizer} cannot decide", name()));
                 }
-                (Effect::Ask(authorizer), _) => {
+                (PolicyAction::Custom(authorizer), _) => {
                     undecided.get_or_insert_with(|| format!("{}: {authorizer} decides", name()));
                 }
-                (Effect::Allow, matches) => {
+                (PolicyAction::Allow, matches) => {
                     let best = allowing.get_or_insert(None);
                     if best.as_ref().is_none_or(|(_, certain)| matches.is_some() && !certain) {
                         *best = Some((name(), matches.is_some()));
@@ -141,7 +144,7 @@ fn decide<'a>(
         }
     }
     match (undecided, allowing) {
-        (_, Some(None)) => decision(Verdict::Refused, "no policy allows it".to_owned()),
+        (_, Some(None)) => decision(Verdict::Denied, "no policy allows it".to_owned()),
         (Some(rule), _) | (None, Some(Some((rule, false)))) => decision(Verdict::Depends, rule),
         (None, Some(Some((rule, true)))) => decision(Verdict::Allowed, rule),
         (None, None) => decision(Verdict::Allowed, "no policy refuses it".to_owned()),
@@ -163,7 +166,7 @@ impl Attribute {
     }
 }
 
-impl AccessPolicy {
+impl AuthorizationPolicy {
     /// Whether a rule depends on paths.
     pub fn has_paths(&self) -> bool {
         self.conditions().any(|condition| matches!(condition.attribute, Attribute::Path(_)))
@@ -171,7 +174,7 @@ impl AccessPolicy {
 
     /// Whether its effect depends on HTTP requests.
     pub fn is_about_requests(&self) -> bool {
-        matches!(self.effect, Effect::Ask(_))
+        matches!(self.action, PolicyAction::Custom(_))
             || self.conditions().any(|condition| condition.attribute.is_about_requests())
     }
 
@@ -192,15 +195,15 @@ mod tests {
     use federation_model::data_plane::ServicePortId;
 
     use super::*;
-    use crate::{AccessRule, Authorizer, AuthorizerProtocol, ClientIdentity, Glob, Selection};
+    use crate::{AuthorizationRule, Authorizer, AuthorizerProtocol, ClientIdentity, Glob, Selection};
 
-    fn policies(all: Vec<(Effect, Vec<Attribute>)>) -> AccessPolicies {
-        let policy = |(index, (effect, conditions)): (usize, (Effect, Vec<Attribute>))| {
+    fn policies(all: Vec<(PolicyAction, Vec<Attribute>)>) -> SecurityPolicies {
+        let policy = |(index, (action, conditions)): (usize, (PolicyAction, Vec<Attribute>))| {
             let when = conditions.into_iter().map(|attribute| Condition { attribute, is_negated: false });
-            let rule = AccessRule { when: when.collect(), ..AccessRule::default() };
+            let rule = AuthorizationRule { when: when.collect(), ..AuthorizationRule::default() };
             let selection = Selection::Pods([].into());
             let policy =
-                AccessPolicy { selection, effect, is_dry_run: false, shared: None, rules: vec![rule] };
+                AuthorizationPolicy { selection, action, is_dry_run: false, shared: None, rules: vec![rule] };
             (format!("p{index}").into(), Arc::new(policy))
         };
         let of_shop = all.into_iter().enumerate().map(policy).collect();
@@ -211,7 +214,11 @@ mod tests {
             allows_on_failure: false,
         };
         let authorizers = Arc::new([("opa".to_owned(), opa)].into());
-        AccessPolicies { rules: [("shop".into(), of_shop)].into(), authorizers, ..AccessPolicies::default() }
+        SecurityPolicies {
+            rules: [("shop".into(), of_shop)].into(),
+            authorizers,
+            ..SecurityPolicies::default()
+        }
     }
 
     #[test]
@@ -222,28 +229,36 @@ mod tests {
         let claim = Attribute::Claim(vec!["a".to_owned()], glob("b"));
         let request = Request { method: "GET".to_owned(), path: "/".to_owned(), ..Request::default() };
         let post = Request { method: "POST".to_owned(), ..request.clone() };
-        let ask = Effect::Ask("opa".to_owned());
+        let ask = PolicyAction::Custom("opa".to_owned());
         for (rules, sent, expected) in [
             (vec![], Sent::Any, (Verdict::Allowed, "no policy refuses it")),
-            (vec![(Effect::Allow, vec![web()])], Sent::Any, (Verdict::Allowed, "p0, rule 1")),
-            (vec![(Effect::Allow, vec![web(), get()])], Sent::Any, (Verdict::Depends, "p0, rule 1")),
+            (vec![(PolicyAction::Allow, vec![web()])], Sent::Any, (Verdict::Allowed, "p0, rule 1")),
+            (vec![(PolicyAction::Allow, vec![web(), get()])], Sent::Any, (Verdict::Depends, "p0, rule 1")),
             (
-                vec![(Effect::Allow, vec![get()])],
+                vec![(PolicyAction::Allow, vec![get()])],
                 Sent::Request(&post),
-                (Verdict::Refused, "no policy allows it"),
+                (Verdict::Denied, "no policy allows it"),
             ),
-            (vec![(Effect::Allow, vec![get()])], Sent::Tcp, (Verdict::Refused, "no policy allows it")),
-            (vec![(Effect::Deny, vec![get()])], Sent::Tcp, (Verdict::Refused, "p0, rule 1")),
-            (vec![(Effect::Deny, vec![get()])], Sent::Request(&request), (Verdict::Refused, "p0, rule 1")),
+            (vec![(PolicyAction::Allow, vec![get()])], Sent::Tcp, (Verdict::Denied, "no policy allows it")),
+            (vec![(PolicyAction::Deny, vec![get()])], Sent::Tcp, (Verdict::Denied, "p0, rule 1")),
             (
-                vec![(Effect::Allow, vec![get()]), (Effect::Allow, vec![web()])],
+                vec![(PolicyAction::Deny, vec![get()])],
+                Sent::Request(&request),
+                (Verdict::Denied, "p0, rule 1"),
+            ),
+            (
+                vec![(PolicyAction::Allow, vec![get()]), (PolicyAction::Allow, vec![web()])],
                 Sent::Any,
                 (Verdict::Allowed, "p1, rule 1"),
             ),
-            (vec![(Effect::Allow, vec![claim])], Sent::Request(&request), (Verdict::Depends, "p0, rule 1")),
+            (
+                vec![(PolicyAction::Allow, vec![claim])],
+                Sent::Request(&request),
+                (Verdict::Depends, "p0, rule 1"),
+            ),
             (vec![(ask, vec![web()])], Sent::Any, (Verdict::Depends, "opa decides")),
-            (vec![(Effect::Ask("unknown".to_owned()), vec![])], Sent::Any, (Verdict::Refused, "")),
-            (vec![(Effect::Log, vec![])], Sent::Any, (Verdict::Allowed, "no policy refuses it")),
+            (vec![(PolicyAction::Custom("unknown".to_owned()), vec![])], Sent::Any, (Verdict::Denied, "")),
+            (vec![(PolicyAction::Audit, vec![])], Sent::Any, (Verdict::Allowed, "no policy refuses it")),
         ] {
             let (shop, own) = ("shop".parse().unwrap(), "east.lab".parse().unwrap());
             let client = "spiffe://east.lab/ns/web/sa/web".parse().unwrap();

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use federation_model::TrustDomain;
 
-use super::{AccessRule, Attribute, Call, Condition, Glob, IpRange, Sent, path_condition};
+use super::{Attribute, AuthorizationRule, Call, Condition, Glob, IpRange, Sent, path_condition};
 
 /// Conditions are true, false, or not known.
 pub(super) struct Evaluator<'a> {
@@ -37,7 +37,7 @@ fn any(values: impl IntoIterator<Item = Option<bool>>) -> Option<bool> {
 }
 
 impl Evaluator<'_> {
-    pub(super) fn rule(&self, rule: &AccessRule) -> Option<bool> {
+    pub(super) fn rule(&self, rule: &AuthorizationRule) -> Option<bool> {
         let conditions =
             |conditions: &[Condition]| all_true(conditions.iter().map(|one| self.condition(one)));
         let one_of = |entries: &[Vec<Condition>]| {

@@ -10,7 +10,7 @@ use crate::Text;
 
 /// Limits for the requests to some workloads.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LimitPolicy {
+pub struct RateLimitPolicy {
     /// What it applies to.
     pub selection: Selection,
     /// All of them apply.
@@ -48,7 +48,7 @@ pub enum LimitScope {
     ClusterSet,
 }
 
-impl Selective for LimitPolicy {
+impl Selective for RateLimitPolicy {
     // A request would count twice: at the gateway, and at the pod.
     const COVERS_GATEWAYS: bool = false;
 

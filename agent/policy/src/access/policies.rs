@@ -6,7 +6,7 @@ use std::sync::Arc;
 use federation_model::Namespace;
 use serde::{Deserialize, Serialize};
 
-use super::{AccessPolicy, Authorizer, LimitPolicy, TokenPolicy};
+use super::{AuthorizationPolicy, Authorizer, RateLimitPolicy, RequestAuthentication};
 use crate::RootNamespaces;
 
 /// Policies by their namespace and name.
@@ -63,19 +63,19 @@ impl GatewayTarget {
 
 /// What sidecars and Gateways check about requests.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct AccessPolicies {
+pub struct SecurityPolicies {
     /// The namespaces whose policies apply to all namespaces.
     pub root: RootNamespaces,
     /// Who may call.
-    pub rules: ByNamespace<AccessPolicy>,
+    pub rules: ByNamespace<AuthorizationPolicy>,
     /// Those of other clusters. Where they allow clients, they do not replace the ones in `rules`: both must allow them.
-    pub shared: ByNamespace<AccessPolicy>,
+    pub shared: ByNamespace<AuthorizationPolicy>,
     /// Which tokens are accepted.
-    pub tokens: ByNamespace<TokenPolicy>,
+    pub tokens: ByNamespace<RequestAuthentication>,
     /// The last keys for tokens, by their URL.
     pub token_keys: Arc<BTreeMap<String, Arc<str>>>,
     /// How many requests are accepted.
-    pub limits: ByNamespace<LimitPolicy>,
+    pub limits: ByNamespace<RateLimitPolicy>,
     /// The services that policies can name.
     pub authorizers: Arc<BTreeMap<String, Authorizer>>,
 }
@@ -129,7 +129,7 @@ impl Selection {
     }
 }
 
-impl AccessPolicies {
+impl SecurityPolicies {
     /// Those of `policies` that apply to a workload, with their namespaces and names. `None`: its labels are not known yet, and they
     /// matter.
     pub fn of<'a, T: Selective>(
@@ -156,7 +156,7 @@ impl AccessPolicies {
     }
 }
 
-impl Selective for AccessPolicy {
+impl Selective for AuthorizationPolicy {
     fn selection(&self) -> &Selection {
         &self.selection
     }
@@ -165,14 +165,14 @@ impl Selective for AccessPolicy {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Effect;
+    use crate::PolicyAction;
 
     #[test]
     fn policies_of_a_pod_have_its_labels_and_namespace() {
         let policy = |selection| {
-            Arc::new(AccessPolicy {
+            Arc::new(AuthorizationPolicy {
                 selection,
-                effect: Effect::Deny,
+                action: PolicyAction::Deny,
                 is_dry_run: false,
                 shared: None,
                 rules: Vec::new(),
@@ -190,7 +190,7 @@ mod tests {
             ("other".into(), [("x".into(), pods(&[]))].into()),
         ];
         let policies =
-            AccessPolicies { root: "mesh".parse().unwrap(), rules: rules.into(), ..Default::default() };
+            SecurityPolicies { root: "mesh".parse().unwrap(), rules: rules.into(), ..Default::default() };
         let of = |namespace: &str, workload| {
             let namespace = namespace.parse().unwrap();
             let found = policies.of(&policies.rules, &namespace, workload)?;

@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{AccessPolicies, Selection, Selective};
+use super::{SecurityPolicies, Selection, Selective};
 
 /// The accepted tokens for some workloads.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TokenPolicy {
+pub struct RequestAuthentication {
     /// What it applies to.
     pub selection: Selection,
     /// Who may issue tokens.
@@ -82,14 +82,14 @@ impl TokenIssuer {
     }
 }
 
-impl TokenPolicy {
+impl RequestAuthentication {
     /// Where the agent fetches keys from.
     pub fn urls(&self) -> impl Iterator<Item = String> {
         self.issuers.iter().filter_map(TokenIssuer::url)
     }
 }
 
-impl AccessPolicies {
+impl SecurityPolicies {
     /// Keeps the last version of a policy, or none, until the first attempt to fetch each of its keys has ended.
     pub fn wait_for_keys(&mut self, last: &Self) {
         let keys = Arc::make_mut(&mut self.token_keys);
@@ -113,7 +113,7 @@ impl AccessPolicies {
     }
 }
 
-impl Selective for TokenPolicy {
+impl Selective for RequestAuthentication {
     fn selection(&self) -> &Selection {
         &self.selection
     }
@@ -123,7 +123,7 @@ impl Selective for TokenPolicy {
 mod tests {
     use super::*;
 
-    fn policy(url: &str) -> Arc<TokenPolicy> {
+    fn policy(url: &str) -> Arc<RequestAuthentication> {
         let issuer = TokenIssuer {
             issuer: "a".to_owned(),
             audiences: Vec::new(),
@@ -135,7 +135,7 @@ mod tests {
             claims_header: None,
             claim_headers: Vec::new(),
         };
-        Arc::new(TokenPolicy { selection: Selection::Pods([].into()), issuers: vec![issuer] })
+        Arc::new(RequestAuthentication { selection: Selection::Pods([].into()), issuers: vec![issuer] })
     }
 
     #[test]
@@ -143,10 +143,10 @@ mod tests {
         let policies = |urls: &[(&str, &str)], keys: &[&str]| {
             let policies = urls.iter().map(|(name, url)| (Arc::from(*name), policy(url))).collect();
             let keys = keys.iter().map(|url| ((*url).to_owned(), Arc::from("keys"))).collect();
-            AccessPolicies {
+            SecurityPolicies {
                 tokens: [("shop".into(), policies)].into(),
                 token_keys: Arc::new(keys),
-                ..AccessPolicies::default()
+                ..SecurityPolicies::default()
             }
         };
         let last = policies(&[("changed", "old"), ("deleted", "old")], &["old"]);

@@ -3,9 +3,9 @@
 use std::fmt;
 
 use super::quoted;
-use crate::{AccessRule, Attribute, Condition, Effect, Glob, IpRange, Text};
+use crate::{Attribute, AuthorizationRule, Condition, Glob, IpRange, PolicyAction, Text};
 
-impl AccessRule {
+impl AuthorizationRule {
     /// The clients that it is about.
     pub fn describe_clients(&self) -> String {
         describe(&self.from, "all clients")
@@ -32,13 +32,13 @@ fn describe(entries: &[Vec<Condition>], all: &str) -> String {
     entries.iter().map(entry).collect::<Vec<_>>().join(" or ")
 }
 
-impl fmt::Display for Effect {
+impl fmt::Display for PolicyAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Allow => f.write_str("allow"),
             Self::Deny => f.write_str("refuse"),
-            Self::Ask(authorizer) => write!(f, "ask {}", quoted(authorizer)),
-            Self::Log => f.write_str("log"),
+            Self::Custom(authorizer) => write!(f, "ask {}", quoted(authorizer)),
+            Self::Audit => f.write_str("log"),
         }
     }
 }

@@ -27,7 +27,9 @@ use agent_envoy_api::envoy::extensions::filters::network::http_connection_manage
 use agent_envoy_api::envoy::extensions::filters::network::rbac::v3::Rbac as TcpFilter;
 use agent_envoy_api::envoy::extensions::filters::network::set_filter_state::v3::Config as Gate;
 use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
-use agent_policy::{AccessPolicies, AccessPolicy, LimitPolicy, PolicyTarget, TokenPolicy};
+use agent_policy::{
+    AuthorizationPolicy, PolicyTarget, RateLimitPolicy, RequestAuthentication, SecurityPolicies,
+};
 use federation_model::data_plane::ServicePortId;
 use federation_model::{Namespace, TrustDomain};
 use prost::Name;
@@ -96,11 +98,11 @@ type Named<'a, T> = (&'a str, &'a str, &'a T);
 struct Applying<'a> {
     /// Clients of Gateways have no identity.
     is_gateway: bool,
-    rules: Vec<Named<'a, AccessPolicy>>,
+    rules: Vec<Named<'a, AuthorizationPolicy>>,
     /// Those of other clusters.
-    shared: Vec<Named<'a, AccessPolicy>>,
-    tokens: Vec<Named<'a, TokenPolicy>>,
-    limits: Vec<Named<'a, LimitPolicy>>,
+    shared: Vec<Named<'a, AuthorizationPolicy>>,
+    tokens: Vec<Named<'a, RequestAuthentication>>,
+    limits: Vec<Named<'a, RateLimitPolicy>>,
 }
 
 /// The namespaces and names of [`Applying`].
@@ -122,7 +124,7 @@ impl Applying<'_> {
 /// The configurations of all filters, for workloads with the same policies. Labels would be no key: those of each Job are new.
 #[derive(Debug, Default)]
 pub(super) struct AccessRules {
-    policies: Arc<AccessPolicies>,
+    policies: Arc<SecurityPolicies>,
     trust_domain: Option<TrustDomain>,
     /// The clusters of authorizers, by the name of the authorizer.
     clusters: BTreeMap<String, String>,
@@ -133,7 +135,7 @@ impl AccessRules {
     /// Uses these policies from now on. `own` is the trust domain of the cluster, and `cluster` finds the one of a service.
     pub(super) fn update(
         &mut self,
-        policies: &Arc<AccessPolicies>,
+        policies: &Arc<SecurityPolicies>,
         own: &TrustDomain,
         cluster: impl Fn(&ServicePortId) -> Option<String>,
     ) {

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use agent_policy::{AccessPolicies, Client, Domain, GatewayTarget, Ingress, PolicyTarget, Routing};
+use agent_policy::{Client, Domain, GatewayTarget, Ingress, PolicyTarget, Routing, SecurityPolicies};
 use federation_model::data_plane::{EgressListener, GatewayConfig, ServicePortId};
 use federation_model::sidecars::{MeshPeer, OutboundTrafficPolicy, SidecarPod, Topology, TopologyHints};
 use federation_model::{Namespace, ServiceId};
@@ -49,7 +49,7 @@ pub struct MeshConfig {
     /// Whether the Gateways are not known yet. Their Envoys keep the last configuration until they are.
     pub are_ingresses_pending: bool,
     /// Who may call the pods.
-    pub access: Arc<AccessPolicies>,
+    pub access: Arc<SecurityPolicies>,
     /// The endpoints of UDP ports, for Gateways.
     pub udp: BTreeMap<ServicePortId, BTreeSet<SocketAddr>>,
 }

@@ -6,7 +6,7 @@ use agent_envoy_api::envoy::config::cluster::v3::{
     CircuitBreakers, Cluster, OutlierDetection, circuit_breakers::Thresholds, cluster as cds,
 };
 use agent_envoy_api::envoy::r#type::v3::Percent;
-use agent_policy::{Balancing, ConnectionLimits, Outliers, TrafficPolicy};
+use agent_policy::{Balancing, ConnectionLimits, TrafficPolicy};
 use cds::{LbConfig, LbPolicy, LeastRequestLbConfig, RoundRobinLbConfig, SlowStartConfig};
 use federation_model::data_plane::AppProtocol;
 
@@ -68,7 +68,7 @@ fn set_limits(limits: &ConnectionLimits, cluster: &mut Cluster) {
 /// Adds responses with errors to what ejects an endpoint. They say nothing about a gateway, because they come from a workload
 /// behind it.
 fn outlier_detection(
-    outliers: &Outliers,
+    outliers: &agent_policy::OutlierDetection,
     behind_gateway: bool,
     default: OutlierDetection,
 ) -> OutlierDetection {

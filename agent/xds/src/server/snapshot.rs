@@ -34,6 +34,18 @@ impl Proxy {
 }
 
 impl XdsServer {
+    /// The resources that an Envoy would get, without its certificate. `None` before the first configuration.
+    pub fn preview(&self, node: NodeInfo) -> Option<Snapshot> {
+        let current = self.config.current()?;
+        let mut credential = Credential::issue(&*self.issuer, &node, &current.config.trust_domain);
+        credential.secrets.clear();
+        let connections = self.connections.monitor(&node.id);
+        Some(self.build_snapshot(
+            &current,
+            &mut Proxy { node, destinations: PodDestinations::default(), credential, connections },
+        ))
+    }
+
     /// Builds the resources of one Envoy. The shared ones are built once per configuration.
     pub(super) fn build_snapshot(&self, current: &PublishedConfig, proxy: &mut Proxy) -> Snapshot {
         let mut snapshot = self.select_resources(current, proxy);
@@ -57,7 +69,7 @@ impl XdsServer {
         let denies = |target, open: &OpenConnection| {
             namespace.is_some_and(|namespace| {
                 local.access.decide(namespace, target, &config.trust_domain, open.call()).verdict
-                    == Verdict::Refused
+                    == Verdict::Denied
             })
         };
         let version = |filters: &ByName| filters.values().map(|filter| &*filter.version).collect::<String>();

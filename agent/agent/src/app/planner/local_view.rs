@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use agent_plan::mesh::{self, EndToEndRollout, MeshObjects, PeerPolicies, Peers};
 use agent_plan::{LocalView, LocalViewBuilder};
-use agent_policy::{AccessPolicies, RootNamespaces};
+use agent_policy::{RootNamespaces, SecurityPolicies};
 use federation_model::{ClusterId, FederationView, TrustDomain, UnixMillis};
 use tokio::sync::watch;
 
@@ -85,7 +85,7 @@ impl Sidecars {
         let next_change_at = self.apply_pods(view, source, now);
         mesh::share_policies(view, &source.objects);
         let shared = self.shared_policies.borrow_and_update().clone().unwrap_or_default();
-        let access = AccessPolicies {
+        let access = SecurityPolicies {
             shared: shared.as_ref().clone(),
             ..mesh::access_policies(&source.objects, &self.root)
         };

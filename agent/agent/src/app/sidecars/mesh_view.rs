@@ -8,7 +8,7 @@ use agent_objects::{ObjectKey, PeerAuthentication, Table};
 use agent_plan::SourceState;
 use agent_plan::ingress::{Ingresses, PlannedGateway};
 use agent_plan::mesh::{self, MeshObjects, PeerPolicies, Peers, RoutingRules};
-use agent_policy::{AccessPolicies, Authorizer, RootNamespaces};
+use agent_policy::{Authorizer, RootNamespaces, SecurityPolicies};
 use agent_xds::MeshConfig;
 use federation_kit::drain::DrainWatcher;
 use federation_model::sidecars::OutboundTrafficPolicy;
@@ -51,7 +51,7 @@ impl MeshView {
             let is_complete = source.loaded && (self.config.borrow().is_some() || has_keys());
             if let Some((objects, shared)) = objects.zip(shared).filter(|_| is_complete) {
                 let ingresses = Arc::clone(&self.ingresses.borrow_and_update());
-                let mut access = AccessPolicies {
+                let mut access = SecurityPolicies {
                     authorizers: Arc::clone(&self.authorizers),
                     token_keys: keys,
                     shared: shared.as_ref().clone(),
@@ -89,7 +89,7 @@ impl MeshView {
         objects: &MeshObjects,
         source: &SourceState,
         ingresses: &Ingresses,
-        access: AccessPolicies,
+        access: SecurityPolicies,
     ) -> MeshConfig {
         let policies = &source.objects.peer_authentications;
         let (last, last_policies, _) = &self.services;

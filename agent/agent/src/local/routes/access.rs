@@ -7,7 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use agent_policy::{AccessPolicies, AccessPolicy, Decision, Domain, Effect, PolicyTarget, Verdict};
+use agent_policy::{
+    AuthorizationPolicy, Decision, Domain, PolicyAction, PolicyTarget, SecurityPolicies, Verdict,
+};
 use federation_model::data_plane::{EgressListener, ServicePortId};
 use federation_model::measurements::{MAX_RULES, RouteRule};
 use federation_model::{ServiceId, SpiffeId, TrustDomain};
@@ -64,7 +66,7 @@ fn decisions(
         let (Decision { verdict, reason }, enforced_by) = decide(target.address);
         let verdict = match verdict {
             Verdict::Allowed => "allowed",
-            Verdict::Refused => "refused",
+            Verdict::Denied => "refused",
             Verdict::Depends => "depends",
         };
         pods.entry((reason, verdict, enforced_by)).or_default().insert(target.address);
@@ -133,7 +135,7 @@ pub(super) fn reported(current: &Current) -> BTreeMap<ServiceId, Vec<RouteRule>>
 }
 
 fn rules_of(
-    access: &AccessPolicies,
+    access: &SecurityPolicies,
     service: &ServiceId,
     labels: &BTreeMap<String, String>,
 ) -> Vec<RouteRule> {
@@ -141,7 +143,7 @@ fn rules_of(
     let policies =
         [&access.rules, &access.shared].map(|rules| access.of(rules, &service.namespace, workload));
     let policies = policies.into_iter().flatten().flatten();
-    let of_policy = |(namespace, name, policy): (&str, &str, &AccessPolicy)| {
+    let of_policy = |(namespace, name, policy): (&str, &str, &AuthorizationPolicy)| {
         let source = format!("AuthorizationPolicy {namespace}/{name}");
         let dry_run = if policy.is_dry_run { " (dry run)" } else { "" };
         let rule = |clients: &str, conditions: &str, action: String| RouteRule {
@@ -150,13 +152,13 @@ fn rules_of(
             conditions: cut(conditions),
             action,
         };
-        if policy.rules.is_empty() && policy.effect == Effect::Allow {
+        if policy.rules.is_empty() && policy.action == PolicyAction::Allow {
             return vec![rule("no client", "no request", format!("allow{dry_run}"))];
         }
         let rules = policy.rules.iter();
         rules
             .map(|one| {
-                rule(&one.describe_clients(), &one.describe_requests(), format!("{}{dry_run}", policy.effect))
+                rule(&one.describe_clients(), &one.describe_requests(), format!("{}{dry_run}", policy.action))
             })
             .collect()
     };

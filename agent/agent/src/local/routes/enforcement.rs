@@ -54,7 +54,7 @@ pub(super) fn decide(
     }
     let remote = client.filter(|client| client.trust_domain() != own);
     if let Some(reason) = remote.and_then(|client| denied_by_gateway(config, id, client)) {
-        return (decision(Verdict::Refused, &reason), Some("gateway"));
+        return (decision(Verdict::Denied, &reason), Some("gateway"));
     }
     let Some(pod) = mesh.pods.get(&endpoint.ip()) else {
         return match remote {
@@ -69,9 +69,9 @@ pub(super) fn decide(
     let is_terminated = remote.is_some() && config.ingress.get(id).is_some_and(|route| !route.end_to_end);
     let call = call(client.filter(|_| !is_terminated), app == AppProtocol::Tcp);
     let decision = match pod.id.namespace().and_then(|name| name.parse().ok()) {
-        None => decision(Verdict::Refused, "unknown pod"),
+        None => decision(Verdict::Denied, "unknown pod"),
         Some(_) if call.is_plaintext(own) && pod.required.contains(port.get()) => {
-            decision(Verdict::Refused, "a PeerAuthentication requires mTLS")
+            decision(Verdict::Denied, "a PeerAuthentication requires mTLS")
         }
         Some(namespace) => mesh.access.decide(&namespace, PolicyTarget::Pod(Some(&pod.labels)), own, call),
     };

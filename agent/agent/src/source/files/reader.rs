@@ -17,7 +17,7 @@ use crate::source::{Problem, Reason, Severity, SourceState};
 use agent_manifests::limits::MAX_FILE_BYTES;
 use agent_manifests::merge::merge;
 use agent_manifests::object::{Contents, Found};
-use agent_manifests::yaml::{self, Mistake};
+use agent_manifests::yaml::{self, Diagnostic};
 use federation_kit::exit::chain;
 
 /// The directory as of the last scan.
@@ -77,7 +77,7 @@ impl Reader {
         let mut problems = Vec::new();
         let mut of_directory = |severity, reason, message: String| {
             let file = self.directory.display().to_string();
-            problems.push(Mistake::whole(reason, message).into_problem(severity, &file));
+            problems.push(Diagnostic::whole(reason, message).into_problem(severity, &file));
         };
         // Files that were there before the watch have no events: a new directory is read as it is.
         let fresh = self.watcher.renew().unwrap_or_else(|why| {
@@ -206,7 +206,7 @@ impl Reader {
 
 impl File {
     fn fail(&mut self, reason: Reason, message: String, label: &str) {
-        self.problems = vec![Mistake::whole(reason, message).into_problem(Severity::Error, label)];
+        self.problems = vec![Diagnostic::whole(reason, message).into_problem(Severity::Error, label)];
     }
 
     /// Whether `path` is a link to another file than before, or was a broken link. The files of a ConfigMap are

@@ -5,7 +5,7 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use agent_plan::mesh::access_policies;
-use agent_policy::AccessPolicies;
+use agent_policy::SecurityPolicies;
 use serde_json::{Value, json};
 
 use crate::support::ingress::{Gateway, hosts, to};
@@ -19,7 +19,7 @@ pub(super) struct Edge {
     pub(super) gateway: Gateway,
     port: NonZeroU16,
     /// What no document contains.
-    pub(super) others: AccessPolicies,
+    pub(super) others: SecurityPolicies,
 }
 
 impl Edge {
@@ -28,7 +28,7 @@ impl Edge {
         gateway.config.gateway_targets =
             [("demo/gateway".to_owned(), agent_policy::GatewayTarget::new("edge", [].into()))].into();
         gateway.apply_http(port, hosts(&[(HOST, to(&[("web", 1)]))])).await;
-        Self { gateway, port, others: AccessPolicies::default() }
+        Self { gateway, port, others: SecurityPolicies::default() }
     }
 
     /// Applies these documents for the Gateway.
@@ -44,7 +44,7 @@ impl Edge {
             document
         };
         let documents: Vec<Value> = documents.iter().enumerate().map(document).collect();
-        self.gateway.config.access = Arc::new(AccessPolicies {
+        self.gateway.config.access = Arc::new(SecurityPolicies {
             authorizers: Arc::clone(&self.others.authorizers),
             ..access_policies(&objects(&documents), &"mesh".parse().unwrap())
         });

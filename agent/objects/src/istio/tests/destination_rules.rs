@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use agent_policy::{Balancing, ConnectionLimits, DestinationRule, HashKey, Outliers, TlsMode, TrafficPolicy};
+use agent_policy::{
+    Balancing, ConnectionLimits, DestinationRule, HashKey, OutlierDetection, TlsMode, TrafficPolicy,
+};
 use serde_json::{Value, json};
 
 use super::decode;
@@ -60,7 +62,7 @@ fn limits_of_zero_are_no_limits() {
 
 #[test]
 fn outlier_detection_is_translated() {
-    let none = Outliers {
+    let none = OutlierDetection {
         server_errors: None,
         gateway_errors: None,
         interval: None,
@@ -72,7 +74,7 @@ fn outlier_detection_is_translated() {
         (json!({}), none.clone()),
         (
             json!({ "consecutive5xxErrors": 7, "interval": "5m", "baseEjectionTime": "15m" }),
-            Outliers {
+            OutlierDetection {
                 server_errors: Some(7),
                 interval: Some(Duration::from_secs(300)),
                 ejection_time: Some(Duration::from_secs(900)),
@@ -81,7 +83,7 @@ fn outlier_detection_is_translated() {
         ),
         (
             json!({ "consecutiveErrors": 7, "maxEjectionPercent": 100, "minHealthPercent": 0 }),
-            Outliers {
+            OutlierDetection {
                 server_errors: Some(0),
                 gateway_errors: Some(7),
                 max_ejected_percent: Some(100),

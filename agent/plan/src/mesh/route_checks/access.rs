@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use agent_objects::{FieldPath, Kind, LocalObjects, ObjectKey};
 use agent_policy::{
-    AccessPolicy, AccessRule, Attribute, ClientIdentity, Condition, Effect, Glob, PolicyTarget,
-    RootNamespaces, Selection, TokenPolicy,
+    Attribute, AuthorizationPolicy, AuthorizationRule, ClientIdentity, Condition, Glob, PolicyAction,
+    PolicyTarget, RequestAuthentication, RootNamespaces, Selection,
 };
 use federation_model::data_plane::AppProtocol;
 use k8s_openapi::api::core::v1::Service;
@@ -22,12 +22,12 @@ pub(super) struct AccessDocuments<'a> {
     pub(super) root: &'a RootNamespaces,
 }
 
-fn conditions(rule: &AccessRule) -> impl Iterator<Item = &Condition> {
+fn conditions(rule: &AuthorizationRule) -> impl Iterator<Item = &Condition> {
     rule.from.iter().chain(&rule.to).flatten().chain(&rule.when)
 }
 
 /// Whether every call that matches `narrow` also matches `wide`.
-fn covers(wide: &AccessRule, narrow: &AccessRule) -> bool {
+fn covers(wide: &AuthorizationRule, narrow: &AuthorizationRule) -> bool {
     let has_entries = |wide: &[Vec<Condition>], narrow: &[Vec<Condition>]| {
         wide.is_empty() || (!narrow.is_empty() && narrow.iter().all(|entry| wide.contains(entry)))
     };
@@ -57,7 +57,7 @@ impl AccessDocuments<'_> {
 }
 
 impl Checker<'_> {
-    pub(super) fn access_policy(&mut self, policy: &AccessPolicy, documents: &AccessDocuments<'_>) {
+    pub(super) fn access_policy(&mut self, policy: &AuthorizationPolicy, documents: &AccessDocuments<'_>) {
         let Selection::Pods(selector) = &policy.selection else { return };
         self.selection(selector, documents);
         for (index, rule) in policy.rules.iter().enumerate() {
@@ -87,7 +87,7 @@ impl Checker<'_> {
     }
 
     /// Clients that do not exist.
-    fn clients(&mut self, field: &FieldPath, rule: &AccessRule) {
+    fn clients(&mut self, field: &FieldPath, rule: &AuthorizationRule) {
         let identities = conditions(rule).filter_map(|condition| match &condition.attribute {
             Attribute::Identity(identities) => Some(identities),
             _ => None,
@@ -132,14 +132,14 @@ impl Checker<'_> {
     fn plain_text(
         &mut self,
         field: &FieldPath,
-        rule: &AccessRule,
-        policy: &AccessPolicy,
+        rule: &AuthorizationRule,
+        policy: &AuthorizationPolicy,
         selector: &BTreeMap<String, String>,
         documents: &AccessDocuments<'_>,
     ) {
         let has_identity = conditions(rule)
             .any(|condition| !condition.is_negated && matches!(condition.attribute, Attribute::Identity(_)));
-        if policy.effect == Effect::Deny
+        if policy.action == PolicyAction::Deny
             && has_identity
             && !documents.is_strict(&self.key.namespace, selector)
         {
@@ -153,8 +153,8 @@ impl Checker<'_> {
     fn protocol(
         &mut self,
         field: &FieldPath,
-        rule: &AccessRule,
-        policy: &AccessPolicy,
+        rule: &AuthorizationRule,
+        policy: &AuthorizationPolicy,
         selector: &BTreeMap<String, String>,
         documents: &AccessDocuments<'_>,
     ) {
@@ -171,8 +171,8 @@ impl Checker<'_> {
             is_selected.then(|| format!("port {} of Service {id} is TCP", port.0))
         });
         if let Some(port) = is_tcp {
-            let effect = match policy.effect {
-                Effect::Allow => "allows nothing there",
+            let effect = match policy.action {
+                PolicyAction::Allow => "allows nothing there",
                 _ => "ignores these conditions there, and refuses more",
             };
             let message = format!(
@@ -186,16 +186,16 @@ impl Checker<'_> {
     fn contradiction(
         &mut self,
         field: &FieldPath,
-        rule: &AccessRule,
-        policy: &AccessPolicy,
+        rule: &AuthorizationRule,
+        policy: &AuthorizationPolicy,
         selector: &BTreeMap<String, String>,
         documents: &AccessDocuments<'_>,
     ) {
-        if policy.effect != Effect::Allow || policy.is_dry_run {
+        if policy.action != PolicyAction::Allow || policy.is_dry_run {
             return;
         }
         let refused = documents.objects.access_policies.iter().find(|(key, other)| {
-            other.effect == Effect::Deny
+            other.action == PolicyAction::Deny
                 && !other.is_dry_run
                 && documents.applies(key, &other.selection, &self.key.namespace, selector)
                 && other.rules.iter().any(|other| covers(other, rule))
@@ -206,8 +206,8 @@ impl Checker<'_> {
         }
     }
 
-    pub(super) fn token_policy(&mut self, policy: &TokenPolicy, documents: &AccessDocuments<'_>) {
-        let requires_token = |policy: &AccessPolicy| {
+    pub(super) fn token_policy(&mut self, policy: &RequestAuthentication, documents: &AccessDocuments<'_>) {
+        let requires_token = |policy: &AuthorizationPolicy| {
             let is_about_tokens = |condition: &Condition| {
                 matches!(condition.attribute, Attribute::TokenSubject(_) | Attribute::Claim(..))
             };
@@ -233,13 +233,13 @@ impl Checker<'_> {
         let Some(labels) = service.spec.as_ref().and_then(|spec| spec.selector.as_ref()) else { return };
         let enforced = || {
             documents.objects.access_policies.iter().filter(|(_, policy)| {
-                policy.effect != Effect::Log
+                policy.action != PolicyAction::Audit
                     && !policy.is_dry_run
                     && matches!(policy.selection, Selection::Pods(_))
             })
         };
         let has_others = enforced().any(|(key, _)| key.namespace == self.key.namespace);
-        let could_apply = |(key, policy): (&ObjectKey, &std::sync::Arc<AccessPolicy>)| {
+        let could_apply = |(key, policy): (&ObjectKey, &std::sync::Arc<AuthorizationPolicy>)| {
             let Selection::Pods(selector) = &policy.selection else { return false };
             let in_scope = key.namespace == self.key.namespace || documents.root.contains(&key.namespace);
             in_scope && selector.iter().all(|(key, value)| labels.get(key).is_none_or(|own| own == value))
@@ -260,10 +260,10 @@ pub(super) fn check(
 ) {
     let objects = documents.objects;
     for (key, policy) in &objects.access_policies {
-        check(&AccessPolicy::RESOURCE, key, &|checker| checker.access_policy(policy, documents));
+        check(&AuthorizationPolicy::RESOURCE, key, &|checker| checker.access_policy(policy, documents));
     }
     for (key, policy) in &objects.token_policies {
-        check(&TokenPolicy::RESOURCE, key, &|checker| checker.token_policy(policy, documents));
+        check(&RequestAuthentication::RESOURCE, key, &|checker| checker.token_policy(policy, documents));
     }
     let namespaces: BTreeSet<&str> = objects.access_policies.keys().map(|key| &*key.namespace).collect();
     for (id, service) in objects.services.iter().filter(|(id, _)| namespaces.contains(id.namespace.as_str()))

@@ -2,7 +2,8 @@
 
 use agent_objects::{FieldPath, Kind, LocalObjects, ObjectKey, PeerAuthentication, Resource};
 use agent_policy::{
-    AccessPolicy, GatewayTarget, PolicyTarget, RootNamespaces, Selection, TokenPolicy, gateway_labels,
+    AuthorizationPolicy, GatewayTarget, PolicyTarget, RequestAuthentication, RootNamespaces, Selection,
+    gateway_labels,
 };
 
 use super::RouteFinding;
@@ -15,10 +16,14 @@ pub(super) fn check(objects: &LocalObjects, root: &RootNamespaces) -> Vec<RouteF
     let mesh_wide = Selection::Pods([].into());
     let peers = objects.peer_authentications.iter().filter(|(_, policy)| policy.selector.is_empty());
     let peers = peers.map(|(key, _)| (&PeerAuthentication::RESOURCE, key, &mesh_wide));
-    let access =
-        objects.access_policies.iter().map(|(key, policy)| (&AccessPolicy::RESOURCE, key, &policy.selection));
-    let tokens =
-        objects.token_policies.iter().map(|(key, policy)| (&TokenPolicy::RESOURCE, key, &policy.selection));
+    let access = objects
+        .access_policies
+        .iter()
+        .map(|(key, policy)| (&AuthorizationPolicy::RESOURCE, key, &policy.selection));
+    let tokens = objects
+        .token_policies
+        .iter()
+        .map(|(key, policy)| (&RequestAuthentication::RESOURCE, key, &policy.selection));
     let finding = |(kind, key, selection): (&'static Resource, &ObjectKey, &Selection)| {
         let message = match selection {
 Selection::Pods(_) if *key.namespace == *ISTIO_ROOT => {

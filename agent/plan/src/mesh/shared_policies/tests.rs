@@ -1,6 +1,6 @@
 use std::num::NonZeroU16;
 
-use agent_policy::{AccessPolicies, Call, PolicyTarget, Sent, Verdict};
+use agent_policy::{Call, PolicyTarget, SecurityPolicies, Sent, Verdict};
 use federation_model::{Item, SpiffeId, testing};
 
 use super::*;
@@ -52,7 +52,7 @@ fn decide(in_east: &[Value], in_west: &[Value]) -> [bool; 2] {
         view.upsert(Item::Cluster(Cluster { trust_domain, ..testing::cluster(cluster) }));
     }
     view.upsert(Item::Export(Arc::clone(&local.exports[&id].export)));
-    let policies = AccessPolicies {
+    let policies = SecurityPolicies {
         shared: shared_policies(&view, &"west".parse().unwrap(), &west),
         ..crate::mesh::access_policies(&west, &"isthmus-system".parse().unwrap())
     };

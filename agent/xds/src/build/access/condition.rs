@@ -5,7 +5,7 @@ use agent_envoy_api::envoy::config::rbac::v3 as rbac;
 use agent_envoy_api::envoy::config::route::v3::{HeaderMatcher, header_matcher::HeaderMatchSpecifier};
 use agent_envoy_api::envoy::r#type::matcher::v3::{PathMatcher, StringMatcher, path_matcher};
 use agent_policy::{
-    AMBIGUOUS_PATH, AccessRule, Attribute, Condition, Glob, IpRange, glob_regex, path_condition,
+    AMBIGUOUS_PATH, Attribute, AuthorizationRule, Condition, Glob, IpRange, glob_regex, path_condition,
 };
 use federation_model::TrustDomain;
 use rbac::permission::Rule;
@@ -44,7 +44,7 @@ enum Part {
 
 impl Translator<'_> {
     /// `None` if the rule matches nothing.
-    pub(super) fn rule(self, rule: &AccessRule) -> Option<rbac::Policy> {
+    pub(super) fn rule(self, rule: &AuthorizationRule) -> Option<rbac::Policy> {
         let (clients, requests) = split(self.all_of(&rule.when)?);
         let from = self.entries(&rule.from)?.into_iter().map(|parts| all_clients(split(parts).0));
         let to = self.entries(&rule.to)?.into_iter().map(|parts| all_requests(split(parts).1));

@@ -9,7 +9,7 @@ use agent_envoy_api::envoy::extensions::filters::http::local_ratelimit::v3::Loca
 use agent_envoy_api::envoy::extensions::filters::http::ratelimit::v3::RateLimit;
 use agent_envoy_api::envoy::extensions::filters::http::rbac::v3::Rbac as HttpFilter;
 use agent_envoy_api::envoy::extensions::filters::network::rbac::v3::Rbac as TcpFilter;
-use agent_policy::{AccessPolicies, AccessPolicy, Effect};
+use agent_policy::{AuthorizationPolicy, PolicyAction, SecurityPolicies};
 use federation_model::TrustDomain;
 use rbac::rbac::Action;
 
@@ -80,15 +80,15 @@ impl Filters {
     /// `clusters` are those of the authorizers, and `own` is the trust domain of the cluster.
     pub(super) fn new(
         applying: &Applying<'_>,
-        policies: &AccessPolicies,
+        policies: &SecurityPolicies,
         clusters: &BTreeMap<String, String>,
         own: &TrustDomain,
     ) -> Self {
         let all = [applying.rules.as_slice(), &applying.shared].concat();
-        let build_of = |policies: &[Named<'_, AccessPolicy>],
+        let build_of = |policies: &[Named<'_, AuthorizationPolicy>],
                         action,
                         protocol,
-                        is_relevant: &dyn Fn(&AccessPolicy) -> bool| {
+                        is_relevant: &dyn Fn(&AuthorizationPolicy) -> bool| {
             let relevant: Vec<_> =
                 policies.iter().filter(|(.., policy)| is_relevant(policy)).copied().collect();
             let translator = Translator {
@@ -99,37 +99,42 @@ impl Filters {
             };
             (!relevant.is_empty()).then(|| rbac(&relevant, action, translator))
         };
-        let build = |action, protocol, is_relevant: &dyn Fn(&AccessPolicy) -> bool| {
+        let build = |action, protocol, is_relevant: &dyn Fn(&AuthorizationPolicy) -> bool| {
             build_of(&all, action, protocol, is_relevant)
         };
-        let enforced =
-            |effect: Effect| move |policy: &AccessPolicy| policy.effect == effect && !policy.is_dry_run;
-        let dry_run =
-            |effect: Effect| move |policy: &AccessPolicy| policy.effect == effect && policy.is_dry_run;
+        let enforced = |effect: PolicyAction| {
+            move |policy: &AuthorizationPolicy| policy.action == effect && !policy.is_dry_run
+        };
+        let dry_run = |effect: PolicyAction| {
+            move |policy: &AuthorizationPolicy| policy.action == effect && policy.is_dry_run
+        };
         // Envoy asks one service.
-        let authorizer = applying.rules.iter().find_map(|(.., policy)| match &policy.effect {
-            Effect::Ask(name) if !policy.is_dry_run => Some((name, policies.authorizers.get(name)?)),
+        let authorizer = applying.rules.iter().find_map(|(.., policy)| match &policy.action {
+            PolicyAction::Custom(name) if !policy.is_dry_run => Some((name, policies.authorizers.get(name)?)),
             _ => None,
         });
-        let is_asked = |policy: &AccessPolicy| match &policy.effect {
-            Effect::Ask(name) => !policy.is_dry_run && authorizer.is_some_and(|(asked, _)| asked == name),
+        let is_asked = |policy: &AuthorizationPolicy| match &policy.action {
+            PolicyAction::Custom(name) => {
+                !policy.is_dry_run && authorizer.is_some_and(|(asked, _)| asked == name)
+            }
             _ => false,
         };
         // No authorizer could allow such a request.
-        let is_undecided = |policy: &AccessPolicy| {
-            matches!(policy.effect, Effect::Ask(_)) && !policy.is_dry_run && !is_asked(policy)
+        let is_undecided = |policy: &AuthorizationPolicy| {
+            matches!(policy.action, PolicyAction::Custom(_)) && !policy.is_dry_run && !is_asked(policy)
         };
-        let is_refused = |policy: &AccessPolicy| enforced(Effect::Deny)(policy) || is_undecided(policy);
-        let is_refused_on_tcp = |policy: &AccessPolicy| is_refused(policy) || is_asked(policy);
+        let is_refused =
+            |policy: &AuthorizationPolicy| enforced(PolicyAction::Deny)(policy) || is_undecided(policy);
+        let is_refused_on_tcp = |policy: &AuthorizationPolicy| is_refused(policy) || is_asked(policy);
 
         let (http, tcp) = (Protocol::Http, Protocol::Tcp);
-        let log = |protocol| build(Action::Log, protocol, &enforced(Effect::Log));
+        let log = |protocol| build(Action::Log, protocol, &enforced(PolicyAction::Audit));
         let refused = deny_evasions(build(Action::Deny, http, &is_refused), applying);
-        let deny = |protocol| build(Action::Deny, protocol, &dry_run(Effect::Deny));
-        let allow = |policies: &[Named<'_, AccessPolicy>]| {
+        let deny = |protocol| build(Action::Deny, protocol, &dry_run(PolicyAction::Deny));
+        let allow = |policies: &[Named<'_, AuthorizationPolicy>]| {
             let of = |protocol| {
-                let shadow = build_of(policies, Action::Allow, protocol, &dry_run(Effect::Allow));
-                [build_of(policies, Action::Allow, protocol, &enforced(Effect::Allow)), shadow]
+                let shadow = build_of(policies, Action::Allow, protocol, &dry_run(PolicyAction::Allow));
+                [build_of(policies, Action::Allow, protocol, &enforced(PolicyAction::Allow)), shadow]
             };
             Rules::new(of(http), of(tcp), DRY_RUN)
         };
@@ -155,7 +160,11 @@ impl Filters {
 }
 
 /// Each rule, with a name in the format of Istio, which Envoy logs.
-fn rbac(policies: &[Named<'_, AccessPolicy>], action: Action, translator: Translator<'_>) -> rbac::Rbac {
+fn rbac(
+    policies: &[Named<'_, AuthorizationPolicy>],
+    action: Action,
+    translator: Translator<'_>,
+) -> rbac::Rbac {
     let policies = policies.iter().flat_map(|(namespace, name, policy)| {
         let rules = policy.rules.iter().enumerate();
         rules.filter_map(move |(index, rule)| {
@@ -169,8 +178,8 @@ fn rbac(policies: &[Named<'_, AccessPolicy>], action: Action, translator: Transl
 /// Also denies requests that could get around the policies.
 fn deny_evasions(rules: Option<rbac::Rbac>, applying: &Applying<'_>) -> Option<rbac::Rbac> {
     let policies = applying.rules.iter().chain(&applying.shared).map(|(.., policy)| *policy);
-    let mut enforced = policies.filter(|policy| !policy.is_dry_run && policy.effect != Effect::Log);
-    if !enforced.clone().any(AccessPolicy::is_about_requests)
+    let mut enforced = policies.filter(|policy| !policy.is_dry_run && policy.action != PolicyAction::Audit);
+    if !enforced.clone().any(AuthorizationPolicy::is_about_requests)
         && applying.tokens.is_empty()
         && applying.limits.is_empty()
     {
@@ -179,7 +188,7 @@ fn deny_evasions(rules: Option<rbac::Rbac>, applying: &Applying<'_>) -> Option<r
     let mut rules =
         rules.unwrap_or_else(|| rbac::Rbac { action: Action::Deny.into(), ..rbac::Rbac::default() });
     rules.policies.insert("tunnel".to_owned(), tunnel());
-    if enforced.any(AccessPolicy::has_paths) {
+    if enforced.any(AuthorizationPolicy::has_paths) {
         rules.policies.insert("ambiguous path".to_owned(), ambiguous_path());
     }
     Some(rules)

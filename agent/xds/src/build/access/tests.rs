@@ -1,12 +1,13 @@
 //! Rules of filters. `agent/agent/tests/it/access.rs` sends requests through them.
 
-use agent_policy::{AccessRule, Attribute, ClientIdentity, Condition, Glob};
+use agent_policy::{Attribute, AuthorizationRule, ClientIdentity, Condition, Glob};
 
 use super::condition::{Protocol, Translator};
 
 fn rule(grants: bool, protocol: Protocol, attribute: Attribute, is_negated: bool) -> Option<String> {
     let own = "east.lab".parse().unwrap();
-    let rule = AccessRule { when: vec![Condition { attribute, is_negated }], ..AccessRule::default() };
+    let rule =
+        AuthorizationRule { when: vec![Condition { attribute, is_negated }], ..AuthorizationRule::default() };
     Some(format!("{:?}", Translator { own: &own, grants, protocol, is_sidecar: false }.rule(&rule)?))
 }
 

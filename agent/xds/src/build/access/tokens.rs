@@ -10,7 +10,7 @@ use agent_envoy_api::envoy::r#type::matcher::v3::{
     ListMatcher, MetadataMatcher, OrMatcher, StringMatcher, ValueMatcher, list_matcher, metadata_matcher,
     value_matcher,
 };
-use agent_policy::{Glob, TokenIssuer, TokenPolicy};
+use agent_policy::{Glob, RequestAuthentication, TokenIssuer};
 use jwt::{jwt_provider, jwt_requirement, requirement_rule};
 use rbac::principal::{Identifier, Set};
 use serde_json::{Value, json};
@@ -27,7 +27,7 @@ const SPACE_DELIMITED: [&str; 2] = ["scope", "permission"];
 
 /// The tokens that a workload accepts. Requests without a token are allowed, and those with an invalid one are not.
 pub(super) fn filter(
-    policies: &[(&str, &str, &TokenPolicy)],
+    policies: &[(&str, &str, &RequestAuthentication)],
     keys: &BTreeMap<String, Arc<str>>,
 ) -> jwt::JwtAuthentication {
     let providers = policies.iter().flat_map(|(namespace, name, policy)| {
