@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{Value, json};
+use k8s_openapi::api::core::v1::{self, Container, ResourceRequirements, SecurityContext, Volume};
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
 use crate::options::{PodOptions, amount};
-use crate::probes::Probe;
+use crate::probes::{Probe, http_get};
 use crate::{PROXY_USER, Settings, bootstrap, capture};
 
 /// The name of the container with Envoy.
@@ -17,79 +18,100 @@ const VOLUME: &str = "isthmus-identity";
 const CONCURRENCY: &str = "2";
 
 /// Redirects the connections of the pod, and exits.
-pub(crate) fn capture(image: &str, options: &PodOptions) -> Value {
-    json!({
-        "name": CAPTURE,
-        "image": image,
-        "command": ["nft"],
-        "args": [capture::rules(options)],
-        "resources": { "requests": { "cpu": "10m", "memory": "16Mi" }, "limits": { "cpu": "1", "memory": "64Mi" } },
-        "securityContext": {
-            "runAsUser": 0,
-            "runAsGroup": 0,
-            "runAsNonRoot": false,
-            "readOnlyRootFilesystem": true,
-            "allowPrivilegeEscalation": false,
-            "capabilities": { "drop": ["ALL"], "add": ["NET_ADMIN"] },
-            "seccompProfile": { "type": "RuntimeDefault" },
-        },
-    })
+pub(crate) fn capture(image: &str, options: &PodOptions) -> Container {
+    Container {
+        name: CAPTURE.into(),
+        image: Some(image.into()),
+        command: Some(vec!["nft".into()]),
+        args: Some(vec![capture::rules(options)]),
+        resources: Some(resources([("cpu", "10m", "1"), ("memory", "16Mi", "64Mi")], &PodOptions::default())),
+        security_context: Some(security_context(0, Some("NET_ADMIN"))),
+        ..Default::default()
+    }
 }
 
 /// Envoy as a sidecar, or for a Gateway. A sidecar starts before all other containers, and stops after them (`restartPolicy: Always`).
-pub(crate) fn proxy(settings: &Settings, options: &PodOptions, probes: &[Probe], is_gateway: bool) -> Value {
-    let field =
-        |name: &str, path: &str| json!({ "name": name, "valueFrom": { "fieldRef": { "fieldPath": path } } });
-    let probe = |port: u16, period: u32, failures: u32| {
-        json!({
-            "httpGet": { "path": "/ready", "port": port },
-            "periodSeconds": period,
-            "timeoutSeconds": 3,
-            "failureThreshold": failures,
-        })
+pub(crate) fn proxy(
+    settings: &Settings,
+    options: &PodOptions,
+    probes: &[Probe],
+    is_gateway: bool,
+) -> Container {
+    let field = |name: &str, path: &str| {
+        let field_ref = Some(v1::ObjectFieldSelector { field_path: path.into(), api_version: None });
+        let value_from = Some(v1::EnvVarSource { field_ref, ..Default::default() });
+        v1::EnvVar { name: name.into(), value: None, value_from }
+    };
+    let probe = |port, period, failures| v1::Probe {
+        http_get: Some(http_get("/ready", port)),
+        period_seconds: Some(period),
+        timeout_seconds: Some(3),
+        failure_threshold: Some(failures),
+        ..Default::default()
     };
     let started_port = if is_gateway { bootstrap::READY_PORT } else { capture::STARTED_PORT };
-    json!({
-        "name": PROXY,
-        "image": settings.proxy_image,
-        "restartPolicy": "Always",
-        "command": ["envoy"],
-        "args": [
-            "--config-yaml", bootstrap::render(settings, probes, is_gateway),
-            "--concurrency", CONCURRENCY,
-            "--disable-hot-restart",
-            // Only for connections that must end, such as those of revoked identities. The default is 10 minutes.
-            "--drain-time-s", "5",
-            "--log-level", "warning",
-            // It warns about stable parts of the API that are marked as unfinished.
-            "--component-log-level", "misc:error",
-        ],
-        "env": [field("POD_NAME", "metadata.name"), field("POD_IP", "status.podIP"), field("POD_IPS", "status.podIPs")],
-        "ports": [{ "name": "isthmus-metrics", "containerPort": bootstrap::METRICS_PORT }],
+    let args: [&[&str]; _] = [
+        &["--config-yaml", &bootstrap::render(settings, probes, is_gateway)],
+        &["--concurrency", CONCURRENCY],
+        &["--disable-hot-restart"],
+        // Only for connections that must end, such as those of revoked identities. The default is 10 minutes.
+        &["--drain-time-s", "5"],
+        &["--log-level", "warning"],
+        // It warns about stable parts of the API that are marked as unfinished.
+        &["--component-log-level", "misc:error"],
+    ];
+    Container {
+        name: PROXY.into(),
+        image: Some(settings.proxy_image.clone()),
+        restart_policy: (!is_gateway).then(|| "Always".into()),
+        command: Some(vec!["envoy".into()]),
+        args: Some(args.concat().into_iter().map(String::from).collect()),
+        env: Some(vec![
+            field("POD_NAME", "metadata.name"),
+            field("POD_IP", "status.podIP"),
+            field("POD_IPS", "status.podIPs"),
+        ]),
+        ports: Some(vec![v1::ContainerPort {
+            name: Some("isthmus-metrics".into()),
+            container_port: bootstrap::METRICS_PORT.into(),
+            ..Default::default()
+        }]),
         // The other containers start when Envoy has its first configuration, and connections are redirected.
-        "startupProbe": probe(started_port, 1, 600),
+        startup_probe: Some(probe(started_port, 1, 600)),
         // A hung Envoy takes its pod out of the Services, and is restarted after a minute.
-        "readinessProbe": probe(bootstrap::READY_PORT, 2, 4),
-        "livenessProbe": probe(bootstrap::READY_PORT, 10, 6),
-        "resources": resources(options),
-        "securityContext": {
-            "runAsUser": PROXY_USER,
-            "runAsGroup": PROXY_USER,
-            "runAsNonRoot": true,
-            "readOnlyRootFilesystem": true,
-            "allowPrivilegeEscalation": false,
-            "capabilities": { "drop": ["ALL"] },
-            "seccompProfile": { "type": "RuntimeDefault" },
-        },
-        "volumeMounts": [{ "name": VOLUME, "mountPath": bootstrap::DIRECTORY, "readOnly": true }],
-    })
+        readiness_probe: Some(probe(bootstrap::READY_PORT, 2, 4)),
+        liveness_probe: Some(probe(bootstrap::READY_PORT, 10, 6)),
+        resources: Some(resources([("cpu", "10m", "2"), ("memory", "48Mi", "512Mi")], options)),
+        security_context: Some(security_context(PROXY_USER, None)),
+        volume_mounts: Some(vec![v1::VolumeMount {
+            name: VOLUME.into(),
+            mount_path: bootstrap::DIRECTORY.into(),
+            read_only: Some(true),
+            ..Default::default()
+        }]),
+        ..Default::default()
+    }
 }
 
-/// The defaults, and what the pod overrides. All are set, because the quota of a namespace can require it. A default gives way
-/// if the request would be larger than the limit, which Kubernetes rejects.
-fn resources(options: &PodOptions) -> Value {
+fn security_context(user: u32, capability: Option<&str>) -> SecurityContext {
+    let add = capability.map(|name| vec![name.into()]);
+    SecurityContext {
+        run_as_user: Some(user.into()),
+        run_as_group: Some(user.into()),
+        run_as_non_root: Some(user != 0),
+        read_only_root_filesystem: Some(true),
+        allow_privilege_escalation: Some(false),
+        capabilities: Some(v1::Capabilities { drop: Some(vec!["ALL".into()]), add }),
+        seccomp_profile: Some(v1::SeccompProfile { type_: "RuntimeDefault".into(), ..Default::default() }),
+        ..Default::default()
+    }
+}
+
+/// The defaults (name, request, limit), and what the pod overrides. All are set, because the quota of a namespace can
+/// require it. A default gives way if the request would be larger than the limit, which Kubernetes rejects.
+fn resources(defaults: [(&str, &str, &str); 2], options: &PodOptions) -> ResourceRequirements {
     let (mut requests, mut limits) = (BTreeMap::new(), BTreeMap::new());
-    for (name, default_request, default_limit) in [("cpu", "10m", "2"), ("memory", "48Mi", "512Mi")] {
+    for (name, default_request, default_limit) in defaults {
         let (request, limit) = (options.requests.get(name), options.limits.get(name));
         let (request, limit) = (request.map(String::as_str), limit.map(String::as_str));
         let exceeds = |request, limit| amount(request) > amount(limit);
@@ -97,21 +119,25 @@ fn resources(options: &PodOptions) -> Value {
             limit.filter(|limit| exceeds(default_request, limit)).unwrap_or(default_request);
         let default_limit =
             request.filter(|request| exceeds(request, default_limit)).unwrap_or(default_limit);
-        requests.insert(name, request.unwrap_or(default_request));
-        limits.insert(name, limit.unwrap_or(default_limit));
+        requests.insert(name.into(), Quantity(request.unwrap_or(default_request).into()));
+        limits.insert(name.into(), Quantity(limit.unwrap_or(default_limit).into()));
     }
-    json!({ "requests": requests, "limits": limits })
+    ResourceRequirements { requests: Some(requests), limits: Some(limits), claims: None }
 }
 
 /// The token that proves the pod's service account, and the CA certificates for the agent.
-pub(crate) fn volume(settings: &Settings) -> Value {
-    let token = json!({ "path": "token", "audience": "isthmus-agent", "expirationSeconds": 3600 });
-    json!({
-        "name": VOLUME,
-        // Readable by Envoy, which does not run as the pod's user.
-        "projected": { "defaultMode": 0o444, "sources": [
-            { "serviceAccountToken": token },
-            { "configMap": { "name": settings.ca_config_map } },
-        ] },
-    })
+pub(crate) fn volume(settings: &Settings) -> Volume {
+    let token = v1::ServiceAccountTokenProjection {
+        path: "token".into(),
+        audience: Some("isthmus-agent".into()),
+        expiration_seconds: Some(3600),
+    };
+    let ca = v1::ConfigMapProjection { name: settings.ca_config_map.clone(), ..Default::default() };
+    let sources = vec![
+        v1::VolumeProjection { service_account_token: Some(token), ..Default::default() },
+        v1::VolumeProjection { config_map: Some(ca), ..Default::default() },
+    ];
+    // Readable by Envoy, which does not run as the pod's user.
+    let projected = v1::ProjectedVolumeSource { default_mode: Some(0o444), sources: Some(sources) };
+    Volume { name: VOLUME.into(), projected: Some(projected), ..Default::default() }
 }

@@ -6,11 +6,16 @@ mod services;
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 
+use k8s_openapi::api::apps::v1::{Deployment, DeploymentSpec};
+use k8s_openapi::api::core::v1::{
+    Lifecycle, PodSecurityContext, PodSpec, PodTemplateSpec, ServiceAccount, Sysctl,
+};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta, OwnerReference};
 use serde_json::{Value, json};
 
 pub use self::services::{Exposure, ServiceType, internal_name};
 use crate::options::PodOptions;
-use crate::{Settings, as_object, containers};
+use crate::{Settings, containers};
 
 /// The label with the name of the Gateway (GEP-1762).
 pub const GATEWAY_LABEL: &str = "gateway.networking.k8s.io/gateway-name";
@@ -61,138 +66,70 @@ pub fn resource_name(gateway: &str) -> String {
 impl GatewayPods {
     /// The ServiceAccount, the Deployment and the Services. There is no Service without ports.
     pub fn objects(&self, settings: &Settings) -> Vec<Value> {
-        let account = self.object("v1", "ServiceAccount", json!({ "automountServiceAccountToken": false }));
-        let deployment = self.object("apps/v1", "Deployment", json!({ "spec": self.deployment(settings) }));
-        [account, deployment].into_iter().chain(self.services()).collect()
+        let metadata = self.metadata(resource_name(&self.name));
+        let account = ServiceAccount {
+            metadata: metadata.clone(),
+            automount_service_account_token: Some(false),
+            ..Default::default()
+        };
+        let deployment = Deployment { metadata, spec: Some(self.deployment(settings)), status: None };
+        [json!(account), json!(deployment)].into_iter().chain(self.services()).collect()
     }
 
     /// Labels are shorter than names. Those for Gateways of Istio differ from the names of other Gateways.
-    fn label(&self) -> String {
+    fn selector(&self) -> BTreeMap<String, String> {
         let label = self.name.replace('=', "_");
         let is_valid = label.len() <= MAX_NAME && !label.contains([',', '/']);
-        if is_valid { label } else { resource_name(&self.name) }
+        [(GATEWAY_LABEL.into(), if is_valid { label } else { resource_name(&self.name) })].into()
     }
 
-    fn metadata(&self) -> Value {
-        let own = [(MANAGED_LABEL.0, MANAGED_LABEL.1.to_owned()), (GATEWAY_LABEL, self.label())];
+    fn common_metadata(&self) -> ObjectMeta {
         let mut labels = self.labels.clone();
-        labels.extend(own.map(|(name, value)| (name.to_owned(), value)));
-        json!({ "labels": labels, "annotations": self.annotations })
+        labels.insert(MANAGED_LABEL.0.into(), MANAGED_LABEL.1.into());
+        labels.extend(self.selector());
+        ObjectMeta { labels: Some(labels), annotations: Some(self.annotations.clone()), ..Default::default() }
     }
 
-    fn object(&self, version: &str, kind: &str, fields: Value) -> Value {
-        let mut metadata = self.metadata();
-        let owner = self.uid.as_ref().map(|uid| {
-            json!({
-                "apiVersion": "gateway.networking.k8s.io/v1", "kind": "Gateway", "name": self.name, "uid": uid,
-            })
+    fn metadata(&self, name: String) -> ObjectMeta {
+        let owners = self.uid.iter().map(|uid| OwnerReference {
+            api_version: "gateway.networking.k8s.io/v1".into(),
+            kind: "Gateway".into(),
+            name: self.name.clone(),
+            uid: uid.clone(),
+            ..Default::default()
         });
-        as_object(&mut metadata).extend([
-            ("name".to_owned(), resource_name(&self.name).into()),
-            ("namespace".to_owned(), self.namespace.clone().into()),
-            ("ownerReferences".to_owned(), json!(owner.as_slice())),
-        ]);
-        let mut object = json!({ "apiVersion": version, "kind": kind, "metadata": metadata });
-        as_object(&mut object).extend(fields.as_object().cloned().unwrap_or_default());
-        object
+        ObjectMeta {
+            name: Some(name),
+            namespace: Some(self.namespace.clone()),
+            owner_references: Some(owners.collect()),
+            ..self.common_metadata()
+        }
     }
 
     /// The number of pods is not set, so that others can scale the Deployment.
-    fn deployment(&self, settings: &Settings) -> Value {
-        let mut metadata = self.metadata();
-        if let Some(labels) = metadata.get_mut("labels") {
-            as_object(labels).insert("isthmus.dev/inject".to_owned(), "disabled".into());
-        }
+    fn deployment(&self, settings: &Settings) -> DeploymentSpec {
+        let mut metadata = self.common_metadata();
+        metadata.labels.get_or_insert_default().insert("isthmus.dev/inject".into(), "disabled".into());
         let mut envoy = containers::proxy(settings, &PodOptions::default(), &[], true);
-        let fields = as_object(&mut envoy);
-        fields.remove("restartPolicy");
-        fields.insert("lifecycle".to_owned(), json!({ "preStop": drain::hook() }));
-        json!({
-            "selector": { "matchLabels": { GATEWAY_LABEL: self.label() } },
-            "template": {
-                "metadata": metadata,
-                "spec": {
-                    "serviceAccountName": resource_name(&self.name),
-                    "automountServiceAccountToken": false,
-                    "containers": [envoy],
-                    "volumes": [containers::volume(settings)],
-                    // Envoy listens on the ports of the Gateway, also below 1024, without a privilege.
-                    "securityContext": {
-                        "sysctls": [{ "name": "net.ipv4.ip_unprivileged_port_start", "value": "0" }],
-                    },
-                    "terminationGracePeriodSeconds": drain::SECONDS,
-                },
-            },
-        })
+        envoy.lifecycle = Some(Lifecycle { pre_stop: Some(drain::hook()), ..Default::default() });
+        // Envoy listens on the ports of the Gateway, also below 1024, without a privilege.
+        let sysctl = Sysctl { name: "net.ipv4.ip_unprivileged_port_start".into(), value: "0".into() };
+        let spec = PodSpec {
+            service_account_name: Some(resource_name(&self.name)),
+            automount_service_account_token: Some(false),
+            containers: vec![envoy],
+            volumes: Some(vec![containers::volume(settings)]),
+            security_context: Some(PodSecurityContext { sysctls: Some(vec![sysctl]), ..Default::default() }),
+            termination_grace_period_seconds: Some(drain::SECONDS.into()),
+            ..Default::default()
+        };
+        DeploymentSpec {
+            selector: LabelSelector { match_labels: Some(self.selector()), match_expressions: None },
+            template: PodTemplateSpec { metadata: Some(metadata), spec: Some(spec) },
+            ..Default::default()
+        }
     }
 }
 
 #[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
-    use super::*;
-
-    #[test]
-    fn names_fit_a_service() {
-        assert_eq!(resource_name("web"), "web-isthmus");
-        for name in ["a.b", "1a", &"a".repeat(200)] {
-            let resource = resource_name(name);
-            assert!(resource.starts_with("gateway-") && resource.len() <= MAX_NAME, "{resource}");
-        }
-        assert_ne!(resource_name("a.b"), resource_name("a.c"));
-        assert_eq!(resource_name("istio=ingressgateway"), "istio-ingressgateway");
-        assert_eq!(resource_name("app=own"), "own");
-        for selector in ["istio=a,zone=b", "zone=b", "app=A"] {
-            assert!(resource_name(selector).starts_with("gateway-"), "{selector}");
-        }
-    }
-
-    #[test]
-    fn objects_belong_to_the_gateway() {
-        let settings = Settings {
-            cluster: "east".parse().unwrap(),
-            trust_domain: "east.lab".parse().unwrap(),
-            agent: "isthmus-agent.isthmus-system.svc:15012".to_owned(),
-            ca_config_map: "isthmus-ca".to_owned(),
-            proxy_image: "envoy".to_owned(),
-            capture_image: None,
-            istio_annotations: false,
-        };
-        let pods = GatewayPods {
-            namespace: "shop".to_owned(),
-            name: "web".to_owned(),
-            uid: Some("u".to_owned()),
-            labels: [("team".to_owned(), "a".to_owned())].into(),
-            annotations: BTreeMap::new(),
-            ports: vec![(80.try_into().unwrap(), false), (53.try_into().unwrap(), true)],
-            exposure: Exposure { service_type: ServiceType::ClusterIP, ..Exposure::default() },
-        };
-        let objects = pods.objects(&settings);
-        for object in &objects {
-            assert_eq!(object["metadata"]["ownerReferences"][0]["uid"], "u");
-            assert_eq!(object["metadata"]["labels"]["team"], "a");
-        }
-        let [_, deployment, service] = objects.as_slice() else { panic!("{objects:?}") };
-        assert_eq!(
-            service["spec"]["ports"][1],
-            json!({ "name": "udp-53", "port": 53, "targetPort": 53, "protocol": "UDP" })
-        );
-        let template = &deployment["spec"]["template"];
-        assert_eq!(template["metadata"]["labels"][GATEWAY_LABEL], service["spec"]["selector"][GATEWAY_LABEL]);
-        let bootstrap = template["spec"]["containers"][0]["args"][1].as_str().unwrap();
-        let bootstrap: Value = serde_json::from_str(bootstrap).unwrap();
-        assert_eq!(bootstrap["node"]["metadata"]["isthmus"]["gateway"], true);
-        assert_eq!(GatewayPods { ports: Vec::new(), ..pods.clone() }.objects(&settings).len(), 2);
-
-        let ports = [8080, 443, 8443].map(|port: u16| (port.try_into().unwrap(), false)).into();
-        let shared = GatewayPods { name: "istio=ingressgateway".to_owned(), uid: None, ports, ..pods };
-        let objects = shared.objects(&settings);
-        let [account, _, service] = objects.as_slice() else { panic!("{objects:?}") };
-        assert_eq!(account["metadata"]["ownerReferences"], json!([]));
-        assert_eq!(service["spec"]["selector"][GATEWAY_LABEL], "istio_ingressgateway");
-        let ports = service["spec"]["ports"].as_array().unwrap().iter();
-        let ports = ports.map(|port| (port["port"].as_u64().unwrap(), port["targetPort"].as_u64().unwrap()));
-        assert_eq!(ports.collect::<Vec<_>>(), [(8080, 8080), (443, 443), (8443, 8443), (80, 8080)]);
-    }
-}
+mod tests;

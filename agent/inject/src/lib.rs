@@ -107,12 +107,13 @@ pub fn inject(pod: &mut Value, settings: &Settings) -> Result<(), NotInjected> {
     })?;
     check(pod)?;
     let probes = probes::redirect(pod);
+    // The pod stays JSON, because the typed Pod drops fields that k8s-openapi does not know.
     let spec = object(pod, "spec");
     let capture = settings.capture_image.as_ref().map(|image| containers::capture(image, &options));
     // First, so that other init containers can use the network.
     let own = capture.into_iter().chain([containers::proxy(settings, &options, &probes, false)]);
-    array(spec, "initContainers").splice(0..0, own);
-    array(spec, "volumes").push(containers::volume(settings));
+    array(spec, "initContainers").splice(0..0, own.map(|container| json!(container)));
+    array(spec, "volumes").push(json!(containers::volume(settings)));
     let metadata = object_value(pod, "metadata");
     object(metadata, "labels").insert(SIDECAR_LABEL.to_owned(), json!("envoy"));
     // The agent reads only our names.

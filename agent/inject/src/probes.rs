@@ -2,6 +2,8 @@
 //! that only connects would reach the sidecar, even if the application is down. Envoy therefore has a listener for each of
 //! them, which forwards nothing else.
 
+use k8s_openapi::api::core::v1::HTTPGetAction;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde_json::{Map, Value, json};
 
 use crate::{as_object, field};
@@ -90,17 +92,21 @@ fn redirect_one(handler: &mut Map<String, Value>, ports: &Value, probes: &mut Ve
     let probe = Probe { target, check };
     let index = probes.iter().position(|known| *known == probe).unwrap_or(probes.len());
     let Some(port) = u16::try_from(index).ok().filter(|index| *index < MAX_PROBES) else { return };
-    let port = json!(FIRST_PORT + port);
+    let port = FIRST_PORT + port;
     if matches!(probe.check, Check::Tcp { .. }) {
         handler.remove(kind);
-        handler.insert("httpGet".to_owned(), json!({ "path": "/", "port": port }));
+        handler.insert("httpGet".to_owned(), json!(http_get("/", port)));
     } else if let Some(action) = handler.get_mut(kind).map(as_object) {
-        action.insert("port".to_owned(), port);
+        action.insert("port".to_owned(), port.into());
         action.remove("scheme");
     }
     if index == probes.len() {
         probes.push(probe);
     }
+}
+
+pub(crate) fn http_get(path: &str, port: u16) -> HTTPGetAction {
+    HTTPGetAction { path: Some(path.into()), port: IntOrString::Int(port.into()), ..Default::default() }
 }
 
 /// A port number, or that of a named port of the container.

@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn settings() -> Settings {
+pub(crate) fn settings() -> Settings {
     Settings {
         cluster: "east".parse().unwrap(),
         trust_domain: "east.lab".parse().unwrap(),

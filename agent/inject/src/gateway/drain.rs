@@ -3,7 +3,8 @@
 //! Envoy exits at once on SIGTERM. It drains only after a POST to its admin interface, which no other pod may reach, and its image has
 //! no HTTP client. So the hook runs a second Envoy, whose health check is that request.
 
-use serde_json::{Value, json};
+use k8s_openapi::api::core::v1::{ExecAction, LifecycleHandler};
+use serde_json::json;
 
 use crate::as_object;
 use crate::bootstrap::admin_cluster;
@@ -12,7 +13,7 @@ use crate::bootstrap::admin_cluster;
 pub(super) const SECONDS: u32 = 30;
 
 /// Makes Envoy close each HTTP connection after its next response. The hook runs until the grace period ends.
-pub(super) fn hook() -> Value {
+pub(super) fn hook() -> LifecycleHandler {
     let check = json!({
         "timeout": "5s",
         "interval": "60s",
@@ -33,5 +34,6 @@ pub(super) fn hook() -> Value {
         "--log-level",
         "error",
     ];
-    json!({ "exec": { "command": command } })
+    let exec = ExecAction { command: Some(command.map(String::from).into()) };
+    LifecycleHandler { exec: Some(exec), ..Default::default() }
 }

@@ -5,10 +5,12 @@
 
 use std::collections::BTreeSet;
 
+use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{GATEWAY_LABEL, GatewayPods, MAX_NAME, resource_name};
+use super::{GatewayPods, MAX_NAME, resource_name};
 
 /// In Istio, the Service maps these ports to others. Gateways name the latter.
 const PORTS_OF_ISTIO: [(u16, u16); 2] = [(80, 8_080), (443, 8_443)];
@@ -67,21 +69,28 @@ impl GatewayPods {
         let name = resource_name(&self.name);
         services
             .zip([name.clone(), internal_name(&name)])
-            .map(|((kind, ports), name)| self.service(name, kind, &ports))
+            .map(|((kind, ports), name)| json!(self.service(name, kind, &ports)))
             .collect()
     }
 
-    fn service(&self, name: String, kind: ServiceType, ports: &[Port]) -> Value {
-        let port = |(port, target, is_udp): &Port| {
-            let protocol = if *is_udp { "UDP" } else { "TCP" };
-            let name = format!("{}-{port}", protocol.to_lowercase());
-            json!({ "name": name, "port": port, "targetPort": target, "protocol": protocol })
+    fn service(&self, name: String, kind: ServiceType, ports: &[Port]) -> Service {
+        let port = |&(port, target, is_udp): &Port| {
+            let protocol = if is_udp { "UDP" } else { "TCP" };
+            ServicePort {
+                name: Some(format!("{}-{port}", protocol.to_lowercase())),
+                port: port.into(),
+                target_port: Some(IntOrString::Int(target.into())),
+                protocol: Some(protocol.into()),
+                ..Default::default()
+            }
         };
-        let ports: Vec<Value> = ports.iter().map(port).collect();
-        let spec = json!({ "type": kind, "selector": { GATEWAY_LABEL: self.label() }, "ports": ports });
-        let mut service = self.object("v1", "Service", json!({ "spec": spec }));
-        crate::object(&mut service, "metadata").insert("name".to_owned(), name.into());
-        service
+        let spec = ServiceSpec {
+            type_: json!(kind).as_str().map(String::from),
+            selector: Some(self.selector()),
+            ports: Some(ports.iter().map(port).collect()),
+            ..Default::default()
+        };
+        Service { metadata: self.metadata(name), spec: Some(spec), status: None }
     }
 
     /// Additional ports of the Service.

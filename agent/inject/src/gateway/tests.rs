@@ -1,0 +1,79 @@
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+use serde_json::json;
+
+use super::*;
+use crate::tests::settings;
+
+fn pods() -> GatewayPods {
+    GatewayPods {
+        namespace: "shop".to_owned(),
+        name: "web".to_owned(),
+        uid: Some("u".to_owned()),
+        labels: [("team".to_owned(), "a".to_owned())].into(),
+        annotations: BTreeMap::new(),
+        ports: vec![(80.try_into().unwrap(), false), (53.try_into().unwrap(), true)],
+        exposure: Exposure { service_type: ServiceType::ClusterIP, ..Exposure::default() },
+    }
+}
+
+#[test]
+fn names_fit_a_service() {
+    assert_eq!(resource_name("web"), "web-isthmus");
+    for name in ["a.b", "1a", &"a".repeat(200)] {
+        let resource = resource_name(name);
+        assert!(resource.starts_with("gateway-") && resource.len() <= MAX_NAME, "{resource}");
+    }
+    assert_ne!(resource_name("a.b"), resource_name("a.c"));
+    assert_eq!(resource_name("istio=ingressgateway"), "istio-ingressgateway");
+    assert_eq!(resource_name("app=own"), "own");
+    for selector in ["istio=a,zone=b", "zone=b", "app=A"] {
+        assert!(resource_name(selector).starts_with("gateway-"), "{selector}");
+    }
+}
+
+#[test]
+fn objects_belong_to_the_gateway() {
+    let (settings, pods) = (settings(), pods());
+    let objects = pods.objects(&settings);
+    for object in &objects {
+        assert_eq!(object["metadata"]["ownerReferences"][0]["uid"], "u");
+        assert_eq!(object["metadata"]["labels"]["team"], "a");
+    }
+    let [_, deployment, service] = objects.as_slice() else { panic!("{objects:?}") };
+    assert_eq!(
+        service["spec"]["ports"][1],
+        json!({ "name": "udp-53", "port": 53, "targetPort": 53, "protocol": "UDP" })
+    );
+    let template = &deployment["spec"]["template"];
+    assert_eq!(template["metadata"]["labels"][GATEWAY_LABEL], service["spec"]["selector"][GATEWAY_LABEL]);
+    let bootstrap = template["spec"]["containers"][0]["args"][1].as_str().unwrap();
+    let bootstrap: Value = serde_json::from_str(bootstrap).unwrap();
+    assert_eq!(bootstrap["node"]["metadata"]["isthmus"]["gateway"], true);
+    assert_eq!(GatewayPods { ports: Vec::new(), ..pods.clone() }.objects(&settings).len(), 2);
+
+    let ports = [8080, 443, 8443].map(|port: u16| (port.try_into().unwrap(), false)).into();
+    let shared = GatewayPods { name: "istio=ingressgateway".to_owned(), uid: None, ports, ..pods };
+    let objects = shared.objects(&settings);
+    let [account, _, service] = objects.as_slice() else { panic!("{objects:?}") };
+    assert_eq!(account["metadata"]["ownerReferences"], json!([]));
+    assert_eq!(service["spec"]["selector"][GATEWAY_LABEL], "istio_ingressgateway");
+    let ports = service["spec"]["ports"].as_array().unwrap().iter();
+    let ports = ports.map(|port| (port["port"].as_u64().unwrap(), port["targetPort"].as_u64().unwrap()));
+    assert_eq!(ports.collect::<Vec<_>>(), [(8080, 8080), (443, 443), (8443, 8443), (80, 8080)]);
+}
+
+#[test]
+fn ingress_gateway_objects() {
+    let mut objects = pods().objects(&settings());
+    objects[1]["spec"]["template"]["spec"]["containers"][0]["args"][1] = json!("bootstrap");
+    let istio = GatewayPods {
+        name: "istio=ingressgateway".to_owned(),
+        uid: None,
+        annotations: [("note".to_owned(), "b".to_owned())].into(),
+        exposure: Exposure { service_type: ServiceType::NodePort, ..Exposure::default() },
+        ..pods()
+    };
+    objects.extend(istio.services());
+    insta::assert_snapshot!(format!("{:#}", json!(objects)));
+}
