@@ -1,20 +1,26 @@
-//! A fake API server with lists, watches and injected faults. Tests with a real one are in `multi-cluster-e2e`.
+//! The fake API server, with lists, watches, writes and injected faults. Tests with a real one are in `multi-cluster-e2e`.
+//! Integration tests reach it through a socket, unit tests through `src/apply/fake.rs`.
 
-// With paths, because another crate's tests include this file by its path.
+// With paths, because other test binaries include this file by its path.
+#[path = "fake_api/objects.rs"]
+pub(crate) mod objects;
 #[path = "fake_api/respond.rs"]
 mod respond;
-#[path = "fake_api/store.rs"]
+#[path = "../../../plan/src/mcs/tests/store.rs"]
 mod store;
 
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 
+use agent_plan::mcs::{self, ObservedObjects};
 use axum::Router;
+use axum::extract::{Request, State};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
-pub(crate) use store::Store;
+use objects::object_path;
+pub(crate) use respond::{Call, Fault};
+use store::Store;
 
 pub(crate) const NAMESPACES: &str = "/api/v1/namespaces";
 pub(crate) const SERVICES: &str = "/api/v1/services";
@@ -26,40 +32,35 @@ pub(crate) const IMPORTS: &str = "/apis/multicluster.x-k8s.io/v1beta1/serviceimp
 pub(crate) const PROPERTIES: &str = "/apis/about.k8s.io/v1beta1/clusterproperties";
 pub(crate) const POLICIES: &str = "/apis/isthmus.dev/v1alpha1/failoverpolicies";
 
-/// A faulty response.
-#[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Fault {
-    /// An error status, with `Retry-After` in seconds.
-    Status(u16, Option<u64>),
-    /// A body that is sent as it is.
-    Stream(String),
-}
-
 /// The state that all requests share.
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
-    pub(crate) store: Store,
-    /// Responses to the next requests of a path, in order.
-    pub(crate) faults: BTreeMap<String, VecDeque<Fault>>,
-    /// Response to every request of a path.
-    pub(crate) always: BTreeMap<String, Fault>,
+    store: Store,
+    /// A part of the path, the number of remaining requests, and their fault.
+    faults: Vec<(String, usize, Fault)>,
+    calls: Vec<Call>,
+    /// Earlier resource versions have expired.
+    oldest: usize,
+    /// Whether [`FakeApi::observed`] receives changes.
+    watches_deliver: bool,
+    /// Whether single objects can be read and written. Otherwise the response is 404.
+    pub(crate) serves_objects: bool,
     /// Paths of the installed CRDs.
     pub(crate) served: Vec<&'static str>,
     /// Whether streaming lists are supported.
     pub(crate) streaming: bool,
     /// Most objects in a page.
     pub(crate) page: usize,
-    /// The URLs of all requests.
-    pub(crate) requests: Vec<String>,
 }
 
-/// The server. It stops with its runtime.
-#[derive(Debug, Clone)]
+/// The server. Clones share their state. It stops with its runtime.
+#[derive(Debug, Clone, Default)]
 pub(crate) struct FakeApi {
-    pub(crate) shared: Arc<Mutex<Shared>>,
-    /// The number of changes, and the number of times that all watches were closed.
-    pub(crate) changed: Arc<watch::Sender<(u64, u64)>>,
-    address: std::net::SocketAddr,
+    shared: Arc<Mutex<Shared>>,
+    /// Notifies of each change. The value is the number of times that all watches were closed.
+    changed: watch::Sender<u64>,
+    observed: watch::Sender<Arc<ObservedObjects>>,
+    address: Option<std::net::SocketAddr>,
 }
 
 impl FakeApi {
@@ -76,13 +77,14 @@ impl FakeApi {
             page: 500,
             ..Shared::default()
         };
-        let api = Self {
-            shared: Arc::new(Mutex::new(shared)),
-            changed: Arc::new(watch::channel((0, 0)).0),
-            address: listener.local_addr().unwrap(),
-        };
+        let api = Self { address: listener.local_addr().ok(), ..Self::default() };
+        *api.lock() = shared;
         api.put(NAMESPACES, json!({"metadata": {"name": "demo"}}));
-        let app = Router::new().fallback(respond::respond).with_state(api.clone());
+        let respond = |State(api): State<Self>, request: Request| async move {
+            let (call, fault) = api.receive(request).await;
+            api.respond(&call, fault).await
+        };
+        let app = Router::new().fallback(respond).with_state(api.clone());
         tokio::spawn(async move { axum::serve(listener, app).await });
         api
     }
@@ -90,49 +92,96 @@ impl FakeApi {
     /// Writes a kubeconfig for this server.
     pub(crate) fn kubeconfig(&self, directory: &std::path::Path) -> std::path::PathBuf {
         let path = directory.join("kubeconfig");
-        std::fs::write(&path, kubeconfig(&format!("http://{}", self.address))).unwrap();
+        std::fs::write(&path, kubeconfig(&format!("http://{}", self.address.unwrap()))).unwrap();
         path
     }
 
-    /// Creates or replaces an object.
-    pub(crate) fn put(&self, path: &str, object: Value) {
-        self.shared.lock().unwrap().store.put(path, object);
-        self.changed.send_modify(|(change, _)| *change += 1);
+    pub(crate) fn observed(&self) -> watch::Receiver<Arc<ObservedObjects>> {
+        self.observed.subscribe()
     }
 
-    /// Deletes an object.
+    /// Changes the stored objects as another client.
+    pub(crate) fn edit<T>(&self, edit: impl FnOnce(&mut Store) -> T) -> T {
+        let edited = edit(&mut self.lock().store);
+        self.deliver();
+        edited
+    }
+
+    /// The stored object.
+    pub(crate) fn get(&self, path: &str) -> Option<Value> {
+        self.lock().store.get(path).cloned()
+    }
+
+    /// Creates or replaces an object of a collection. Its uid stays the same.
+    pub(crate) fn put(&self, path: &str, mut object: Value) {
+        let text = |field: &str| object["metadata"][field].as_str().unwrap_or_default().to_owned();
+        let (namespace, name) = (text("namespace"), text("name"));
+        object["metadata"]["uid"] = json!(format!("uid-{namespace}-{name}"));
+        self.edit(|store| store.put(&object_path(path, &namespace, &name), object));
+    }
+
     pub(crate) fn delete(&self, path: &str, namespace: &str, name: &str) {
-        self.shared.lock().unwrap().store.delete(path, namespace, name);
-        self.changed.send_modify(|(change, _)| *change += 1);
+        self.edit(|store| store.remove(&object_path(path, namespace, name)));
     }
 
     /// Closes every watch.
     pub(crate) fn cut(&self) {
-        self.changed.send_modify(|(_, cut)| *cut += 1);
+        self.changed.send_modify(|cut| *cut += 1);
     }
 
-    /// Injects faults into the next requests of a path.
-    pub(crate) fn fault(&self, path: &str, faults: impl IntoIterator<Item = Fault>) {
-        self.shared.lock().unwrap().faults.entry(path.to_owned()).or_default().extend(faults);
+    /// Expires all resource versions: a client that missed events must list again.
+    pub(crate) fn expire_versions(&self) {
+        self.set(|shared| shared.oldest = shared.store.events.len() + 1);
     }
 
-    /// Injects a fault into every request of a path, or removes it.
-    pub(crate) fn always(&self, path: &str, fault: Option<Fault>) {
-        let mut shared = self.shared.lock().unwrap();
-        match fault {
-            Some(fault) => drop(shared.always.insert(path.to_owned(), fault)),
-            None => drop(shared.always.remove(path)),
-        }
+    /// Injects `fault` into the next `times` requests whose path contains `path`, after earlier faults.
+    pub(crate) fn inject(&self, path: &str, times: usize, fault: Fault) {
+        self.lock().faults.push((path.to_owned(), times, fault));
     }
 
-    /// Changes the state.
-    pub(crate) fn set(&self, change: impl FnOnce(&mut Shared)) {
-        change(&mut self.shared.lock().unwrap());
+    pub(crate) fn clear_faults(&self) {
+        self.lock().faults.clear();
+    }
+
+    /// Stops or resumes the changes of [`Self::observed`].
+    pub(crate) fn set_watches_deliver(&self, deliver: bool) {
+        self.lock().watches_deliver = deliver;
+        self.deliver();
+    }
+
+    /// All requests, except those about Events.
+    pub(crate) fn calls(&self) -> Vec<Call> {
+        self.lock().calls.iter().filter(|call| !call.path.contains("/events")).cloned().collect()
+    }
+
+    /// Requests whose path contains `path`.
+    pub(crate) fn calls_of(&self, path: &str) -> Vec<Call> {
+        self.lock().calls.iter().filter(|call| call.path.contains(path)).cloned().collect()
+    }
+
+    pub(crate) fn clear_calls(&self) {
+        self.lock().calls.clear();
     }
 
     /// The number of requests whose URL contains `part`.
     pub(crate) fn count(&self, part: &str) -> usize {
-        self.shared.lock().unwrap().requests.iter().filter(|request| request.contains(part)).count()
+        self.lock().calls.iter().filter(|call| format!("{}?{}", call.path, call.query).contains(part)).count()
+    }
+
+    pub(crate) fn set(&self, change: impl FnOnce(&mut Shared)) {
+        change(&mut self.lock());
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Shared> {
+        self.shared.lock().unwrap()
+    }
+
+    fn deliver(&self) {
+        self.changed.send_modify(|_| {});
+        let shared = self.lock();
+        if shared.watches_deliver {
+            self.observed.send_replace(Arc::new(shared.store.observe()));
+        }
     }
 
     /// Creates a Service, its slice with one endpoint, and its ServiceExport.

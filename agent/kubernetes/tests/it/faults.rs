@@ -43,28 +43,28 @@ async fn fault_withdraws_nothing_and_delays_no_change_for_long() {
     let busy =
         "{\"type\":\"ERROR\",\"object\":{\"code\":429,\"details\":{\"retryAfterSeconds\":1}}}\n".to_owned();
     let cases: Vec<(&str, Vec<Fault>)> = vec![
-        ("error", vec![Fault::Status(500, None)]),
+        ("error", vec![Fault::status(500, None)]),
         (
             "several errors",
-            vec![Fault::Status(500, None), Fault::Status(503, Some(1)), Fault::Status(504, None)],
+            vec![Fault::status(500, None), Fault::status(503, Some(1)), Fault::status(504, None)],
         ),
-        ("too many requests", vec![Fault::Status(429, Some(1))]),
-        ("expired token", vec![Fault::Status(401, None)]),
-        ("410 as status", vec![Fault::Status(410, None)]),
-        ("410 as event", vec![Fault::Stream(gone.clone())]),
-        ("410, then an error", vec![Fault::Stream(gone.clone()), Fault::Status(500, None)]),
+        ("too many requests", vec![Fault::status(429, Some(1))]),
+        ("expired token", vec![Fault::status(401, None)]),
+        ("410 as status", vec![Fault::status(410, None)]),
+        ("410 as event", vec![Fault::stream(gone.clone())]),
+        ("410, then an error", vec![Fault::stream(gone.clone()), Fault::status(500, None)]),
         (
             "410, then half a line of a list",
-            vec![Fault::Stream(gone.clone()), Fault::Stream(cut_line.clone())],
+            vec![Fault::stream(gone.clone()), Fault::stream(cut_line.clone())],
         ),
-        ("410, then an interrupted list", vec![Fault::Stream(gone.clone()), Fault::Stream(deleted)]),
-        ("410, then HTML", vec![Fault::Stream(gone), Fault::Stream("<html>\n".to_owned())]),
-        ("half a line", vec![Fault::Stream(cut_line)]),
-        ("invalid JSON", vec![Fault::Stream("{{{\n".to_owned())]),
-        ("unknown event type", vec![Fault::Stream("{\"type\":\"WHAT\",\"object\":{}}\n".to_owned())]),
-        ("object without name", vec![Fault::Stream("{\"type\":\"ADDED\",\"object\":{}}\n".to_owned())]),
-        ("429 as event", vec![Fault::Stream(busy)]),
-        ("empty response", vec![Fault::Stream(String::new())]),
+        ("410, then an interrupted list", vec![Fault::stream(gone.clone()), Fault::stream(deleted)]),
+        ("410, then HTML", vec![Fault::stream(gone), Fault::stream("<html>\n".to_owned())]),
+        ("half a line", vec![Fault::stream(cut_line)]),
+        ("invalid JSON", vec![Fault::stream("{{{\n".to_owned())]),
+        ("unknown event type", vec![Fault::stream("{\"type\":\"WHAT\",\"object\":{}}\n".to_owned())]),
+        ("object without name", vec![Fault::stream("{\"type\":\"ADDED\",\"object\":{}}\n".to_owned())]),
+        ("429 as event", vec![Fault::stream(busy)]),
+        ("empty response", vec![Fault::stream(String::new())]),
     ];
     // Each case has its own server and runs in parallel, so that backoffs do not add up.
     let mut running = JoinSet::new();
@@ -75,7 +75,7 @@ async fn fault_withdraws_nothing_and_delays_no_change_for_long() {
             let source = Running::start(&api).await;
             source.sees("echo", "10.0.0.1").await;
             for path in [SERVICES, SLICES, EXPORTS, NAMESPACES] {
-                api.fault(path, faults.clone());
+                faults.iter().for_each(|fault| api.inject(path, 1, fault.clone()));
             }
             api.cut();
             api.put(SLICES, slice("echo", "10.0.0.2"));
@@ -97,17 +97,15 @@ async fn list_after_410_removes_deleted_objects() {
     let source = Running::start(&api).await;
     source.exports(2).await;
     for path in [SERVICES, SLICES, EXPORTS] {
-        api.always(path, Some(Fault::Status(500, None)));
+        api.inject(path, usize::MAX, Fault::status(500, None));
     }
     api.cut();
     api.delete(EXPORTS, "demo", "gone");
     api.delete(SERVICES, "demo", "gone");
-    api.set(|shared| shared.store.forget_events());
+    api.expire_versions();
     source.until(|state| !state.problems.is_empty()).await;
     assert_eq!(source.state().objects.exports.len(), 2, "failed requests withdraw nothing");
-    for path in [SERVICES, SLICES, EXPORTS] {
-        api.always(path, None);
-    }
+    api.clear_faults();
     source.exports(1).await;
     source.sees("echo", "10.0.0.1").await;
 }
@@ -123,7 +121,7 @@ async fn server_without_streaming_lists_is_asked_for_pages() {
         api.export(&format!("echo-{index}"));
     }
     // The first request fails.
-    api.fault(SERVICES, [Fault::Status(422, None)]);
+    api.inject(SERVICES, 1, Fault::status(422, None));
     let source = Running::start(&api).await;
     source.exports(7).await;
     assert_eq!(source.state().objects.services.len(), 7);
@@ -131,7 +129,7 @@ async fn server_without_streaming_lists_is_asked_for_pages() {
     api.export("later");
     source.sees("later", "10.0.0.1").await;
     // After an expired version the pages are read again.
-    api.set(|shared| shared.store.forget_events());
+    api.expire_versions();
     api.cut();
     api.export("latest");
     source.sees("latest", "10.0.0.1").await;
@@ -141,7 +139,7 @@ async fn server_without_streaming_lists_is_asked_for_pages() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn missing_permission_is_reported_with_its_rule() {
     let api = FakeApi::start().await;
-    api.always(PROPERTIES, Some(Fault::Status(403, None)));
+    api.inject(PROPERTIES, usize::MAX, Fault::status(403, None));
     api.export("echo");
     let source = Running::start(&api).await;
     source.sees("echo", "10.0.0.1").await;
@@ -159,7 +157,7 @@ async fn missing_permission_is_reported_with_its_rule() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_permission_for_namespaces_used_ones_are_published() {
     let api = FakeApi::start().await;
-    api.always(NAMESPACES, Some(Fault::Status(403, None)));
+    api.inject(NAMESPACES, usize::MAX, Fault::status(403, None));
     api.export("echo");
     let source = Running::start(&api).await;
     source.sees("echo", "10.0.0.1").await;

@@ -4,6 +4,7 @@
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a failed helper is a failed test")]
 
+#[allow(dead_code, reason = "the unit tests use the rest")]
 mod fake_api;
 mod faults;
 mod start;

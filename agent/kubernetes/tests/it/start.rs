@@ -45,13 +45,11 @@ async fn snapshot_is_used_until_the_api_server_responds() {
     api.delete(EXPORTS, "demo", "other");
     api.put(SLICES, slice("echo", "10.0.0.5"));
     for path in [SERVICES, SLICES, EXPORTS] {
-        api.always(path, Some(Fault::Status(500, None)));
+        api.inject(path, usize::MAX, Fault::status(500, None));
     }
     let source = Running::start_in(Arc::clone(&directory), None).await;
     source.exports(2).await;
-    for path in [SERVICES, SLICES, EXPORTS] {
-        api.always(path, None);
-    }
+    api.clear_faults();
     source.exports(1).await;
     source.sees("echo", "10.0.0.5").await;
     source.until(|state| state.problems.is_empty()).await;

@@ -1,8 +1,8 @@
 use serde_json::json;
 
 use super::*;
-use crate::mcs::tests::fake_api::FakeApiServer;
 use crate::mcs::tests::fixture::setup;
+use crate::mcs::tests::store::Store;
 use crate::mcs::{Input, desired_objects};
 
 const ECHO: &str = "
@@ -21,14 +21,14 @@ const IMPORT: &str = "ServiceImport demo/echo";
 const DERIVED: &str = "Service demo/isthmus-2soqq2mch7";
 const DERIVED_SLICE: &str = "EndpointSlice demo/isthmus-2soqq2mch7-v4";
 
-fn reconciled() -> (Input, FakeApiServer) {
+fn reconciled() -> (Input, Store) {
     let (input, mut api) = setup(ECHO);
     api.reconcile(&input);
     (input, api)
 }
 
 /// The next actions, by the names of their objects.
-fn next_actions(input: &Input, api: &FakeApiServer) -> Vec<String> {
+fn next_actions(input: &Input, api: &Store) -> Vec<String> {
     let observed = api.observe();
     let actions = diff(&desired_objects(input, &observed), &observed);
     let describe = |action: &Action| match action {
@@ -182,7 +182,7 @@ fn import_is_deleted_with_its_last_export() {
     let first = next_actions(&input, &api);
     assert!(first.contains(&"delete EndpointSlice demo/echo-west-baw32vjkwu-v4".to_owned()), "{first:?}");
     api.reconcile(&input);
-    api.remove("ServiceExport demo/echo");
+    api.delete("ServiceExport demo/echo");
     let (input, _) = setup("kind: Federation\nexports: []");
     assert_eq!(next_actions(&input, &api)[0], format!("delete {IMPORT}"));
     api.reconcile(&input);
@@ -203,14 +203,14 @@ fn nothing_is_deleted_without_complete_information() {
     let (unknown, _) = setup("kind: Federation\nunknown: true");
     assert_eq!(next_actions(&unknown, &api), [] as [&str; 0]);
     // The API server was not listed completely, does not serve ServiceImports, or the namespace is terminating.
-    let with = |change: fn(&mut FakeApiServer)| {
+    let with = |change: fn(&mut Store)| {
         let mut api = api.clone();
         change(&mut api);
         next_actions(&input, &api)
     };
     assert_eq!(with(|api| api.complete = false), [] as [&str; 0]);
     assert_eq!(with(|api| api.capabilities.imports = None), [] as [&str; 0]);
-    let terminating = |api: &mut FakeApiServer| {
+    let terminating = |api: &mut Store| {
         api.edit("Namespace demo", |namespace| {
             namespace["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
         });
@@ -224,7 +224,7 @@ fn deleted_import_is_recreated_after_it_is_gone() {
     api.edit(IMPORT, |import| import["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z"));
     api.edit(DERIVED, |service| service["spec"]["type"] = json!("ClusterIP"));
     assert_eq!(next_actions(&input, &api), [] as [&str; 0], "objects that it owns are not written either");
-    api.remove(IMPORT);
+    api.delete(IMPORT);
     api.reconcile(&input);
     assert!(api.get(DERIVED).is_some());
 }

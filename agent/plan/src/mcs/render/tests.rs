@@ -3,8 +3,8 @@ use serde_json::json;
 
 use super::*;
 use crate::mcs::content::{Condition, ConditionKind, ConditionStatus};
-use crate::mcs::tests::fake_api::FakeApiServer;
 use crate::mcs::tests::fixture::setup;
+use crate::mcs::tests::store::Store;
 use crate::mcs::{ObservedObjects, desired_objects, diff};
 
 const ECHO: &str = "
@@ -91,7 +91,7 @@ fn status_body_contains_only_the_status() {
 #[test]
 fn content_hash_does_not_depend_on_the_api_version() {
     let (input, mut api) = setup(ECHO);
-    let hash = |api: &FakeApiServer| {
+    let hash = |api: &Store| {
         let meta = &api.get("ServiceImport demo/echo").unwrap()["metadata"];
         meta["annotations"][CONTENT_HASH].as_str().unwrap().to_owned()
     };

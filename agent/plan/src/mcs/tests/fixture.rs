@@ -14,7 +14,7 @@ use federation_model::{
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::fake_api::FakeApiServer;
+use super::store::Store;
 use crate::local::{InvalidExport, LocalExport, LocalView};
 use crate::mcs::input::PublishState;
 use crate::mcs::{CatalogueBuilder, Input};
@@ -102,8 +102,8 @@ pub(crate) struct EndpointSpec {
 pub(crate) const HERE: &str = "east";
 
 /// The controller's input and the API server, from a document with `kind: Federation` and Kubernetes objects.
-pub(crate) fn setup(yaml: &str) -> (Input, FakeApiServer) {
-    let mut api = FakeApiServer::new();
+pub(crate) fn setup(yaml: &str) -> (Input, Store) {
+    let mut api = Store::default();
     let mut federation = Federation::default();
     for document in serde_saphyr::from_multiple::<Value>(yaml).unwrap() {
         match document["kind"].as_str().unwrap() {

@@ -9,8 +9,8 @@ use proptest::option;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::fake_api::FakeApiServer;
 use super::fixture::{self, EndpointSpec, ExportSpec, Federation};
+use super::store::Store;
 use crate::mcs::names::{MANAGED_BY, MANAGED_BY_VALUE, SLICE_MANAGED_BY, SLICE_MANAGED_BY_VALUE};
 use crate::mcs::{desired_objects, diff, unmanaged_objects};
 
@@ -158,11 +158,11 @@ fn edit() -> impl Strategy<Value = (usize, Edit)> {
     (any::<prop::sample::Index>(), kinds).prop_map(|(index, edit)| (index.index(1 << 16), edit))
 }
 
-fn apply_edit(api: &mut FakeApiServer, index: usize, edit: Edit) {
+fn apply_edit(api: &mut Store, index: usize, edit: Edit) {
     let keys: Vec<String> = api.objects.keys().filter(|key| !key.starts_with("Namespace")).cloned().collect();
     let Some(key) = keys.get(index % keys.len().max(1)) else { return };
     if let Edit::Remove = edit {
-        return api.remove(key);
+        return api.delete(key);
     }
     api.edit(key, |value| {
         let meta = &mut value["metadata"];
@@ -202,8 +202,8 @@ fn apply_edit(api: &mut FakeApiServer, index: usize, edit: Edit) {
 }
 
 /// An API server with two namespaces and the ServiceExports of this cluster.
-fn api_server(federation: &Federation) -> FakeApiServer {
-    let mut api = FakeApiServer::new();
+fn api_server(federation: &Federation) -> Store {
+    let mut api = Store::default();
     for name in ["demo", "other"] {
         api.put(json!({"kind": "Namespace", "metadata": {"name": name}}));
     }
@@ -225,12 +225,12 @@ fn is_managed(value: &Value) -> bool {
 }
 
 /// Objects that the controller must not write: unmanaged ones, apart from ServiceExports, and those being deleted.
-fn protected_objects(api: &FakeApiServer) -> BTreeMap<String, Value> {
+fn protected_objects(api: &Store) -> BTreeMap<String, Value> {
     let kept = api.objects.iter().filter(|(_, stored)| {
-        let deleting = !stored.value["metadata"]["deletionTimestamp"].is_null();
-        deleting || (stored.value["kind"] != "ServiceExport" && !is_managed(&stored.value))
+        let deleting = !stored["metadata"]["deletionTimestamp"].is_null();
+        deleting || (stored["kind"] != "ServiceExport" && !is_managed(stored))
     });
-    kept.map(|(key, stored)| (key.clone(), stored.value.clone())).collect()
+    kept.map(|(key, stored)| (key.clone(), stored.clone())).collect()
 }
 
 proptest! {
