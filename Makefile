@@ -10,7 +10,7 @@ SEEDS ?= 1000
 LAB := $(addprefix -p ,federation-server federation-cli agent-agent east-west-gateway-gateway multi-cluster-e2e-lab)
 
 .DEFAULT_GOAL := help
-.PHONY: help lab test e2e programs rust-tests lab-check kind-check kind-e2e check torture bench sim setup envoy kubernetes prometheus chromium build fmt lint deny clean kind kind-down images conformance gateway-conformance interop
+.PHONY: help lab test e2e programs rust-tests lab-check default-failover kind-check kind-e2e check torture bench sim setup envoy kubernetes prometheus chromium build fmt lint deny clean kind kind-down images conformance gateway-conformance interop
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-19s %s\n", $$1, $$2 }' Makefile
@@ -22,8 +22,8 @@ lab: envoy ## Build and run three clusters and three federation servers as local
 test: ## Run formatting checks, lints, all Rust tests, and end-to-end checks in the lab and on kind clusters
 	@deploy/setup/stages.sh setup lint programs rust-tests lab-check kind-check
 
-e2e: ## Run the longer suites on kind clusters: failures, transparency and the policy matrix
-	@deploy/setup/stages.sh programs kind-e2e
+e2e: ## Run the longer suites: failover with the default policy; failures, transparency and policies on kind
+	@deploy/setup/stages.sh programs default-failover kind-e2e
 
 # The stages of `test` and `e2e`. The later ones start the programs in $(TARGET)/debug.
 programs:
@@ -37,6 +37,11 @@ rust-tests:
 
 lab-check:
 	$(TARGET)/debug/isthmus-lab check --require-envoy $(ARGS)
+
+# The default FailoverPolicy follows measured latency, which parallel tests distort.
+default-failover:
+	ISTHMUS_DEFAULT_FAILOVER=1 $(CARGO) test --locked -p multi-cluster-e2e-features -p multi-cluster-e2e-scenarios --test it -- --test-threads 1 \
+		$(addprefix scenarios::,dead_link drain flapping_link killed_targets no_reachable_exporter packet_loss_to_servers partial_partition)
 
 kind-check:
 	@deploy/kind/test.sh --from $(TARGET)/debug

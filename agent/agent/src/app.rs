@@ -11,11 +11,11 @@ mod gateway_hosts;
 mod ingress;
 mod kubernetes;
 mod measuring;
+mod mesh;
 mod peer_health;
 mod planner;
 mod publish_states;
 mod route_checks;
-mod shared_policies;
 mod sidecars;
 mod source;
 mod token_reviewer;
@@ -56,6 +56,7 @@ A configuration:
 
   [local]
   listen = "unix:/run/isthmus/agent.sock"
+  mesh = false                      # true: standalone Envoys follow routes and policies
 
   [dns]
   listen = "127.0.0.1:15053"

@@ -55,6 +55,8 @@ pub struct Config {
     pub source: SourceConfig,
     /// The listener for gateways and Envoys.
     pub local: LocalAddr,
+    /// Whether standalone Envoys follow routes and policies.
+    pub standalone_mesh: bool,
     /// The DNS listener.
     pub dns: SocketAddr,
     /// DNS servers for names outside of the clusterset.

@@ -15,7 +15,7 @@
 //!
 //! Reading order: [`config`] → [`app`] (start and planning) → [`source`] → [`federation`] (joining, publication) →
 //! [`control`] → [`ca`] → [`local`] (data directory, status, metrics) → [`commands`] (`check`, `coredns`, `capture`) → [`node_capture`] →
-//! [`token_keys`].
+//! [`jwks`].
 //!
 //! Tests: unit tests beside the modules; `tests/it` runs whole agents over real sockets.
 
@@ -26,7 +26,7 @@ pub mod config;
 pub mod control;
 pub mod federation;
 pub mod injection;
+pub mod jwks;
 pub mod local;
 pub mod node_capture;
 pub mod source;
-pub mod token_keys;

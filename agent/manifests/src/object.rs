@@ -4,6 +4,7 @@ use std::fmt;
 
 use agent_objects::{
     AnyKind, AnyObject, Document, FILE_KINDS, FieldPath, Finding, KINDS, ObjectKey, Step, Verdict,
+    fail_closed, is_security_policy,
 };
 use serde_json::Value;
 
@@ -17,6 +18,8 @@ pub struct Found {
     pub(crate) position: Position,
     pub(crate) id: ObjectId,
     pub(crate) object: AnyObject,
+    /// Whether workloads would be more open without it.
+    pub is_security_policy: bool,
     /// The document, if other objects can show mistakes in its fields.
     pub(crate) document: Option<Node>,
 }
@@ -39,6 +42,8 @@ impl fmt::Display for ObjectId {
 pub struct Contents {
     /// The valid ones.
     pub objects: Vec<Found>,
+    /// For each invalid or unsupported security policy, one that fails closed.
+    pub replacements: Vec<Found>,
     /// If there are any, the file is invalid.
     pub mistakes: Vec<Diagnostic>,
     /// Objects that the agent does not use, although they can be valid.
@@ -57,6 +62,11 @@ impl Contents {
         contents
     }
 
+    /// The objects and replacements.
+    pub fn into_objects(self) -> Vec<Found> {
+        [self.objects, self.replacements].concat()
+    }
+
     /// The objects, and all problems of the file `name`.
     pub fn into_parts(self, name: &str) -> (Vec<Found>, Vec<Problem>) {
         let problems = |mistakes: Vec<Diagnostic>, severity| {
@@ -69,7 +79,11 @@ impl Contents {
     /// Reads `node`: a whole document, or an item of a List at `base`.
     fn add(&mut self, document: &Node, node: &Node, base: &FieldPath) {
         let read = match type_of(node) {
-            Ok(Type::Object(kind)) => read(kind, node),
+            Ok(Type::Object(kind)) => read(kind, node, node.to_json()).inspect_err(|finding| {
+                let replacement = fail_closed(&kind.resource, &node.to_json())
+                    .filter(|_| finding.verdict != Verdict::Unused);
+                self.replacements.extend(replacement.and_then(|value| read(kind, node, value).ok()));
+            }),
             Ok(Type::List(items)) => {
                 for (index, item) in items.iter().enumerate() {
                     self.add(document, item, &base.clone().key("items").index(index));
@@ -110,14 +124,20 @@ const COMPARED_KINDS: [&str; 9] = [
     "Service",
 ];
 
-fn read(kind: &AnyKind, node: &Node) -> Result<Found, Finding> {
-    let mut value = node.to_json();
+fn read(kind: &AnyKind, node: &Node, mut value: Value) -> Result<Found, Finding> {
+    let is_security_policy = is_security_policy(&kind.resource);
     loop {
         match decode(kind, &value) {
             Ok((key, object)) => {
                 let kind = kind.resource.title();
                 let document = COMPARED_KINDS.contains(&kind).then(|| node.clone());
-                return Ok(Found { position: node.position, id: ObjectId { kind, key }, object, document });
+                return Ok(Found {
+                    position: node.position,
+                    id: ObjectId { kind, key },
+                    object,
+                    is_security_policy,
+                    document,
+                });
             }
             Err(finding) if finding.message.ends_with("expected a boolean") => {
                 if !convert_booleans(&mut value, finding.field.steps()) {

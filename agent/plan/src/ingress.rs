@@ -71,8 +71,6 @@ pub enum GatewayAddress {
 /// What the agent does for the Gateways of a cluster.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Ingresses {
-    /// Whether the Gateways have not been planned yet.
-    pub is_pending: bool,
     /// The Gateways.
     pub gateways: BTreeMap<ObjectKey, PlannedGateway>,
     /// The `status` of GatewayClasses, Gateways and ListenerSets.

@@ -12,7 +12,7 @@
 //! 3. [`plan`]: DNS records, ingress routes, and egress with failover order ([`desired`]).
 //! 4. [`mcs`], on Kubernetes only: which objects the API server should hold, and the writes that are missing.
 //!
-//! Sidecars also use the cluster's own Services: [`mesh`].
+//! [`translate`] combines the plan with routes and policies into the IR for Envoys.
 //!
 //! Helpers: [`policy`] (which FailoverPolicy applies), [`egress_ports`] (ports of the gateways on Kubernetes),
 //! [`vip_view`]. [`LocalViewBuilder`] and [`Planner`] cache results between calls.
@@ -34,6 +34,7 @@ mod named_gateway;
 pub mod plan;
 pub mod policy;
 pub mod source_state;
+pub mod translate;
 pub mod vip_view;
 
 pub use agent_objects::LocalObjects;

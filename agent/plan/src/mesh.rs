@@ -6,13 +6,11 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use agent_objects::{LocalObjects, ObjectKey, Resource, RouteObject, Slices};
-use federation_model::data_plane::{
-    AppProtocol, DEFAULT_CONNECT_TIMEOUT, EgressListener, ExpectedPeer, ServicePortId, Target, TargetGroup,
-    Via,
-};
+use agent_policy::Domain;
+use federation_model::data_plane::{AppProtocol, EgressListener, ServicePortId, Target, Via};
 use federation_model::export::Protocol;
 use federation_model::sidecars::{PortSet, TopologyHints};
-use federation_model::{ClusterId, Namespace, PortName, ServiceId, ServicePort, SpiffeId, Zone};
+use federation_model::{ClusterId, Namespace, PortName, ServiceId, ServicePort, Zone};
 use k8s_openapi::api::core::v1::Service;
 
 mod access;
@@ -29,15 +27,16 @@ mod sidecar_pods;
 mod subsets;
 mod topology;
 
-pub use access::{access_policies, gateway_with_policies};
+pub use access::security_policies;
 pub use agent_policy::RootNamespaces;
 pub use end_to_end::EndToEndRollout;
 pub use external::{host_id, host_name};
 pub use gateway_access::add_gateway_access;
 pub use peers::{PeerPolicies, Peers};
-pub use route_checks::{KnownServices, RouteChecks, RouteFinding};
+pub use route_checks::{Inventory, RouteChecks, RouteFinding};
 pub use route_status::RouteStatuses;
-pub use routing::{RoutingRules, destination_rules};
+pub use routing::destination_rules;
+pub(crate) use routing::{routing, routing_resources};
 pub use shared_policies::{share_policies, shared_policies};
 pub use sidecar_pods::sidecar_pods;
 pub use subsets::add_subsets;
@@ -187,16 +186,12 @@ pub fn ports(
         objects.services.iter().map(|(id, service)| (id, service.as_ref()))
     {
         for MeshPort { port, app, endpoints, .. } in of_service {
-            let mtls = |id: &SpiffeId| Via::Mtls {
-                sni: format!("outbound_.{port}_._.{}.{}.svc.cluster.local", service.name, service.namespace),
-                trust_domain: id.trust_domain().clone(),
-                expect: ExpectedPeer::OneOf(BTreeSet::from([id.clone()])),
-            };
+            let host = Domain::Cluster.host(service);
             let target = |address: &SocketAddr| Target {
                 address: *address,
                 weight: 1,
                 cluster: cluster.clone(),
-                via: peers.identity(address).map_or(Via::Plain, mtls),
+                via: Via::sidecar(port.get(), &host, peers.identity(address).cloned()),
             };
             // All sidecars get the same endpoints, so kube-proxy selects those of the node. It needs the address of the Service.
             let own_address = addresses.first().map(|address| SocketAddr::new(*address, port.get()));
@@ -204,27 +199,15 @@ pub fn ports(
                 Some(address) if *node_local => vec![target(&address)],
                 _ => endpoints.iter().map(target).collect(),
             };
-            let groups = if targets.is_empty() { Vec::new() } else { vec![TargetGroup { targets }] };
             let listener = EgressListener {
                 vip: addresses.clone(),
-                listen_port: None,
-                app: *app,
-                connect_timeout: DEFAULT_CONNECT_TIMEOUT,
                 sticky: *sticky,
-                groups: Arc::new(groups),
+                ..EgressListener::new(*app, targets)
             };
             ports.insert(ServicePortId { service: service.clone(), port: *port }, listener);
         }
     }
     ports
-}
-
-/// The endpoints of UDP ports, for Gateways.
-pub fn udp_ports(objects: &MeshObjects) -> BTreeMap<ServicePortId, BTreeSet<SocketAddr>> {
-    let ports =
-        objects.services.iter().flat_map(|(id, service)| service.udp.iter().map(move |port| (id, port)));
-    let id = |service: &ServiceId, port| ServicePortId { service: service.clone(), port };
-    ports.map(|(service, port)| (id(service, port.port), port.endpoints.clone())).collect()
 }
 
 #[cfg(test)]

@@ -148,6 +148,8 @@ pub enum Reason {
     NotRootNamespace,
     /// No policy applies to a Service, although its namespace has some.
     OpenService,
+    /// A `CUSTOM` policy names a provider that is not configured.
+    UnknownProvider,
 }
 
 impl Problem {
@@ -203,7 +205,7 @@ impl Reason {
     ];
 
     /// Every reason of a problem that [`RouteChecks`](crate::mesh::RouteChecks) find.
-    pub const OF_ROUTES: [Self; 22] = [
+    pub const OF_ROUTES: [Self; 23] = [
         Self::NotRootNamespace,
         Self::UnknownService,
         Self::UnknownPort,
@@ -226,6 +228,7 @@ impl Reason {
         Self::PlainText,
         Self::TokenNotRequired,
         Self::OpenService,
+        Self::UnknownProvider,
     ];
 
     /// The code as the API server expects the reason of Events and conditions: `UnknownService`.
@@ -280,6 +283,7 @@ impl Reason {
             Self::RefusedClient => "refused_client",
             Self::TokenNotRequired => "token_not_required",
             Self::OpenService => "open_service",
+            Self::UnknownProvider => "unknown_provider",
             Self::NotRootNamespace => "not_root_namespace",
         }
     }

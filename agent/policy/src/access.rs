@@ -5,6 +5,7 @@
 
 mod authorizer;
 mod decide;
+mod effective;
 mod evaluate;
 mod glob;
 mod limits;
@@ -16,12 +17,14 @@ use std::net::IpAddr;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
+use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 use crate::Text;
 
 pub use authorizer::{Authorizer, AuthorizerProtocol};
 pub use decide::{Call, Connection, Decision, Sent, Verdict};
+pub use effective::{Authorization, EffectivePolicies, NamedRule, RuleSet};
 pub use federation_model::client_rules::{ClientIdentity, Glob};
 pub use glob::glob_regex;
 pub use limits::{LimitScope, RateLimitPolicy, RequestLimit};
@@ -112,46 +115,24 @@ pub enum Attribute {
     Claim(Vec<String>, Vec<Glob>),
 }
 
-/// Addresses with the same first bits.
+/// A CIDR block. A single address needs no prefix length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub struct IpRange {
-    /// The first address.
-    pub address: IpAddr,
-    /// The number of bits.
-    pub length: u8,
-}
-
-impl IpRange {
-    /// Whether the address is in the range.
-    pub fn contains(&self, address: IpAddr) -> bool {
-        let equal_bits = match (self.address, address.to_canonical()) {
-            (IpAddr::V4(first), IpAddr::V4(other)) => (first.to_bits() ^ other.to_bits()).leading_zeros(),
-            (IpAddr::V6(first), IpAddr::V6(other)) => (first.to_bits() ^ other.to_bits()).leading_zeros(),
-            _ => return false,
-        };
-        equal_bits >= self.length.into()
-    }
-}
+pub struct IpRange(pub IpNet);
 
 impl TryFrom<String> for IpRange {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        let (address, length) = text.split_once('/').map_or((text.as_str(), None), |(a, l)| (a, Some(l)));
-        let address: Option<IpAddr> = address.parse().ok();
-        let range = address.and_then(|address| {
-            let all = if address.is_ipv4() { 32 } else { 128 };
-            let length = length.map_or(Some(all), |length| length.parse().ok())?;
-            (length <= all).then_some(Self { address, length })
-        });
-        range.ok_or_else(|| format!("{text:?} is neither an address nor a range such as 10.0.0.0/8"))
+        let range = text.parse().or_else(|_| text.parse::<IpAddr>().map(IpNet::from));
+        let start: String = text.chars().take(64).collect();
+        range.map(Self).map_err(|_| format!("{start:?} is not an IP address or a range such as 10.0.0.0/8"))
     }
 }
 
 impl From<IpRange> for String {
-    fn from(IpRange { address, length }: IpRange) -> Self {
-        format!("{address}/{length}")
+    fn from(IpRange(range): IpRange) -> Self {
+        range.to_string()
     }
 }
 

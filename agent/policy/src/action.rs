@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Forward, Pattern};
+use crate::{Destination, Forward, Pattern};
 
 /// What happens to a request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,6 +18,20 @@ pub enum Action {
         /// The body.
         body: String,
     },
+}
+
+impl Action {
+    /// How the request is forwarded, if it is.
+    pub fn as_forward(&self) -> Option<&Forward> {
+        if let Self::Forward(forward) = self { Some(forward) } else { None }
+    }
+
+    /// All destinations and mirrors.
+    pub fn destinations(&self) -> impl Iterator<Item = &Destination> {
+        self.as_forward().into_iter().flat_map(|Forward { to, mirrors, .. }| {
+            to.iter().filter_map(|to| to.to.as_ref()).chain(mirrors.iter().map(|mirror| &mirror.to))
+        })
+    }
 }
 
 /// Tells the client another address. Parts that are `None` remain as in the request.

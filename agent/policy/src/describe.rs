@@ -16,7 +16,7 @@ impl PortRoutes {
         client: Client<'a>,
         request: &'a Request,
     ) -> impl Iterator<Item = (&'a PortRoute, Option<String>)> {
-        let applies = self.of(client);
+        let applies = self.applicable(client);
         self.0.iter().map(move |route| {
             let is_replaced = || "is replaced by the rules of the client's namespace".to_owned();
             let reason = unmet_condition(route, client, request);

@@ -88,6 +88,17 @@ pub struct TrafficPolicy {
     pub tls: Option<TlsMode>,
 }
 
+impl TrafficPolicy {
+    /// The key for consistent hashing. The load balancer of a DestinationRule overrides session affinity.
+    pub fn hash_key(&self, has_session_affinity: bool) -> Option<HashKey> {
+        match &self.balancing {
+            Some(Balancing::Hash(key)) => Some(key.clone()),
+            Some(_) => None,
+            None => has_session_affinity.then_some(HashKey::Client),
+        }
+    }
+}
+
 /// How an endpoint is selected.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Balancing {

@@ -25,11 +25,12 @@ mod tcp;
 mod text;
 
 pub use access::{
-    AMBIGUOUS_PATH, Attribute, AuthorizationPolicy, AuthorizationRule, Authorizer, AuthorizerProtocol,
-    ByNamespace, Call, ClaimHeader, ClientIdentity, Condition, Connection, Decision, GatewayTarget, Glob,
-    IpRange, LimitScope, PolicyAction, PolicyTarget, RateLimitPolicy, RequestAuthentication, RequestLimit,
-    SecurityPolicies, Selection, Selective, Sent, TokenHeader, TokenIssuer, TokenKeys, Verdict, any_reading,
-    gateway_labels, glob_regex, path_condition, selects_gateways,
+    AMBIGUOUS_PATH, Attribute, Authorization, AuthorizationPolicy, AuthorizationRule, Authorizer,
+    AuthorizerProtocol, ByNamespace, Call, ClaimHeader, ClientIdentity, Condition, Connection, Decision,
+    EffectivePolicies, GatewayTarget, Glob, IpRange, LimitScope, NamedRule, PolicyAction, PolicyTarget,
+    RateLimitPolicy, RequestAuthentication, RequestLimit, RuleSet, SecurityPolicies, Selection, Selective,
+    Sent, TokenHeader, TokenIssuer, TokenKeys, Verdict, any_reading, gateway_labels, glob_regex,
+    path_condition, selects_gateways,
 };
 pub use action::{Action, HeaderChanges, PathRewrite, Redirect, RedirectPort};
 pub use destination::{Destination, Domain, ServiceRef};

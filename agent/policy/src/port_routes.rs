@@ -104,7 +104,7 @@ impl PortRoutes {
     }
 
     /// Whether a rule can apply to requests of a client. If none does, its requests go to the service.
-    pub fn of<'a>(&self, client: Client<'a>) -> impl Fn(&PortRoute) -> bool + use<'a> {
+    pub fn applicable<'a>(&self, client: Client<'a>) -> impl Fn(&PortRoute) -> bool + use<'a> {
         let are_replaced = self.0.iter().any(|route| route.replaces_others && route.applies_to(client));
         move |route| route.applies_to(client) && (route.replaces_others || !are_replaced)
     }
@@ -120,7 +120,7 @@ impl PortRoutes {
 
     /// The rule for a request.
     pub fn select(&self, client: Client<'_>, request: &Request) -> Option<&PortRoute> {
-        let applies = self.of(client);
+        let applies = self.applicable(client);
         self.0.iter().find(|route| applies(route) && route.matching.matches(request))
     }
 }

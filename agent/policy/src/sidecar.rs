@@ -10,7 +10,7 @@ use crate::RootNamespaces;
 use crate::{Client, Hostname};
 
 /// What one document says about the connections of sidecars.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Sidecar {
     /// Labels of the pods that it applies to. Empty: all pods of its scope.
     pub selector: BTreeMap<String, String>,
@@ -23,7 +23,7 @@ pub struct Sidecar {
 }
 
 /// Hosts that a sidecar may connect to.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct EgressHost {
     /// Where the Service or ServiceEntry is.
     pub namespace: EgressNamespace,
@@ -32,7 +32,7 @@ pub struct EgressHost {
 }
 
 /// The namespace of an [`EgressHost`].
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum EgressNamespace {
     /// Any.
     Any,
@@ -53,7 +53,7 @@ pub struct Sidecars {
 
 impl Sidecars {
     /// The document for a client: of its pod, or else of its namespace, or else of all namespaces.
-    pub fn of(&self, client: Client<'_>) -> Option<&Sidecar> {
+    pub fn select(&self, client: Client<'_>) -> Option<&Sidecar> {
         let in_namespace = |namespace| self.by_namespace.get(namespace).into_iter().flatten();
         let selects = |sidecar: &&Sidecar| {
             let is_label = |(name, value): (&String, &String)| client.labels.get(name) == Some(value);
@@ -121,7 +121,7 @@ mod tests {
             [(&shop, "web", of_pod), (&shop, "db", of_shop), (&demo, "web", of_all)]
         {
             let labels = [("app".to_owned(), app.to_owned())].into();
-            assert_eq!(all.of(Client { namespace: Some(namespace), labels: &labels }), Some(&expected));
+            assert_eq!(all.select(Client { namespace: Some(namespace), labels: &labels }), Some(&expected));
         }
     }
 

@@ -75,6 +75,8 @@ fn value(bootstrap: &Bootstrap) -> Value {
             },
         }] },
         "stats_flush_interval": STATS_INTERVAL,
+        // Only for the series of open connections.
+        "stats_eviction_interval": "30s",
         "stats_sinks": [{
             "name": "envoy.stat_sinks.metrics_service",
             "typed_config": {

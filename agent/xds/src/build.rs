@@ -1,11 +1,10 @@
-//! Builds the xDS resources of one Envoy from the gateway configuration. Pure.
+//! Encodes the IR as the xDS resources of one Envoy. Pure.
 //!
-//! Reading order: [`tls`] (mTLS settings) → [`cluster`] and [`endpoint`] → [`route`] → [`listener`] and [`inbound`] →
-//! [`secret`] → [`SharedBuilder`] (caches the resources that all Envoys share). For sidecars: [`capture`] and
-//! `inbound_capture`, with the filters of `access` → [`MeshBuilder`] → `external` (hosts outside of the clusterset). For Gateways:
-//! `ingress`.
+//! Reading order: [`Encoder`] → `backend` ([`cluster`], [`endpoint`], [`tls`]) → `virtual_host` → `outbound` and `inbound_capture`
+//! (sidecars) → `ingress` → `standalone` ([`listener`], [`route`], [`inbound`]). `access` has the filters of security policies.
 
 mod access;
+mod backend;
 pub mod capture;
 pub mod cluster;
 mod destination;
@@ -15,137 +14,104 @@ pub(crate) mod filter_state;
 mod http;
 mod http_rules;
 pub mod inbound;
-pub(crate) mod inbound_capture;
+mod inbound_capture;
 mod ingress;
 pub mod listener;
 mod matcher;
-mod mesh;
 mod messages;
-mod pod_destinations;
+mod outbound;
 pub mod route;
 pub mod secret;
-mod server_tls;
 mod shared;
+mod standalone;
 pub mod tls;
-mod traffic_policy;
+mod virtual_host;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use agent_ir::Ir;
+use agent_ir::memo::Memo;
 use agent_policy::Client;
 use federation_model::data_plane::GatewayConfig;
 
-pub use external::Scope;
-pub use mesh::{Endpoints, Mesh, MeshBuilder, MeshConfig};
-pub use pod_destinations::PodDestinations;
-pub use shared::{Shared, SharedBuilder};
+use self::access::AccessFilters;
+use self::inbound_capture::InboundBuilder;
+use self::ingress::IngressBuilder;
+use self::outbound::OutboundBuilder;
+pub use self::outbound::PodDestinations;
+use self::standalone::StandaloneBuilder;
+use crate::node::NodeInfo;
+use crate::resource::{Resource, ResourceType, Resources, Snapshot};
+use crate::role::Role;
 
-use super::node::NodeInfo;
-use super::resource::{ByName, Resource, ResourceType, Resources, Snapshot};
+/// Encodes successive configurations, and shares encoded resources between versions and Envoys. A result depends only on its arguments.
+#[derive(Debug, Default)]
+pub struct Encoder {
+    outbound: OutboundBuilder,
+    inbound: InboundBuilder,
+    ingresses: BTreeMap<String, IngressBuilder>,
+    standalone: StandaloneBuilder,
+    access: AccessFilters,
+    trust_bundles: Memo<TrustOf, Resources>,
+}
 
-/// What differs between sidecars.
+/// A configuration that equals those with the same trust bundles.
 #[derive(Debug)]
-pub struct Sidecar<'a> {
-    /// The listener for connections to the pod.
-    pub inbound: Resource,
-    /// The endpoints that depend on where it runs.
-    pub nearby: ByName,
-    /// Whether the pod has an IPv6 address.
-    pub ipv6: bool,
-    /// Its certificate.
-    pub secrets: &'a ByName,
-    /// Its namespace and labels, for rules about clients.
-    pub client: Client<'a>,
-    /// What only some sidecars get.
-    pub scope: Option<&'a Scope>,
-    /// The filters that authorize its clients.
-    pub filters: ByName,
+struct TrustOf(Arc<GatewayConfig>);
+
+impl PartialEq for TrustOf {
+    fn eq(&self, Self(other): &Self) -> bool {
+        Arc::ptr_eq(&self.0, other)
+            || (self.0.trust_domain == other.trust_domain && self.0.bundles == other.bundles)
+    }
 }
 
-/// Combines the resources of all sidecars, built from the same `config` and `mesh_config`, with those of one.
-pub fn sidecar_snapshot(
-    (sequence, config): (u64, &GatewayConfig),
-    mesh_config: &MeshConfig,
-    shared: &Shared,
-    mesh: &Mesh,
-    destinations: &mut PodDestinations,
-    sidecar: Sidecar<'_>,
-) -> Snapshot {
-    let Sidecar { inbound, ipv6, secrets, client, scope, nearby, filters } = sidecar;
-    let (mut clusters, mut endpoints) = destinations.resources(&config.cluster, mesh_config, mesh);
-    if let Some(scope) = scope {
-        clusters.extend(scope.clusters.clone());
-        endpoints.extend(scope.endpoints.clone());
+impl Encoder {
+    /// The resources of a standalone Envoy that follows no routes and policies, without its certificate.
+    pub fn encode_imports(&mut self, config: &Arc<GatewayConfig>, node: &NodeInfo) -> Snapshot {
+        let snapshot = self.standalone.without_mesh(config, &node.meta);
+        self.with_trust_bundles(snapshot, config)
     }
-    let outbound = scope.map_or_else(|| mesh.outbound(ipv6), |scope| scope.listeners(ipv6));
-    endpoints.extend(nearby);
-    let types = [
-        (ResourceType::Cluster, mesh.clusters.with_requested(clusters)),
-        (ResourceType::Endpoint, mesh.endpoints.with_requested(endpoints)),
-        (ResourceType::Listener, outbound.with_own([(inbound_capture::LISTENER.to_owned(), inbound)].into())),
-        (ResourceType::Extension, Resources::default().with_own(filters)),
-        (ResourceType::Route, mesh.routes.clone()),
-        (ResourceType::VirtualHost, mesh.virtual_hosts(client, scope)),
-        (ResourceType::Secret, shared.validation_contexts.with_own(secrets.clone())),
-    ];
-    Snapshot::new(sequence, types)
-}
 
-/// Combines the resources of an Envoy that belongs to a Gateway. `account` is its service account (`namespace/name`), `secrets` are
-/// its certificate, and `access` says who may call it.
-pub fn ingress_snapshot(
-    sequence: u64,
-    shared: &Shared,
-    mesh: &Mesh,
-    account: &str,
-    ipv6: bool,
-    (secrets, access): (&ByName, &ByName),
-) -> Snapshot {
-    // Without a Gateway, Envoy gets empty lists.
-    let ingress = mesh.ingresses.get(account).map(Arc::as_ref).cloned().unwrap_or_default();
-    let [ipv4_only, dual_stack] = ingress.listeners;
-    let own = secrets.clone().into_iter().chain(ingress.certificates).collect();
-    let [clusters, endpoints] = mesh.authorizers();
-    let types = [
-        (ResourceType::Cluster, ingress.clusters.with_own(clusters)),
-        (ResourceType::Endpoint, ingress.endpoints.with_own(endpoints)),
-        (ResourceType::Listener, if ipv6 { dual_stack } else { ipv4_only }),
-        (ResourceType::Extension, ingress.extensions.with_own(access.clone())),
-        (ResourceType::Route, ingress.routes),
-        (ResourceType::Secret, shared.validation_contexts.with_own(own)),
-    ];
-    Snapshot::new(sequence, types)
-}
+    /// The resources of an Envoy in the mesh, without its certificate.
+    pub fn encode(&mut self, ir: &Arc<Ir>, node: &NodeInfo, pods: &mut PodDestinations) -> Snapshot {
+        let role = Role::new(ir, node);
+        let ipv6 = node.meta.pod_ips.as_ref().is_some_and(|addresses| addresses.contains(':'));
+        let mut snapshot = match &role {
+            Role::Sidecar { pod, .. } => {
+                let client = Client { namespace: node.meta.namespace.as_ref(), labels: &pod.labels };
+                let mut snapshot = self.outbound.build(ir, client, &pod.topology, ipv6, pods);
+                snapshot.add(
+                    ResourceType::Listener,
+                    [(inbound_capture::LISTENER.to_owned(), self.inbound.listener(pod, ipv6))].into(),
+                );
+                snapshot.add(ResourceType::Extension, self.inbound.filters(&ir.federation, pod));
+                snapshot
+            }
+            Role::Ingress { account, gateway } => {
+                self.ingresses.retain(|account, _| ir.ingress(account).is_some());
+                // Without a Gateway, Envoy gets empty lists.
+                gateway
+                    .map(|gateway| {
+                        self.ingresses.entry(account.clone()).or_default().build(ir, gateway, ipv6)
+                    })
+                    .unwrap_or_default()
+            }
+            Role::Standalone => self.standalone.build(ir, &node.meta),
+        };
+        snapshot.share(ResourceType::Extension, &self.access.get(ir, role.class(node)));
+        self.with_trust_bundles(snapshot, &ir.federation)
+    }
 
-/// Combines the `shared` resources, built from the same `config`, with those of one Envoy. `secrets` are its certificate.
-pub fn snapshot(
-    sequence: u64,
-    config: &GatewayConfig,
-    shared: &Shared,
-    node: &NodeInfo,
-    secrets: &ByName,
-) -> Snapshot {
-    let mut clusters = ByName::new();
-    let mut listeners = ByName::new();
-    for inbound in &node.meta.inbound {
-        let listener = inbound::listener(config, inbound);
-        listeners.insert(listener.name.clone(), Resource::new(&listener));
-        let cluster = inbound::cluster(inbound);
-        clusters.insert(cluster.name.clone(), Resource::new(&cluster));
+    fn with_trust_bundles(&mut self, mut snapshot: Snapshot, config: &Arc<GatewayConfig>) -> Snapshot {
+        let bundles = self.trust_bundles.get(TrustOf(Arc::clone(config)), |_| {
+            let secrets = secret::validation_contexts(config).into_iter();
+            Resources::shared(secrets.map(|secret| (secret.name.clone(), Resource::new(&secret))).collect())
+        });
+        snapshot.share(ResourceType::Secret, &bundles);
+        snapshot
     }
-    let mut routes = Resources::shared(ByName::new());
-    if let Some(address) = node.meta.outbound {
-        listeners
-            .insert(listener::OUTBOUND_HTTP.to_owned(), Resource::new(&listener::outbound_http(address)));
-        routes = shared.routes.clone();
-    }
-    let types = [
-        (ResourceType::Cluster, shared.clusters.with_own(clusters)),
-        (ResourceType::Endpoint, shared.endpoints.clone()),
-        (ResourceType::Listener, shared.listeners(node.meta.bind_vips).with_own(listeners)),
-        (ResourceType::Route, routes),
-        (ResourceType::Secret, shared.validation_contexts.with_own(secrets.clone())),
-    ];
-    Snapshot::new(sequence, types)
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use agent_ir::Ir;
 use federation_model::data_plane::GatewayConfig;
 use tokio::sync::watch;
 
@@ -15,6 +16,46 @@ pub struct PublishedConfig {
     pub config: Arc<GatewayConfig>,
     /// The time of publication.
     pub published_at: Instant,
+}
+
+/// A version of the IR.
+#[derive(Debug, Clone)]
+pub struct PublishedIr {
+    /// 1 for the first IR, one more after each change. Starts again with the process.
+    pub version: u64,
+    /// The sequence number of the configuration in [`Ir::federation`].
+    pub sequence: u64,
+    /// The IR.
+    pub ir: Arc<Ir>,
+    /// When its translation began.
+    pub changed_at: Instant,
+}
+
+/// The last IR. `None` until all its inputs are known.
+pub type MeshReceiver = watch::Receiver<Option<PublishedIr>>;
+
+/// The sending side for the IR.
+#[derive(Debug, Default)]
+pub struct MeshSender(watch::Sender<Option<PublishedIr>>);
+
+impl MeshSender {
+    /// Publishes an IR, unless it equals the current one.
+    pub fn set(&self, ir: Arc<Ir>, sequence: u64, changed_at: Instant) {
+        self.0.send_if_modified(|current| {
+            let is_new =
+                current.as_ref().is_none_or(|current| current.sequence != sequence || current.ir != ir);
+            if is_new {
+                let version = current.as_ref().map_or(1, |current| current.version + 1);
+                *current = Some(PublishedIr { version, sequence, ir, changed_at });
+            }
+            is_new
+        });
+    }
+
+    /// A new receiver.
+    pub fn subscribe(&self) -> MeshReceiver {
+        self.0.subscribe()
+    }
 }
 
 /// The sending side. Streams end when it is dropped.
@@ -32,6 +73,11 @@ pub fn channel() -> (ConfigSender, ConfigReceiver) {
 }
 
 impl ConfigSender {
+    /// The current configuration, if there is one.
+    pub fn current(&self) -> Option<PublishedConfig> {
+        self.0.borrow().clone()
+    }
+
     /// Publishes a configuration and returns its sequence number. If it equals the current one, nothing changes.
     pub fn set(&self, config: GatewayConfig) -> u64 {
         let mut sequence = 1;

@@ -1,7 +1,9 @@
 //! The identity of an Envoy, and the settings in its node metadata.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::num::NonZeroU16;
+use std::sync::Arc;
 
 use agent_envoy_api::envoy::config::core::v3::node::UserAgentVersionType;
 use agent_envoy_api::envoy::config::core::v3::{BuildVersion, Node};
@@ -50,6 +52,9 @@ pub struct NodeMeta {
     /// The service account of the workload. Envoy gets a certificate only if the namespace is set as well.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service_account: Option<String>,
+    /// The labels of a standalone workload, for selectors. Without them, any policy with a selector denies all its clients.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub labels: Option<Arc<BTreeMap<String, String>>>,
     /// Services for which Envoy terminates mTLS (`EndToEnd` mode).
     pub inbound: Vec<Inbound>,
 }

@@ -86,7 +86,7 @@ impl ResourceType {
 }
 
 /// One resource. Clones share the content.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Resource {
     /// The hash of the content.
     pub version: Arc<str>,
@@ -135,18 +135,18 @@ impl Resources {
         Self { shared_version: Arc::clone(&version), version, shared: Arc::new(by_name), ..Self::default() }
     }
 
-    /// Remembers how the shared resources differ from those of the last configuration.
-    #[must_use]
-    pub fn after(self, last: &Self) -> Self {
-        let is_new = |(name, resource): &(&String, &Resource)| last.shared.get(*name) != Some(resource);
-        let added = self.shared.iter().filter(is_new).map(|(name, _)| name);
-        let removed = last.shared.keys().filter(|name| !self.shared.contains_key(*name));
-        let no_names = Arc::default();
-        let always = |resources: &Self| Arc::clone(resources.always.as_ref().unwrap_or(&no_names));
-        let listed: BTreeSet<String> = &*always(&self) ^ &*always(last);
-        let names = added.chain(removed).cloned().chain(listed).collect();
-        let changes = Changes { since: Arc::clone(&last.shared_version), names };
-        Self { changes: Some(Arc::new(changes)), ..self }
+    /// Continues with `next`, and remembers how its shared resources differ.
+    pub fn advance(&mut self, next: &Self) {
+        if self.version == next.version {
+            return;
+        }
+        let is_new = |(name, resource): &(&String, &Resource)| self.shared.get(*name) != Some(resource);
+        let added = next.shared.iter().filter(is_new).map(|(name, _)| name);
+        let removed = self.shared.keys().filter(|name| !next.shared.contains_key(*name));
+        let [before, now] = [&*self, next].map(|resources| resources.always.clone().unwrap_or_default());
+        let names = added.chain(removed).chain(before.symmetric_difference(&now)).cloned().collect();
+        let changes = Changes { since: Arc::clone(&self.shared_version), names };
+        *self = Self { changes: Some(Arc::new(changes)), ..next.clone() };
     }
 
     /// The names of all resources that may differ from `previous`; `None` if they are not known.
@@ -179,29 +179,30 @@ impl Resources {
     }
 
     /// Adds resources for one Envoy. Shared resources with the same name take precedence.
-    #[must_use]
-    pub fn with_own(&self, mut own: ByName) -> Self {
+    pub fn add(&mut self, mut own: ByName) {
         own.retain(|name, _| !self.shared.contains_key(name));
-        if own.is_empty() {
-            return self.clone();
+        if !own.is_empty() {
+            self.version = hash_all(self.version.as_bytes(), &own).into();
+            self.own.append(&mut own);
         }
-        let version = hash_all(self.version.as_bytes(), &own).into();
-        Self { version, own, ..self.clone() }
     }
 
     /// Adds or replaces resources for one Envoy. A wildcard subscription includes only those that [`Self::on_demand`] names.
-    #[must_use]
-    pub fn with_requested(&self, requested: ByName) -> Self {
-        if requested.is_empty() {
-            return self.clone();
+    pub fn offer(&mut self, mut requested: ByName) {
+        if !requested.is_empty() {
+            self.version = hash_all(self.version.as_bytes(), &requested).into();
+            self.requested.append(&mut requested);
         }
-        let version = hash_all(self.version.as_bytes(), &requested).into();
-        Self { version, requested, ..self.clone() }
     }
 
     /// The hash of all resources.
     pub fn version(&self) -> &str {
         &self.version
+    }
+
+    /// The hash of the shared resources.
+    pub fn shared_version(&self) -> &str {
+        &self.shared_version
     }
 
     /// The resource with this name.
@@ -240,26 +241,31 @@ impl Resources {
 }
 
 /// All resources for one Envoy, built from one configuration.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct Snapshot {
-    sequence: u64,
     types: BTreeMap<ResourceType, Resources>,
 }
 
 impl Snapshot {
-    /// Creates a snapshot of the configuration with this sequence number.
-    pub fn new(sequence: u64, resources: impl IntoIterator<Item = (ResourceType, Resources)>) -> Self {
-        Self { sequence, types: resources.into_iter().collect() }
+    /// Creates a snapshot.
+    pub fn new(resources: impl IntoIterator<Item = (ResourceType, Resources)>) -> Self {
+        Self { types: resources.into_iter().collect() }
     }
 
-    /// The sequence number of the configuration.
-    pub fn sequence(&self) -> u64 {
-        self.sequence
+    /// Replaces the shared resources of a type, and keeps the added ones.
+    pub(crate) fn share(&mut self, kind: ResourceType, shared: &Resources) {
+        if let Some(replaced) = self.types.insert(kind, shared.clone()) {
+            self.add(kind, replaced.own);
+        }
     }
 
-    /// The listeners.
-    pub(crate) fn listeners_mut(&mut self) -> &mut Resources {
-        self.types.entry(ResourceType::Listener).or_default()
+    /// Adds resources for this Envoy.
+    pub(crate) fn add(&mut self, kind: ResourceType, own: ByName) {
+        self.resources_mut(kind).add(own);
+    }
+
+    pub(crate) fn resources_mut(&mut self, kind: ResourceType) -> &mut Resources {
+        self.types.entry(kind).or_default()
     }
 
     /// The resources of a type.
@@ -281,5 +287,5 @@ fn hash<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> String {
         hasher.update(part.len().to_be_bytes());
         hasher.update(part);
     }
-    hasher.finalize().iter().take(8).map(|byte| format!("{byte:02x}")).collect()
+    format!("{:.16x}", hasher.finalize())
 }

@@ -3,50 +3,46 @@
 //! A stream does its work only when gRPC polls it for the next response. So it needs no task, and a slow Envoy delays
 //! no other one and gets the newest state when it continues to read.
 
+mod feed;
+mod grpc;
 mod snapshot;
 
 use std::collections::VecDeque;
-use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
-use agent_envoy_api::envoy::service::discovery::v3::aggregated_discovery_service_server::AggregatedDiscoveryService;
-use agent_envoy_api::envoy::service::discovery::v3::{
-    DeltaDiscoveryRequest, DeltaDiscoveryResponse, DiscoveryRequest, DiscoveryResponse,
-};
 use federation_trust::CertificateIssuer;
 use futures::future::OptionFuture;
 use futures::{Stream, stream};
 use prometheus_client::registry::Registry;
-use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Status, Streaming};
 
+use self::feed::Feed;
+pub use self::grpc::AdsService;
 use self::snapshot::Proxy;
-use crate::build::{MeshBuilder, MeshConfig, PodDestinations, SharedBuilder};
-use crate::config::{ConfigReceiver, PublishedConfig};
+use crate::build::{Encoder, PodDestinations};
+use crate::config::{ConfigReceiver, MeshReceiver};
 use crate::credential::Credential;
 use crate::metrics::XdsMetrics;
 use crate::node::NodeInfo;
 use crate::open_connections::OpenConnections;
-use crate::session::{Acknowledgement, Delta, Outcome, Session, Sotw};
+use crate::session::{Acknowledgement, Outcome, Session};
 use crate::status::{StreamStatus, XdsStatus};
 use crate::workload::Workload;
-
-/// What sidecars need to know about their cluster. `None` until it is complete.
-pub type MeshReceiver = watch::Receiver<Option<Arc<MeshConfig>>>;
 
 /// The aggregated discovery service (ADS), with both protocol variants.
 #[derive(Debug, Clone)]
 pub struct XdsServer {
     config: ConfigReceiver,
-    mesh: MeshReceiver,
+    mesh: Option<MeshReceiver>,
+    /// Whether standalone Envoys follow `mesh` too.
+    includes_standalone: bool,
     issuer: Arc<dyn CertificateIssuer>,
     status: XdsStatus,
     stop: CancellationToken,
     metrics: XdsMetrics,
-    shared: Arc<Mutex<SharedBuilder>>,
-    mesh_builder: Arc<Mutex<MeshBuilder>>,
+    encoder: Arc<Mutex<Encoder>>,
     connections: OpenConnections,
 }
 
@@ -60,17 +56,15 @@ impl XdsServer {
         registry: &mut Registry,
     ) -> Self {
         let metrics = XdsMetrics::register(registry);
-        let (shared, mesh_builder) = (Arc::default(), Arc::default());
-        let mesh = watch::channel(Some(Arc::default())).1;
         Self {
             config,
-            mesh,
+            mesh: None,
+            includes_standalone: false,
             issuer,
             status,
             stop,
             metrics,
-            shared,
-            mesh_builder,
+            encoder: Arc::default(),
             connections: OpenConnections::default(),
         }
     }
@@ -80,40 +74,27 @@ impl XdsServer {
         self.connections.clone()
     }
 
-    /// Also serves the cluster's own Services to sidecars.
+    /// Also serves sidecars and ingress gateways.
     #[must_use]
     pub fn with_mesh(self, mesh: MeshReceiver) -> Self {
-        Self { mesh, ..self }
+        Self { mesh: Some(mesh), ..self }
     }
 
-    fn serve<S: Session>(&self, request: Request<Streaming<S::Request>>) -> Responses<S::Response> {
-        let workload = request.extensions().get::<Workload>().cloned();
-        let (server, requests) = (self.clone(), request.into_inner());
-        let stream = AdsStream { server, workload, requests, state: StreamState::<S>::New };
-        Box::pin(stream::unfold(stream, AdsStream::next))
+    /// The same, and standalone Envoys follow routes and policies.
+    #[must_use]
+    pub fn with_standalone_mesh(self, mesh: MeshReceiver) -> Self {
+        Self { includes_standalone: true, ..self.with_mesh(mesh) }
     }
-}
 
-type Responses<R> = Pin<Box<dyn Stream<Item = Result<R, Status>> + Send>>;
-
-#[tonic::async_trait]
-impl AggregatedDiscoveryService for XdsServer {
-    type StreamAggregatedResourcesStream = Responses<DiscoveryResponse>;
-
-    async fn stream_aggregated_resources(
+    fn serve<S: Session>(
         &self,
-        request: Request<Streaming<DiscoveryRequest>>,
-    ) -> Result<Response<Self::StreamAggregatedResourcesStream>, Status> {
-        Ok(Response::new(self.serve::<Sotw>(request)))
-    }
-
-    type DeltaAggregatedResourcesStream = Responses<DeltaDiscoveryResponse>;
-
-    async fn delta_aggregated_resources(
-        &self,
-        request: Request<Streaming<DeltaDiscoveryRequest>>,
-    ) -> Result<Response<Self::DeltaAggregatedResourcesStream>, Status> {
-        Ok(Response::new(self.serve::<Delta>(request)))
+        workload: Option<Workload>,
+        requests: Streaming<S::Request>,
+    ) -> impl Stream<Item = Result<S::Response, Status>> + use<S> {
+        stream::unfold(
+            AdsStream { server: self.clone(), workload, requests, state: StreamState::<S>::New },
+            AdsStream::next,
+        )
     }
 }
 
@@ -134,6 +115,10 @@ enum StreamState<S: Session> {
 }
 
 struct OpenStream<S: Session> {
+    feed: Feed,
+    /// The version of the feed in the session, and the sequence number of its configuration.
+    version: u64,
+    sequence: u64,
     proxy: Proxy,
     session: S,
     status: StreamStatus,
@@ -194,25 +179,17 @@ impl<S: Session> AdsStream<S> {
                     request = receive(&mut self.requests) => {
                         let request = request?;
                         if open.proxy.observe::<S>(&request) {
-                            let config = self.server.config.current()?;
-                            self.server.update(open, &config, false);
+                            self.server.update(open, false);
                         }
                         let outcome = open.session.on_request(request);
                         self.server.handle_outcome(open, outcome);
                     }
-                    config = self.server.config.next() => self.server.update(open, &config?, false),
-                    Ok(()) = self.server.mesh.changed(), if open.proxy.node.meta.pod_ips.is_some() => {
-                        let config = self.server.config.current()?;
-                        self.server.update(open, &config, false);
+                    changed = open.feed.changed() => {
+                        changed?;
+                        self.server.update(open, false);
                     }
-                    () = open.proxy.connections.reported() => {
-                        let config = self.server.config.current()?;
-                        self.server.update(open, &config, false);
-                    }
-                    () = renewal => {
-                        let config = self.server.config.current()?;
-                        self.server.update(open, &config, true);
-                    }
+                    () = open.proxy.connections.reported() => self.server.update(open, false),
+                    () = renewal => self.server.update(open, true),
                 }
                 Some(Ok(None))
             }
@@ -229,10 +206,9 @@ async fn receive<R>(requests: &mut Streaming<R>) -> Option<R> {
 }
 
 impl XdsServer {
-    /// Handles the first request of a stream. It waits for the first configuration, because an empty response would
-    /// delete all resources of an Envoy that is already running.
+    /// Handles the first request of a stream. It waits for the first configuration.
     async fn open<S: Session>(
-        &mut self,
+        &self,
         request: S::Request,
         workload: Option<&Workload>,
     ) -> Option<Result<OpenStream<S>, Status>> {
@@ -253,21 +229,22 @@ impl XdsServer {
         let Some(status) = self.status.add_stream(&node.id, node.version.clone()) else {
             return Some(Err(Status::resource_exhausted("too many Envoys are connected to this agent")));
         };
-        let config = self.config.next().await?;
-        if node.meta.pod_ips.is_some() {
-            let is_complete = |mesh: &Arc<MeshConfig>| !(node.meta.gateway && mesh.are_ingresses_pending);
-            self.mesh.wait_for(|mesh| mesh.as_ref().is_some_and(is_complete)).await.ok()?;
-        }
+        let mut feed = match &self.mesh {
+            Some(mesh) if node.meta.pod_ips.is_some() || self.includes_standalone => Feed::Mesh(mesh.clone()),
+            _ => Feed::Imports(self.config.clone()),
+        };
+        let current = feed.first(node.meta.gateway).await?;
         tracing::info!(node = node.id, "Envoy connected");
-        let credential = Credential::issue(&*self.issuer, &node, &config.config.trust_domain);
+        let credential = Credential::issue(&*self.issuer, &node, &current.config.config.trust_domain);
         let connections = self.connections.monitor(&node.id);
         let mut proxy = Proxy { node, destinations: PodDestinations::default(), credential, connections };
         proxy.observe::<S>(&request);
-        let snapshot = self.build_snapshot(&config, &mut proxy);
+        let snapshot = self.build_snapshot(&current, &mut proxy);
         let mut session = S::new(Arc::new(snapshot));
         let outcome = session.on_request(request);
-        let queue = VecDeque::new();
-        let mut open = OpenStream { proxy, session, status, queue, pending_since: None };
+        let (version, sequence, queue) = (current.version, current.config.sequence, VecDeque::new());
+        let mut open =
+            OpenStream { feed, version, sequence, proxy, session, status, queue, pending_since: None };
         self.handle_outcome(&mut open, outcome);
         Some(Ok(open))
     }
@@ -290,23 +267,25 @@ impl XdsServer {
         if is_applied && let Some(since) = open.pending_since.take() {
             self.metrics.record_applied(since.elapsed());
         }
-        let applied_sequence = is_applied.then(|| open.session.snapshot().sequence());
+        let applied_sequence = is_applied.then_some(open.sequence);
         open.status.record(outcome.acknowledgement, applied_sequence);
     }
 
     /// Updates the session to the current configuration. It also issues a new certificate if `renew` is set, or if the
     /// CA or the trust domain changed.
-    fn update<S: Session>(&self, open: &mut OpenStream<S>, current: &PublishedConfig, renew: bool) {
-        let trust_domain = &current.config.trust_domain;
+    fn update<S: Session>(&self, open: &mut OpenStream<S>, renew: bool) {
+        let Some(current) = open.feed.current() else { return };
+        let trust_domain = &current.config.config.trust_domain;
         if renew || !open.proxy.credential.is_current(&*self.issuer, trust_domain) {
             open.proxy.credential.renew(&*self.issuer, &open.proxy.node, trust_domain);
         }
-        let snapshot = Arc::new(self.build_snapshot(current, &mut open.proxy));
+        let snapshot = Arc::new(self.build_snapshot(&current, &mut open.proxy));
         // A renewed certificate alone is no configuration change.
-        let is_new_config = snapshot.sequence() != open.session.snapshot().sequence();
+        let is_new_config = std::mem::replace(&mut open.version, current.version) != current.version;
+        open.sequence = current.config.sequence;
         let responses = open.session.on_snapshot(snapshot);
         if is_new_config && !responses.is_empty() {
-            open.pending_since.get_or_insert(current.published_at);
+            open.pending_since.get_or_insert(current.config.published_at);
         }
         self.handle_outcome(open, Outcome { responses, acknowledgement: None });
     }

@@ -72,9 +72,9 @@ impl Acknowledgement {
 /// One stream of one protocol variant.
 pub trait Session: Send + 'static {
     /// A message from Envoy.
-    type Request: Send;
+    type Request: prost::Message + Default + Send;
     /// A message to Envoy.
-    type Response: Send;
+    type Response: prost::Message + Send;
 
     /// The clusters that a request subscribes to by name.
     fn requested_clusters(request: &Self::Request) -> &[String];
@@ -85,6 +85,8 @@ pub trait Session: Send + 'static {
 
     /// Starts a session with this snapshot.
     fn new(snapshot: Arc<Snapshot>) -> Self;
+    /// Moves the resources of a response into one that has no other field.
+    fn take_resources(response: &mut Self::Response) -> Self::Response;
     /// The node of a request. Envoy sends it in the first request of a stream.
     fn node(request: &Self::Request) -> Option<&Node>;
     /// Handles a request.
@@ -93,8 +95,6 @@ pub trait Session: Send + 'static {
     fn on_snapshot(&mut self, snapshot: Arc<Snapshot>) -> Vec<Self::Response>;
     /// Whether Envoy accepted all responses for the current snapshot.
     fn is_accepted(&self) -> bool;
-    /// The current snapshot.
-    fn snapshot(&self) -> &Arc<Snapshot>;
 }
 
 #[cfg(test)]

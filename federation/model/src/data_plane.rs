@@ -176,6 +176,27 @@ pub struct EgressListener {
 }
 
 impl EgressListener {
+    /// A port without addresses whose targets have one priority.
+    pub fn new(app: AppProtocol, targets: Vec<Target>) -> Self {
+        let groups = Vec::from_iter((!targets.is_empty()).then_some(TargetGroup { targets })).into();
+        Self {
+            vip: Vec::new(),
+            listen_port: None,
+            app,
+            connect_timeout: DEFAULT_CONNECT_TIMEOUT,
+            sticky: false,
+            groups,
+        }
+    }
+
+    /// Changes or removes each target. Priorities without a target are removed.
+    pub fn filter_map_targets(&mut self, change: impl Fn(Target) -> Option<Target>) {
+        let groups = self.groups.iter().map(|group| TargetGroup {
+            targets: group.targets.iter().cloned().filter_map(&change).collect(),
+        });
+        self.groups = Arc::new(groups.filter(|group| !group.targets.is_empty()).collect());
+    }
+
     /// The targets of all priorities.
     pub fn targets(&self) -> impl Iterator<Item = &Target> {
         self.groups.iter().flat_map(|group| &group.targets)
@@ -247,6 +268,19 @@ pub enum Via {
         /// The accepted identities.
         expect: ExpectedPeer,
     },
+}
+
+impl Via {
+    /// mTLS to a sidecar with one of these identities; plaintext if there are none.
+    pub fn sidecar(port: u16, host: impl fmt::Display, ids: impl IntoIterator<Item = SpiffeId>) -> Self {
+        let ids: BTreeSet<_> = ids.into_iter().collect();
+        let Some(trust_domain) = ids.first().map(|id| id.trust_domain().clone()) else { return Self::Plain };
+        Self::Mtls {
+            sni: format!("outbound_.{port}_._.{host}"),
+            trust_domain,
+            expect: ExpectedPeer::OneOf(ids),
+        }
+    }
 }
 
 impl Via {

@@ -4,16 +4,16 @@ use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use agent_xds::NodeMeta;
 use agent_xds::bootstrap::{self, Bootstrap, Protocol};
+use agent_xds::{Inbound, NodeMeta};
 use anyhow::{Context, bail};
 use federation_kit::grpc::LocalAddr;
 
 use crate::binaries::Binaries;
 use crate::ca::write_secret;
 use crate::lab::Lab;
-use crate::samples::NAMESPACE;
-use crate::topology::LabCluster;
+use crate::samples::{GUARDED, NAMESPACE};
+use crate::topology::{LabCluster, SERVICE_PORT};
 use crate::wait::{Condition, wait_until};
 
 /// How long an Envoy may take to become ready.
@@ -44,12 +44,22 @@ pub struct EnvoySpec {
 /// Starts the Envoy of a cluster, if it has one. It routes its clients' HTTP requests by the Host header.
 pub(crate) fn start_for_cluster(lab: &Lab, cluster: &LabCluster) -> anyhow::Result<()> {
     let Some(envoy) = &cluster.envoy else { return Ok(()) };
-    let meta = NodeMeta {
+    let mut meta = NodeMeta {
         outbound: Some(envoy.outbound),
         namespace: Some(NAMESPACE.parse()?),
         service_account: Some("client".to_owned()),
         ..NodeMeta::default()
     };
+    if let Some((listen, pod)) = envoy.inbound.zip(cluster.backends_of("echo").next()) {
+        meta.labels = Some(std::sync::Arc::new([("app".to_owned(), GUARDED.to_owned())].into()));
+        meta.inbound.push(Inbound {
+            service: GUARDED.parse()?,
+            namespace: NAMESPACE.parse()?,
+            port: SERVICE_PORT.try_into()?,
+            listen,
+            backend: pod.address,
+        });
+    }
     let spec = EnvoySpec { name: cluster.envoy_name(), admin: envoy.admin, meta, protocol: Protocol::Delta };
     start(lab, cluster, spec)
 }

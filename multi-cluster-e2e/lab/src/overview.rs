@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::layout::Layout;
 use crate::process::Status;
-use crate::samples::NAMESPACE;
+use crate::samples::{GUARDED, NAMESPACE};
 use crate::state::LabState;
 use crate::topology::{SERVICE_PORT, Topology};
 
@@ -63,6 +63,14 @@ fn examples(topology: &Topology) -> Vec<Example> {
         add(format!("curl {east} http://{echo}:{SERVICE_PORT}/"), "");
         if first.envoy.is_some() {
             add(format!("curl {east} http://{echo}:{SERVICE_PORT}/"), " --envoy");
+            for (service, path) in [("whoami", "canary"), ("whoami", "fault"), (GUARDED, "admin")] {
+                add(
+                    format!(
+                        "curl {east} http://{service}.{NAMESPACE}.svc.clusterset.local:{SERVICE_PORT}/{path}"
+                    ),
+                    " --envoy",
+                );
+            }
         }
         add(format!("dig {east} {echo}"), "");
         add(format!("stop {west}-echo-1"), "");

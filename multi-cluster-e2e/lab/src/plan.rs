@@ -136,6 +136,7 @@ fn plan_cluster(
 fn plan_envoy(ports: &mut Ports, local: IpAddr, index: usize) -> anyhow::Result<LabEnvoy> {
     Ok(LabEnvoy {
         outbound: ports.pick(local, shifted(15001, index))?,
+        inbound: (index == 1).then(|| ports.pick(local, shifted(15006, index))).transpose()?,
         admin: ports.pick(local, shifted(15000, index))?,
     })
 }

@@ -5,6 +5,9 @@ use federation_model::ClusterId;
 /// The namespace of all sample services.
 pub const NAMESPACE: &str = "demo";
 
+/// With Envoys: the pod of `echo` behind the Envoy of its cluster, which enforces policies.
+pub const GUARDED: &str = "guarded";
+
 /// A sample service of one cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Sample {

@@ -145,6 +145,9 @@ impl LabCluster {
 pub struct LabEnvoy {
     /// The address for its clients' HTTP requests to any service. It routes by the Host header.
     pub outbound: SocketAddr,
+    /// Where it accepts mTLS for the service [`GUARDED`](crate::samples::GUARDED), in the second cluster.
+    #[serde(default)]
+    pub inbound: Option<SocketAddr>,
     /// The admin address.
     pub admin: SocketAddr,
 }

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use agent_dns::{DnsServer, SharedTable};
 use agent_kubernetes::apply::document_problems::ProblemFeeds;
-use agent_plan::{ClusterFacts, LocalView, LocalViewBuilder, PlanConfig};
-use agent_xds::{ConfigReceiver, ConfigSender, MeshReceiver};
+use agent_plan::{ClusterFacts, LocalView, PlanConfig};
+use agent_xds::{ConfigSender, MeshReceiver};
 use federation_client::last_known_good::Store;
 use federation_client::{AgentHandle, AppliedRevisions, RequestCounts};
 use federation_kit::admin::AdminServer;
@@ -27,7 +27,7 @@ use super::gateway_hosts::GatewayHosts;
 use super::kubernetes::KubernetesTasks;
 use super::measuring::Measuring;
 use super::peer_health::{ClustersetClock, PeerHealthTracker};
-use super::planner::{LocalViewCache, Planner, Sidecars, own_gateways};
+use super::planner::{LocalViewCache, MeshPlanner, Planner, own_gateways};
 use super::route_checks::RouteCheckTask;
 use super::source::Source;
 use super::trust_rollout::{self, TrustRolloutTracker};
@@ -59,9 +59,9 @@ pub struct Agent {
     source: Source,
     source_state: watch::Receiver<Arc<SourceState>>,
     kubernetes: Option<KubernetesTasks>,
-    sidecars: Option<Sidecars>,
+    mesh: Option<MeshPlanner>,
     route_checks: Option<RouteCheckTask>,
-    rules: Option<(MeshReceiver, ConfigReceiver)>,
+    ir: Option<MeshReceiver>,
     view: watch::Sender<Arc<FederationView>>,
     local: watch::Sender<Arc<LocalView>>,
     failover_inputs: watch::Sender<Arc<FailoverInputs>>,
@@ -139,15 +139,14 @@ impl Agent {
 
         // Publishing before the objects are loaded would withdraw all exports.
         let source = loaded(self.source_state.clone()).await?;
-        let mut sidecars = self.sidecars;
-        if let Some(sidecars) = &mut sidecars {
+        let mut mesh = self.mesh;
+        if let Some(mesh) = &mut mesh {
             // Otherwise, the exports of services with sidecars would change back and forth.
-            let _ = timeout(SIDECARS_TIMEOUT, sidecars.objects.wait_for(Option::is_some)).await;
+            let _ = timeout(SIDECARS_TIMEOUT, mesh.listed()).await;
         }
-        let builder = LocalViewBuilder::new(cluster_facts(&self.config));
-        let mut local_views = LocalViewCache::new(builder, sidecars);
+        let mut local_views = LocalViewCache::new(cluster_facts(&self.config));
         let clock = ClustersetClock(Arc::clone(&self.client));
-        let local = local_views.get(&source, clock.now());
+        let local = local_views.get(&source, &self.view.borrow(), mesh.as_mut(), clock.now());
         let (mut gateway_hosts, host_resolver) = GatewayHosts::new();
         tasks.spawn("gateway host names", host_resolver.run(drain.clone()));
         let gateways =
@@ -184,6 +183,7 @@ impl Agent {
             source: self.source_state,
             view: self.view.subscribe(),
             local_views,
+            mesh,
             peer_health: PeerHealthTracker::new(&probes, clock, self.failover_inputs),
             trust,
             kubernetes,
@@ -212,7 +212,7 @@ impl Agent {
                 .kubernetes
                 .as_ref()
                 .map(|status| status.pods_without_sidecar.clone()),
-            rules: self.rules,
+            ir: self.ir,
             problems: ProblemFeeds {
                 source: self.status.source.clone(),
                 routes: self.status.route_problems.clone(),

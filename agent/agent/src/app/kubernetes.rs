@@ -6,11 +6,10 @@ use std::sync::Arc;
 
 use agent_kubernetes::apply::Controller;
 use agent_kubernetes::apply::document_problems::{self, ProblemFeeds};
-use agent_kubernetes::apply::gateway_api_status::{self, StatusFeeds};
+use agent_kubernetes::apply::gateway_api_status;
 use agent_kubernetes::tokens::TokenReviewer;
 use agent_plan::PlanConfig;
 use agent_plan::egress_ports::{EgressPorts, SavedPorts};
-use agent_plan::ingress::Ingresses;
 use agent_plan::mcs::input::PublishState;
 use agent_plan::mcs::{CatalogueBuilder, Input};
 use federation_kit::daemon::Process;
@@ -22,6 +21,7 @@ use tokio::sync::watch;
 
 use super::api_server::ApiServer;
 use super::cluster_dns::{ApiClient, ClusterDns};
+use super::mesh::Translations;
 use super::planner::{KubernetesOutputs, KubernetesPlanner};
 use super::publish_states::PublishStates;
 use super::sidecars::SidecarTasks;
@@ -48,7 +48,7 @@ pub(super) struct KubernetesTasks {
     sidecars: Option<SidecarTasks>,
     pods_without_sidecar: watch::Sender<BTreeSet<String>>,
     controller: Option<Controller>,
-    gateway_api_status: Option<StatusFeeds>,
+    gateway_api_status: Option<Translations>,
     problems: Option<ProblemFeeds>,
     planner: KubernetesPlanner,
     saved_ports: watch::Receiver<Option<SavedPorts>>,
@@ -85,14 +85,24 @@ pub(super) struct Parts<'a> {
     pub(super) feeds: KubernetesFeeds,
     pub(super) plan: &'a PlanConfig,
     pub(super) view: &'a FederationView,
-    pub(super) ingresses: Option<watch::Receiver<Arc<Ingresses>>>,
+    pub(super) translations: Option<Translations>,
     pub(super) problems: ProblemFeeds,
 }
 
 impl KubernetesTasks {
     pub(super) fn new(parts: Parts<'_>, registry: &mut Registry) -> Self {
-        let Parts { config, kubernetes, api, stored_identity, data, feeds, plan, view, ingresses, problems } =
-            parts;
+        let Parts {
+            config,
+            kubernetes,
+            api,
+            stored_identity,
+            data,
+            feeds,
+            plan,
+            view,
+            translations,
+            problems,
+        } = parts;
         let mirror = IdentityMirror::new(Arc::clone(data), api.identity_store(), stored_identity, registry);
         let loaded = egress_ports::load(data, kubernetes.egress_ports);
         let ports_known = loaded.is_some();
@@ -105,11 +115,7 @@ impl KubernetesTasks {
         let controller = kubernetes
             .write
             .then(|| Controller::new(api.client(), feeds.observed.clone(), controller_input_seen, registry));
-        let gateway_api_status = ingresses.filter(|_| kubernetes.write).map(|ingresses| StatusFeeds {
-            mesh: feeds.mesh,
-            observed: feeds.observed.clone(),
-            ingresses,
-        });
+        let gateway_api_status = translations.filter(|_| kubernetes.write);
         let (dns_problem, dns_problem_seen) = watch::channel(None);
         let cluster_dns = ClusterDns {
             client: ApiClient(api.client()),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use agent_kubernetes::apply::document_problems::ProblemFeeds;
 use agent_xds::status::Nodes;
-use agent_xds::{CallCollector, ConfigReceiver, MeshReceiver, NodeStatus, XdsStatus};
+use agent_xds::{CallCollector, MeshReceiver, NodeStatus, XdsStatus};
 use federation_kit::build_info;
 use federation_kit::drain::DrainWatcher;
 use federation_model::FailoverInputs;
@@ -35,8 +35,8 @@ pub(super) struct Measuring {
     pub(super) calls: CallCollector,
     /// On Kubernetes only.
     pub(super) pods_without_sidecar: Option<watch::Receiver<BTreeSet<String>>>,
-    /// The rules of sidecars, and the imports that they can be for.
-    pub(super) rules: Option<(MeshReceiver, ConfigReceiver)>,
+    /// For the routes and policies that the dashboard shows.
+    pub(super) ir: Option<MeshReceiver>,
     pub(super) problems: ProblemFeeds,
     pub(super) reports: mpsc::Sender<Measurements>,
 }
@@ -65,6 +65,7 @@ impl Measuring {
             inputs.recovered(&earlier).for_each(|cluster| self.calls.recovered(cluster));
             let nodes = self.xds.nodes();
             let missing = self.pods_without_sidecar.as_ref().map(|pods| pods.borrow().clone());
+            let ir = self.ir.as_ref().and_then(|mesh| Some(mesh.borrow().clone()?.ir));
             let measurements = Measurements {
                 version: build_info::version().to_owned(),
                 inputs: Arc::clone(&inputs),
@@ -77,16 +78,8 @@ impl Measuring {
                 proxies: proxy_states(nodes),
                 policy_problems: policy_problems(&self.problems),
                 pods_without_sidecar: missing.into_iter().flatten().take(MAX_PODS).collect(),
-                rules: self
-                    .rules
-                    .as_ref()
-                    .map(|(mesh, imports)| routes::reported(mesh, imports))
-                    .unwrap_or_default(),
-                access: self
-                    .rules
-                    .as_ref()
-                    .map(|(mesh, imports)| routes::reported_access(mesh, imports))
-                    .unwrap_or_default(),
+                rules: ir.as_deref().map(routes::reported).unwrap_or_default(),
+                access: ir.as_deref().map(routes::reported_access).unwrap_or_default(),
             };
             if self.reports.send(measurements).await.is_err() {
                 return;

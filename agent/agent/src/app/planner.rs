@@ -5,6 +5,7 @@
 
 mod kubernetes;
 mod local_view;
+mod mesh;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -19,11 +20,13 @@ use federation_kit::drain::DrainWatcher;
 use federation_kit::readiness::ReadinessGate;
 use federation_model::{FailoverInputs, FederationView, Gateway, InstanceId, Revision, UnixMillis};
 use federation_trust::LocalCa;
+use futures::future::OptionFuture;
 use tokio::sync::watch;
 use tokio::task::yield_now;
 
 pub(super) use kubernetes::{KubernetesOutputs, KubernetesPlanner};
-pub(super) use local_view::{LocalViewCache, Sidecars};
+pub(super) use local_view::LocalViewCache;
+pub(super) use mesh::MeshPlanner;
 
 use super::gateway_hosts::GatewayHosts;
 use super::peer_health::PeerHealthTracker;
@@ -45,6 +48,8 @@ pub(super) struct Planner {
     pub(super) source: watch::Receiver<Arc<SourceState>>,
     pub(super) view: watch::Receiver<Arc<FederationView>>,
     pub(super) local_views: LocalViewCache,
+    /// Set if Envoys follow routes and policies.
+    pub(super) mesh: Option<MeshPlanner>,
     pub(super) peer_health: PeerHealthTracker,
     pub(super) trust: watch::Receiver<Arc<ClusterTrust>>,
     /// Set on Kubernetes only.
@@ -96,17 +101,13 @@ impl Planner {
         let mut planned: Option<PlanInputs> = None;
         // When to re-plan without new input.
         let mut replan_at: Option<UnixMillis> = None;
-        tokio::select! {
-            () = self.local_views.loaded() => {}
-            () = drain.wait() => return,
-        }
         loop {
             let started = Instant::now();
             let source = Arc::clone(&self.source.borrow_and_update());
             // Read before the view, so that a view is never taken for confirmed too early.
             let view_confirmed = self.kubernetes.as_mut().is_some_and(KubernetesPlanner::is_view_confirmed);
             let view = Arc::clone(&self.view.borrow_and_update());
-            let local = self.local_views.get(&source, self.peer_health.now());
+            let local = self.local_views.get(&source, &view, self.mesh.as_mut(), self.peer_health.now());
             let trust = self.apply_trust();
             let failover = self.peer_health.update(&source.objects.policies);
             if self.publish(&view, &local) {
@@ -137,13 +138,17 @@ impl Planner {
                 // Lets the xDS and gateway streams run first.
                 yield_now().await;
             }
+            if let Some((mesh, config)) = self.mesh.as_mut().zip(self.data_plane.current()) {
+                mesh.publish(&source, &config, started);
+                yield_now().await;
+            }
             if let Some(kubernetes) = &mut self.kubernetes {
                 kubernetes.update_controller(&self.plan_config, &view, &local, view_confirmed);
             }
             let deadline = replan_at.into_iter().chain(self.local_views.next_change_at).min();
             tokio::select! {
                 Ok(()) = self.source.changed() => {}
-                () = self.local_views.changed() => {}
+                Some(()) = OptionFuture::from(self.mesh.as_mut().map(MeshPlanner::changed)) => {}
                 Ok(()) = self.view.changed() => {}
                 Ok(()) = self.trust.changed() => {}
                 () = self.peer_health.changed(deadline) => {}

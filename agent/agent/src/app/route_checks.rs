@@ -3,12 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_plan::ingress::Ingresses;
-use agent_plan::mesh::{KnownServices, MeshObjects, RootNamespaces, RouteChecks};
+use agent_plan::mesh::{Inventory, RootNamespaces, RouteChecks};
 use federation_kit::drain::DrainWatcher;
-use federation_model::{FederationView, Revision};
 use tokio::sync::watch;
 
+use super::mesh::Translations;
 use crate::local::metrics::Metrics;
 use crate::source::{Problem, Severity, SourceState};
 
@@ -20,10 +19,9 @@ const PAUSE: Duration = Duration::from_secs(1);
 pub(super) struct RouteCheckTask {
     pub(super) root: RootNamespaces,
     pub(super) source: watch::Receiver<Arc<SourceState>>,
-    /// `None` without sidecars, which are the only ones that follow the documents.
-    pub(super) mesh: watch::Receiver<Option<Arc<MeshObjects>>>,
-    pub(super) view: watch::Receiver<Arc<FederationView>>,
-    pub(super) ingresses: watch::Receiver<Arc<Ingresses>>,
+    pub(super) translations: Translations,
+    /// Files declare no pods.
+    pub(super) knows_pods: bool,
     pub(super) metrics: Metrics,
     pub(super) problems: watch::Sender<Arc<Vec<Problem>>>,
 }
@@ -35,20 +33,19 @@ impl RouteCheckTask {
         let (mut in_documents, mut reported) = (Vec::new(), None);
         loop {
             let source = Arc::clone(&self.source.borrow_and_update());
-            let mesh = self.mesh.borrow_and_update().clone();
-            let view = Arc::clone(&self.view.borrow_and_update());
-            // Without the view, imported services would be reported as missing.
-            if let Some(mesh) = mesh.filter(|_| source.loaded && view.revision != Revision(0)) {
+            let translation = self.translations.borrow_and_update().clone();
+            if let Some(translation) = translation {
+                let in_gateways = translation.ingresses.problems.clone();
                 // On a thread of its own, so that no update of endpoints waits.
                 let checking = tokio::task::spawn_blocking(move || {
-                    let services = KnownServices::in_cluster(&mesh, Some(&view));
-                    let findings = checks.update(&source.objects, services);
+                    let inventory = Inventory::new(&translation);
+                    let inventory = if self.knows_pods { inventory } else { inventory.without_pods() };
+                    let findings = checks.update(&source.objects, inventory);
                     (checks, findings)
                 });
                 let Ok((again, findings)) = checking.await else { return };
                 checks = again;
                 in_documents = findings.unwrap_or(in_documents);
-                let in_gateways = self.ingresses.borrow_and_update().problems.clone();
                 let all = Some([in_documents.as_slice(), &in_gateways].concat());
                 if all != reported {
                     self.report(all.iter().flatten().cloned().map(Problem::from).collect());
@@ -57,9 +54,7 @@ impl RouteCheckTask {
             }
             tokio::select! {
                 Ok(()) = self.source.changed() => {}
-                Ok(()) = self.mesh.changed() => {}
-                Ok(()) = self.view.changed() => {}
-                Ok(()) = self.ingresses.changed() => {}
+                Ok(()) = self.translations.changed() => {}
                 () = drain.wait() => return,
             }
             // First, the Envoys get the change.
@@ -89,6 +84,7 @@ mod tests {
 
     use agent_objects::{Document, Kind, VirtualService};
     use agent_plan::LocalObjects;
+    use agent_plan::translate::translate;
     use federation_kit::drain;
     use prometheus_client::registry::Registry;
     use serde_json::json;
@@ -105,18 +101,17 @@ mod tests {
         let service = Arc::new(VirtualService::decode(&document).unwrap());
         let virtual_services = [(document.key().clone(), service)].into();
         let objects = LocalObjects { virtual_services, ..LocalObjects::default() };
+        let translation =
+            translate(&objects, Default::default(), federation_model::testing::gateway_config("east"));
+        let (_translations, translations) = watch::channel(Some(translation.into()));
         let (source, source_seen) =
             watch::channel(Arc::new(SourceState { objects, loaded: true, ..SourceState::default() }));
-        let (_mesh, mesh) = watch::channel(Some(Arc::default()));
-        let (_view, view) =
-            watch::channel(Arc::new(FederationView { revision: Revision(1), ..FederationView::default() }));
-        let (_ingresses, ingresses) = watch::channel(Arc::default());
         let (problems, mut problems_seen) = watch::channel(Arc::default());
         let metrics = Metrics::register(&mut Registry::default());
         let root = "isthmus-system".parse().unwrap();
         let (trigger, watcher) = drain::channel();
         let task = tokio::spawn(
-            RouteCheckTask { root, source: source_seen, mesh, view, ingresses, metrics, problems }
+            RouteCheckTask { root, source: source_seen, translations, knows_pods: true, metrics, problems }
                 .run(watcher),
         );
         let found = problems_seen.wait_for(|found| !found.is_empty()).await.unwrap().clone();

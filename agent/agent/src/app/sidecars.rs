@@ -1,7 +1,5 @@
-//! What the agent does for sidecars on Kubernetes: their view of the cluster, their CA certificates, and the webhook that
+//! What the agent does for sidecars on Kubernetes: their CA certificates, and the webhook that
 //! adds them to pods.
-
-mod mesh_view;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,8 +9,6 @@ use agent_inject::{SETTINGS_FILE, Settings, bootstrap};
 use agent_kubernetes::pod_events::{self, PodWithoutSidecar};
 use agent_kubernetes::{Client, missing_sidecars, webhook_ca};
 use agent_plan::SourceState;
-use agent_plan::ingress::Ingresses;
-use agent_plan::mesh::{MeshObjects, RoutingRules};
 use agent_xds::MeshReceiver;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -25,14 +21,11 @@ use futures::future::join_all;
 use prometheus_client::registry::Registry;
 use tokio::sync::{mpsc, watch};
 
-use self::mesh_view::MeshView;
 use super::ingress::IngressTask;
-use super::shared_policies::SharedPolicies;
+use super::mesh::{MeshChannels, Translations, next};
 use crate::config::{Config, KubernetesConfig, SidecarConfig};
 use crate::injection::InjectionServer;
 use crate::injection::certificate::{RENEWAL, WebhookCertificate};
-use crate::local::DataDir;
-use crate::token_keys::{self, Fetcher, TokenKeys};
 
 /// The Service of the agent, in its namespace.
 const SERVICE: &str = "isthmus-agent";
@@ -47,12 +40,12 @@ const MAX_EVENTS: usize = 64;
 /// The tasks, not started yet.
 #[derive(Debug)]
 pub(super) struct SidecarTasks {
-    view: MeshView,
+    ir: MeshReceiver,
+    translations: Translations,
+    /// Namespaces with sidecars or ingress gateways.
+    namespaces: watch::Sender<BTreeSet<Namespace>>,
     /// The namespace of the agent.
     system: Namespace,
-    fetcher: Fetcher,
-    token_keys: watch::Sender<TokenKeys>,
-    data: Arc<DataDir>,
     webhook: InjectionServer,
     settings: Settings,
     certificate: WebhookCertificate,
@@ -67,11 +60,10 @@ impl SidecarTasks {
     /// If the address cannot be bound.
     pub(super) async fn bind(
         config: &Config,
-        data: &Arc<DataDir>,
         kubernetes: &KubernetesConfig,
         sidecars: &SidecarConfig,
-        (source, objects): (watch::Receiver<Arc<SourceState>>, watch::Receiver<Option<Arc<MeshObjects>>>),
-        shared_policies: watch::Receiver<SharedPolicies>,
+        source: watch::Receiver<Arc<SourceState>>,
+        mesh: &MeshChannels,
         registry: &mut Registry,
     ) -> Result<Self, Failure> {
         let service = format!("{SERVICE}.{}.svc", kubernetes.namespace);
@@ -90,43 +82,18 @@ impl SidecarTasks {
         let webhook =
             InjectionServer::bind(sidecars.webhook, certificate.clone(), settings.clone(), report, registry);
         let webhook = webhook.await?;
-        let (planned, ingresses) = watch::channel(Arc::new(Ingresses {
-            is_pending: sidecars.ingress.is_some(),
-            ..Ingresses::default()
-        }));
         let ingress = sidecars.ingress.clone().map(|exposure| IngressTask {
-            source: source.clone(),
-            mesh: objects.clone(),
-            root: kubernetes.namespace.clone(),
+            source,
+            translations: mesh.translations.clone(),
+            inputs: mesh.ingress.clone(),
             settings: settings.clone(),
             exposure,
-            planned,
         });
-        let token_keys = watch::Sender::new(token_keys::saved::load(data));
-        let fetcher = Fetcher::new().or_exit(Exit::Internal)?;
-        let view = MeshView {
-            cluster: config.cluster.clone(),
-            trust_domain: config.trust_domain.clone(),
-            objects,
-            source,
-            root: kubernetes.root_namespaces(),
-            outbound: sidecars.outbound_traffic_policy,
-            config: watch::Sender::new(None),
-            services: Default::default(),
-            routing: RoutingRules::default(),
-            ingresses,
-            authorizers: Arc::clone(&sidecars.authorizers),
-            shared_policies,
-            token_keys: token_keys.subscribe(),
-            namespaces: watch::Sender::default(),
-        };
-        let data = Arc::clone(data);
         Ok(Self {
             system: kubernetes.namespace.clone(),
-            token_keys,
-            data,
-            fetcher,
-            view,
+            ir: mesh.ir.clone(),
+            translations: mesh.translations.clone(),
+            namespaces: watch::Sender::default(),
             webhook,
             settings,
             certificate,
@@ -137,17 +104,12 @@ impl SidecarTasks {
 
     /// What the xDS server sends to sidecars.
     pub(super) fn config(&self) -> MeshReceiver {
-        self.view.config.subscribe()
-    }
-
-    /// The Gateways.
-    pub(super) fn ingresses(&self) -> watch::Receiver<Arc<Ingresses>> {
-        self.view.ingresses.clone()
+        self.ir.clone()
     }
 
     /// The namespaces that need the CA certificates.
     pub(super) fn namespaces(&self) -> watch::Receiver<BTreeSet<Namespace>> {
-        self.view.namespaces.subscribe()
+        self.namespaces.subscribe()
     }
 
     /// What `isthmus inject` needs.
@@ -163,15 +125,26 @@ impl SidecarTasks {
         if let Some(ingress) = self.ingress {
             ingress.start(client.clone(), process);
         }
-        let source = self.view.source.clone();
-        let save = token_keys::saved::save_changes(self.data, self.token_keys.subscribe(), drain.clone());
-        tasks.spawn("saved keys of tokens", save);
-        let keys = token_keys::follow(self.fetcher, source, self.token_keys, drain.clone());
-        tasks.spawn("keys of tokens", keys);
-        tasks.spawn("sidecars", self.view.run(drain.clone()));
+        tasks.spawn(
+            "namespaces with proxies",
+            follow_namespaces(self.translations, self.namespaces, drain.clone()),
+        );
         tasks.spawn_fallible("injection", self.webhook.run(client.clone(), drain.clone()));
         tasks.spawn("sidecar events", pod_events::run(client.clone(), self.without_sidecar));
         tasks.spawn("webhook certificate", maintain_certificate(client, self.certificate, drain.clone()));
+    }
+}
+
+async fn follow_namespaces(
+    mut translations: Translations,
+    namespaces: watch::Sender<BTreeSet<Namespace>>,
+    drain: DrainWatcher,
+) {
+    while let Some(translation) = next(&mut translations, &drain).await {
+        let of_gateways = translation.ingresses.gateways.keys().filter_map(|key| key.namespace.parse().ok());
+        let all =
+            translation.mesh.pods.values().map(|pod| pod.namespace.clone()).chain(of_gateways).collect();
+        namespaces.send_if_modified(|last| std::mem::replace(last, all) != *last);
     }
 }
 

@@ -29,7 +29,8 @@ pub(super) struct Raw {
     ip_families: Option<Vec<IpFamily>>,
     join: Join,
     source: Source,
-    local: Option<Listen>,
+    #[serde(default)]
+    local: Local,
     dns: Option<Dns>,
     http: Option<Listen>,
     #[serde(default)]
@@ -68,6 +69,13 @@ struct Source {
 #[serde(deny_unknown_fields)]
 struct Listen {
     listen: String,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Local {
+    listen: Option<String>,
+    mesh: bool,
 }
 
 #[derive(Debug, Deserialize)]
@@ -122,7 +130,7 @@ impl Raw {
             problems.parse_some("trust_domain", self.trust_domain.as_deref());
         let servers = problems.take("join.servers", Servers::new(self.join.servers));
         let default_local = format!("unix:{}", values::absolute(&self.data_dir).join("agent.sock").display());
-        let local = self.local.map_or(default_local, |local| local.listen);
+        let local = self.local.listen.unwrap_or(default_local);
         let local = problems.parse("local.listen", &local);
         let (dns_listen, upstream) = self.dns.map_or((None, vec![]), |dns| (dns.listen, dns.upstream));
         let dns = values::listen(problems, "dns.listen", dns_listen.as_deref(), 15_053);
@@ -148,6 +156,11 @@ impl Raw {
             problems.add("trust_domain", "must differ from the domain of the clusterset");
         }
         let workloads = values::workloads(problems, &trust_domain, self.workloads);
+        if self.local.mesh
+            && matches!(&source, Some(super::SourceConfig::Kubernetes(config)) if config.sidecars.is_none())
+        {
+            problems.add("local.mesh", "requires the table [sidecars] on Kubernetes");
+        }
         Some(Config {
             cluster,
             clusterset,
@@ -160,6 +173,7 @@ impl Raw {
             token_file: self.join.token_file,
             source: source?,
             local: local?,
+            standalone_mesh: self.local.mesh,
             dns: dns?,
             dns_upstream,
             http: http?,

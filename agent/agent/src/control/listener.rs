@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_envoy_api::envoy::service::accesslog::v3::access_log_service_server::AccessLogServiceServer;
-use agent_envoy_api::envoy::service::discovery::v3::aggregated_discovery_service_server::AggregatedDiscoveryServiceServer;
 use agent_envoy_api::envoy::service::metrics::v3::metrics_service_server::MetricsServiceServer;
 use agent_envoy_api::envoy::service::ratelimit::v3::rate_limit_service_server::RateLimitServiceServer;
 use agent_xds::{
-    CallCollector, ConfigReceiver, EnvoyStats, PlainTextClients, PlainTextLog, XdsServer, XdsStatus,
+    AdsService, CallCollector, ConfigReceiver, EnvoyStats, MeshReceiver, PlainTextClients, PlainTextLog,
+    XdsServer, XdsStatus,
 };
 use federation_api::MAX_LOCAL_MESSAGE_BYTES;
 use federation_api::gateway::gateway_control_server::GatewayControlServer;
@@ -21,6 +21,7 @@ use prometheus_client::registry::Registry;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Server;
 
+use super::RequestLimits;
 use super::authorized_service::AuthorizedService;
 use super::gateways::Gateways;
 use super::probes::Probes;
@@ -53,6 +54,7 @@ pub enum LocalApiError {
 pub struct LocalApi {
     incoming: LocalIncoming,
     tls: Option<Tls>,
+    limits: Option<RequestLimits>,
     xds: XdsServer,
     control: GatewayControlService,
     stop: CancellationToken,
@@ -89,6 +91,7 @@ impl LocalApi {
         Ok(Self {
             incoming,
             tls: None,
+            limits: None,
             xds,
             control,
             stop,
@@ -99,6 +102,12 @@ impl LocalApi {
             plain_text,
             config,
         })
+    }
+
+    /// Lets standalone Envoys follow routes and policies.
+    #[must_use]
+    pub fn with_mesh(self, mesh: MeshReceiver, limits: RequestLimits) -> Self {
+        Self { xds: self.xds.with_standalone_mesh(mesh), limits: Some(limits), ..self }
     }
 
     /// Also listens for gateways over TLS. Call it at most once, before [`LocalApi::run`].
@@ -154,7 +163,7 @@ impl LocalApi {
     /// # Errors
     /// If a listener fails.
     pub async fn run(self, stop: impl Future<Output = ()> + Send) -> Result<(), LocalApiError> {
-        let Self { incoming, tls, xds, control, stop: streams, calls, plain_text, config, .. } = self;
+        let Self { incoming, tls, limits, xds, control, stop: streams, calls, plain_text, config, .. } = self;
         let envoy_stats = EnvoyStats::new(calls, xds.open_connections(), config, streams.child_token());
         let stopping = async {
             stop.await;
@@ -165,9 +174,8 @@ impl LocalApi {
         let plain_text = PlainTextLog::new(plain_text, streams.child_token());
         let (xds_for_pods, stats_of_pods) = (xds.clone(), (envoy_stats.clone(), plain_text.clone()));
         let local = Server::builder()
-            .add_service(
-                AggregatedDiscoveryServiceServer::new(xds).max_decoding_message_size(MAX_LOCAL_MESSAGE_BYTES),
-            )
+            .add_service(AdsService::new(xds, MAX_LOCAL_MESSAGE_BYTES))
+            .add_optional_service(limits.map(RateLimitServiceServer::new))
             .add_service(
                 MetricsServiceServer::new(envoy_stats).max_decoding_message_size(MAX_LOCAL_MESSAGE_BYTES),
             )
@@ -211,9 +219,8 @@ async fn serve_tls(
         AuthorizedService::new(RateLimitServiceServer::new(limits), authorizer.for_all_accounts())
     });
     let sidecars = mesh.map(|mesh| {
-        let xds = AggregatedDiscoveryServiceServer::new(xds.with_mesh(mesh));
         AuthorizedService::new(
-            xds.max_decoding_message_size(MAX_REQUEST_BYTES),
+            AdsService::new(xds.with_mesh(mesh), MAX_REQUEST_BYTES),
             authorizer.for_all_accounts(),
         )
     });

@@ -56,7 +56,7 @@ impl RequestLimits {
                 let mut policies = policies.limits.values().flat_map(|policies| policies.values());
                 policies.any(|policy| policy.limits.iter().any(|limit| limit.scope == LimitScope::ClusterSet))
             };
-            let needed = mesh.borrow_and_update().as_ref().is_some_and(|mesh| limits(&mesh.access));
+            let needed = mesh.borrow_and_update().as_ref().is_some_and(|mesh| limits(&mesh.ir.policies.all));
             self.counts.set_needed(needed);
             tokio::select! {
                 changed = mesh.changed() => if changed.is_err() { return },
@@ -81,7 +81,7 @@ impl RequestLimits {
             };
             let id = value("header_match");
             // A policy that was just deleted limits nothing.
-            let Some(limit) = find(&mesh.access, id, caller) else { continue };
+            let Some(limit) = find(&mesh.ir.policies.all, id, caller) else { continue };
             let is_shared = limit.scope == LimitScope::ClusterSet;
             if is_shared && limit.is_strict && !self.counts.is_current() {
                 return Err(Status::unavailable("the requests to other clusters are not known"));

@@ -5,7 +5,6 @@
 mod access;
 mod enforcement;
 mod evaluation;
-mod external;
 mod gateway;
 mod plain_text;
 mod request;
@@ -16,116 +15,117 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use agent_inject::gateway::resource_name;
-use agent_policy::{Domain, PortRoute, PortRoutes};
-use agent_xds::build::Endpoints;
-use agent_xds::config::PublishedConfig;
-use agent_xds::{ConfigReceiver, MeshConfig, MeshReceiver, PlainTextClients};
-use axum::extract::{Path, Query};
+use agent_ir::{Backend, BackendId, Discovery, ExternalPort, Ir, Routes};
+use agent_policy::{Domain, PortRoute};
+use agent_xds::{MeshReceiver, PlainTextClients};
+use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
 use axum::routing::get;
 use axum::{Json, Router};
-use federation_model::data_plane::{AppProtocol, EgressListener, ExpectedPeer, ServicePortId, Target, Via};
+use federation_model::ServiceId;
+use federation_model::data_plane::{AppProtocol, ExpectedPeer, ServicePortId, Target, Via};
 use federation_model::measurements::{MAX_RULES, RouteRule};
-use federation_model::{ClusterId, ServiceId, TrustDomain};
 use serde_json::{Value, json};
 
+pub use self::access::reported_access;
 use self::enforcement::Traffic;
 use self::request::ClientRequest;
 
 /// Maximum length of a text in reported rules, in characters.
 const MAX_TEXT: usize = 300;
 
-/// The last configurations.
-struct Current {
-    mesh: Arc<MeshConfig>,
-    imports: Option<PublishedConfig>,
-}
+type Error = (StatusCode, String);
+type Page = Result<Json<Value>, Error>;
+type Name = Path<(String, String)>;
+type Parameters = Query<Vec<(String, String)>>;
 
-impl Current {
-    fn new(mesh: &MeshReceiver, imports: &ConfigReceiver) -> Self {
-        Self { mesh: mesh.borrow().clone().unwrap_or_default(), imports: imports.current() }
-    }
-
-    /// The trust domain of the cluster, and the clusters of all trust domains.
-    fn trust(&self) -> Option<(&TrustDomain, &BTreeMap<TrustDomain, ClusterId>)> {
-        let config = &self.imports.as_ref()?.config;
-        Some((&config.trust_domain, &config.cluster_domains))
-    }
-
-    fn endpoints(&self) -> Endpoints<'_> {
-        static NONE: BTreeMap<ServicePortId, EgressListener> = BTreeMap::new();
-        let imports = self.imports.as_ref().map_or(&NONE, |imports| &imports.config.egress);
-        Endpoints { mesh: &self.mesh, imports }
-    }
-}
-
-/// The pages. `mesh` has the services of the cluster, `imports` those of the clusterset.
-pub fn pages(mesh: MeshReceiver, imports: ConfigReceiver, clients: PlainTextClients) -> Router {
-    let (mesh_of_plain_text, imports_of_plain_text) = (mesh.clone(), imports.clone());
-    let plain_text = async move || {
-        let current = Current::new(&mesh_of_plain_text, &imports_of_plain_text);
-        Json(plain_text::render(&current, &clients))
-    };
-    let (mesh_of_gateways, imports_of_gateways) = (mesh.clone(), imports.clone());
-    let gateway = async move |Path((namespace, name)): Path<(String, String)>,
-                              Query(parameters): Query<Vec<(String, String)>>| {
-        let current = Current::new(&mesh_of_gateways, &imports_of_gateways);
-        let request = ClientRequest::parse(&parameters, &current.mesh.pods);
-        let request = request.map_err(|problem| (StatusCode::BAD_REQUEST, problem))?.unwrap_or_default();
-        let host = request.host().ok_or_else(|| {
-            (StatusCode::BAD_REQUEST, "add the host of the request: header=host: NAME".to_owned())
-        })?;
-        // The Envoys of Istio's Gateways are known by the name of their Deployment.
-        let of = |name: &str| current.mesh.ingresses.get(&format!("{namespace}/{name}"));
-        let missing =
-            || (StatusCode::NOT_FOUND, format!("there is no Gateway {namespace}/{name} of Isthmus"));
-        let ingress = of(&resource_name(&name)).or_else(|| of(&name)).ok_or_else(missing)?;
-        Ok::<_, (StatusCode, String)>(Json(gateway::render(current.endpoints(), ingress, &host, &request)))
-    };
-    let (mesh_of_clients, imports_of_clients) = (mesh.clone(), imports.clone());
-    let access = async move |Path((namespace, name)): Path<(String, String)>,
-                             Query(mut parameters): Query<Vec<(String, String)>>| {
-        let current = Current::new(&mesh_of_clients, &imports_of_clients);
-        let invalid = |problem: String| (StatusCode::BAD_REQUEST, problem);
-        let service = format!("{namespace}/{name}");
-        let service: ServiceId = service.parse().map_err(|_| invalid(format!("{service} is no service")))?;
-        let clients = take(&mut parameters, "client");
-        let [client] = clients.as_slice() else {
-            return Err(invalid("add the client: client=NAME".to_owned()));
-        };
-        let source = take(&mut parameters, "address").pop().map(|address| address.parse()).transpose();
-        let source = source.map_err(|_| invalid("address is not an IP address".to_owned()))?;
-        let is_tcp = !take(&mut parameters, "tcp").is_empty();
-        let request = ClientRequest::parse(&parameters, &current.mesh.pods).map_err(invalid)?;
-        access::check(&current, &service, client, Traffic { request: request.as_ref(), source, is_tcp })
-            .map(Json)
-            .map_err(invalid)
-    };
-    let (mesh_of_matrix, imports_of_matrix) = (mesh.clone(), imports.clone());
-    let matrix = async move |Query(mut parameters): Query<Vec<(String, String)>>| {
-        let current = Current::new(&mesh_of_matrix, &imports_of_matrix);
-        let clients = take(&mut parameters, "client");
-        let matrix = access::matrix(&current, &clients);
-        matrix.map(Json).map_err(|problem| (StatusCode::BAD_REQUEST, problem))
-    };
-    let render = async move |Path((namespace, name)): Path<(String, String)>,
-                             Query(parameters): Query<Vec<(String, String)>>| {
-        let service: Option<ServiceId> = format!("{namespace}/{name}").parse().ok();
-        let current = Current::new(&mesh, &imports);
-        let request = ClientRequest::parse(&parameters, &current.mesh.pods);
-        let request = request.map_err(|problem| (StatusCode::BAD_REQUEST, problem))?;
-        let endpoints = current.endpoints();
-        let ports = endpoints.ports().filter(|(_, id, _)| Some(&id.service) == service.as_ref());
-        let ports = ports.map(|(domain, id, port)| render(endpoints, (domain, id), port, request.as_ref()));
-        let hosts = service.iter().flat_map(|id| external::render(endpoints, id, request.as_ref()));
-        Ok::<_, (StatusCode, String)>(Json(ports.chain(hosts).collect::<Vec<_>>()))
-    };
+/// The pages.
+pub fn pages(mesh: MeshReceiver, clients: PlainTextClients) -> Router {
+    let plain_text = async move |mesh| current(&mesh).map(|ir| Json(plain_text::render(&ir, &clients)));
     Router::new()
-        .route("/routes/{namespace}/{name}", get(render))
-        .route("/gateways/{namespace}/{name}", get(gateway))
-        .route("/access/{namespace}/{name}", get(access))
-        .route("/access", get(matrix))
+        .route("/routes/{namespace}/{name}", get(service_page))
+        .route("/gateways/{namespace}/{name}", get(gateway_page))
+        .route("/access/{namespace}/{name}", get(access_page))
+        .route("/access", get(matrix_page))
         .route("/plain-text", get(plain_text))
+        .with_state(mesh)
+}
+
+fn current(mesh: &State<MeshReceiver>) -> Result<Arc<Ir>, Error> {
+    let ir = mesh.borrow().as_ref().map(|published| Arc::clone(&published.ir));
+    ir.ok_or_else(|| (StatusCode::SERVICE_UNAVAILABLE, "the agent has no configuration yet".to_owned()))
+}
+
+fn invalid(problem: impl Into<String>) -> Error {
+    (StatusCode::BAD_REQUEST, problem.into())
+}
+
+async fn service_page(
+    mesh: State<MeshReceiver>,
+    Path((namespace, name)): Name,
+    Query(parameters): Parameters,
+) -> Page {
+    let ir = &current(&mesh)?;
+    let request = ClientRequest::parse(&parameters, &ir.pods).map_err(invalid)?;
+    let Ok(service) = format!("{namespace}/{name}").parse::<ServiceId>() else { return Ok(Json(json!([]))) };
+    let client = request.as_ref().and_then(|request| request.client().namespace);
+    // Local ports come before imported ones.
+    let mut ports: Vec<_> = ir.catalog.ports().filter(|(id, ..)| id.port.service == service).collect();
+    ports.sort_by_key(|(id, ..)| id.domain != Domain::Cluster);
+    let ports = ports.into_iter().map(|(id, app, entry)| {
+        let routes = ir.routes.get(&id).filter(|_| app != AppProtocol::Tcp);
+        render_port(ir, &id, (json!(entry.addresses), app.to_string()), routes, request.as_ref())
+    });
+    let external = ir.catalog.get(Domain::External, &service).into_iter().flat_map(|entry| entry.tcp.keys());
+    let external = external.filter_map(|&port| {
+        let ExternalPort { id, host, port, routes, .. } =
+            ir.external_port(&ServicePortId { service: service.clone(), port }, client)?.as_ref();
+        let addresses =
+            host.entry.addresses.iter().map(|(address, length)| format!("{address}/{length}")).collect();
+        let protocol = if port.tls { "TLS".to_owned() } else { port.app.to_string() };
+        Some(render_port(ir, id, (addresses, protocol), routes.as_ref(), request.as_ref()))
+    });
+    Ok(Json(ports.chain(external).collect()))
+}
+
+async fn gateway_page(
+    mesh: State<MeshReceiver>,
+    Path((namespace, name)): Name,
+    Query(parameters): Parameters,
+) -> Page {
+    let ir = current(&mesh)?;
+    let request = ClientRequest::parse(&parameters, &ir.pods).map_err(invalid)?.unwrap_or_default();
+    let host = request.host().ok_or_else(|| invalid("add the host of the request: header=host: NAME"))?;
+    // The Envoys of Istio Gateways are known by the name of their Deployment.
+    let gateway = [&resource_name(&name), &name]
+        .into_iter()
+        .find_map(|name| ir.ingress(&format!("{namespace}/{name}")));
+    let gateway = gateway.ok_or_else(|| {
+        (StatusCode::NOT_FOUND, format!("there is no Gateway {namespace}/{name} of Isthmus"))
+    })?;
+    Ok(Json(gateway::render(gateway, &host, &request).into()))
+}
+
+async fn access_page(
+    mesh: State<MeshReceiver>,
+    Path((namespace, name)): Name,
+    Query(mut parameters): Parameters,
+) -> Page {
+    let (ir, service) = (current(&mesh)?, format!("{namespace}/{name}"));
+    let service: ServiceId = service.parse().map_err(|_| invalid(format!("{service} is no service")))?;
+    let [client] =
+        take(&mut parameters, "client").try_into().map_err(|_| invalid("add the client: client=NAME"))?;
+    let source = take(&mut parameters, "address").pop().map(|address| address.parse()).transpose();
+    let source = source.map_err(|_| invalid("address is not an IP address"))?;
+    let is_tcp = !take(&mut parameters, "tcp").is_empty();
+    let request = ClientRequest::parse(&parameters, &ir.pods).map_err(invalid)?;
+    access::check(&ir, &service, &client, Traffic { request: request.as_ref(), source, is_tcp })
+        .map(Json)
+        .map_err(invalid)
+}
+
+async fn matrix_page(mesh: State<MeshReceiver>, Query(mut parameters): Parameters) -> Page {
+    access::matrix(&*current(&mesh)?, &take(&mut parameters, "client")).map(Json).map_err(invalid)
 }
 
 /// Removes the parameters with this name, and returns their values.
@@ -133,24 +133,16 @@ fn take(parameters: &mut Vec<(String, String)>, name: &str) -> Vec<String> {
     parameters.extract_if(.., |(other, _)| other == name).map(|(_, value)| value).collect()
 }
 
-/// The rules about who may call the pods of exported services, for the federation servers.
-pub fn reported_access(mesh: &MeshReceiver, imports: &ConfigReceiver) -> BTreeMap<ServiceId, Vec<RouteRule>> {
-    access::reported(&Current::new(mesh, imports))
-}
-
-/// The rules for requests to the services of the clusterset, for the federation servers. Long lists and texts are cut.
-pub fn reported(
-    mesh: &MeshReceiver,
-    imports: &ConfigReceiver,
-) -> BTreeMap<(ServiceId, NonZeroU16), Vec<RouteRule>> {
-    let current = Current::new(mesh, imports);
-    let endpoints = current.endpoints();
+/// The HTTP routes of imported services, for the federation servers. Long lists and texts are cut.
+pub fn reported(ir: &Ir) -> BTreeMap<(ServiceId, NonZeroU16), Vec<RouteRule>> {
     let text = |text: &dyn Display| text.to_string().chars().take(MAX_TEXT).collect();
     let mut room = MAX_RULES;
     let mut reported = BTreeMap::new();
-    for (domain, id, port) in endpoints.ports().filter(|(domain, ..)| *domain == Domain::Clusterset) {
-        let rules = rules(endpoints, (domain, id), port).0;
-        let rules: Vec<_> = rules.iter().take(room).collect();
+    for (id, ..) in
+        ir.catalog.ports().filter(|(id, app, _)| id.domain == Domain::Clusterset && *app != AppProtocol::Tcp)
+    {
+        let Some(routes) = ir.routes.get(&id) else { continue };
+        let rules: Vec<_> = routes.rules.0.iter().take(room).collect();
         room -= rules.len();
         let rules = rules.into_iter().map(|rule| RouteRule {
             source: text(&rule.source),
@@ -160,42 +152,39 @@ pub fn reported(
         });
         let rules: Vec<_> = rules.collect();
         if !rules.is_empty() {
-            reported.insert((id.service.clone(), id.port), rules);
+            reported.insert((id.port.service, id.port.port), rules);
         }
     }
     reported
 }
 
-fn rules(
-    endpoints: Endpoints<'_>,
-    (domain, id): (Domain, &ServicePortId),
-    port: &EgressListener,
-) -> PortRoutes {
-    match endpoints.mesh.routing.http.get(&(domain, id.service.clone())) {
-        Some(documents) if port.app != AppProtocol::Tcp => PortRoutes::merge(documents, id.port),
-        _ => PortRoutes::default(),
-    }
-}
-
-fn render(
-    endpoints: Endpoints<'_>,
-    (domain, id): (Domain, &ServicePortId),
-    port: &EgressListener,
+fn render_port(
+    ir: &Ir,
+    id: &BackendId,
+    (addresses, protocol): (Value, String),
+    routes: Option<&Arc<Routes>>,
     request: Option<&ClientRequest>,
 ) -> Value {
-    let rules = rules(endpoints, (domain, id), port);
-    let host = domain.host(&id.service);
+    let (routes, host) = (routes.cloned().unwrap_or_default(), id.host());
+    let backend = |id: &BackendId| {
+        ir.backend(id, request.and_then(|request| request.client().namespace)).map(AsRef::as_ref)
+    };
     let evaluate = |request: &ClientRequest| {
-        let (client, request) = (request.client(), request.to(&host, id.port));
-        evaluation::evaluate(endpoints, Some((domain, id)), &rules, client, &request)
+        evaluation::evaluate(
+            &routes.rules,
+            request.client(),
+            &request.to(&host, id.port.port),
+            backend(id),
+            |to, _| backend(routes.backend(to)?),
+        )
     };
     json!({
         "host": host,
-        "port": id.port,
-        "addresses": port.vip,
-        "protocol": port.app.to_string(),
-        "targets": endpoints.called(domain, id).map(|port| render_targets(&port)),
-        "rules": rules.0.iter().map(render_rule).collect::<Vec<_>>(),
+        "port": id.port.port,
+        "addresses": addresses,
+        "protocol": protocol,
+        "targets": backend(id).map(render_targets),
+        "rules": routes.rules.0.iter().map(render_rule).collect::<Vec<_>>(),
         "request": request.map(evaluate),
     })
 }
@@ -209,14 +198,35 @@ fn render_rule(rule: &PortRoute) -> Value {
     })
 }
 
-fn render_targets(port: &EgressListener) -> Vec<Value> {
-    let groups = port.groups.iter().enumerate();
-    groups
-        .flat_map(|(priority, group)| group.targets.iter().map(move |target| render_target(priority, target)))
-        .collect()
+fn render_targets(Backend { id, port, discovery, .. }: &Backend) -> Vec<Value> {
+    let hosts = match discovery {
+        Discovery::Static => &[],
+        Discovery::Dns { hosts, .. } => hosts.as_slice(),
+        Discovery::OriginalDestination(port) => {
+            return vec![render_target(
+                0,
+                &format!("ORIGINAL-DESTINATION:{port}"),
+                1,
+                "outside",
+                &Via::Plain,
+            )];
+        }
+    };
+    let targets = port
+        .groups
+        .iter()
+        .enumerate()
+        .flat_map(|(priority, group)| group.targets.iter().map(move |target| (priority, target)));
+    let targets = targets.enumerate().map(|(index, (priority, Target { address, weight, cluster, via }))| {
+        let address =
+            hosts.get(index).map_or_else(|| address.to_string(), |host| format!("{host}:{}", address.port()));
+        let cluster = if id.domain == Domain::External { "outside" } else { cluster.as_str() };
+        render_target(priority, &address, *weight, cluster, via)
+    });
+    targets.collect()
 }
 
-fn render_target(priority: usize, Target { address, weight, cluster, via }: &Target) -> Value {
+fn render_target(priority: usize, address: &str, weight: u32, cluster: &str, via: &Via) -> Value {
     let accepts = match via {
         Via::Plain => None,
         Via::Mtls { expect: ExpectedPeer::OneOf(ids), .. } => {

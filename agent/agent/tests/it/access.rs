@@ -15,8 +15,6 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use agent_plan::mesh::access_policies;
-use agent_policy::{Call, PolicyTarget, Request, Sent, Verdict};
 use federation_kit::testing::eventually;
 use federation_model::ExportScope;
 use federation_model::client_rules::ClientRules;
@@ -29,7 +27,8 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpSocket;
 use tokio_rustls::TlsConnector;
 
-use crate::support::mesh::objects;
+use crate::support::resources::service;
+use crate::support::routes_page::RoutesPage;
 use crate::support::sidecar::Sidecar;
 use crate::support::{Ca, DEADLINE, bundles, port, unused_address};
 
@@ -52,36 +51,6 @@ enum Caller<'a> {
 struct Target {
     sidecar: Sidecar,
     client: IpAddr,
-}
-
-/// What the rules say without an Envoy; `None` if that depends on more.
-fn decide(policy: &Value, client: Option<&str>, request: &str) -> Option<bool> {
-    let document = json!({
-        "apiVersion": "security.istio.io/v1", "kind": "AuthorizationPolicy",
-        "metadata": { "name": "policy" }, "spec": policy,
-    });
-    let policies = access_policies(&objects(&[document]), &"mesh".parse().unwrap());
-    let (method, path) = request.split_once(' ').unwrap();
-    let request = Request {
-        method: method.to_owned(),
-        path: path.split('?').next().unwrap().to_owned(),
-        authority: "Web.demo:80".to_owned(),
-        headers: [("x-user".to_owned(), "ana".to_owned())].into(),
-        ..Request::default()
-    };
-    let client = client.map(|client| client.parse().unwrap());
-    let call = Call {
-        client: client.as_ref(),
-        port: INBOUND.try_into().unwrap(),
-        sent: Sent::Request(&request),
-        connection: agent_policy::Connection::default(),
-    };
-    let (demo, own) = ("demo".parse().unwrap(), "east.lab".parse().unwrap());
-    match policies.decide(&demo, PolicyTarget::Pod(None), &own, call).verdict {
-        Verdict::Allowed => Some(true),
-        Verdict::Denied => Some(false),
-        Verdict::Depends => None,
-    }
 }
 
 /// Sends a request, and returns the response.
@@ -115,7 +84,8 @@ impl Target {
             proxy_protocol: false,
         };
         sidecar.gateways.ingress.insert(port("demo/web", 80), exported);
-        sidecar.known_pod().services.insert(port("demo/web", 80));
+        let endpoint = SocketAddr::new(sidecar.pod, INBOUND);
+        sidecar.cluster.extend(service("web", "10.96.0.1", ("undeclared", 80), &[endpoint]));
         Self { sidecar, client: unused_address() }
     }
 
@@ -142,9 +112,22 @@ impl Target {
         };
         let policies = [&second].into_iter().chain(specs).enumerate().map(document);
         let documents: Vec<Value> = policies.chain(others.iter().cloned()).collect();
-        self.sidecar.config.access =
-            Arc::new(access_policies(&objects(&documents), &"mesh".parse().unwrap()));
-        self.sidecar.apply(&[]).await;
+        self.sidecar.apply(&documents).await;
+    }
+
+    /// What `isthmus authz check` says about `METHOD PATH`.
+    async fn verdict(&self, page: &RoutesPage, caller: Caller<'_>, request: &str) -> Value {
+        let (method, path) = request.split_once(' ').unwrap();
+        let parameters = [
+            ("client", if let Caller::Workload(_, id) = caller { id } else { "none" }),
+            ("address", &self.client.to_string()),
+            ("method", method),
+            ("path", path.trim_start_matches("http://[::1]")),
+            ("header", "host: Web.demo:80"),
+            ("header", "x-user: ana"),
+        ];
+        let (_, text) = page.send_to("access/demo/web", &parameters).await;
+        serde_json::from_str::<Value>(&text).expect(&text)["ports"][0]["decisions"][0]["verdict"].take()
     }
 
     /// Sends `METHOD PATH`, and returns whether the application gets it.
@@ -244,6 +227,7 @@ async fn authorization_policies_decide_who_may_call_a_pod() {
             [false; 4],
         ),
     ];
+    let page = target.sidecar.routes_page().await;
     for (policy, request, expected) in cases {
         target.apply(std::slice::from_ref(&policy)).await;
         let mut allowed = [false; 4];
@@ -252,12 +236,8 @@ async fn authorization_policies_decide_who_may_call_a_pod() {
         }
         assert_eq!(allowed, expected, "{request} with {policy}");
         for (caller, expected) in [plain, web, other, remote].into_iter().zip(expected) {
-            let client = if let Caller::Workload(_, id) = caller { Some(id) } else { None };
-            let decided = decide(&policy, client, request);
-            assert!(
-                decided.is_none_or(|decided| decided == expected),
-                "{request} of {client:?} with {policy}"
-            );
+            let expected = if expected { "allowed" } else { "refused" };
+            assert_eq!(target.verdict(&page, caller, request).await, expected, "{request} with {policy}");
         }
     }
 }
@@ -288,7 +268,7 @@ async fn pod_whose_policies_are_unknown_accepts_nothing() {
     let policy = json!({ "selector": selector, "rules": [{}] });
     target.apply(std::slice::from_ref(&policy)).await;
     assert!(target.allows(Caller::Plain, "GET /").await, "the policy is for other pods");
-    target.sidecar.config.sidecars.clear();
+    target.sidecar.cluster.retain(|resource| resource["kind"] != "Pod");
     target.apply(&[policy]).await;
     assert!(target.try_send(Caller::Plain, "GET /").await.is_err());
     assert!(

@@ -1,6 +1,8 @@
 //! Golden files: each YAML file in `tests/golden` is added to `cluster.yaml`, and its snapshot has the statuses, diagnostics and xDS
 //! resources that it changes. `INSTA_UPDATE=always` records them again.
 
+mod diagnostics;
+mod incremental;
 mod outputs;
 mod render;
 

@@ -1,24 +1,20 @@
 //! The page `/routes/NAMESPACE/SERVICE`.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use agent_agent::local::routes;
-use agent_plan::mesh::access_policies;
-use agent_policy::{Destination, Domain, Ingress, PortRoutes, ServiceRef, TcpPort};
-use agent_xds::MeshConfig;
+use agent_xds::MeshSender;
 use federation_model::ExportScope;
 use federation_model::client_rules::ClientRules;
 use federation_model::data_plane::{AppProtocol, GatewayConfig, IngressRoute};
 use federation_model::measurements::MAX_RULES;
-use federation_model::sidecars::{MeshPeer, PortSet};
 use serde_json::{Value, json};
-use tokio::sync::watch;
 
-use crate::support::mesh::{objects, routing};
+use crate::support::ingress::{edge, route};
+use crate::support::resources::{parse, publish, resource};
 use crate::support::routes_page::RoutesPage;
-use crate::support::{self, Ca, egress, gateway_target, plain_target, port};
+use crate::support::{self, Ca, egress, port};
 
 const CLIENT: &str = "10.0.1.9";
 
@@ -39,24 +35,16 @@ fn documents() -> [Value; 2] {
 }
 
 /// Two pods of the service `demo/web`, with their versions, and a client.
-fn config() -> MeshConfig {
-    let mut config = MeshConfig { routing: routing(&documents()), ..MeshConfig::default() };
-    let pods = [("10.0.1.1", "version", "v1"), ("10.0.1.2", "version", "v2"), (CLIENT, "app", "client")];
-    for (address, label, value) in pods {
-        let id = "spiffe://east.lab/ns/demo/sa/web".parse().unwrap();
-        let labels = BTreeMap::from([(label.to_owned(), value.to_owned())]);
-        let address: IpAddr = address.parse().unwrap();
-        config.pods.insert(
-            address,
-            MeshPeer { id, mtls: PortSet::default(), required: PortSet::default(), labels: labels.into() },
-        );
-    }
-    for (number, app) in [(80, AppProtocol::Http), (5432, AppProtocol::Tcp)] {
-        let targets =
-            ["10.0.1.1:8080", "10.0.1.2:8080"].map(|address| plain_target(address.parse().unwrap()));
-        config.ports.insert(port("demo/web", number), egress("10.96.0.7", app, [targets.to_vec()]));
-    }
-    config
+fn cluster(more: &[Value]) -> Vec<Value> {
+    [&parse(include_str!("routes_page.yaml")), &documents()[..], more].concat()
+}
+
+fn federation() -> GatewayConfig {
+    support::config([("east", &Ca::new("east")), ("west", &Ca::new("west"))])
+}
+
+async fn page(more: &[Value]) -> RoutesPage {
+    RoutesPage::for_resources(&cluster(more), federation()).await
 }
 
 fn addresses(targets: &Value) -> Vec<&str> {
@@ -65,7 +53,7 @@ fn addresses(targets: &Value) -> Vec<&str> {
 
 #[tokio::test]
 async fn page_lists_endpoints_and_rules_of_each_port() {
-    let page = RoutesPage::start(watch::Sender::new(Some(Arc::new(config()))).subscribe()).await;
+    let page = page(&[]).await;
     let ports = page.get("demo/web", &[]).await;
     let http = &ports[0];
     assert_eq!((&http["host"], &http["port"]), (&json!("web.demo.svc.cluster.local"), &json!(80)));
@@ -84,7 +72,7 @@ async fn page_lists_endpoints_and_rules_of_each_port() {
 
 #[tokio::test]
 async fn page_shows_what_happens_to_a_request() {
-    let page = RoutesPage::start(watch::Sender::new(Some(Arc::new(config()))).subscribe()).await;
+    let page = page(&[]).await;
     let evaluate =
         async |parameters: &[(&str, &str)]| page.get("demo/web", parameters).await[0]["request"].clone();
 
@@ -124,23 +112,19 @@ async fn page_shows_what_happens_to_a_request() {
 
 #[tokio::test]
 async fn page_shows_no_mtls_where_a_destination_rule_disables_it() {
-    let id = port("demo/web", 80);
-    let target = gateway_target("10.0.1.1:8080".parse().unwrap(), "east", &id);
     let rule = json!({
         "apiVersion": "networking.istio.io/v1", "kind": "DestinationRule", "metadata": {"name": "web"},
         "spec": {"host": "web", "trafficPolicy": {"tls": {"mode": "DISABLE"}}},
     });
     for (rules, has_mtls) in [(&[][..], true), (&[rule], false)] {
-        let mut config = MeshConfig { routing: routing(rules), ..MeshConfig::default() };
-        config.ports.insert(id.clone(), egress("10.96.0.7", AppProtocol::Http, [vec![target.clone()]]));
-        let page = RoutesPage::start(watch::Sender::new(Some(Arc::new(config))).subscribe()).await;
+        let page = page(rules).await;
         assert_eq!(page.get("demo/web", &[]).await[0]["targets"][0]["mtls"].is_string(), has_mtls);
     }
 }
 
 #[tokio::test]
 async fn page_rejects_invalid_parameters() {
-    let page = RoutesPage::start(watch::Sender::new(None).subscribe()).await;
+    let page = page(&[]).await;
     for (name, value) in [
         ("path", "cart"),
         ("header", "x"),
@@ -165,8 +149,7 @@ async fn page_explains_hosts_outside_of_the_clusterset() {
     ]);
     let rules = json!({"hosts": ["api.example.com"], "http": rules});
     let documents = [object("ServiceEntry", entry), object("VirtualService", rules)];
-    let config = MeshConfig { routing: routing(&documents), ..config() };
-    let page = RoutesPage::start(watch::Sender::new(Some(Arc::new(config))).subscribe()).await;
+    let page = page(&documents).await;
     let id = agent_plan::mesh::host_id("api.example.com").unwrap().to_string();
     for (path, expected) in
         [("/", &["api.example.com:443"][..]), ("/web", &["10.0.1.1:8080", "10.0.1.2:8080"])]
@@ -183,12 +166,11 @@ async fn page_explains_hosts_outside_of_the_clusterset() {
 
 #[test]
 fn servers_get_the_first_rules_for_the_clusterset() {
-    let (config_sender, imports) = agent_xds::config::channel();
     let listener = |number| (port("demo/web", number), egress("127.240.0.1", AppProtocol::Http, []));
     let egress = (1..=100).map(listener).collect();
-    config_sender.set(GatewayConfig { egress, ..support::config([("east", &Ca::new("east"))]) });
-    let mesh = watch::Sender::new(Some(Arc::new(config()))).subscribe();
-    let reported = routes::reported(&mesh, &imports);
+    let translation =
+        publish(&MeshSender::default(), &cluster(&[]), GatewayConfig { egress, ..federation() });
+    let reported = routes::reported(&translation.ir);
     let first = reported.values().next().unwrap();
     assert_eq!(first[1].action, "75 % web.demo subset v1, 25 % subset v3");
     assert_eq!((first.len(), reported.values().flatten().count()), (3, MAX_RULES));
@@ -196,29 +178,21 @@ fn servers_get_the_first_rules_for_the_clusterset() {
 
 #[tokio::test]
 async fn page_follows_a_request_to_a_gateway() {
-    let mut config = config();
-    let id = port("demo/web", 80);
-    let rules = PortRoutes::merge(&config.routing.http[&(Domain::Cluster, id.service.clone())], id.port);
-    let hosts = BTreeMap::from([("*.example.com".to_owned().try_into().unwrap(), Arc::new(rules))]);
-    let web = Destination {
-        service: ServiceRef { id: id.service, domain: None },
-        port: Some(id.port),
-        subset: None,
-    };
-    let tcp = BTreeMap::from([
-        (id.port, TcpPort::Http(hosts)),
-        (5432.try_into().unwrap(), TcpPort::Tcp(vec![(Some(web), 1), (None, 3)])),
-    ]);
-    let ingress = Ingress { tcp, ..Ingress::default() };
-    config.ingresses.insert("demo/edge-isthmus".to_owned(), Arc::new(ingress));
-    let page = RoutesPage::start(watch::Sender::new(Some(Arc::new(config))).subscribe()).await;
+    let listeners = [json!({"port": 80, "protocol": "HTTP"}), json!({"port": 5432, "protocol": "TCP"})];
+    let web = json!({"name": "web", "port": 80});
+    let page = page(&[
+resource("GatewayClass", "isthmus", json!({"controllerName": agent_objects::GATEWAY_CONTROLLER})),
+edge(listeners),
+route("HTTPRoute", "*.example.com", json!([{"backendRefs": [web]}, {"matches": [{"path": {"value": "/cart"}}], "backendRefs": [web]}])),
+route("TCPRoute", "*", json!([{"backendRefs": [web, {"name": "missing", "port": 80, "weight": 3}]}])),
+]).await;
 
     let to_cart = [("header", "host: shop.example.com"), ("label", "app=client"), ("path", "/cart")];
     let (status, text) = page.send_to("gateways/demo/edge", &to_cart).await;
     let ports: Value = serde_json::from_str(&text).unwrap();
     assert_eq!(
         (status, &ports[0]["request"]["rule"]["source"]),
-        (200, &json!("VirtualService demo/web, rule 2"))
+        (200, &json!("HTTPRoute demo/any.example.com, rule 2"))
     );
     let destinations = &ports[1]["request"]["destinations"];
     assert_eq!((&destinations[0]["share"], addresses(&destinations[0]["targets"]).len()), (&json!(250), 2));
@@ -232,7 +206,6 @@ async fn page_follows_a_request_to_a_gateway() {
 
 #[tokio::test]
 async fn page_says_who_may_call_a_service() {
-    let mut config = config();
     let policy = json!({
         "apiVersion": "security.istio.io/v1", "kind": "AuthorizationPolicy", "metadata": { "name": "web" },
         "spec": {
@@ -243,11 +216,9 @@ async fn page_says_who_may_call_a_service() {
             }],
         },
     });
-    config.access = Arc::new(access_policies(&objects(&[policy]), &"isthmus-system".parse().unwrap()));
-    let mut imports = support::config([("east", &Ca::new("east")), ("west", &Ca::new("west"))]);
+    let mut imports = federation();
     imports.ingress.insert(port("demo/web", 80), exported());
-    let page =
-        RoutesPage::start_with(watch::Sender::new(Some(Arc::new(config))).subscribe(), Some(imports)).await;
+    let page = RoutesPage::for_resources(&cluster(&[policy]), imports).await;
     let check = async |parameters: &[(&str, &str)]| {
         let (status, text) = page.send_to("access/demo/web", parameters).await;
         assert_eq!(status, 200, "{text}");
@@ -285,15 +256,14 @@ fn rules_about_exported_services_are_reported() {
             }],
         },
     });
-    let access = Arc::new(access_policies(&objects(&[policy]), &"isthmus-system".parse().unwrap()));
-    let mesh = watch::Sender::new(Some(Arc::new(MeshConfig { access, ..config() }))).subscribe();
-    let (sender, imports) = agent_xds::config::channel();
-    let mut config = support::config([("east", &Ca::new("east"))]);
-    sender.set(config.clone());
-    assert_eq!(routes::reported_access(&mesh, &imports), BTreeMap::new(), "the service is not exported");
+    let resources = cluster(&[policy]);
+    let reported = |config: &GatewayConfig| {
+        routes::reported_access(&publish(&MeshSender::default(), &resources, config.clone()).ir)
+    };
+    let mut config = federation();
+    assert_eq!(reported(&config), BTreeMap::new(), "the service is not exported");
     config.ingress.insert(port("demo/web", 80), exported());
-    sender.set(config);
-    let reported = routes::reported_access(&mesh, &imports);
+    let reported = reported(&config);
     let rules = &reported[&"demo/web".parse().unwrap()];
     let expected = json!([{
         "source": "AuthorizationPolicy demo/web",

@@ -7,7 +7,6 @@ mod gateway_api;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use federation_model::data_plane::AppProtocol;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
@@ -204,8 +203,7 @@ async fn subsets_select_clusters_and_pods_of_other_clusters() {
 #[tokio::test]
 async fn tcp_connections_follow_the_rules_of_a_virtual_service() {
     let mut sidecar = Sidecar::start().await;
-    sidecar.add_service("db", &[("db-1", "v1"), ("db-2", "v2")]).await;
-    sidecar.declare("db", AppProtocol::Tcp);
+    sidecar.add_service_with("db", "tcp", &[("db-1", "v1"), ("db-2", "v2")]).await;
     let subset = |version: &str| json!({"name": version, "labels": {"version": version}});
     let rule = destination_rule("db", json!({"subsets": [subset("v1"), subset("v2")]}));
     for (first, second, expected) in [(1, 0, 40..=40), (0, 1, 0..=0), (3, 1, 28..=32)] {

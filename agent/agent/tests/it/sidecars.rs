@@ -1,19 +1,17 @@
 //! The xDS server for sidecars: a pod proves its service account with a token.
 
-use std::sync::Arc;
-
 use agent_envoy_api::envoy::service::discovery::v3::aggregated_discovery_service_client::AggregatedDiscoveryServiceClient;
 use agent_envoy_api::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
-use agent_xds::{MeshConfig, ResourceType};
+use agent_xds::ResourceType;
 use federation_kit::testing::eventually;
-use federation_model::data_plane::AppProtocol;
-use federation_model::sidecars::{MeshPeer, PortSet};
+use serde_json::json;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Status, Streaming};
 
+use crate::support::resources::{pod, publish, resource, service};
 use crate::support::tls_api::{ANY, TlsServer, start};
-use crate::support::{Ca, DEADLINE, config, egress, plain_target, port, within_deadline};
+use crate::support::{Ca, DEADLINE, config, within_deadline};
 use crate::xds::{node_with, text};
 
 /// The stream of a sidecar whose node claims to be the service account `admin` of `prod`.
@@ -68,7 +66,7 @@ async fn sidecar_gets_only_the_identity_of_its_token() {
     let east = Ca::new("east");
     let agent = start(&east, ANY).await;
     agent.api.config.set(config([("east", &east)]));
-    agent.mesh.send_replace(Some(Arc::default()));
+    publish(&agent.mesh, &[], config([("east", &east)]));
     let mut sidecar = Sidecar::connect(&agent, &east, &["workload"]).await.unwrap();
     assert_eq!(sidecar.next().await, ["application", "passthrough"]);
     let (own, claimed) = ("spiffe://east.lab/ns/demo/sa/echo", "spiffe://east.lab/ns/prod/sa/admin");
@@ -99,17 +97,22 @@ async fn sidecar_gets_clusters_when_it_needs_them() {
     let east = Ca::new("east");
     let agent = start(&east, ANY).await;
     agent.api.config.set(config([("east", &east)]));
-    let connecting = Sidecar::connect(&agent, &east, &["workload"]);
-    let web = |endpoint: &str| -> MeshConfig {
-        let target = plain_target(endpoint.parse().unwrap());
-        let ports = [(port("demo/web", 80), egress("10.96.0.1", AppProtocol::Http, [vec![target]]))];
-        MeshConfig { ports: ports.into(), ..MeshConfig::default() }
-    };
-    // An empty answer before the Services are known would delete what the sidecar uses.
-    let mut sidecar = connecting.await.unwrap();
-    assert!(agent.api.status.nodes().len() <= 1);
-    agent.mesh.send_replace(Some(Arc::new(web("10.1.0.1:8080"))));
-    assert_eq!(sidecar.next().await, ["application", "passthrough"], "no cluster of a service");
+    let web = |endpoint: &str| service("web", "10.96.0.1", ("http", 80), &[endpoint.parse().unwrap()]);
+    let apply = |resources: &[_]| publish(&agent.mesh, resources, config([("east", &east)]));
+    // A response before the Services are known would delete what the sidecar uses. The agent lists a stream before it could respond.
+    let mut sidecar = Sidecar::connect(&agent, &east, &["workload"]).await.unwrap();
+    eventually(DEADLINE, async || !agent.api.status.nodes().is_empty()).await.unwrap();
+    let mirror = json!({"route": [{"destination": {"host": "web"}}], "mirror": {"host": "copy"}});
+    let mut first = [web("10.1.0.1:8080"), service("copy", "10.96.0.9", ("http", 80), &[])].concat();
+    first.push(resource("VirtualService", "web", json!({"hosts": ["web"], "http": [mirror]})));
+    apply(&first);
+    assert_eq!(
+        sidecar.next().await,
+        ["10.96.0.9:80", "application", "passthrough"],
+        "only mirrors are sent in advance"
+    );
+    apply(&web("10.1.0.1:8080"));
+    assert_eq!(sidecar.next().await, ["-10.96.0.9:80"]);
     let names = ["10.96.0.1:80", "10.96.0.2:80"];
     assert_eq!(sidecar.subscribe(ResourceType::Cluster, &names).await, ["10.96.0.1:80", "-10.96.0.2:80"]);
     assert_eq!(sidecar.subscribe(ResourceType::Endpoint, &names[..1]).await, ["10.96.0.1:80"]);
@@ -118,12 +121,10 @@ async fn sidecar_gets_clusters_when_it_needs_them() {
     assert_eq!(sidecar.subscribe(ResourceType::VirtualHost, &[]).await, ["outbound/default"]);
 
     // A changed endpoint is one small update. A new Service is sent only to those that asked for it.
-    agent.mesh.send_replace(Some(Arc::new(web("10.1.0.2:8080"))));
+    apply(&web("10.1.0.2:8080"));
     assert_eq!(sidecar.next().await, ["10.96.0.1:80"]);
-    let mut more = web("10.1.0.2:8080");
-    more.ports.insert(port("demo/new", 80), egress("10.96.0.2", AppProtocol::Http, []));
-    more.ports.insert(port("demo/other", 80), egress("10.96.0.3", AppProtocol::Http, []));
-    agent.mesh.send_replace(Some(Arc::new(more)));
+    let new = |name, address| service(name, address, ("http", 80), &[]);
+    apply(&[web("10.1.0.2:8080"), new("new", "10.96.0.2"), new("other", "10.96.0.3")].concat());
     assert_eq!(sidecar.next().await, ["10.96.0.2:80"]);
 }
 
@@ -132,15 +133,11 @@ async fn connections_to_addresses_of_pods_use_mtls() {
     let east = Ca::new("east");
     let agent = start(&east, ANY).await;
     agent.api.config.set(config([("east", &east)]));
-    let id = "spiffe://east.lab/ns/demo/sa/web".parse().unwrap();
-    let peer = MeshPeer {
-        id,
-        mtls: PortSet { by_default: true, exceptions: [9090].into() },
-        required: PortSet::default(),
-        labels: Arc::default(),
-    };
-    let pods = [("10.1.0.1".parse().unwrap(), peer)].into();
-    agent.mesh.send_replace(Some(Arc::new(MeshConfig { pods, ..MeshConfig::default() })));
+    let labels = json!({"app": "web"});
+    let plaintext =
+        json!({"selector": {"matchLabels": labels}, "portLevelMtls": {"9090": {"mode": "DISABLE"}}});
+    let resources = [pod("web", "web", "10.1.0.1", labels), resource("PeerAuthentication", "web", plaintext)];
+    publish(&agent.mesh, &resources, config([("east", &east)]));
     let mut sidecar = Sidecar::connect(&agent, &east, &["workload"]).await.unwrap();
     sidecar.next().await;
     // Another pod of the same node may have no sidecar. Addresses elsewhere do not belong to pods.
@@ -161,7 +158,7 @@ async fn stream_ends_when_its_token_becomes_invalid() {
     let east = Ca::new("east");
     let agent = start(&east, ANY).await;
     agent.api.config.set(config([("east", &east)]));
-    agent.mesh.send_replace(Some(Arc::default()));
+    publish(&agent.mesh, &[], config([("east", &east)]));
     let mut sidecar = Sidecar::connect(&agent, &east, &["workload"]).await.unwrap();
     sidecar.next().await;
     agent.reviewer.0.lock().unwrap().clear();

@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use agent_objects::RouteObject;
 use agent_plan::ingress::Ingresses;
-use agent_plan::mcs::ObservedObjects;
 use agent_plan::mesh::{MeshObjects, RouteKey, RouteStatuses};
+use agent_plan::translate::Translation;
 use agent_plan::with_times;
 use federation_kit::backoff::Backoff;
 use federation_kit::drain::DrainWatcher;
@@ -38,17 +38,6 @@ const MAX_IN_FLIGHT: usize = 8;
 const INTERVAL: Duration = Duration::from_millis(200);
 /// First and longest pause between writes of one object.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(60));
-
-/// What the status depends on.
-#[derive(Debug)]
-pub struct StatusFeeds {
-    /// The routes and the Services.
-    pub mesh: watch::Receiver<Option<Arc<MeshObjects>>>,
-    /// The ServiceImports.
-    pub observed: watch::Receiver<Arc<ObservedObjects>>,
-    /// The Gateways.
-    pub ingresses: watch::Receiver<Arc<Ingresses>>,
-}
 
 type Update<'a> = Box<dyn Fn(&Value) -> Option<Value> + Send + Sync + 'a>;
 
@@ -88,20 +77,23 @@ struct Metadata {
 }
 
 /// Writes each status that is missing or outdated, until the drain.
-pub async fn run(client: Client, mut feeds: StatusFeeds, drain: DrainWatcher) {
+pub async fn run(
+    client: Client,
+    mut translations: watch::Receiver<Option<Arc<Translation>>>,
+    drain: DrainWatcher,
+) {
     let mut pauses = BTreeMap::new();
     let mut failing = false;
     loop {
-        let mesh = feeds.mesh.borrow_and_update().clone();
-        let observed = Arc::clone(&feeds.observed.borrow_and_update());
-        let ingresses = Arc::clone(&feeds.ingresses.borrow_and_update());
+        let translation = translations.borrow_and_update().clone();
         let start = Instant::now();
-        // Before everything is listed, existing services would be reported as missing.
-        if let Some(mesh) = mesh.filter(|_| observed.complete) {
-            let statuses = RouteStatuses::new(&mesh, &observed, &ingresses);
+        // Before the gateways are planned, routes would lose their entries for them.
+        if let Some(translation) = translation.filter(|translation| translation.ir.ingresses.is_some()) {
+            let Translation { mesh, ingresses, .. } = translation.as_ref();
+            let statuses = RouteStatuses::new(&translation);
             let now = Time(k8s_openapi::jiff::Timestamp::now());
-            let targets = routes(&mesh, &statuses, &now).chain(gateways(&ingresses, &now));
-            let targets = targets.chain(policies(&ingresses, &now)).collect();
+            let targets = routes(mesh, &statuses, &now).chain(gateways(ingresses, &now));
+            let targets = targets.chain(policies(ingresses, &now)).collect();
             let result = tokio::select! {
                 result = write_outdated(&client, targets, &mut pauses, start) => result,
                 () = drain.wait() => return,
@@ -122,9 +114,7 @@ pub async fn run(client: Client, mut feeds: StatusFeeds, drain: DrainWatcher) {
         // Other pauses were over when the writes above began.
         let retry_at = pauses.values().map(|pause: &Pause| pause.until).filter(|until| start < *until).min();
         tokio::select! {
-            Ok(()) = feeds.mesh.changed() => {}
-            Ok(()) = feeds.observed.changed() => {}
-            Ok(()) = feeds.ingresses.changed() => {}
+            Ok(()) = translations.changed() => {}
             () = tokio::time::sleep_until(retry_at.unwrap_or(start)), if retry_at.is_some() => {}
             () = drain.wait() => return,
         }

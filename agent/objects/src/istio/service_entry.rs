@@ -2,9 +2,7 @@
 
 mod mistakes;
 
-use std::net::IpAddr;
-
-use agent_policy::{EntryPort, Hostname, Resolution, ServiceEntry};
+use agent_policy::{EntryPort, Hostname, IpRange, Resolution, ServiceEntry};
 use federation_model::data_plane::AppProtocol;
 use serde::Deserialize;
 
@@ -21,7 +19,7 @@ use crate::{Document, FieldPath, Finding, Kind, Resource};
 struct Spec {
     hosts: List<Host, 1_000>,
     #[serde(default)]
-    addresses: List<Range, 1_000>,
+    addresses: List<IpRange, 1_000>,
     #[serde(default)]
     ports: List<PortFields, 100>,
     #[serde(default)]
@@ -55,28 +53,6 @@ impl TryFrom<String> for Host {
                 Err(format!("{host} has no dot, or labels of more than 63 bytes: use a complete DNS name"))
             }
         }
-    }
-}
-
-#[derive(Deserialize)]
-#[serde(try_from = "String")]
-struct Range((IpAddr, u8));
-
-impl TryFrom<String> for Range {
-    type Error = String;
-
-    fn try_from(text: String) -> Result<Self, String> {
-        let (address, length) =
-            text.split_once('/').map_or((&*text, None), |(ip, length)| (ip, Some(length)));
-        let address: Option<IpAddr> = address.parse().ok();
-        let range = address.and_then(|address| {
-            let max = if address.is_ipv4() { 32 } else { 128 };
-            let length = length.map_or(Some(max), |length| length.parse().ok())?;
-            (length <= max).then_some((address, length))
-        });
-        range
-            .map(Self)
-            .ok_or_else(|| format!("{:?} is not an IP address or a range such as 10.0.0.0/8", short(&text)))
     }
 }
 
@@ -165,7 +141,12 @@ impl Kind for ServiceEntry {
         let namespace = document.namespace()?;
         let entry = Self {
             hosts: spec.hosts.0.into_iter().map(|Host(host)| host).collect(),
-            addresses: spec.addresses.0.into_iter().map(|Range(range)| range).collect(),
+            addresses: spec
+                .addresses
+                .0
+                .into_iter()
+                .map(|IpRange(range)| (range.addr(), range.prefix_len()))
+                .collect(),
             ports: spec.ports.0.into_iter().map(Into::into).collect(),
             resolution: spec.resolution.0.unwrap_or(Resolution::Original),
             endpoints: spec.endpoints.0.into_iter().map(Into::into).collect(),

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use agent_objects::listener::ListenerTlsMode;
 use agent_objects::{Gateway, ObjectKey};
 use agent_policy::{
-    Action, Certificate, Decrypted, Destination, Hostname, Ingress, Targets, TcpPort, TlsHost, TlsVersion,
+    Certificate, Decrypted, Destination, Hostname, Ingress, Targets, TcpPort, TlsHost, TlsVersion,
 };
 
 use super::Planner;
@@ -133,17 +133,7 @@ impl<'a> Planner<'a> {
 pub(super) fn destinations<'r>(rules: &Rules<'r>) -> BTreeSet<&'r Destination> {
     match rules {
         Rules::Stream(rules) => rules.to.iter().filter_map(|(to, _)| to.as_ref()).collect(),
-        Rules::Http(_, rules) => {
-            let forwards = rules.rules.iter().filter_map(|rule| match &rule.action {
-                Action::Forward(forward) => Some(forward),
-                _ => None,
-            });
-            let all = forwards.flat_map(|forward| {
-                let mirrors = forward.mirrors.iter().map(|mirror| &mirror.to);
-                forward.to.iter().filter_map(|to| to.to.as_ref()).chain(mirrors)
-            });
-            all.collect()
-        }
+        Rules::Http(_, rules) => rules.rules.iter().flat_map(|rule| rule.action.destinations()).collect(),
     }
 }
 

@@ -31,7 +31,7 @@ pub fn add_gateway_access(view: &mut LocalView, objects: &LocalObjects, policies
             !own.gateways_forward || own.export.ports.iter().any(|port| port.protocol == Protocol::Udp);
         let selector = selector(objects, id);
         let [local, shared] =
-            [&policies.rules, &policies.shared].map(|rules| applying(rules, &policies.root, id, selector));
+            [&policies.rules, &policies.shared].map(|rules| candidates(rules, &policies.root, id, selector));
         if local.is_empty() && shared.is_empty() {
             continue;
         }
@@ -42,7 +42,7 @@ pub fn add_gateway_access(view: &mut LocalView, objects: &LocalObjects, policies
             let ports = of_port.map(|backend| backend.address.port()).collect();
             let mut gateway = Gateway { ports, unchecked: &mut unchecked };
             // Both must allow a client.
-            let [local, shared] = [&local, &shared].map(|applying| gateway.rules(applying));
+            let [local, shared] = [&local, &shared].map(|candidates| gateway.rules(candidates));
             let deny = [local.deny, shared.deny].concat();
             (number, ClientRules { deny, allow: [local.allow, shared.allow].concat() })
         });
@@ -63,35 +63,35 @@ pub fn add_gateway_access(view: &mut LocalView, objects: &LocalObjects, policies
 }
 
 /// A policy, and whether it certainly applies.
-struct Applying<'a> {
+struct Candidate<'a> {
     name: String,
     policy: &'a AuthorizationPolicy,
     is_certain: bool,
 }
 
 /// The policies that can apply to pods with these labels, and possibly more.
-fn applying<'a>(
+fn candidates<'a>(
     policies: &'a ByNamespace<AuthorizationPolicy>,
     root: &'a RootNamespaces,
     id: &'a ServiceId,
     known: &BTreeMap<String, String>,
-) -> Vec<Applying<'a>> {
+) -> Vec<Candidate<'a>> {
     let of = |namespace| policies.get(namespace).into_iter().flatten().map(move |named| (namespace, named));
     let all = root.with(&id.namespace).flat_map(of);
-    let applying = all.filter_map(|(namespace, (name, policy))| {
+    let candidates = all.filter_map(|(namespace, (name, policy))| {
         let Selection::Pods(selector) = &policy.selection else { return None };
         let contradicts = |(key, value): (&String, &String)| known.get(key).is_some_and(|own| own != value);
-        let is_relevant = !policy.is_dry_run && policy.action != PolicyAction::Audit;
+        let is_relevant = policy.can_deny();
         let is_certain = policy.selection.includes(PolicyTarget::Pod(Some(known))) == Some(true);
         // A policy for an ingress gateway in a root namespace would otherwise close the exports of all namespaces.
         let is_for_ingress = !is_certain && selects_gateways(selector);
-        (is_relevant && !is_for_ingress && !selector.iter().any(contradicts)).then(|| Applying {
+        (is_relevant && !is_for_ingress && !selector.iter().any(contradicts)).then(|| Candidate {
             name: format!("{namespace}/{name}"),
             policy,
             is_certain,
         })
     });
-    applying.collect()
+    candidates.collect()
 }
 
 /// What a gateway can check.
@@ -103,10 +103,10 @@ struct Gateway<'a> {
 }
 
 impl Gateway<'_> {
-    fn rules(&mut self, applying: &[Applying<'_>]) -> ClientRules {
+    fn rules(&mut self, candidates: &[Candidate<'_>]) -> ClientRules {
         let (mut certain, mut others) = (None, Vec::new());
         let mut deny = Vec::new();
-        for Applying { name, policy, is_certain } in applying {
+        for Candidate { name, policy, is_certain } in candidates {
             let grants = policy.action == PolicyAction::Allow;
             let rules = policy.rules.iter().flat_map(|rule| self.rule(rule, name, grants));
             let rules: Vec<ClientRule> = rules.collect();
@@ -126,46 +126,38 @@ impl Gateway<'_> {
 
     /// One rule for each entry of `from`.
     fn rule(&mut self, rule: &AuthorizationRule, policy: &str, grants: bool) -> Vec<ClientRule> {
-        let Some(when) = self.conditions(&rule.when, policy, grants) else { return Vec::new() };
-        let to: Vec<_> = rule.to.iter().filter_map(|entry| self.conditions(entry, policy, grants)).collect();
-        if !rule.to.is_empty() && to.is_empty() {
+        let Some(AuthorizationRule { mut from, when, .. }) =
+            rule.simplify(|condition| self.value(condition, policy, grants))
+        else {
             return Vec::new();
-        }
-        if rule.from.is_empty() {
-            return vec![when];
-        }
-        let from = rule.from.iter().filter_map(|entry| self.conditions(entry, policy, grants));
-        from.map(|from| [when.clone(), from].concat()).collect()
+        };
+        from.resize(from.len().max(1), Vec::new());
+        let identity = |Condition { attribute, is_negated }: &Condition| {
+            let Attribute::Identity(clients) = attribute else { return None };
+            Some(ClientCondition { clients: clients.clone(), is_negated: *is_negated })
+        };
+        from.iter().map(|from| when.iter().chain(from).filter_map(identity).collect()).collect()
     }
 
-    /// The conditions on the identity; `None` if another one is false.
-    fn conditions(&mut self, conditions: &[Condition], policy: &str, grants: bool) -> Option<ClientRule> {
-        let mut rule = ClientRule::new();
-        for Condition { attribute, is_negated } in conditions {
-            match attribute {
-                Attribute::Identity(clients) => {
-                    rule.push(ClientCondition { clients: clients.clone(), is_negated: *is_negated });
-                }
-                Attribute::Port(expected) => {
-                    let expected: BTreeSet<u16> = expected.iter().map(|port| port.get()).collect();
-                    let (has_expected, has_others) =
-                        (!self.ports.is_disjoint(&expected), !self.ports.is_subset(&expected));
-                    let [is_true, is_false] =
-                        if *is_negated { [has_others, has_expected] } else { [has_expected, has_others] };
-                    // Pods can have different ports.
-                    if !is_true || (grants && is_false) {
-                        return None;
-                    }
-                }
-                _ => {
-                    self.unchecked.insert(policy.to_owned());
-                    if grants {
-                        return None;
-                    }
-                }
+    /// The value of a condition; `None` for the identity, which the gateway evaluates for each connection.
+    fn value(
+        &mut self,
+        Condition { attribute, is_negated }: &Condition,
+        policy: &str,
+        grants: bool,
+    ) -> Option<bool> {
+        match attribute {
+            Attribute::Identity(_) => None,
+            Attribute::Port(listed) => {
+                // Pods can have different ports.
+                let matches = |port: &u16| listed.iter().any(|listed| listed.get() == *port) != *is_negated;
+                Some(self.ports.iter().any(matches) && (!grants || self.ports.iter().all(matches)))
+            }
+            _ => {
+                self.unchecked.insert(policy.to_owned());
+                Some(!grants)
             }
         }
-        Some(rule)
     }
 }
 

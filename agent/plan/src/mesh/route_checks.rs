@@ -1,6 +1,6 @@
 //! Mistakes in routing documents that only other objects or other rules show. The documents apply nevertheless.
 //!
-//! Reading order: [`services`] → [`document`] (VirtualServices, HTTPRoutes and GRPCRoutes) → [`hidden_rules`] →
+//! Reading order: [`inventory`] → [`document`] (VirtualServices, HTTPRoutes and GRPCRoutes) → [`hidden_rules`] →
 //! [`destination_rule`] → [`external_hosts`] → [`gateways`]; [`access`].
 
 mod access;
@@ -9,8 +9,8 @@ mod document;
 mod external_hosts;
 mod gateways;
 mod hidden_rules;
+mod inventory;
 mod root_namespace;
-mod services;
 #[cfg(test)]
 mod tests;
 
@@ -18,20 +18,20 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::Arc;
 
+use agent_ir::CatalogEntry;
 use agent_objects::{
     FieldPath, GrpcRoute, HttpRoute, IstioGateway, Kind, LocalObjects, ObjectKey, Resource, VirtualService,
 };
 use agent_policy::{DestinationRule, Domain, RootNamespaces, ServiceEntry, ServiceRef};
 use federation_model::ServiceId;
 
-pub use services::KnownServices;
+pub use inventory::Inventory;
 
 pub(super) use self::hidden_rules::{includes_path, includes_text};
 
 use self::document::{ROUTE, VIRTUAL_SERVICE};
-use self::services::KnownService;
 use super::external;
-use super::routing::{applied_destination_rules, domains, routing_documents};
+use super::routing::{applied_destination_rules, domains, routing_resources};
 use crate::ingress::istio::servers;
 use crate::source_state::{Problem, Reason, Severity, Subject};
 
@@ -58,23 +58,23 @@ pub struct RouteChecks {
     root: RootNamespaces,
     /// Only the routing documents.
     objects: LocalObjects,
-    services: KnownServices,
+    inventory: Inventory,
 }
 
 impl RouteChecks {
     /// Without documents.
     pub fn new(root: RootNamespaces) -> Self {
-        Self { root, objects: LocalObjects::default(), services: KnownServices::default() }
+        Self { root, objects: LocalObjects::default(), inventory: Inventory::default() }
     }
 
     /// The findings; `None` if nothing changed that they depend on.
-    pub fn update(&mut self, objects: &LocalObjects, services: KnownServices) -> Option<Vec<RouteFinding>> {
+    pub fn update(&mut self, objects: &LocalObjects, inventory: Inventory) -> Option<Vec<RouteFinding>> {
         let mut documents = LocalObjects {
             istio_gateways: objects.istio_gateways.clone(),
             access_policies: objects.access_policies.clone(),
             token_policies: objects.token_policies.clone(),
             peer_authentications: objects.peer_authentications.clone(),
-            ..routing_documents(objects)
+            ..routing_resources(objects)
         };
         if !documents.access_policies.is_empty() {
             documents.services = objects.services.clone();
@@ -82,16 +82,16 @@ impl RouteChecks {
         // Other controllers support more. The status of a route has the mistakes for the agent's own Gateways.
         documents.http_routes.retain(|_, route| !route.routes.parents.is_empty());
         documents.grpc_routes.retain(|_, route| !route.routes.parents.is_empty());
-        if self.services == services && self.objects == documents {
+        if self.inventory == inventory && self.objects == documents {
             return None;
         }
-        (self.objects, self.services) = (documents, services);
-        Some(check(&self.objects, &self.services, &self.root))
+        (self.objects, self.inventory) = (documents, inventory);
+        Some(check(&self.objects, &self.inventory, &self.root))
     }
 }
 
 /// Checks all documents.
-pub fn check(objects: &LocalObjects, services: &KnownServices, root: &RootNamespaces) -> Vec<RouteFinding> {
+pub fn check(objects: &LocalObjects, inventory: &Inventory, root: &RootNamespaces) -> Vec<RouteFinding> {
     let entries = external::entries(objects);
     let mut rules = applied_destination_rules(&objects.destination_rules, root);
     rules.extend(entries.iter().filter_map(|(id, entries)| {
@@ -99,26 +99,29 @@ pub fn check(objects: &LocalObjects, services: &KnownServices, root: &RootNamesp
         let rule = external::rule(&objects.destination_rules, id, &owner.namespace, root)?;
         Some(((Domain::External, id), rule))
     }));
-    let hosts = services::external(&entries);
     let mut findings = Vec::new();
     let mut check = |kind, key: &ObjectKey, check: &dyn Fn(&mut Checker<'_>)| {
-        let mut checker = Checker { kind, key, services, hosts: &hosts, rules: &rules, findings: Vec::new() };
+        let mut checker = Checker { kind, key, inventory, rules: &rules, findings: Vec::new() };
         check(&mut checker);
         findings.append(&mut checker.findings);
     };
     for (key, service) in &objects.virtual_services {
         let field = |rule: usize| service.positions.get(rule).copied().unwrap_or(rule);
         check(&VirtualService::RESOURCE, key, &|checker| {
-            checker.document(&VIRTUAL_SERVICE, &service.routes, field);
+            checker.document(&VIRTUAL_SERVICE, &service.routes, field, false);
             checker.delegations(service, &objects.virtual_services);
             checker.for_gateways(service, objects);
         });
     }
     for (key, route) in &objects.http_routes {
-        check(&HttpRoute::RESOURCE, key, &|checker| checker.document(&ROUTE, &route.routes, |rule| rule));
+        check(&HttpRoute::RESOURCE, key, &|checker| {
+            checker.document(&ROUTE, &route.routes, |rule| rule, false)
+        });
     }
     for (key, route) in &objects.grpc_routes {
-        check(&GrpcRoute::RESOURCE, key, &|checker| checker.document(&ROUTE, &route.routes, |rule| rule));
+        check(&GrpcRoute::RESOURCE, key, &|checker| {
+            checker.document(&ROUTE, &route.routes, |rule| rule, false)
+        });
     }
     for (key, rule) in &objects.destination_rules {
         check(&DestinationRule::RESOURCE, key, &|checker| match entries.get(&rule.service.id) {
@@ -141,7 +144,7 @@ pub fn check(objects: &LocalObjects, services: &KnownServices, root: &RootNamesp
 
 /// Checks the documents in files. The cluster can have other services.
 pub fn check_files(objects: &LocalObjects, root: &RootNamespaces) -> Vec<RouteFinding> {
-    check(objects, &KnownServices::in_files(objects), root)
+    check(objects, &Inventory::without_federation(objects, None, root), root)
 }
 
 /// The DestinationRule for each service, with its name.
@@ -151,9 +154,7 @@ type AppliedRules<'a> = BTreeMap<(Domain, &'a ServiceId), (&'a ObjectKey, &'a Ar
 struct Checker<'a> {
     kind: &'static Resource,
     key: &'a ObjectKey,
-    services: &'a KnownServices,
-    /// Those outside of the clusterset.
-    hosts: &'a BTreeMap<ServiceId, KnownService>,
+    inventory: &'a Inventory,
     rules: &'a AppliedRules<'a>,
     findings: Vec<RouteFinding>,
 }
@@ -169,15 +170,21 @@ impl<'a> Checker<'a> {
     }
 
     /// The services that the document can mean: one in each domain. `None` if those of the domain are unknown.
-    fn find(&self, service: &ServiceRef) -> Option<Vec<&'a KnownService>> {
-        let host = self.hosts.get(&service.id).filter(|_| external::can_be_external(service));
-        let found = self.services.find(service);
-        if host.is_some() { Some(found.into_iter().flatten().chain(host).collect()) } else { found }
+    fn find(&self, service: &ServiceRef) -> Option<Vec<&'a CatalogEntry>> {
+        let is_known = self.inventory.is_complete() || service.domain != Some(Domain::Clusterset);
+        is_known.then(|| self.entries(service).map(|(_, entry)| entry).collect())
+    }
+
+    fn entries(&self, service: &ServiceRef) -> impl Iterator<Item = (Domain, &'a CatalogEntry)> {
+        let external = external::can_be_external(service).then_some(Domain::External);
+        domains(service)
+            .chain(external)
+            .filter_map(|domain| Some((domain, self.inventory.catalog.get(domain, &service.id)?)))
     }
 
     /// Reports a missing service, but only once for each document. It is a warning if others than the known ones may exist.
     fn add_unknown_service(&mut self, severity: Severity, field: FieldPath, service: &ServiceRef) {
-        let severity = if self.services.are_all() { severity } else { Severity::Warning };
+        let severity = if self.inventory.is_complete() { severity } else { Severity::Warning };
         let message = match service.domain {
             Some(Domain::External) => {
                 format!(

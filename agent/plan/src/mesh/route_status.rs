@@ -6,40 +6,38 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
+use agent_ir::{Catalog, Origin, Unresolved};
 use agent_objects::{
     GATEWAY_CONTROLLER, GrpcRoute, Kind, ObjectKey, ROUTE_CONTROLLER, RouteObject, UdpRoute,
 };
-use agent_policy::{Domain, Parent, ServiceRef};
-use federation_model::ExportKind;
-use federation_model::export::Protocol;
+use agent_policy::{Destination, Domain, Parent, ServiceRef};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::Value;
 
-use super::{MeshObjects, MeshPort, RouteKey};
+use super::RouteKey;
 use crate::conditions::{Cause, with_times};
 use crate::ingress::Ingresses;
-use crate::mcs::ObservedObjects;
+use crate::translate::Translation;
 
 /// What the status of routes depends on besides the route itself.
 #[derive(Debug)]
 pub struct RouteStatuses<'a> {
-    mesh: &'a MeshObjects,
-    observed: &'a ObservedObjects,
+    catalog: &'a Catalog,
     ingresses: &'a Ingresses,
     /// The GRPCRoute for a port of a service, by the namespace of the route.
     grpc: BTreeMap<(&'a Arc<str>, &'a ServiceRef, NonZeroU16), &'a ObjectKey>,
 }
 
 impl<'a> RouteStatuses<'a> {
-    /// All objects must have been listed. Otherwise references to the missing ones are reported.
-    pub fn new(mesh: &'a MeshObjects, observed: &'a ObservedObjects, ingresses: &'a Ingresses) -> Self {
-        let mut statuses = Self { mesh, observed, ingresses, grpc: BTreeMap::new() };
+    /// The statuses of the routes of a translation.
+    pub fn new(Translation { ir, mesh, ingresses, .. }: &'a Translation) -> Self {
+        let mut statuses = Self { catalog: &ir.catalog, ingresses, grpc: BTreeMap::new() };
         let mut grpc = BTreeMap::new();
         let routes = mesh.routes.iter().filter(|((kind, _), _)| **kind == GrpcRoute::RESOURCE);
         for ((_, key), route) in routes.filter(|(_, route)| route.problem.is_none()) {
             for (_, parent) in &route.parents {
                 let Some(Parent { service, port }) = parent else { continue };
-                for port in statuses.ports(service, *port, Protocol::Tcp).unwrap_or_default() {
+                for port in statuses.ports(service, *port).unwrap_or_default() {
                     grpc.entry((&key.namespace, service, port)).or_insert(key);
                 }
             }
@@ -51,8 +49,9 @@ impl<'a> RouteStatuses<'a> {
     /// The entries that this controller should have in `status.parents`. `existing` are the ones that it has: they keep the
     /// times of conditions that have not changed.
     pub fn entries(&self, key: &RouteKey, route: &RouteObject, existing: &[Value], now: &Time) -> Vec<Value> {
-        let protocol = if *key.0 == UdpRoute::RESOURCE { Protocol::Udp } else { Protocol::Tcp };
-        let resolved = self.resolve_backends(route, protocol);
+        // Backend references of the Gateway API name their domain and port, so only the protocol matters.
+        let origin = if *key.0 == UdpRoute::RESOURCE { Origin::IngressUdp } else { Origin::Ingress };
+        let resolved = self.resolve_backends(route, origin);
         let of_services = route.parents.iter().map(|(parent, service)| {
             let accepted = self.accept(key, route, service.as_ref());
             entry::entry(parent, ROUTE_CONTROLLER, (&accepted, &resolved), route.generation)
@@ -82,9 +81,10 @@ impl<'a> RouteStatuses<'a> {
             return Err(Cause::new("UnsupportedValue", problem.clone()));
         }
         let Some(Parent { service, port }) = parent else { return Ok(()) };
-        let ports = self.ports(service, *port, Protocol::Tcp);
+        let ports = self.ports(service, *port);
         let ports = ports.map_err(|message| Cause::new("NoMatchingParent", message))?;
-        let is_headless = self.mesh.services.get(&service.id).is_some_and(|found| found.addresses.is_empty());
+        let is_headless =
+            self.catalog.get(Domain::Cluster, &service.id).is_some_and(|found| found.addresses.is_empty());
         if is_headless && service.domain != Some(Domain::Clusterset) {
             let message = format!("Service {} has no cluster IP, so clients call its pods", service.id);
             return Err(Cause::new("NoMatchingParent", message));
@@ -102,52 +102,28 @@ impl<'a> RouteStatuses<'a> {
         }
     }
 
-    fn resolve_backends(&self, route: &RouteObject, protocol: Protocol) -> Result<(), Cause> {
+    fn resolve_backends(&self, route: &RouteObject, origin: Origin) -> Result<(), Cause> {
         let backends = route.backends.as_ref();
         let backends = backends.map_err(|message| Cause::new("InvalidKind", message.clone()))?;
-        let missing = backends.iter().find_map(|to| self.ports(&to.service, to.port, protocol).err());
+        let missing = backends.iter().find_map(|to| self.resolve(to, origin).err());
         missing.map_or(Ok(()), |message| Err(Cause::new("BackendNotFound", message)))
     }
 
     /// The ports of the service that `port` selects; `None` selects all. Errors say what does not exist.
-    fn ports(
-        &self,
-        service: &ServiceRef,
-        port: Option<NonZeroU16>,
-        protocol: Protocol,
-    ) -> Result<BTreeSet<NonZeroU16>, String> {
-        let id = &service.id;
-        let (name, ports) = if service.domain == Some(Domain::Clusterset) {
-            // Envoys cannot send datagrams to gateways of other clusters.
-            let ports = self.import_ports(service, port).filter(|_| protocol == Protocol::Tcp);
-            (format!("ServiceImport {id}"), ports)
-        } else {
-            let numbers = |ports: &[MeshPort]| ports.iter().map(|port| port.port).collect();
-            let ports = self.mesh.services.get(id).map(|service| match protocol {
-                Protocol::Udp => numbers(&service.udp),
-                _ => numbers(&service.ports),
-            });
-            (format!("Service {id}"), ports)
-        };
-        let protocol = if protocol == Protocol::Udp { "UDP" } else { "TCP" };
-        let ports: BTreeSet<_> = ports.ok_or_else(|| format!("there is no {name} with a {protocol} port"))?;
-        match port {
-            None => Ok(ports),
-            Some(port) if ports.contains(&port) => Ok([port].into()),
-            Some(port) => Err(format!("{name} has no {protocol} port {port}")),
-        }
+    fn ports(&self, service: &ServiceRef, port: Option<NonZeroU16>) -> Result<BTreeSet<NonZeroU16>, String> {
+        self.resolve(&Destination { service: service.clone(), port, subset: None }, Origin::Ingress)
     }
 
-    fn import_ports(&self, service: &ServiceRef, port: Option<NonZeroU16>) -> Option<BTreeSet<NonZeroU16>> {
-        let import = self.observed.imports.get(&service.id).filter(|import| !import.deleting)?;
-        match import.content.as_ref().and_then(|content| content.spec.as_ref()) {
-            Some(spec) if spec.kind == ExportKind::Headless => None,
-            Some(spec) => {
-                let tcp = spec.ports.iter().filter(|port| port.protocol == Protocol::Tcp);
-                Some(tcp.map(|port| port.port).collect())
+    fn resolve(&self, to: &Destination, origin: Origin) -> Result<BTreeSet<NonZeroU16>, String> {
+        let kind = if to.service.domain == Some(Domain::Clusterset) { "ServiceImport" } else { "Service" };
+        let (id, protocol) = (&to.service.id, if origin == Origin::IngressUdp { "UDP" } else { "TCP" });
+        match (self.catalog.resolve(to, origin), to.port) {
+            (Ok(backend), _) => Ok([backend.port.port].into()),
+            (Err(Unresolved::Port(ports)), None) => Ok(ports),
+            (Err(Unresolved::Port(_)), Some(port)) => {
+                Err(format!("{kind} {id} has no {protocol} port {port}"))
             }
-            // Another controller wrote it with fields that this one does not understand.
-            None => Some(port.into_iter().collect()),
+            _ => Err(format!("there is no {kind} {id} with a {protocol} port")),
         }
     }
 }

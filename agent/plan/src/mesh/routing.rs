@@ -13,15 +13,8 @@ use federation_model::ServiceId;
 use super::delegates::with_delegates;
 use super::external;
 
-/// The rules for all services, and the documents that they are from.
-#[derive(Debug, Default)]
-pub struct RoutingRules {
-    documents: LocalObjects,
-    rules: Arc<Routing>,
-}
-
 /// Only the documents that routing depends on.
-pub(super) fn routing_documents(objects: &LocalObjects) -> LocalObjects {
+pub(crate) fn routing_resources(objects: &LocalObjects) -> LocalObjects {
     LocalObjects {
         virtual_services: objects.virtual_services.clone(),
         destination_rules: objects.destination_rules.clone(),
@@ -34,20 +27,9 @@ pub(super) fn routing_documents(objects: &LocalObjects) -> LocalObjects {
     }
 }
 
-impl RoutingRules {
-    /// The rules of all documents. Converts them only after a change.
-    pub fn update(&mut self, objects: &LocalObjects, root: &RootNamespaces) -> Arc<Routing> {
-        let documents = routing_documents(objects);
-        if self.documents != documents {
-            *self = Self { rules: routing(&documents, root).into(), documents };
-        }
-        Arc::clone(&self.rules)
-    }
-}
-
 /// The rules of all documents. Those in the namespace of their service apply to all clients, and so do those in `root`.
 /// Others apply only to the clients of their own namespace, and cannot redirect the requests of others.
-fn routing(objects: &LocalObjects, root: &RootNamespaces) -> Routing {
+pub(crate) fn routing(objects: &LocalObjects, root: &RootNamespaces) -> Routing {
     let mut routing = Routing::default();
     for (key, service) in &objects.virtual_services {
         let routes = &with_delegates(key, service, &objects.virtual_services);

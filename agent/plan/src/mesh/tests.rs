@@ -1,6 +1,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use agent_objects::{LocalObjects, PeerAuthentication, PeerMode, ServiceExport, Table};
+use federation_model::data_plane::ExpectedPeer;
 use federation_model::sidecars::PortSet;
 use federation_model::{MtlsMode, UnixMillis};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -149,8 +150,10 @@ fn gateways_use_headless_services_and_udp() {
     let tcp = ports_of(&objects);
     let target = &tcp[&"demo/web:80".parse().unwrap()].groups[0].targets[0];
     assert_eq!(target.address.to_string(), "10.1.0.1:8080");
-    let udp = udp_ports(&objects);
-    assert_eq!(udp[&"demo/web:80".parse().unwrap()], ["10.1.0.1:5353".parse().unwrap()].into());
+    assert_eq!(
+        objects.services.values().next().unwrap().udp[0].endpoints,
+        ["10.1.0.1:5353".parse().unwrap()].into()
+    );
 }
 
 fn ports_of(objects: &MeshObjects) -> BTreeMap<ServicePortId, EgressListener> {

@@ -3,11 +3,12 @@
 use std::net::IpAddr;
 use std::num::NonZeroU16;
 
-use federation_model::{Namespace, SpiffeId, TrustDomain};
+use federation_model::{SpiffeId, TrustDomain};
 
 use super::evaluate::Evaluator;
 use super::{
-    AMBIGUOUS_PATH, Attribute, AuthorizationPolicy, Condition, PolicyAction, PolicyTarget, SecurityPolicies,
+    AMBIGUOUS_PATH, Attribute, Authorization, AuthorizationPolicy, Condition, EffectivePolicies,
+    PolicyAction, RuleSet,
 };
 use crate::{Pattern, Request, Text};
 
@@ -53,15 +54,15 @@ pub enum Sent<'a> {
     Tcp,
 }
 
-/// Whether a call is allowed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// Whether a request or connection is allowed, the strictest answer first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Verdict {
-    /// It is.
-    Allowed,
-    /// It is not.
+    /// It is denied.
     Denied,
-    /// It depends on what is not known: the rest of the request, a token, an address, or another service.
+    /// It depends on what is not known: the rest of the request, a token, an address, or an external authorizer.
     Depends,
+    /// It is allowed.
+    Allowed,
 }
 
 /// What policies decide.
@@ -73,81 +74,41 @@ pub struct Decision {
     pub reason: String,
 }
 
-impl SecurityPolicies {
-    /// Decides about a call to a workload. `own` is the trust domain of the cluster.
-    pub fn decide(
-        &self,
-        namespace: &Namespace,
-        workload: PolicyTarget<'_>,
-        own: &TrustDomain,
-        call: Call<'_>,
-    ) -> Decision {
-        let is_sidecar = matches!(workload, PolicyTarget::Pod(_));
-        let evaluator = |grants| Evaluator { own, grants, is_sidecar, call };
-        // An authorizer decides only about requests.
-        let can_ask = |name: &str| self.authorizers.contains_key(name) && !matches!(call.sent, Sent::Tcp);
-        let decisions = [&self.rules, &self.shared].map(|policies| {
-            let Some(policies) = self.of(policies, namespace, workload) else {
-                let reason = "the labels of the pod are not known yet".to_owned();
-                return Decision { verdict: Verdict::Denied, reason };
-            };
-            let is_enforced = |(.., policy): &(&str, &str, &AuthorizationPolicy)| !policy.is_dry_run;
-            decide(&policies.into_iter().filter(is_enforced).collect::<Vec<_>>(), call, evaluator, can_ask)
-        });
-        // Both must allow it.
-        let [local, shared] = decisions;
-        let is_stricter = shared.verdict == Verdict::Denied
-            || (shared.verdict == Verdict::Depends && local.verdict == Verdict::Allowed);
-        if is_stricter { shared } else { local }
-    }
-}
-
-/// Decides by policies that belong together.
-fn decide<'a>(
-    policies: &[(&str, &str, &AuthorizationPolicy)],
-    call: Call<'a>,
-    evaluator: impl Fn(bool) -> Evaluator<'a>,
-    can_ask: impl Fn(&str) -> bool,
-) -> Decision {
-    let decision = |verdict, reason: String| Decision { verdict, reason };
-    if let Sent::Request(request) = call.sent
-        && policies.iter().any(|(.., policy)| policy.action != PolicyAction::Audit && policy.has_paths())
-        && is_ambiguous(&request.path)
-    {
-        let reason = "the path has a dot segment or a zero byte, and rules depend on paths".to_owned();
-        return decision(Verdict::Denied, reason);
-    }
-    let mut undecided = None;
-    let mut allowing =
-        policies.iter().any(|(.., policy)| policy.action == PolicyAction::Allow).then_some(None);
-    for (namespace, name, policy) in policies {
-        let evaluator = evaluator(policy.action == PolicyAction::Allow);
-        for (index, rule) in policy.rules.iter().enumerate() {
-            let name = || format!("AuthorizationPolicy {namespace}/{name}, rule {}", index.saturating_add(1));
-            match (&policy.action, evaluator.rule(rule)) {
-                (PolicyAction::Audit, _) | (_, Some(false)) => {}
-                (PolicyAction::Deny, Some(true)) => return decision(Verdict::Denied, name()),
-                (PolicyAction::Deny, None) => drop(undecided.get_or_insert_with(name)),
-                (PolicyAction::Custom(authorizer), Some(true)) if !can_ask(authorizer) => {
-                    return decision(Verdict::Denied, format!("{}: {authorizer} cannot decide", name()));
-                }
-                (PolicyAction::Custom(authorizer), _) => {
-                    undecided.get_or_insert_with(|| format!("{}: {authorizer} decides", name()));
-                }
-                (PolicyAction::Allow, matches) => {
-                    let best = allowing.get_or_insert(None);
-                    if best.as_ref().is_none_or(|(_, certain)| matches.is_some() && !certain) {
-                        *best = Some((name(), matches.is_some()));
-                    }
-                }
+impl EffectivePolicies {
+    /// Evaluates the stages as a proxy does. `own` is the local trust domain.
+    pub fn decide(&self, own: &TrustDomain, call: Call<'_>) -> Decision {
+        let decision = |verdict, reason: &str| Decision { verdict, reason: reason.to_owned() };
+        let Authorization { custom, deny, allow, .. } = match call.sent {
+            Sent::Request(request) if self.denies_ambiguous_paths && is_ambiguous(&request.path) => {
+                return decision(
+                    Verdict::Denied,
+                    "the path has a dot segment or a zero byte, and rules depend on paths",
+                );
             }
-        }
-    }
-    match (undecided, allowing) {
-        (_, Some(None)) => decision(Verdict::Denied, "no policy allows it".to_owned()),
-        (Some(rule), _) | (None, Some(Some((rule, false)))) => decision(Verdict::Depends, rule),
-        (None, Some(Some((rule, true)))) => decision(Verdict::Allowed, rule),
-        (None, None) => decision(Verdict::Allowed, "no policy refuses it".to_owned()),
+            Sent::Request(request) if self.denies_tunnels && request.method == "CONNECT" => {
+                return decision(Verdict::Denied, "policies could not read the requests in a tunnel");
+            }
+            Sent::Request(_) | Sent::Any => &self.http,
+            Sent::Tcp => &self.tcp,
+        };
+        // The first rule that certainly matches, or else the first that can.
+        let best_match = |rules: &RuleSet, grants| {
+            let evaluator = Evaluator { own, grants, is_sidecar: !self.is_ingress, call };
+            let results = rules.enforced.iter().flatten().map(|named| (evaluator.rule(&named.rule), named));
+            let possible = results.filter(|(matches, _)| *matches != Some(false));
+            let (matches, named) = possible.min_by_key(|(matches, _)| matches.is_none())?;
+            let certain = if grants { Verdict::Allowed } else { Verdict::Denied };
+            Some(decision(matches.map_or(Verdict::Depends, |_| certain), &named.description))
+        };
+        let custom = best_match(custom, false).map(|found| Decision { verdict: Verdict::Depends, ..found });
+        let allow = allow.iter().filter(|rules| rules.enforced.is_some());
+        let allow = allow.map(|rules| {
+            best_match(rules, true).unwrap_or_else(|| decision(Verdict::Denied, "no policy allows it"))
+        });
+        let stages = best_match(deny, false).into_iter().chain(custom).chain(allow);
+        stages
+            .min_by_key(|stage| stage.verdict)
+            .unwrap_or_else(|| decision(Verdict::Allowed, "no policy denies it"))
     }
 }
 
@@ -167,6 +128,11 @@ impl Attribute {
 }
 
 impl AuthorizationPolicy {
+    /// Whether it is neither an audit nor a dry run.
+    pub fn can_deny(&self) -> bool {
+        !self.is_dry_run && self.action != PolicyAction::Audit
+    }
+
     /// Whether a rule depends on paths.
     pub fn has_paths(&self) -> bool {
         self.conditions().any(|condition| matches!(condition.attribute, Attribute::Path(_)))
@@ -195,7 +161,10 @@ mod tests {
     use federation_model::data_plane::ServicePortId;
 
     use super::*;
-    use crate::{AuthorizationRule, Authorizer, AuthorizerProtocol, ClientIdentity, Glob, Selection};
+    use crate::{
+        AuthorizationRule, Authorizer, AuthorizerProtocol, ClientIdentity, Glob, PolicyTarget,
+        SecurityPolicies, Selection,
+    };
 
     fn policies(all: Vec<(PolicyAction, Vec<Attribute>)>) -> SecurityPolicies {
         let policy = |(index, (action, conditions)): (usize, (PolicyAction, Vec<Attribute>))| {
@@ -231,7 +200,7 @@ mod tests {
         let post = Request { method: "POST".to_owned(), ..request.clone() };
         let ask = PolicyAction::Custom("opa".to_owned());
         for (rules, sent, expected) in [
-            (vec![], Sent::Any, (Verdict::Allowed, "no policy refuses it")),
+            (vec![], Sent::Any, (Verdict::Allowed, "no policy denies it")),
             (vec![(PolicyAction::Allow, vec![web()])], Sent::Any, (Verdict::Allowed, "p0, rule 1")),
             (vec![(PolicyAction::Allow, vec![web(), get()])], Sent::Any, (Verdict::Depends, "p0, rule 1")),
             (
@@ -258,7 +227,7 @@ mod tests {
             ),
             (vec![(ask, vec![web()])], Sent::Any, (Verdict::Depends, "opa decides")),
             (vec![(PolicyAction::Custom("unknown".to_owned()), vec![])], Sent::Any, (Verdict::Denied, "")),
-            (vec![(PolicyAction::Audit, vec![])], Sent::Any, (Verdict::Allowed, "no policy refuses it")),
+            (vec![(PolicyAction::Audit, vec![])], Sent::Any, (Verdict::Allowed, "no policy denies it")),
         ] {
             let (shop, own) = ("shop".parse().unwrap(), "east.lab".parse().unwrap());
             let client = "spiffe://east.lab/ns/web/sa/web".parse().unwrap();
@@ -269,7 +238,7 @@ mod tests {
                 sent,
             };
             let policies = policies(rules);
-            let decision = policies.decide(&shop, PolicyTarget::Pod(None), &own, call);
+            let decision = policies.effective(&shop, PolicyTarget::Pod(None)).decide(&own, call);
             assert_eq!(decision.verdict, expected.0, "{policies:?} {sent:?}");
             assert!(decision.reason.ends_with(expected.1), "{decision:?}");
         }

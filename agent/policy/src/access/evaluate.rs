@@ -15,41 +15,45 @@ pub(super) struct Evaluator<'a> {
     pub(super) call: Call<'a>,
 }
 
-/// `None` if the result depends on an unknown value.
-fn all_true(values: impl IntoIterator<Item = Option<bool>>) -> Option<bool> {
-    let mut are_known = true;
-    for value in values {
-        match value {
-            Some(false) => return Some(false),
-            Some(true) => {}
-            None => are_known = false,
-        }
+impl AuthorizationRule {
+    /// The rule without the conditions whose `value` is known. `None` if it then matches nothing; an empty rule matches everything.
+    pub fn simplify(&self, mut value: impl FnMut(&Condition) -> Option<bool>) -> Option<Self> {
+        let mut all_of = |conditions: &Vec<Condition>| {
+            let mut unknown = Vec::new();
+            for condition in conditions {
+                match value(condition) {
+                    Some(false) => return None,
+                    Some(true) => {}
+                    None => unknown.push(condition.clone()),
+                }
+            }
+            Some(unknown)
+        };
+        let when = all_of(&self.when)?;
+        let mut any_of = |entries: &[Vec<Condition>]| {
+            let possible: Vec<_> = entries.iter().filter_map(&mut all_of).collect();
+            if entries.is_empty() || possible.iter().any(Vec::is_empty) {
+                return Some(Vec::new());
+            }
+            (!possible.is_empty()).then_some(possible)
+        };
+        Some(Self { to: any_of(&self.to)?, from: any_of(&self.from)?, when })
     }
-    are_known.then_some(true)
 }
 
 fn is_in(ranges: &[IpRange], address: Option<IpAddr>) -> Option<bool> {
-    address.map(|address| ranges.iter().any(|range| range.contains(address)))
-}
-
-fn any(values: impl IntoIterator<Item = Option<bool>>) -> Option<bool> {
-    all_true(values.into_iter().map(|value| value.map(|value| !value))).map(|value| !value)
+    address.map(|address| ranges.iter().any(|range| range.0.contains(&address.to_canonical())))
 }
 
 impl Evaluator<'_> {
     pub(super) fn rule(&self, rule: &AuthorizationRule) -> Option<bool> {
-        let conditions =
-            |conditions: &[Condition]| all_true(conditions.iter().map(|one| self.condition(one)));
-        let one_of = |entries: &[Vec<Condition>]| {
-            if entries.is_empty() { Some(true) } else { any(entries.iter().map(|entry| conditions(entry))) }
-        };
-        all_true([one_of(&rule.from), one_of(&rule.to), conditions(&rule.when)])
+        match rule.simplify(|condition| self.condition(condition)) {
+            None => Some(false),
+            Some(rest) => (rest == AuthorizationRule::default()).then_some(true),
+        }
     }
 
     fn condition(&self, Condition { attribute, is_negated }: &Condition) -> Option<bool> {
-        if attribute.is_about_requests() && matches!(self.call.sent, Sent::Tcp) {
-            return Some(!self.grants);
-        }
         self.attribute(attribute, self.grants != *is_negated).map(|matches| matches != *is_negated)
     }
 

@@ -40,7 +40,7 @@ pub enum PolicyTarget<'a> {
 }
 
 /// An ingress gateway, as policies select it.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct GatewayTarget {
     name: String,
     labels: BTreeMap<String, String>,
@@ -73,7 +73,7 @@ pub struct SecurityPolicies {
     /// Which tokens are accepted.
     pub tokens: ByNamespace<RequestAuthentication>,
     /// The last keys for tokens, by their URL.
-    pub token_keys: Arc<BTreeMap<String, Arc<str>>>,
+    pub jwks: Arc<BTreeMap<String, Arc<str>>>,
     /// How many requests are accepted.
     pub limits: ByNamespace<RateLimitPolicy>,
     /// The services that policies can name.
@@ -132,7 +132,7 @@ impl Selection {
 impl SecurityPolicies {
     /// Those of `policies` that apply to a workload, with their namespaces and names. `None`: its labels are not known yet, and they
     /// matter.
-    pub fn of<'a, T: Selective>(
+    pub fn select<'a, T: Selective>(
         &'a self,
         policies: &'a ByNamespace<T>,
         namespace: &'a Namespace,
@@ -193,7 +193,7 @@ mod tests {
             SecurityPolicies { root: "mesh".parse().unwrap(), rules: rules.into(), ..Default::default() };
         let of = |namespace: &str, workload| {
             let namespace = namespace.parse().unwrap();
-            let found = policies.of(&policies.rules, &namespace, workload)?;
+            let found = policies.select(&policies.rules, &namespace, workload)?;
             Some(found.iter().map(|(_, name, _)| *name).collect::<Vec<_>>().join(" "))
         };
         let cart = labels(&[("app", "cart")]);

@@ -92,7 +92,7 @@ impl RequestAuthentication {
 impl SecurityPolicies {
     /// Keeps the last version of a policy, or none, until the first attempt to fetch each of its keys has ended.
     pub fn wait_for_keys(&mut self, last: &Self) {
-        let keys = Arc::make_mut(&mut self.token_keys);
+        let keys = Arc::make_mut(&mut self.jwks);
         for (namespace, policies) in &mut self.tokens {
             policies.retain(|name, policy| {
                 if policy.urls().all(|url| keys.contains_key(&url)) {
@@ -103,7 +103,7 @@ impl SecurityPolicies {
                 };
                 *policy = Arc::clone(last_version);
                 for url in policy.urls() {
-                    if let Some(last_keys) = last.token_keys.get(&url) {
+                    if let Some(last_keys) = last.jwks.get(&url) {
                         keys.entry(url).or_insert_with(|| Arc::clone(last_keys));
                     }
                 }
@@ -145,7 +145,7 @@ mod tests {
             let keys = keys.iter().map(|url| ((*url).to_owned(), Arc::from("keys"))).collect();
             SecurityPolicies {
                 tokens: [("shop".into(), policies)].into(),
-                token_keys: Arc::new(keys),
+                jwks: Arc::new(keys),
                 ..SecurityPolicies::default()
             }
         };

@@ -1,17 +1,17 @@
-//! The filters that decide who may call the application of a sidecar, or the services behind a Gateway.
+//! The filters that enforce the effective policies of a workload: JWT validation, authorization and rate limits.
 //!
 //! Envoy requests their configurations by name (ECDS), so a changed policy closes no connection and applies to the next request on
 //! it.
 
-mod ask;
 mod condition;
+mod ext_authz;
 pub(super) mod gate;
 pub(super) mod identity;
+mod jwt;
 mod limits;
 mod log;
 pub(super) mod logic;
 mod rules;
-mod tokens;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,19 +27,16 @@ use agent_envoy_api::envoy::extensions::filters::network::http_connection_manage
 use agent_envoy_api::envoy::extensions::filters::network::rbac::v3::Rbac as TcpFilter;
 use agent_envoy_api::envoy::extensions::filters::network::set_filter_state::v3::Config as Gate;
 use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
-use agent_policy::{
-    AuthorizationPolicy, PolicyTarget, RateLimitPolicy, RequestAuthentication, SecurityPolicies,
-};
-use federation_model::data_plane::ServicePortId;
-use federation_model::{Namespace, TrustDomain};
+use agent_ir::memo::Cache;
+use agent_ir::{BackendId, Ir, WorkloadClass};
+use agent_policy::{EffectivePolicies, SecurityPolicies};
 use prost::Name;
 
 use self::gate::{Stage, gate};
-use self::rules::Filters;
-use super::http;
 use super::listener::{after_gate, discovered, filter};
 use super::messages::extension;
-use crate::resource::{ByName, Resource};
+use super::{backend, http};
+use crate::resource::{Resource, Resources};
 
 pub(super) use self::log::{plain_text_log, with_logs};
 
@@ -48,25 +45,25 @@ type FilterTypes = (&'static str, &'static [fn() -> String]);
 
 /// The filters for HTTP, in their order.
 const HTTP: [FilterTypes; 9] = [
-    (TOKENS, &[JwtAuthentication::type_url]),
-    (LOG, &[HttpFilter::type_url]),
-    (ASK, &[ExtAuthz::type_url, HttpFilter::type_url]),
+    (JWT, &[JwtAuthentication::type_url]),
+    (AUDIT, &[HttpFilter::type_url]),
+    (EXT_AUTHZ, &[ExtAuthz::type_url, HttpFilter::type_url]),
     (DENY, &[HttpFilter::type_url]),
     (ALLOW, &[HttpFilter::type_url]),
     (SHARED, &[HttpFilter::type_url]),
     (LIMITS, &[LocalRateLimit::type_url]),
-    (COMMON_LIMITS, &[RateLimit::type_url, HttpFilter::type_url]),
+    (GLOBAL_LIMITS, &[RateLimit::type_url, HttpFilter::type_url]),
     (STRICT_LIMITS, &[RateLimit::type_url, HttpFilter::type_url]),
 ];
-const TOKENS: &str = "access_tokens";
-const LOG: &str = "access_log";
-const ASK: &str = "access_ask";
+const JWT: &str = "access_tokens";
+const AUDIT: &str = "access_log";
+const EXT_AUTHZ: &str = "access_ask";
 const DENY: &str = "access_deny";
 const ALLOW: &str = "access_allow";
 const SHARED: &str = "access_allow_shared";
 const LIMITS: &str = "access_limits";
 /// Limits for several pods, without and with `onFailure: Refuse`.
-const COMMON_LIMITS: &str = "access_common_limits";
+const GLOBAL_LIMITS: &str = "access_common_limits";
 const STRICT_LIMITS: &str = "access_strict_limits";
 /// The same for other connections.
 const TCP: [&str; 4] = ["access_log_tcp", "access_deny_tcp", "access_allow_tcp", "access_allow_shared_tcp"];
@@ -90,115 +87,50 @@ fn gate_name(stage: Stage) -> &'static str {
     }
 }
 
-/// A policy with its namespace and name.
-type Named<'a, T> = (&'a str, &'a str, &'a T);
+type Input = (Arc<SecurityPolicies>, Arc<BTreeMap<String, BackendId>>);
 
-/// The policies for a workload.
+/// The configurations of all filters, for each class of workloads.
 #[derive(Debug, Default)]
-struct Applying<'a> {
-    /// Clients of Gateways have no identity.
-    is_gateway: bool,
-    rules: Vec<Named<'a, AuthorizationPolicy>>,
-    /// Those of other clusters.
-    shared: Vec<Named<'a, AuthorizationPolicy>>,
-    tokens: Vec<Named<'a, RequestAuthentication>>,
-    limits: Vec<Named<'a, RateLimitPolicy>>,
-}
+pub(super) struct AccessFilters(Cache<Input, Option<WorkloadClass>, Resources>);
 
-/// The namespaces and names of [`Applying`].
-type Names = (bool, [Vec<(String, String)>; 4]);
-
-impl Applying<'_> {
-    fn names(&self) -> Names {
-        fn names<T>(policies: &[Named<'_, T>]) -> Vec<(String, String)> {
-            policies
-                .iter()
-                .map(|(namespace, name, _)| ((*namespace).to_owned(), (*name).to_owned()))
-                .collect()
-        }
-        let names = [names(&self.rules), names(&self.shared), names(&self.tokens), names(&self.limits)];
-        (self.is_gateway, names)
+impl AccessFilters {
+    pub(super) fn get(&mut self, ir: &Ir, class: Option<WorkloadClass>) -> Arc<Resources> {
+        self.0.get((Arc::clone(&ir.policies.all), Arc::clone(&ir.authorizers)), class, |class| {
+            filters(ir, &class.as_ref().map(|class| ir.policies.get(class)).unwrap_or_default())
+        })
     }
 }
 
-/// The configurations of all filters, for workloads with the same policies. Labels would be no key: those of each Job are new.
-#[derive(Debug, Default)]
-pub(super) struct AccessRules {
-    policies: Arc<SecurityPolicies>,
-    trust_domain: Option<TrustDomain>,
-    /// The clusters of authorizers, by the name of the authorizer.
-    clusters: BTreeMap<String, String>,
-    built: BTreeMap<Names, Arc<ByName>>,
-}
-
-impl AccessRules {
-    /// Uses these policies from now on. `own` is the trust domain of the cluster, and `cluster` finds the one of a service.
-    pub(super) fn update(
-        &mut self,
-        policies: &Arc<SecurityPolicies>,
-        own: &TrustDomain,
-        cluster: impl Fn(&ServicePortId) -> Option<String>,
-    ) {
-        let clusters = policies.authorizers.iter();
-        let clusters =
-            clusters.filter_map(|(name, authorizer)| Some((name.clone(), cluster(&authorizer.service)?)));
-        let clusters: BTreeMap<_, _> = clusters.collect();
-        if self.policies != *policies || self.trust_domain.as_ref() != Some(own) || self.clusters != clusters
-        {
-            let (policies, trust_domain) = (Arc::clone(policies), Some(own.clone()));
-            *self = Self { policies, trust_domain, clusters, built: BTreeMap::new() };
-        }
-    }
-
-    /// The names of the clusters that filters refer to.
-    pub(super) fn clusters(&self) -> impl Iterator<Item = &String> {
-        self.clusters.values()
-    }
-
-    /// The filters of a workload. As long as it is not known which policies apply, it accepts nothing.
-    pub(super) fn of(&mut self, namespace: Option<&Namespace>, workload: PolicyTarget<'_>) -> Arc<ByName> {
-        let policies = Arc::clone(&self.policies);
-        let applying = namespace.map_or_else(
-            || Some(Applying::default()),
-            |namespace| {
-                Some(Applying {
-                    is_gateway: matches!(workload, PolicyTarget::Gateway(_)),
-                    rules: policies.of(&policies.rules, namespace, workload)?,
-                    shared: policies.of(&policies.shared, namespace, workload)?,
-                    tokens: policies.of(&policies.tokens, namespace, workload)?,
-                    limits: policies.of(&policies.limits, namespace, workload)?,
-                })
-            },
-        );
-        let (Some(applying), Some(own)) = (applying, &self.trust_domain) else {
-            return Arc::new(filters(Filters::refusing()));
-        };
-        let build = || Arc::new(filters(Filters::new(&applying, &policies, &self.clusters, own)));
-        Arc::clone(self.built.entry(applying.names()).or_insert_with(build))
-    }
-}
-
-/// All filters as resources.
-fn filters(filters: Filters) -> ByName {
-    let Filters { tokens, log, ask, deny, allow, shared, limits, common_limits, strict_limits } = filters;
-    let optional = [
-        optional(ASK, ask.as_ref()),
-        optional(COMMON_LIMITS, common_limits.as_ref()),
-        optional(STRICT_LIMITS, strict_limits.as_ref()),
+fn filters(ir: &Ir, policies: &EffectivePolicies) -> Resources {
+    let (http, tcp) = rules::filters(policies, &ir.federation.trust_domain);
+    let ext_authz = policies.authorizer.as_ref().map(|(name, authorizer)| {
+        // Without a cluster, each check fails.
+        ext_authz::filter(
+            authorizer,
+            &ir.authorizers.get(name).map_or_else(|| "unknown authorizer".to_owned(), backend::name),
+        )
+    });
+    let others = [
+        extension(JWT, &jwt::filter(&policies.authentications, &policies.jwks)),
+        optional(EXT_AUTHZ, ext_authz.as_ref()),
+        extension(LIMITS, &limits::filter(policies)),
+        optional(GLOBAL_LIMITS, limits::global_filter(policies, false).as_ref()),
+        optional(STRICT_LIMITS, limits::global_filter(policies, true).as_ref()),
     ];
-    let enforced = [&deny, &allow, &shared].map(|filter| filter.tcp.rules.as_ref());
-    let gates = [Stage::Accept, Stage::Handshake]
-        .map(|stage| extension(gate_name(stage), &gate(stage, enforced.into_iter().flatten())));
-    let tcp: [TcpFilter; TCP.len()] = [log.tcp, deny.tcp, allow.tcp, shared.tcp];
-    let tcp = TCP.into_iter().zip(tcp).map(|(name, filter)| extension(name, &filter));
-    let http = [(LOG, log.http), (DENY, deny.http), (ALLOW, allow.http), (SHARED, shared.http)];
-    let http = http.into_iter().map(|(name, filter)| extension(name, &filter));
-    let all = http
-        .chain(tcp)
-        .chain(gates)
-        .chain(optional)
-        .chain([extension(TOKENS, &tokens), extension(LIMITS, &limits)]);
-    all.map(|filter| (filter.name.clone(), Resource::new(&filter))).collect()
+    let [_audit, enforced @ ..] = &tcp;
+    let gates = [Stage::Accept, Stage::Handshake].map(|stage| {
+        extension(gate_name(stage), &gate(stage, enforced.iter().flat_map(|filter| &filter.rules)))
+    });
+    let http =
+        [AUDIT, DENY, ALLOW, SHARED].into_iter().zip(&http).map(|(name, filter)| extension(name, filter));
+    let tcp = TCP.into_iter().zip(&tcp).map(|(name, filter)| extension(name, filter));
+    Resources::shared(
+        http.chain(tcp)
+            .chain(gates)
+            .chain(others)
+            .map(|filter| (filter.name.clone(), Resource::new(&filter)))
+            .collect(),
+    )
 }
 
 /// Envoy's listener waits for all filters. One that does nothing stands for a missing one.

@@ -1,195 +1,127 @@
-//! Hosts outside of the clusterset, as sidecars use them.
+//! How connections to unknown addresses find their host: by the `Host` header or the SNI.
 //!
-//! Clients can see different ServiceEntries of a host, so that a cluster with the name of the host differs between them. A
-//! [`Scope`] has the resources of all clients that see the same. Reading order: [`endpoints`] → [`clusters`] → [`scope`] →
-//! [`listener`].
+//! Only an inspector can read the SNI. Added to the sidecar's listener, it would replace that listener and close all of its
+//! connections. So these connections pass through a listener of their own, which exists only if a ServiceEntry needs it.
 
-mod clusters;
-mod endpoints;
-mod listener;
-mod scope;
-#[cfg(test)]
-mod tests;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::time::Duration;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
-use std::num::NonZeroU16;
-use std::sync::Arc;
-
-use agent_policy::{
-    Clients, Destination, DestinationRule, Domain, EntryPort, ExternalHost, HashKey, PortRoutes, Routing,
-    TrafficPolicy,
+use agent_envoy_api::envoy::config::cluster::v3::{Cluster, cluster};
+use agent_envoy_api::envoy::config::core::v3::{
+    ProxyProtocolConfig, TrafficDirection, TransportSocket, proxy_protocol_config::Version,
 };
-use federation_model::data_plane::{AppProtocol, GatewayConfig, ServicePortId};
+use agent_envoy_api::envoy::config::endpoint::v3 as eds;
+use agent_envoy_api::envoy::config::listener::v3 as lds;
+use agent_envoy_api::envoy::config::route::v3 as rds;
+use agent_envoy_api::envoy::extensions::filters::listener::proxy_protocol::v3::ProxyProtocol;
+use agent_envoy_api::envoy::extensions::filters::listener::tls_inspector::v3::TlsInspector;
+use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
+use agent_envoy_api::envoy::extensions::transport_sockets::proxy_protocol::v3::ProxyProtocolUpstreamTransport;
+use agent_policy::Hostname;
+use federation_model::sidecars::OutboundTrafficPolicy;
+use rds::route_action::ClusterSpecifier;
 
-pub(super) use self::listener::{HTTP, SELECTOR, TLS, to_cluster};
-pub use self::scope::Scope;
-pub(super) use self::scope::Scopes;
+use crate::build::capture::{self, PASSTHROUGH, await_tcp_cluster, listener_filter};
+use crate::build::listener::{filter, forward_to};
+use crate::build::messages::{address, duration};
+use crate::build::{filter_state, http_rules, route, tls};
 
-use super::MeshConfig;
-use super::http_rules::Called;
-use super::mesh::services::Services;
-use super::mesh::virtual_hosts::ClientHost;
-use crate::resource::Resource;
+/// The filter chain for HTTP requests whose host says where they go.
+pub(super) const HTTP: &str = "external_http";
+/// The filter chain for TLS connections whose SNI says where they go, and the listener and cluster behind it.
+pub(super) const TLS: &str = "external_tls";
+/// Where the listener for TLS accepts connections, only from this Envoy.
+const TLS_ADDRESS: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 15_002);
+/// How long the first bytes of a client decide whether it speaks TLS.
+const DETECTION: Duration = Duration::from_millis(100);
+/// The beginning of what selects the virtual host of a request, which no address has.
+const PREFIX: &str = "external/";
 
-/// The ports of all hosts. The oldest ServiceEntry of each host comes first.
-#[derive(Debug, Default)]
-pub(super) struct External(Vec<Arc<Port>>);
+/// What selects the virtual host: the host of the request, with its port if the client sends one, and the original port.
+pub(super) const SELECTOR: &str = "external/%REQ(:authority)%:%DOWNSTREAM_LOCAL_PORT%";
 
-/// A port of a host, as one ServiceEntry declares it.
-#[derive(Debug)]
-struct Port {
-    id: ServicePortId,
-    host: Arc<ExternalHost>,
-    port: EntryPort,
-    endpoints: Vec<endpoints::Endpoint>,
-    /// With the endpoints, if Envoy gets them on their own (EDS).
-    clusters: Vec<(String, Resource, Option<Resource>)>,
-    /// The rules for HTTP requests.
-    routes: Option<Arc<ClientHost>>,
+/// The values of [`SELECTOR`] for a host.
+pub(super) fn domains(host: &Hostname, port: u16) -> Vec<String> {
+    // Envoy accepts a wildcard only at the beginning.
+    let prefix = if host.as_str().starts_with('*') { "" } else { PREFIX };
+    vec![format!("{prefix}{host}:{port}"), format!("{prefix}{host}:{port}:{port}")]
 }
 
-/// The cluster of a port. It is also what rules are sent for.
-pub(super) fn cluster_name(id: &ServicePortId, subset: Option<&str>) -> String {
-    let host = Domain::External.host(&id.service);
-    let subset = subset.map(|subset| format!("/{subset}")).unwrap_or_default();
-    format!("{host}:{}{subset}", id.port)
-}
-
-/// All ports with their subsets.
-pub(super) fn names(routing: &Routing) -> BTreeMap<ServicePortId, BTreeSet<String>> {
-    let mut names: BTreeMap<ServicePortId, BTreeSet<String>> = BTreeMap::new();
-    for (id, host) in routing.external.iter().flat_map(|(id, hosts)| hosts.iter().map(move |host| (id, host)))
-    {
-        let subsets = || host.rule.iter().flat_map(|rule| rule.subsets.keys().cloned());
-        for port in &host.entry.ports {
-            let id = ServicePortId { service: id.clone(), port: port.number };
-            names.entry(id).or_default().extend(subsets());
-        }
+/// The virtual host for requests to other hosts.
+pub(super) fn others(policy: OutboundTrafficPolicy) -> rds::VirtualHost {
+    let to = ClusterSpecifier::Cluster(PASSTHROUGH.to_owned());
+    let mut host = route::forward_all(capture::host_name("external"), to, None);
+    host.domains = vec![format!("{PREFIX}*")];
+    if policy == OutboundTrafficPolicy::RegistryOnly {
+        host.routes = vec![http_rules::respond_to_all(502)];
     }
-    names
+    host
 }
 
-impl External {
-    /// Rebuilds the ports that have changed; all if destinations of rules have.
-    pub(super) fn update(
-        &mut self,
-        config: &GatewayConfig,
-        mesh: &MeshConfig,
-        services: &Services,
-        have_names_changed: bool,
-    ) {
-        let mut before = std::mem::take(&mut self.0).into_iter().peekable();
-        for (id, host) in
-            mesh.routing.external.iter().flat_map(|(id, hosts)| hosts.iter().map(move |host| (id, host)))
-        {
-            for port in &host.entry.ports {
-                let id = ServicePortId { service: id.clone(), port: port.number };
-                let endpoints = endpoints::of(host, port, &id, config, mesh);
-                // Both lists have the same order.
-                while before.next_if(|old| old.id < id).is_some() {}
-                let is_current = |old: &Arc<Port>| {
-                    !have_names_changed && old.id == id && old.host == *host && old.endpoints == endpoints
-                };
-                let current = before.next_if(is_current);
-                self.0.push(current.unwrap_or_else(|| Port::new(id, host, port, endpoints, services).into()));
-            }
-        }
-    }
-}
-
-/// A cluster of a host, with its endpoints if Envoy gets them on their own, and by what requests are distributed.
-pub(super) type ExternalCluster = (String, Resource, Option<Resource>, Option<HashKey>);
-
-impl External {
-    /// The cluster of a destination for Gateways, which use the oldest ServiceEntry of a host.
-    pub(super) fn of_gateway(&self, to: &Destination) -> Option<ExternalCluster> {
-        let first = self.0.partition_point(|port| port.id.service < to.service.id);
-        let ports = self.0.get(first..).unwrap_or_default().iter();
-        let mut ports = ports.take_while(|port| port.id.service == to.service.id);
-        let port = match to.port {
-            Some(number) => ports.find(|port| port.id.port == number)?,
-            None => ports.next().filter(|first| ports.all(|other| other.id == first.id))?,
-        };
-        let name = cluster_name(&port.id, to.subset.as_deref());
-        let (name, cluster, endpoints) = port.clusters.iter().find(|(found, ..)| *found == name)?;
-        let subset = to.subset.as_deref();
-        Some((
-            name.clone(),
-            cluster.clone(),
-            endpoints.clone(),
-            hash_key(&policy(&port.host, port.id.port, subset)),
-        ))
-    }
-}
-
-/// How clients use a port of a host, or a subset of its endpoints.
-fn policy(host: &ExternalHost, port: NonZeroU16, subset: Option<&str>) -> TrafficPolicy {
-    let policy = |rule: &Arc<DestinationRule>| {
-        rule.policy_of(port.get(), subset.and_then(|name| rule.subsets.get(name)))
+/// The listener that reads the SNI. `hosts` have the names of their clusters.
+pub(super) fn tls_listener<'a>(
+    hosts: impl Iterator<Item = (&'a Hostname, u16, String)>,
+    others: OutboundTrafficPolicy,
+) -> lds::Listener {
+    let chain = |(host, port, cluster): (&Hostname, u16, String)| lds::FilterChain {
+        name: cluster.clone(),
+        filter_chain_match: Some(lds::FilterChainMatch {
+            destination_port: Some(port.into()),
+            server_names: vec![host.to_string()],
+            transport_protocol: "tls".to_owned(),
+            ..lds::FilterChainMatch::default()
+        }),
+        filters: vec![filter_state::client(), to_cluster(&cluster)],
+        ..lds::FilterChain::default()
     };
-    host.rule.as_ref().map(policy).unwrap_or_default()
-}
-
-impl Port {
-    fn new(
-        id: ServicePortId,
-        host: &Arc<ExternalHost>,
-        port: &EntryPort,
-        endpoints: Vec<endpoints::Endpoint>,
-        services: &Services,
-    ) -> Self {
-        let policy = |subset: Option<&str>| policy(host, id.port, subset);
-        let names =
-            std::iter::once(cluster_name(&id, None)).chain(addresses(host, port).map(|it| it.to_string()));
-        let mut clusters: Vec<_> =
-            names.map(|name| clusters::cluster(name, &id, host, port, policy(None), &endpoints)).collect();
-        for (name, subset) in host.rule.iter().flat_map(|rule| &rule.subsets) {
-            let endpoints: Vec<_> =
-                endpoints.iter().filter(|endpoint| subset.selects(&endpoint.labels)).cloned().collect();
-            let cluster = cluster_name(&id, Some(name));
-            clusters.push(clusters::cluster(cluster, &id, host, port, policy(Some(name)), &endpoints));
-        }
-        let routes = (port.app != AppProtocol::Tcp).then(|| {
-            let routes = Arc::new(PortRoutes::merge(&host.routes, id.port));
-            let cluster = cluster_name(&id, None);
-            let hash = hash_key(&policy(None));
-            let called = Called {
-                cluster: Some(&cluster),
-                port: id.port.get(),
-                tls: false,
-                hash: hash.as_ref(),
-                resolve: &|to| services.resolve(to, Domain::External, id.port),
-            };
-            let domains = listener::domains(&host.host, id.port.get());
-            let domains = domains.into_iter().chain(addresses(host, port).map(|address| address.to_string()));
-            Arc::new(ClientHost::new(&cluster, domains.collect(), &routes, &called))
-        });
-        Self { id, host: Arc::clone(host), port: port.clone(), endpoints, clusters, routes }
-    }
-
-    /// Whether clients in this namespace use it.
-    fn is_for(&self, namespace: Option<&federation_model::Namespace>) -> bool {
-        match &self.host.entry.clients {
-            Clients::All => true,
-            Clients::In(namespaces) => namespace.is_some_and(|own| namespaces.contains(own)),
-        }
+    lds::Listener {
+        name: TLS.to_owned(),
+        address: Some(address(TLS_ADDRESS)),
+        listener_filters: vec![
+            listener_filter("proxy_protocol", &ProxyProtocol {}),
+            listener_filter("tls_inspector", &TlsInspector {}),
+        ],
+        listener_filters_timeout: Some(duration(DETECTION)),
+        continue_on_listener_filters_timeout: true,
+        filter_chains: hosts.map(chain).collect(),
+        default_filter_chain: Some(capture::to_others(others)),
+        traffic_direction: TrafficDirection::Outbound.into(),
+        ..lds::Listener::default()
     }
 }
 
-/// The addresses that mean the port, without ranges.
-fn addresses(host: &ExternalHost, port: &EntryPort) -> impl Iterator<Item = SocketAddr> {
-    let single = host
-        .entry
-        .addresses
-        .iter()
-        .filter(|(address, length)| *length == if address.is_ipv4() { 32 } else { 128 });
-    single.map(|(address, _)| SocketAddr::new(*address, port.number.get()))
+/// Forwards connections to a cluster that Envoy may not know yet.
+pub(super) fn to_cluster(name: &str) -> lds::Filter {
+    let proxy = TcpProxy { on_demand: Some(await_tcp_cluster()), ..forward_to(name, true) };
+    filter("envoy.filters.network.tcp_proxy", &proxy)
 }
 
-fn hash_key(policy: &TrafficPolicy) -> Option<HashKey> {
-    match &policy.balancing {
-        Some(agent_policy::Balancing::Hash(key)) => Some(key.clone()),
-        _ => None,
+/// The cluster with the listener for TLS. The PROXY protocol tells it the original destination.
+pub(super) fn tls_cluster() -> Cluster {
+    let transport = ProxyProtocolUpstreamTransport {
+        config: Some(ProxyProtocolConfig { version: Version::V2.into() }),
+        transport_socket: Some(tls::plain()),
+    };
+    let endpoint = eds::Endpoint { address: Some(address(TLS_ADDRESS)), ..eds::Endpoint::default() };
+    let endpoint = eds::LbEndpoint {
+        host_identifier: Some(eds::lb_endpoint::HostIdentifier::Endpoint(endpoint)),
+        ..eds::LbEndpoint::default()
+    };
+    let locality =
+        eds::LocalityLbEndpoints { lb_endpoints: vec![endpoint], ..eds::LocalityLbEndpoints::default() };
+    let socket: TransportSocket = tls::socket("envoy.transport_sockets.upstream_proxy_protocol", &transport);
+    Cluster {
+        name: TLS.to_owned(),
+        cluster_discovery_type: Some(cluster::ClusterDiscoveryType::Type(
+            cluster::DiscoveryType::Static.into(),
+        )),
+        load_assignment: Some(eds::ClusterLoadAssignment {
+            cluster_name: TLS.to_owned(),
+            endpoints: vec![locality],
+            ..eds::ClusterLoadAssignment::default()
+        }),
+        circuit_breakers: Some(crate::build::cluster::disabled_circuit_breakers()),
+        transport_socket: Some(socket),
+        ..Cluster::default()
     }
 }

@@ -83,7 +83,7 @@ pub(super) fn string(key: &str, format: &str) -> FilterStateValue {
     value(key, "envoy.string", format)
 }
 
-fn set(config: &Config) -> Filter {
+pub(super) fn set(config: &Config) -> Filter {
     filter("envoy.filters.network.set_filter_state", config)
 }
 

@@ -17,7 +17,7 @@ pub(super) use matching::text;
 use super::messages::inline;
 
 /// What clients call, as its rules see it: a service port, or the port of a Gateway.
-pub(super) struct Called<'a> {
+pub(super) struct RouteContext<'a> {
     /// The cluster with all endpoints of the service; `None` for a Gateway.
     pub(super) cluster: Option<&'a str>,
     /// The port number.
@@ -31,7 +31,7 @@ pub(super) struct Called<'a> {
 }
 
 /// A rule as routes of Envoy: the first match wins.
-pub(super) fn routes(route: &PortRoute, called: &Called<'_>) -> Vec<rds::Route> {
+pub(super) fn routes(route: &PortRoute, context: &RouteContext<'_>) -> Vec<rds::Route> {
     let matching = &route.matching;
     let converted = rds::Route {
         name: route.source.to_string(),
@@ -39,9 +39,9 @@ pub(super) fn routes(route: &PortRoute, called: &Called<'_>) -> Vec<rds::Route> 
         ..rds::Route::default()
     };
     match route.action.as_ref() {
-        Action::Forward(forward) => action::forward(forward, matching, called, converted),
+        Action::Forward(forward) => action::forward(forward, matching, context, converted),
         Action::Redirect(redirect) => vec![rds::Route {
-            action: Some(rds::route::Action::Redirect(action::redirect(redirect, matching, called))),
+            action: Some(rds::route::Action::Redirect(action::redirect(redirect, matching, context))),
             ..converted
         }],
         Action::Respond { status, body } => vec![respond(*status, body, converted)],

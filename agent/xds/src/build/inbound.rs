@@ -7,16 +7,19 @@ use agent_envoy_api::envoy::config::listener::v3 as lds;
 use agent_envoy_api::envoy::config::rbac::v3 as rbac;
 use agent_envoy_api::envoy::extensions::filters::network::rbac::v3::Rbac as RbacFilter;
 use agent_envoy_api::envoy::r#type::matcher::v3::{FilterStateMatcher, filter_state_matcher};
-use federation_model::data_plane::{GatewayConfig, ServicePortId};
+use federation_model::data_plane::{AppProtocol, GatewayConfig, ServicePortId};
 use federation_model::{ExportScope, Revoked, TrustDomain};
 use rbac::permission::Rule;
 use rbac::principal::Identifier;
 
+use super::access::authorized_tcp_proxy;
+use super::access::gate::{Stage, gate};
 use super::access::identity::authenticated;
 use super::access::logic::{all_clients, not, one_client, principal};
-use super::cluster::disabled_circuit_breakers;
+use super::cluster::{disabled_circuit_breakers, protocol};
 use super::filter_state;
-use super::listener::{filter, tcp_proxy};
+use super::inbound_capture::http_proxy;
+use super::listener::{filter, forward_to, tcp_proxy};
 use super::messages::{KEEPALIVE, address, exact, prefix};
 use super::tls;
 use crate::node::Inbound;
@@ -25,8 +28,8 @@ use crate::node::Inbound;
 const CLIENT_SERIAL: &str = "isthmus.client_serial";
 
 /// The listener of a served port. It requires a client certificate from a cluster in the scope of the export, and
-/// forwards the connection to the workload.
-pub fn listener(config: &GatewayConfig, inbound: &Inbound) -> lds::Listener {
+/// forwards the connection to the workload. With the protocol of the port in `mesh`, it also enforces policies.
+pub fn listener(config: &GatewayConfig, inbound: &Inbound, mesh: Option<AppProtocol>) -> lds::Listener {
     let rules = rbac::Rbac {
         action: rbac::rbac::Action::Allow.into(),
         // Without a policy, Envoy denies all clients: the port is not exported.
@@ -35,12 +38,23 @@ pub fn listener(config: &GatewayConfig, inbound: &Inbound) -> lds::Listener {
             .into_iter()
             .collect(),
     };
+    let scope_gate = filter_state::set(&gate(Stage::Handshake, [&rules]));
     let mut filters = authorize(rules, format!("inbound_{}.", inbound.port));
-    filters.push(tcp_proxy(&cluster_name(inbound), false));
+    let (name, cluster) = (format!("inbound_{}", inbound.listen), cluster_name(inbound));
+    match mesh {
+        None => filters.push(tcp_proxy(&cluster, false)),
+        Some(AppProtocol::Http | AppProtocol::Http2) => filters.push(http_proxy(&cluster, true, None)),
+        Some(_) => filters.extend(
+            [scope_gate]
+                .into_iter()
+                .chain(authorized_tcp_proxy(Stage::Handshake, forward_to(&cluster, false))),
+        ),
+    }
     lds::Listener {
-        name: format!("inbound_{}", inbound.listen),
+        name: name.clone(),
         address: Some(address(inbound.listen)),
         filter_chains: vec![lds::FilterChain {
+            name: mesh.map(|_| name).unwrap_or_default(),
             filters,
             transport_socket: Some(tls::downstream()),
             ..lds::FilterChain::default()
@@ -63,7 +77,7 @@ pub(super) fn client_serial() -> lds::Filter {
 }
 
 /// The cluster that contains the workload.
-pub fn cluster(inbound: &Inbound) -> cds::Cluster {
+pub fn cluster(inbound: &Inbound, mesh: Option<AppProtocol>) -> cds::Cluster {
     let name = cluster_name(inbound);
     let endpoint = eds::Endpoint { address: Some(address(inbound.backend)), ..eds::Endpoint::default() };
     let endpoint = eds::LbEndpoint {
@@ -84,6 +98,9 @@ pub fn cluster(inbound: &Inbound) -> cds::Cluster {
         name,
         // Without dots, as in `cluster::outbound`.
         alt_stat_name: format!("inbound/{}", inbound.service_port()),
+        typed_extension_protocol_options: mesh
+            .map(|_| protocol(AppProtocol::Undeclared, false, &Default::default()))
+            .unwrap_or_default(),
         circuit_breakers: Some(disabled_circuit_breakers()),
         ..cds::Cluster::default()
     }

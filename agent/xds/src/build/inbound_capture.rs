@@ -73,7 +73,9 @@ fn filter_chain(chain: Chain) -> lds::FilterChain {
     let tcp_proxy = |stage| access::authorized_tcp_proxy(stage, forward_to(APPLICATION, false));
     let mut filters = if chain.is_mtls() { peers::network_filters().into() } else { Vec::new() };
     match chain {
-        Chain::MtlsHttp | Chain::PlainHttp => filters.push(http_proxy(chain.is_mtls())),
+        Chain::MtlsHttp | Chain::PlainHttp => {
+            filters.push(http_proxy(APPLICATION, chain.is_mtls(), Some(peers::http_filter())))
+        }
         Chain::MtlsTcp => {
             filters.extend([peers::tcp_gate()].into_iter().chain(tcp_proxy(Stage::Handshake)));
         }
@@ -105,7 +107,7 @@ fn mark_unreached() -> hcm::LocalReplyConfig {
 
 /// Forwards requests. With mTLS, the header `x-forwarded-client-cert` contains the identity of the client; otherwise it is
 /// removed, because the client could have written anything.
-fn http_proxy(is_mtls: bool) -> lds::Filter {
+pub(super) fn http_proxy(cluster: &str, is_mtls: bool, first: Option<hcm::HttpFilter>) -> lds::Filter {
     let mutations = vec![
         // Envoy would write `https` for the mTLS of a gateway, and applications would redirect to that scheme.
         mutation::set("x-forwarded-proto", "http", HeaderAppendAction::AddIfAbsent),
@@ -116,11 +118,7 @@ fn http_proxy(is_mtls: bool) -> lds::Filter {
         name: APPLICATION.to_owned(),
         virtual_hosts: vec![rds::VirtualHost {
             domains: vec!["*".to_owned()],
-            ..route::forward_all(
-                APPLICATION.to_owned(),
-                ClusterSpecifier::Cluster(APPLICATION.to_owned()),
-                None,
-            )
+            ..route::forward_all(APPLICATION.to_owned(), ClusterSpecifier::Cluster(cluster.to_owned()), None)
         }],
         ..rds::RouteConfiguration::default()
     };
@@ -132,11 +130,7 @@ fn http_proxy(is_mtls: bool) -> lds::Filter {
         local_reply_config: Some(mark_unreached()),
         set_current_client_cert_details: is_mtls
             .then(|| SetCurrentClientCertDetails { uri: true, ..SetCurrentClientCertDetails::default() }),
-        ..http::manager(
-            "inbound",
-            mutations,
-            [peers::http_filter()].into_iter().chain(access::http_filters()).collect(),
-        )
+        ..http::manager("inbound", mutations, first.into_iter().chain(access::http_filters()).collect())
     };
     filter("envoy.filters.network.http_connection_manager", &access::with_logs(manager))
 }

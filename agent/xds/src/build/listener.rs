@@ -16,7 +16,7 @@ use prost::{Message, Name};
 
 use super::access::gate::Stage;
 use super::messages::{KEEPALIVE, address, ads, any, duration};
-use super::{filter_state, http};
+use super::{filter_state, http, http_rules};
 
 /// The name of the HTTP proxy listener and of its route configuration.
 pub const OUTBOUND_HTTP: &str = "outbound_http";
@@ -25,13 +25,14 @@ pub const OUTBOUND_HTTP: &str = "outbound_http";
 const MAX_CONNECT_ATTEMPTS: u32 = 5;
 
 /// The HTTP proxy listener. The `Host` header of a request selects the imported service.
-pub fn outbound_http(listen: SocketAddr) -> lds::Listener {
+pub fn outbound_http(listen: SocketAddr, follows_routes: bool) -> lds::Listener {
+    let filters = if follows_routes { http_rules::filters().into() } else { Vec::new() };
     let manager = hcm::HttpConnectionManager {
         route_specifier: Some(RouteSpecifier::Rds(hcm::Rds {
             config_source: Some(ads()),
             route_config_name: OUTBOUND_HTTP.to_owned(),
         })),
-        ..http::manager(OUTBOUND_HTTP, Vec::new(), Vec::new())
+        ..http::manager(OUTBOUND_HTTP, Vec::new(), filters)
     };
     let chain = lds::FilterChain {
         filters: vec![

@@ -1,4 +1,4 @@
-//! Builds the resources that all Envoys of the cluster share. After a configuration change it rebuilds only what is
+//! Builds the resources for imported services that all standalone Envoys share. After a configuration change it rebuilds only what is
 //! affected.
 
 use std::collections::BTreeMap;
@@ -6,16 +6,15 @@ use std::sync::Arc;
 
 use federation_model::data_plane::{EgressListener, GatewayConfig, ServicePortId};
 
-use super::{cluster, endpoint, listener, route, secret};
+use super::{cluster, endpoint, listener, route};
 use crate::resource::{ByName, Resource, Resources};
 
 /// The resources that are the same for all Envoys.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Shared {
+pub(super) struct Shared {
     pub(super) clusters: Resources,
     pub(super) endpoints: Resources,
     pub(super) routes: Resources,
-    pub(super) validation_contexts: Resources,
     /// Listeners of TCP services, without and with a socket on the VIP.
     unbound_listeners: Resources,
     bound_listeners: Resources,
@@ -29,7 +28,7 @@ impl Shared {
 
 /// Builds [`Shared`] for successive configurations. The result depends only on the last one.
 #[derive(Debug, Default)]
-pub struct SharedBuilder {
+pub(super) struct SharedBuilder {
     last: Option<(Arc<GatewayConfig>, Arc<Shared>)>,
     ports: BTreeMap<ServicePortId, CachedPort>,
 }
@@ -80,7 +79,7 @@ impl Changes {
 
 impl SharedBuilder {
     /// Builds the resources of `config`.
-    pub fn build(&mut self, config: &Arc<GatewayConfig>) -> Arc<Shared> {
+    pub(super) fn build(&mut self, config: &Arc<GatewayConfig>) -> Arc<Shared> {
         if let Some((last, shared)) = &self.last
             && Arc::ptr_eq(last, config)
         {
@@ -108,8 +107,7 @@ impl SharedBuilder {
 
     fn assemble(&self, config: &GatewayConfig, changes: Changes) -> Shared {
         let empty = Shared::default();
-        let (last, old) = self.last.as_ref().map(|(last, old)| (last.as_ref(), old.as_ref())).unzip();
-        let old = old.unwrap_or(&empty);
+        let old = self.last.as_ref().map_or(&empty, |(_, old)| old);
         let per_port = |changed: bool, old: &Resources, resource: fn(&CachedPort) -> &Resource| {
             let all =
                 || self.ports.values().map(|port| (port.name.clone(), resource(port).clone())).collect();
@@ -129,12 +127,6 @@ impl SharedBuilder {
                 &port.bound_listeners
             }),
             routes: if changes.routes { routes(config) } else { old.routes.clone() },
-            validation_contexts: match last {
-                Some(last) if last.trust_domain == config.trust_domain && last.bundles == config.bundles => {
-                    old.validation_contexts.clone()
-                }
-                _ => validation_contexts(config),
-            },
         }
     }
 }
@@ -159,9 +151,4 @@ impl CachedPort {
 fn routes(config: &GatewayConfig) -> Resources {
     let routes = route::outbound_http(config);
     Resources::shared([(listener::OUTBOUND_HTTP.to_owned(), Resource::new(&routes))].into())
-}
-
-fn validation_contexts(config: &GatewayConfig) -> Resources {
-    let secrets = secret::validation_contexts(config).into_iter();
-    Resources::shared(secrets.map(|secret| (secret.name.clone(), Resource::new(&secret))).collect())
 }

@@ -25,9 +25,9 @@ use federation_model::{Bundle, ExportScope, TrustDomain, testing};
 use federation_trust::{CertificateIssuer, DomainCa, Lifetime, LocalCa};
 use prost::{Message, Name};
 
-use super::{SharedBuilder, cluster, endpoint, inbound, listener, route, secret, snapshot};
+use super::{Encoder, cluster, endpoint, inbound, listener, route, secret};
 use crate::node::{Inbound, NodeInfo, NodeMeta};
-use crate::resource::{ByName, ResourceType, Snapshot};
+use crate::resource::{ResourceType, Snapshot};
 
 /// The debug output without empty fields. Packed messages of known types are decoded.
 pub(super) fn render(message: &impl Debug) -> String {
@@ -206,8 +206,8 @@ fn inbound(service: &str) -> Inbound {
 
 #[test]
 fn inbound_listener_allows_only_clients_in_scope() {
-    insta::assert_snapshot!(render(&inbound::listener(&config(), &inbound("shop"))));
-    let not_exported = render(&inbound::listener(&config(), &inbound("secret")));
+    insta::assert_snapshot!(render(&inbound::listener(&config(), &inbound("shop"), None)));
+    let not_exported = render(&inbound::listener(&config(), &inbound("secret"), None));
     // An RBAC filter without policies denies all clients.
     assert!(not_exported.contains("Rbac") && !not_exported.contains("policies"), "{not_exported}");
 }
@@ -255,8 +255,7 @@ fn equal_configurations_have_equal_versions() {
 
 /// The snapshot of a new builder.
 fn fresh_snapshot(config: &GatewayConfig, node: &NodeInfo) -> Snapshot {
-    let shared = SharedBuilder::default().build(&Arc::new(config.clone()));
-    snapshot(1, config, &shared, node, &ByName::new())
+    Encoder::default().encode_imports(&Arc::new(config.clone()), node)
 }
 
 /// Applies one of several kinds of change to one of the ports.
@@ -284,12 +283,11 @@ proptest::proptest! {
     ) {
         let outbound = Some("127.0.0.1:15001".parse().unwrap());
         let node = NodeInfo { id: "a".to_owned(), version: None, meta: NodeMeta { outbound, bind_vips, ..NodeMeta::default() } };
-        let mut builder = SharedBuilder::default();
+        let mut encoder = Encoder::default();
         let mut config = config();
         for (kind, port) in steps {
             change(&mut config, kind, port);
-            let shared = builder.build(&Arc::new(config.clone()));
-            proptest::prop_assert_eq!(snapshot(1, &config, &shared, &node, &ByName::new()), fresh_snapshot(&config, &node));
+            proptest::prop_assert_eq!(encoder.encode_imports(&Arc::new(config.clone()), &node), fresh_snapshot(&config, &node));
         }
     }
 }

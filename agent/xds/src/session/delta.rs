@@ -116,6 +116,10 @@ impl Session for Delta {
         Self { snapshot, types: BTreeMap::new(), last_nonce: 0, replaced_clusters: BTreeSet::new() }
     }
 
+    fn take_resources(response: &mut Self::Response) -> Self::Response {
+        Self::Response { resources: std::mem::take(&mut response.resources), ..Default::default() }
+    }
+
     fn node(request: &Self::Request) -> Option<&Node> {
         request.node.as_ref()
     }
@@ -133,6 +137,13 @@ impl Session for Delta {
     fn on_request(&mut self, request: Self::Request) -> Outcome<Self::Response> {
         let Some(kind) = ResourceType::from_type_url(&request.type_url) else { return Outcome::ignored() };
         let acknowledgement = self.acknowledge(kind, &request);
+        // Each snapshot is sent at once, so an acknowledgement alone needs no response.
+        if acknowledgement.is_some()
+            && request.resource_names_subscribe.is_empty()
+            && request.resource_names_unsubscribe.is_empty()
+        {
+            return Outcome { responses: Vec::new(), acknowledgement };
+        }
         let subscribed: usize = self.types.values().map(|state| state.subscription.names.len()).sum();
         let remaining = MAX_NAMES.saturating_sub(subscribed);
         let current = self.snapshot.resources(kind);
@@ -233,10 +244,6 @@ impl Session for Delta {
             state.unacknowledged.is_empty() && !state.subscription.has_rejected_resources()
         };
         self.types.values().all(is_accepted)
-    }
-
-    fn snapshot(&self) -> &Arc<Snapshot> {
-        &self.snapshot
     }
 }
 

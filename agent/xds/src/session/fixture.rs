@@ -17,7 +17,7 @@ pub(crate) fn snapshot(types: &[(ResourceType, &str)]) -> Arc<Snapshot> {
         });
         (*kind, Resources::shared(all.collect()))
     });
-    Arc::new(Snapshot::new(1, resources))
+    Arc::new(Snapshot::new(resources))
 }
 
 /// A resource. Sessions do not decode it, so that it can be a Cluster for every type.

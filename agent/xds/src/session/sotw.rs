@@ -87,6 +87,10 @@ impl Session for Sotw {
         Self { snapshot, types: BTreeMap::new(), last_nonce: 0 }
     }
 
+    fn take_resources(response: &mut Self::Response) -> Self::Response {
+        Self::Response { resources: std::mem::take(&mut response.resources), ..Default::default() }
+    }
+
     fn node(request: &Self::Request) -> Option<&Node> {
         request.node.as_ref()
     }
@@ -179,10 +183,6 @@ impl Session for Sotw {
                 && !state.subscription.has_rejected_resources()
         };
         self.types.values().all(is_accepted)
-    }
-
-    fn snapshot(&self) -> &Arc<Snapshot> {
-        &self.snapshot
     }
 }
 

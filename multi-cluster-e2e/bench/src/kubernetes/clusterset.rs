@@ -129,7 +129,7 @@ async fn start_agents(
     }
     let east = clusters.first().context("there is no cluster")?;
     let ip = east.agent_http.ip();
-    let addresses = LabEnvoy { outbound: ports.pick(ip, 0)?, admin: ports.pick(ip, 0)? };
+    let addresses = LabEnvoy { inbound: None, outbound: ports.pick(ip, 0)?, admin: ports.pick(ip, 0)? };
     let meta = NodeMeta { outbound: Some(addresses.outbound), ..NodeMeta::default() };
     let spec = EnvoySpec { name: east.envoy_name(), admin: addresses.admin, meta, protocol: Protocol::Delta };
     envoy::start(lab, east, spec)?;

@@ -6,6 +6,7 @@ mod dns;
 mod envoy;
 mod leader_killed;
 mod local_first;
+mod mesh;
 mod refused_alike;
 mod servers_gone;
 mod strangers;
@@ -15,10 +16,11 @@ use super::context::CheckContext;
 use crate::check::Step;
 
 /// All steps.
-pub(super) const ALL: [Step<CheckContext>; 10] = [
+pub(super) const ALL: [Step<CheckContext>; 11] = [
     Step { name: "dns", run: |context| Box::pin(dns::run(context)) },
     Step { name: "cross-cluster", run: |context| Box::pin(cross_cluster::run(context)) },
     Step { name: "envoy", run: |context| Box::pin(envoy::run(context)) },
+    Step { name: "mesh", run: |context| Box::pin(mesh::run(context)) },
     Step { name: "local-first", run: |context| Box::pin(local_first::run(context)) },
     Step { name: "refused-alike", run: |context| Box::pin(refused_alike::run(context)) },
     Step { name: "strangers", run: |context| Box::pin(strangers::run(context)) },

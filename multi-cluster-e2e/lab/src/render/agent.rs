@@ -48,6 +48,8 @@ struct Source<'a> {
 #[derive(Serialize)]
 struct Local {
     listen: String,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    mesh: bool,
 }
 
 #[derive(Serialize)]
@@ -93,7 +95,10 @@ pub fn agent_toml(
             token_file: layout.cluster(id).join("join-token"),
         },
         source: Source { files: &cluster.manifests },
-        local: Local { listen: format!("unix:{}", cluster.agent_socket.display()) },
+        local: Local {
+            listen: format!("unix:{}", cluster.agent_socket.display()),
+            mesh: cluster.envoy.is_some(),
+        },
         dns: Dns { listen: cluster.dns, upstream },
         http: Http { listen: cluster.agent_http },
         ca: (topology.trust == Trust::Shared).then_some(ca),

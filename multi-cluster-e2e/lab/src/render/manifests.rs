@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use federation_model::ClusterId;
 
-use crate::samples::{ExportTo, NAMESPACE, Sample};
+use crate::samples::{ExportTo, GUARDED, NAMESPACE, Sample};
 use crate::topology::{LabCluster, SERVICE_PORT};
 
 /// One endpoint of a service, as its EndpointSlice lists it.
@@ -152,5 +152,30 @@ pub fn sample_files(cluster: &LabCluster, index: usize, clusters: &[ClusterId]) 
     let services = services.iter().map(|sample| ServiceManifest::of_sample(cluster, sample));
     let files = services.map(|service| (service.file_name(), service.to_yaml()));
     let common = [("namespace.yaml", namespace_yaml()), ("failover.yaml", failover_yaml())];
-    common.into_iter().map(|(name, text)| (name.to_owned(), text)).chain(files).collect()
+    common
+        .into_iter()
+        .map(|(name, text)| (name.to_owned(), text))
+        .chain(files)
+        .chain(mesh_files(cluster, index, clusters))
+        .collect()
+}
+
+/// With Envoys: a canary and a fault injection in the first cluster, and an authorization policy in the second.
+fn mesh_files(cluster: &LabCluster, index: usize, clusters: &[ClusterId]) -> Vec<(String, String)> {
+    let (Some(envoy), [first, second, ..]) = (&cluster.envoy, clusters) else { return Vec::new() };
+    let Some(address) = envoy.inbound else {
+        let routes =
+            include_str!("routes.yaml").replace("FIRST", first.as_str()).replace("SECOND", second.as_str());
+        return Vec::from_iter((index == 0).then(|| ("routes.yaml".to_owned(), routes)));
+    };
+    let mut service = ServiceManifest::exported(
+        cluster,
+        GUARDED,
+        PodEntry { name: GUARDED.to_owned(), address, ready: true },
+    );
+    service.annotations = vec![("isthmus.dev/mtls".to_owned(), "EndToEnd".to_owned())];
+    vec![
+        (service.file_name(), service.to_yaml()),
+        ("policies.yaml".to_owned(), include_str!("policies.yaml").to_owned()),
+    ]
 }

@@ -8,9 +8,10 @@ use crate::Problem;
 use crate::workspace::Member;
 
 /// The pure crates.
-const PURE: [&str; 7] = [
+const PURE: [&str; 8] = [
     "federation-model",
     "agent-policy",
+    "agent-ir",
     "agent-inject",
     "agent-objects",
     "agent-plan",

@@ -5,7 +5,6 @@ use std::sync::{Arc, OnceLock};
 use agent_dns::{DnsOptions, DnsServer, SharedTable};
 use agent_kubernetes::apply::document_problems::ProblemFeeds;
 use agent_plan::PlanConfig;
-use agent_plan::mesh::EndToEndRollout;
 use agent_xds::config as data_plane_config;
 use federation_client::RequestCounts;
 use federation_client::last_known_good::{LoadError, Store};
@@ -23,10 +22,9 @@ use tokio::sync::watch;
 use super::{Agent, ReadinessGates};
 use crate::app::api_server::ApiServer;
 use crate::app::kubernetes::{KubernetesTasks, Parts};
+use crate::app::mesh;
 use crate::app::peer_health::ClustersetClock;
-use crate::app::planner::Sidecars;
 use crate::app::route_checks::RouteCheckTask;
-use crate::app::shared_policies::{self, SharedPolicies};
 use crate::app::sidecars::SidecarTasks;
 use crate::app::source::{Source, SourceFeeds};
 use crate::ca::CaManager;
@@ -103,52 +101,37 @@ impl Agent {
         };
         let sidecar_config =
             config.kubernetes().and_then(|kubernetes| Some((kubernetes, kubernetes.sidecars.as_ref()?)));
-        let (shared_policies, shared_policies_seen) = watch::channel(SharedPolicies::default());
-        if sidecar_config.is_some() {
-            let (own, view, source) = (config.cluster.clone(), view_seen.clone(), source_state.clone());
-            let following =
-                shared_policies::follow(own, view, source, shared_policies, process.drain.clone());
-            process.tasks.spawn("policies of other clusters", following);
-        }
-        let sidecars_of_exports = match (sidecar_config, &kubernetes_feeds) {
-            (Some((kubernetes, _)), Some(feeds)) => Some(Sidecars {
-                objects: feeds.mesh.clone(),
-                trust_domain: config.trust_domain.clone(),
-                root: kubernetes.root_namespaces(),
-                cluster: config.cluster.clone(),
-                view: view_seen.clone(),
-                rollout: EndToEndRollout::default(),
-                shared_policies: shared_policies_seen.clone(),
-            }),
-            _ => None,
-        };
-        let sidecars = match (sidecar_config, &kubernetes_feeds) {
-            (Some((kubernetes, sidecars)), Some(feeds)) => {
-                let feeds = (source_state.clone(), feeds.mesh.clone());
-                let shared = shared_policies_seen.clone();
-                Some(
-                    SidecarTasks::bind(&config, &data, kubernetes, sidecars, feeds, shared, &mut registry)
-                        .await?,
-                )
-            }
-            _ => None,
+        let objects = kubernetes_feeds.as_ref().map(|feeds| feeds.mesh.clone());
+        let (mesh_planner, mesh) = mesh::start(&config, &data, &source_state, objects, process)?.unzip();
+        let sidecars = match sidecar_config.zip(mesh.as_ref()) {
+            Some(((kubernetes, sidecars), mesh)) => Some(
+                SidecarTasks::bind(&config, kubernetes, sidecars, source_state.clone(), mesh, &mut registry)
+                    .await?,
+            ),
+            None => None,
         };
         let (route_problems, route_problems_seen) = watch::channel(Arc::default());
-        let ingresses = sidecars.as_ref().map(SidecarTasks::ingresses);
-        let route_checks = config.kubernetes().zip(kubernetes_feeds.as_ref());
-        let route_checks = route_checks.map(|(kubernetes, feeds)| RouteCheckTask {
-            root: kubernetes.root_namespaces(),
+        let route_checks = mesh.as_ref().map(|mesh| RouteCheckTask {
+            root: mesh.root.clone(),
             source: source_state.clone(),
-            mesh: feeds.mesh.clone(),
-            view: view_seen.clone(),
-            ingresses: ingresses.clone().unwrap_or_else(|| watch::channel(Arc::default()).1),
+            translations: mesh.translations.clone(),
+            knows_pods: sidecars.is_some(),
             metrics: metrics.clone(),
             problems: route_problems,
         });
-        let rules = sidecars.as_ref().map(|sidecars| (sidecars.config(), data_plane_seen.clone()));
-        let routes =
-            rules.clone().map(|(mesh, imports)| routes::pages(mesh, imports, local_api.plain_text_clients()));
+        let (ir, translations) = mesh.map(|mesh| (mesh.ir, mesh.translations)).unzip();
+        let routes = ir.clone().map(|ir| routes::pages(ir, local_api.plain_text_clients()));
         let (client, request_counts) = (Arc::new(OnceLock::new()), RequestCounts::default());
+        let limits = ir.clone().map(|ir| {
+            let clock = ClustersetClock(Arc::clone(&client));
+            let limits =
+                RequestLimits::new(ir, request_counts.clone(), Arc::new(move || clock.now()), &mut registry);
+            process.tasks.spawn("global rate limits", limits.clone().follow_policies(process.drain.clone()));
+            limits
+        });
+        if let Some((ir, limits)) = ir.clone().zip(limits.clone()).filter(|_| config.standalone_mesh) {
+            local_api = local_api.with_mesh(ir, limits);
+        }
         let mut kubernetes = match (config.kubernetes(), api, kubernetes_feeds) {
             (Some(kubernetes), Some(api), Some(feeds)) => {
                 let (config, data, plan, view) = (&config, &data, &plan_config, &last_view);
@@ -163,7 +146,7 @@ impl Agent {
                     feeds,
                     plan,
                     view,
-                    ingresses,
+                    translations,
                     problems,
                 };
                 Some(KubernetesTasks::new(parts, &mut registry))
@@ -173,17 +156,7 @@ impl Agent {
         if let Some(kubernetes) = &mut kubernetes
             && let Some(control) = config.kubernetes().and_then(|kubernetes| kubernetes.control.as_ref())
         {
-            let sidecars = sidecars.map(|sidecars| {
-                let clock = ClustersetClock(Arc::clone(&client));
-                let clock = Arc::new(move || clock.now());
-                let limits =
-                    RequestLimits::new(sidecars.config(), request_counts.clone(), clock, &mut registry);
-                process
-                    .tasks
-                    .spawn("limits for all clusters", limits.clone().follow_policies(process.drain.clone()));
-                (sidecars, limits)
-            });
-            let listener = kubernetes.tls_listener(control, issuer, trust.clone(), sidecars)?;
+            let listener = kubernetes.tls_listener(control, issuer, trust.clone(), sidecars.zip(limits))?;
             local_api = local_api.with_tls(listener, &mut registry).await?;
         }
 
@@ -233,9 +206,9 @@ impl Agent {
             source,
             source_state,
             kubernetes,
-            sidecars: sidecars_of_exports,
+            mesh: mesh_planner,
             route_checks,
-            rules,
+            ir,
             view,
             local,
             failover_inputs,

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use agent_kubernetes::source::LocalGateways;
 use agent_plan::mcs::{CatalogueBuilder, Freshness, Input, ObservedObjects};
-use agent_plan::{ClusterFacts, EgressPorts, LocalViewBuilder, NamedGateway, PortRange, VipView};
+use agent_plan::{ClusterFacts, EgressPorts, NamedGateway, PortRange, VipView};
 use federation_model::cluster::Lease;
 use federation_model::data_plane::ServicePortId;
 use federation_model::testing;
@@ -191,10 +191,10 @@ fn unchanged_objects_keep_the_local_view() {
         trust_domain: "east.lab".parse().unwrap(),
         zone: None,
     };
-    let mut local_views = LocalViewCache::new(LocalViewBuilder::new(facts), None);
+    let mut local_views = LocalViewCache::new(facts);
     let source = || Arc::new(SourceState { loaded: true, ..SourceState::default() });
-    let first = local_views.get(&source(), UnixMillis(1));
-    let second = local_views.get(&source(), UnixMillis(2));
+    let first = local_views.get(&source(), &FederationView::default(), None, UnixMillis(1));
+    let second = local_views.get(&source(), &FederationView::default(), None, UnixMillis(2));
     assert!(Arc::ptr_eq(&first, &second));
 }
 

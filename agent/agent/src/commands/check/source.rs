@@ -6,7 +6,7 @@ use std::time::Duration;
 use agent_kubernetes::Client;
 use agent_kubernetes::source::{Feeds, KubernetesSource, SourceOptions};
 use agent_plan::mcs::observed::{Capabilities, McsVersion};
-use agent_plan::mesh::{KnownServices, route_checks};
+use agent_plan::mesh::{Inventory, route_checks};
 use agent_plan::source_state::{Problem, Severity, SourceState};
 use federation_kit::drain;
 use federation_kit::exit::chain;
@@ -82,8 +82,9 @@ async fn watch_kubernetes(
     objects(&state, report);
     if let Some(mesh) = mesh.borrow().as_ref() {
         // The services of other clusters are unknown here.
-        let services = KnownServices::in_cluster(mesh, None);
-        let findings = route_checks::check(&state.borrow().objects, &services, &config.root_namespaces());
+        let (objects, root) = (&state.borrow().objects, config.root_namespaces());
+        let findings =
+            route_checks::check(objects, &Inventory::without_federation(objects, Some(mesh), &root), &root);
         problems(findings.into_iter().map(Problem::from), report);
     }
     let gateways = Arc::clone(&gateways.borrow());

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
+use agent_ir::Ir;
 use agent_policy::{
     AuthorizationPolicy, Decision, Domain, PolicyAction, PolicyTarget, SecurityPolicies, Verdict,
 };
@@ -16,8 +17,8 @@ use federation_model::{ServiceId, SpiffeId, TrustDomain};
 use federation_trust::infra::gateway_id;
 use serde_json::{Value, json};
 
+use super::MAX_TEXT;
 use super::enforcement::{Traffic, decide};
-use super::{Current, MAX_TEXT};
 
 /// The name of a client without mTLS.
 const NONE: &str = "none";
@@ -25,8 +26,8 @@ const NONE: &str = "none";
 const MAX_PAIRS: usize = 100_000;
 
 /// The SPIFFE id of a client; `None` without mTLS.
-fn client(current: &Current, text: &str) -> Result<Option<SpiffeId>, String> {
-    let (own, domains) = current.trust().ok_or("the agent has no configuration yet")?;
+fn client(ir: &Ir, text: &str) -> Result<Option<SpiffeId>, String> {
+    let (own, domains) = (&ir.federation.trust_domain, &ir.federation.cluster_domains);
     let parse = |id: &str| id.parse().map(Some).map_err(|error| format!("{id} is no client: {error}"));
     if text == NONE {
         return Ok(None);
@@ -53,14 +54,13 @@ fn client(current: &Current, text: &str) -> Result<Option<SpiffeId>, String> {
 
 /// What the pods of a port decide, with their addresses.
 fn decisions(
-    current: &Current,
+    ir: &Ir,
     port: &EgressListener,
     id: &ServicePortId,
     client: Option<&SpiffeId>,
     traffic: Traffic<'_>,
 ) -> Vec<Value> {
-    let Some(imports) = &current.imports else { return Vec::new() };
-    let decide = |address| decide(&imports.config, &current.mesh, (id, port.app, address), client, traffic);
+    let decide = |address| decide(ir, (id, port.app, address), client, traffic);
     let mut pods: BTreeMap<(String, &str, Option<&str>), BTreeSet<SocketAddr>> = BTreeMap::new();
     for target in port.groups.iter().flat_map(|group| &group.targets) {
         let (Decision { verdict, reason }, enforced_by) = decide(target.address);
@@ -81,48 +81,42 @@ fn decisions(
 }
 
 /// The decisions for one service.
-pub(super) fn check(
-    current: &Current,
-    service: &ServiceId,
-    name: &str,
-    traffic: Traffic<'_>,
-) -> Result<Value, String> {
-    let client = client(current, name)?;
+pub(super) fn check(ir: &Ir, service: &ServiceId, name: &str, traffic: Traffic<'_>) -> Result<Value, String> {
+    let client = client(ir, name)?;
     let host = Domain::Cluster.host(service);
-    let ports = current.mesh.ports.iter().filter(|(id, _)| id.service == *service).map(|(id, port)| {
-        let pods = decisions(current, port, id, client.as_ref(), traffic);
+    let ports = ir.local_ports.iter().filter(|(id, _)| id.service == *service).map(|(id, port)| {
+        let pods = decisions(ir, port, id, client.as_ref(), traffic);
         json!({ "port": id.port, "protocol": port.app.to_string(), "decisions": pods })
     });
     Ok(json!({ "host": host, "client": client, "ports": ports.collect::<Vec<_>>() }))
 }
 
 /// The decisions for all services. Without names of clients, for those of the cluster.
-pub(super) fn matrix(current: &Current, names: &[String]) -> Result<Value, String> {
+pub(super) fn matrix(ir: &Ir, names: &[String]) -> Result<Value, String> {
     let mut clients: BTreeSet<Option<SpiffeId>> =
-        names.iter().map(|name| client(current, name)).collect::<Result<_, _>>()?;
+        names.iter().map(|name| client(ir, name)).collect::<Result<_, _>>()?;
     if clients.is_empty() {
-        clients = current.mesh.pods.values().map(|pod| Some(pod.id.clone())).chain([None]).collect();
+        clients = ir.pods.values().map(|pod| Some(pod.id.clone())).chain([None]).collect();
     }
-    let pairs = current.mesh.ports.iter().flat_map(|pair| clients.iter().map(move |client| (pair, client)));
+    let pairs = ir.local_ports.iter().flat_map(|pair| clients.iter().map(move |client| (pair, client)));
     let render = |((id, port), client): ((&ServicePortId, &EgressListener), &Option<SpiffeId>)| {
-        let pods = decisions(current, port, id, client.as_ref(), Traffic::default());
+        let pods = decisions(ir, port, id, client.as_ref(), Traffic::default());
         json!({ "service": id.to_string(), "client": client, "decisions": pods })
     };
     Ok(pairs.take(MAX_PAIRS).map(render).collect())
 }
 
 /// The rules about who may call the pods of exported services, for the federation servers. Long lists are cut.
-pub(super) fn reported(current: &Current) -> BTreeMap<ServiceId, Vec<RouteRule>> {
+pub fn reported_access(ir: &Ir) -> BTreeMap<ServiceId, Vec<RouteRule>> {
     let mut room = MAX_RULES;
     let mut reported: BTreeMap<ServiceId, Vec<RouteRule>> = BTreeMap::new();
-    let Some(imports) = &current.imports else { return reported };
-    let exported: BTreeSet<&ServiceId> = imports.config.ingress.keys().map(|id| &id.service).collect();
-    let ports = current.mesh.ports.iter().filter(|(id, _)| exported.contains(&id.service));
+    let exported: BTreeSet<&ServiceId> = ir.federation.ingress.keys().map(|id| &id.service).collect();
+    let ports = ir.local_ports.iter().filter(|(id, _)| exported.contains(&id.service));
     for (id, port) in ports {
         let rules = reported.entry(id.service.clone()).or_default();
         let targets = port.groups.iter().flat_map(|group| &group.targets);
-        for pod in targets.filter_map(|target| current.mesh.pods.get(&target.address.ip())) {
-            for rule in rules_of(&current.mesh.access, &id.service, &pod.labels) {
+        for pod in targets.filter_map(|target| ir.pods.get(&target.address.ip())) {
+            for rule in rules_of(&ir.policies.all, &id.service, &pod.labels) {
                 if room > 0 && !rules.contains(&rule) {
                     rules.push(rule);
                     room -= 1;
@@ -141,7 +135,7 @@ fn rules_of(
 ) -> Vec<RouteRule> {
     let workload = PolicyTarget::Pod(Some(labels));
     let policies =
-        [&access.rules, &access.shared].map(|rules| access.of(rules, &service.namespace, workload));
+        [&access.rules, &access.shared].map(|rules| access.select(rules, &service.namespace, workload));
     let policies = policies.into_iter().flatten().flatten();
     let of_policy = |(namespace, name, policy): (&str, &str, &AuthorizationPolicy)| {
         let source = format!("AuthorizationPolicy {namespace}/{name}");

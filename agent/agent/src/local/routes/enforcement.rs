@@ -3,10 +3,8 @@
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 
-use agent_policy::{
-    Call, Connection, Decision, Decrypted, Domain, PolicyTarget, Sent, TcpPort, TlsHost, Verdict,
-};
-use agent_xds::MeshConfig;
+use agent_ir::{Ir, WorkloadClass};
+use agent_policy::{Call, Connection, Decision, Decrypted, Domain, Sent, TcpPort, TlsHost, Verdict};
 use federation_model::SpiffeId;
 use federation_model::data_plane::{AppProtocol, GatewayConfig, ServicePortId};
 
@@ -23,13 +21,12 @@ pub(super) struct Traffic<'a> {
 
 /// The decision, and the proxy that enforces it.
 pub(super) fn decide(
-    config: &GatewayConfig,
-    mesh: &MeshConfig,
+    ir: &Ir,
     (id, app, endpoint): (&ServicePortId, AppProtocol, SocketAddr),
     client: Option<&SpiffeId>,
     traffic: Traffic<'_>,
 ) -> (Decision, Option<&'static str>) {
-    let (own, namespace) = (&config.trust_domain, &id.service.namespace);
+    let (config, own) = (&ir.federation, &ir.federation.trust_domain);
     let port = NonZeroU16::new(endpoint.port()).unwrap_or(id.port);
     let request = traffic.request.map(|request| request.to(&Domain::Cluster.host(&id.service), id.port));
     let call = |client, is_tcp: bool| Call {
@@ -47,17 +44,23 @@ pub(super) fn decide(
         },
     };
     // The Service of an ingress gateway has the name of its service account.
-    let account = id.service.to_string();
-    if let Some((gateway, ingress)) = mesh.gateway_targets.get(&account).zip(mesh.ingresses.get(&account)) {
-        let call = call(None, !ingress.tcp.get(&port).is_some_and(serves_http));
-        return (mesh.access.decide(namespace, PolicyTarget::Gateway(gateway), own, call), Some("ingress"));
+    if let Some(gateway) = ir.ingress(&id.service.to_string()) {
+        let call = call(None, !gateway.listeners.tcp.get(&port).is_some_and(serves_http));
+        return (ir.policies.get(&gateway.class).decide(own, call), Some("ingress"));
     }
     let remote = client.filter(|client| client.trust_domain() != own);
     if let Some(reason) = remote.and_then(|client| denied_by_gateway(config, id, client)) {
         return (decision(Verdict::Denied, &reason), Some("gateway"));
     }
-    let Some(pod) = mesh.pods.get(&endpoint.ip()) else {
+    let Some(pod) = ir.pods.get(&endpoint.ip()) else {
         return match remote {
+            Some(_) if config.ingress.get(id).is_some_and(|route| route.end_to_end) => (
+                decision(
+                    Verdict::Depends,
+                    "the workload or its standalone Envoy terminates mTLS and decides",
+                ),
+                None,
+            ),
             Some(_) => (
                 decision(Verdict::Allowed, "the service is exported, and no AuthorizationPolicy refuses it"),
                 Some("gateway"),
@@ -73,7 +76,9 @@ pub(super) fn decide(
         Some(_) if call.is_plaintext(own) && pod.required.contains(port.get()) => {
             decision(Verdict::Denied, "a PeerAuthentication requires mTLS")
         }
-        Some(namespace) => mesh.access.decide(&namespace, PolicyTarget::Pod(Some(&pod.labels)), own, call),
+        Some(namespace) => {
+            ir.policies.get(&WorkloadClass::Pods(namespace, Some(pod.labels.clone()))).decide(own, call)
+        }
     };
     (decision, Some("sidecar"))
 }

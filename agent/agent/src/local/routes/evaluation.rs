@@ -1,20 +1,19 @@
 //! What happens to a request.
 
-use agent_policy::{Action, Client, Domain, Forward, PortRoutes, Request};
-use agent_xds::build::Endpoints;
-use federation_model::data_plane::ServicePortId;
+use agent_ir::{Backend, RouteProtocol};
+use agent_policy::{Action, Client, Destination, Forward, PortRoutes, Request};
 use serde_json::{Value, json};
 
-use super::{external, render_rule, render_targets};
+use super::{render_rule, render_targets};
 
-/// The rule for a request, the earlier rules that do not match, and the destinations. `called` is the service port, unless the
-/// request is for a Gateway.
-pub(super) fn evaluate(
-    endpoints: Endpoints<'_>,
-    called: Option<(Domain, &ServicePortId)>,
+/// The rule for a request, the earlier rules that do not match, and the destinations. `requested` is the backend of the
+/// service port; an ingress gateway has none.
+pub(super) fn evaluate<'a>(
     rules: &PortRoutes,
     client: Client<'_>,
     request: &Request,
+    requested: Option<&Backend>,
+    backend: impl Fn(&Destination, RouteProtocol) -> Option<&'a Backend>,
 ) -> Value {
     let mut skipped = Vec::new();
     let mut rule = None;
@@ -25,46 +24,37 @@ pub(super) fn evaluate(
         };
         skipped.push(json!({ "source": route.source, "reason": reason }));
     }
-    let has_rules = rules.0.iter().any(rules.of(client));
-    let (action, destinations) = match rule.map(|rule| rule.action.as_ref()) {
-        Some(action @ Action::Forward(forward)) => {
-            (action.to_string(), destinations(endpoints, called, forward))
+    let has_rules = rules.0.iter().any(rules.applicable(client));
+    let destinations = |forward: &Forward| match requested.filter(|_| forward.to.is_empty()) {
+        Some(backend) => {
+            let to = format!("{}:{}", backend.id.host(), backend.id.port.port);
+            vec![json!({ "to": to, "share": 1_000, "status": null, "targets": render_targets(backend) })]
         }
+        None => destinations(forward, |to| backend(to, rule?.kind.into())),
+    };
+    let (action, destinations) = match rule.map(|rule| rule.action.as_ref()) {
+        Some(action @ Action::Forward(forward)) => (action.to_string(), destinations(forward)),
         Some(action) => (action.to_string(), Vec::new()),
-        None if has_rules => ("respond with status 404, because no rule matches".to_owned(), Vec::new()),
+        None if has_rules || requested.is_none() => {
+            ("respond with status 404, because no rule matches".to_owned(), Vec::new())
+        }
         None => {
             let action = "the called service, because it has no rules for this client".to_owned();
-            (action, destinations(endpoints, called, &Forward::default()))
+            (action, destinations(&Forward::default()))
         }
     };
     json!({ "rule": rule.map(render_rule), "skipped": skipped, "action": action, "destinations": destinations })
 }
 
 /// `share` is in thousandths. `status` is what the client gets if the destination does not exist.
-pub(super) fn destinations(
-    endpoints: Endpoints<'_>,
-    called: Option<(Domain, &ServicePortId)>,
+pub(super) fn destinations<'a>(
     forward: &Forward,
+    backend: impl Fn(&Destination) -> Option<&'a Backend>,
 ) -> Vec<Value> {
-    if let Some((domain, id)) = called
-        && forward.to.is_empty()
-    {
-        let targets = match endpoints.called(domain, id) {
-            Some(port) => render_targets(&port),
-            None => external::called(endpoints, id).unwrap_or_default(),
-        };
-        let to = format!("{}:{}", domain.host(&id.service), id.port);
-        return vec![json!({ "to": to, "share": 1_000, "status": null, "targets": targets })];
-    }
     let total: u64 = forward.to.iter().map(|to| u64::from(to.weight)).sum();
     let used = forward.to.iter().filter(|to| to.weight > 0);
     let render = used.map(|to| {
-        let port = to.to.as_ref().and_then(|to| match called {
-            Some(called) => endpoints.resolve(to, called),
-            None => endpoints.of_gateway(to),
-        });
-        let port = port.map(|port| render_targets(&port));
-        let port = port.or_else(|| external::targets_of(endpoints, to.to.as_ref()?, called?.1));
+        let port = to.to.as_ref().and_then(&backend).map(render_targets);
         json!({
             "to": to.to.as_ref().map_or_else(|| "a destination that is not allowed".to_owned(), ToString::to_string),
             "share": (u64::from(to.weight) * 1_000 + total / 2) / total,

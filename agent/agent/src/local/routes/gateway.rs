@@ -3,31 +3,29 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 
+use agent_ir::{IngressGateway, RouteProtocol};
 use agent_policy::{
-    Decrypted, Forward, HeaderChanges, Hostname, Ingress, PortRoutes, Targets, TcpPort, TlsHost,
-    WeightedDestination,
+    Decrypted, Forward, HeaderChanges, Hostname, PortRoutes, Targets, TcpPort, TlsHost, WeightedDestination,
 };
-use agent_xds::build::Endpoints;
 use serde_json::{Value, json};
 
 use super::request::ClientRequest;
 use super::{evaluation, render_rule};
 
 /// Each port, in the form of the page for services.
-pub(super) fn render(
-    endpoints: Endpoints<'_>,
-    ingress: &Ingress,
-    host: &Hostname,
-    request: &ClientRequest,
-) -> Vec<Value> {
-    let gateway = GatewayPage { endpoints, host, request };
-    let tcp = ingress.tcp.iter().map(|(port, accepts)| gateway.tcp(*port, accepts));
-    let udp = ingress.udp.iter().map(|(port, to)| gateway.forwarded(*port, "UDP", to));
+pub(super) fn render(ingress: &IngressGateway, host: &Hostname, request: &ClientRequest) -> Vec<Value> {
+    let gateway = GatewayPage { ingress, host, request };
+    let tcp = ingress.listeners.tcp.iter().map(|(port, accepts)| gateway.tcp(*port, accepts));
+    let udp = ingress
+        .listeners
+        .udp
+        .iter()
+        .map(|(port, to)| gateway.forwarded(*port, "UDP", RouteProtocol::Udp, to));
     tcp.chain(udp).collect()
 }
 
 struct GatewayPage<'a> {
-    endpoints: Endpoints<'a>,
+    ingress: &'a IngressGateway,
     /// The name that the client requests.
     host: &'a Hostname,
     request: &'a ClientRequest,
@@ -37,10 +35,12 @@ impl GatewayPage<'_> {
     fn tcp(&self, port: NonZeroU16, accepts: &TcpPort) -> Value {
         match accepts {
             TcpPort::Http(hosts) => self.http(port, "HTTP", hosts),
-            TcpPort::Tcp(to) => self.forwarded(port, "TCP", to),
+            TcpPort::Tcp(to) => self.forwarded(port, "TCP", RouteProtocol::Tcp, to),
             TcpPort::Tls(names) => match self.find(names) {
-                Some(TlsHost::Passthrough(to)) => self.forwarded(port, "TLS", to),
-                Some(TlsHost::Terminate { then: Decrypted::Tcp(to), .. }) => self.forwarded(port, "TLS", to),
+                Some(TlsHost::Passthrough(to)) => self.forwarded(port, "TLS", RouteProtocol::Tls, to),
+                Some(TlsHost::Terminate { then: Decrypted::Tcp(to), .. }) => {
+                    self.forwarded(port, "TLS", RouteProtocol::Tcp, to)
+                }
                 Some(TlsHost::Terminate { then: Decrypted::Http(hosts), .. }) => {
                     self.http(port, "HTTPS", hosts)
                 }
@@ -60,16 +60,18 @@ impl GatewayPage<'_> {
         protocol: &str,
         hosts: &BTreeMap<Hostname, impl AsRef<PortRoutes>>,
     ) -> Value {
-        let Some(rules) = self.find(hosts) else {
+        let Some(rules) = self.find(hosts).filter(|rules| !rules.as_ref().0.is_empty()) else {
             return self.refused(port, protocol, "respond with status 404, because no route has this host");
         };
         let request = self.request.to(self.host.as_str(), port);
         let rules = rules.as_ref();
-        let result = evaluation::evaluate(self.endpoints, None, rules, self.request.client(), &request);
+        let result = evaluation::evaluate(rules, self.request.client(), &request, None, |to, sent| {
+            self.ingress.backend(to, sent).map(AsRef::as_ref)
+        });
         self.port(port, protocol, rules.0.iter().map(render_rule).collect(), result)
     }
 
-    fn forwarded(&self, port: NonZeroU16, protocol: &str, to: &Targets) -> Value {
+    fn forwarded(&self, port: NonZeroU16, protocol: &str, sent: RouteProtocol, to: &Targets) -> Value {
         let destination = |(to, weight): &(_, u32)| WeightedDestination {
             to: Option::clone(to),
             weight: *weight,
@@ -77,7 +79,8 @@ impl GatewayPage<'_> {
             response: HeaderChanges::default(),
         };
         let forward = Forward { to: to.iter().map(destination).collect(), ..Forward::default() };
-        let destinations = evaluation::destinations(self.endpoints, None, &forward);
+        let destinations =
+            evaluation::destinations(&forward, |to| self.ingress.backend(to, sent).map(AsRef::as_ref));
         let action = format!("forward the connection to {forward}");
         let result = json!({ "rule": null, "skipped": [], "action": action, "destinations": destinations });
         self.port(port, protocol, Vec::new(), result)

@@ -1,15 +1,14 @@
 //! `/plain-text`: clients that sent plain text to pods with a sidecar within the last hour.
 
+use agent_ir::Ir;
 use agent_xds::PlainTextClients;
 use serde_json::{Value, json};
 
-use super::Current;
-
 /// Each client and port of a pod, with the pod's identity and labels, which select PeerAuthentications.
-pub(super) fn render(current: &Current, clients: &PlainTextClients) -> Vec<Value> {
+pub(super) fn render(ir: &Ir, clients: &PlainTextClients) -> Vec<Value> {
     let render = |(client, target, ago): (std::net::IpAddr, std::net::SocketAddr, std::time::Duration)| {
         // Invented ones, and those of deleted pods.
-        let pod = current.mesh.pods.get(&target.ip())?;
+        let pod = ir.pods.get(&target.ip())?;
         Some(json!({
             "client": client,
             "pod": target.ip(),

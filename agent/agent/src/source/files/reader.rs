@@ -45,6 +45,8 @@ struct File {
     stamp: Option<Stamp>,
     /// Objects of the last valid version.
     valid: Vec<Found>,
+    /// Whether there is no valid version, so that `valid` has only the security policies of an invalid one.
+    is_fail_closed: bool,
     /// Whether a version was valid, or the copy of one was looked for.
     had_version: bool,
     problems: Vec<Problem>,
@@ -146,8 +148,10 @@ impl Reader {
         let is_invalid = file.problems.iter().any(|problem| problem.severity == Severity::Error);
         if is_invalid && !std::mem::replace(&mut file.had_version, true) {
             let copy = self.last_valid.load(name).and_then(|bytes| yaml::documents(&bytes).ok());
-            let contents = copy.map(|documents| Contents::of(&documents)).unwrap_or_default();
-            file.valid = contents.objects;
+            if let Some(documents) = copy {
+                file.valid = Contents::of(&documents).into_objects();
+                file.is_fail_closed = false;
+            }
         }
     }
 
@@ -219,16 +223,20 @@ impl File {
 
     /// Returns whether the contents are valid.
     fn read(&mut self, bytes: &[u8], label: &str) -> bool {
-        let contents = match yaml::documents(bytes) {
+        let mut contents = match yaml::documents(bytes) {
             Ok(documents) => Contents::of(&documents),
             Err(mistake) => mistake.into(),
         };
         let is_valid = contents.mistakes.is_empty();
-        let (objects, problems) = contents.into_parts(label);
+        let replacements = std::mem::take(&mut contents.replacements);
+        let (mut objects, problems) = contents.into_parts(label);
+        objects.extend(replacements);
         self.problems = problems;
         if is_valid {
-            self.valid = objects;
-            self.had_version = true;
+            (self.valid, self.had_version, self.is_fail_closed) = (objects, true, false);
+        } else if !self.had_version || (self.is_fail_closed && !objects.is_empty()) {
+            objects.retain(|found| found.is_security_policy);
+            (self.valid, self.is_fail_closed) = (objects, true);
         }
         is_valid
     }

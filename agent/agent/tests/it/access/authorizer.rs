@@ -3,12 +3,12 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
+use agent_plan::translate::{MeshSettings, Translator};
 use agent_policy::{Authorizer, AuthorizerProtocol};
 use axum::Router;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderValue, Response};
-use federation_model::data_plane::AppProtocol;
 use futures::stream;
 use http_body::Frame;
 use http_body_util::StreamBody;
@@ -17,7 +17,8 @@ use tokio::net::TcpListener;
 
 use super::gateway::Edge;
 use crate::support::mesh::PORT;
-use crate::support::{plain_target, port, unused_address};
+use crate::support::resources::settings;
+use crate::support::{port, unused_address};
 
 fn ask(path: &str, provider: &str) -> Value {
     json!({
@@ -59,17 +60,16 @@ async fn authorizers_decide_about_requests() {
         [("http", Router::new().fallback(decide_http)), ("grpc", Router::new().fallback(refuse_grpc))]
     {
         let listener = TcpListener::bind((unused_address(), 0)).await.unwrap();
-        edge.gateway.add_endpoint(name, plain_target(listener.local_addr().unwrap()));
+        edge.gateway.add_endpoints(name, name, &[listener.local_addr().unwrap()]);
         tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
     }
-    edge.gateway.declare("grpc", AppProtocol::Http2);
     let http = AuthorizerProtocol::Http {
         path_prefix: "/check".to_owned(),
         request_headers: vec!["X-User".to_owned()],
         forwarded_headers: vec!["x-decided".to_owned()],
         refusal_headers: vec!["x-decided".to_owned()],
     };
-    edge.others.authorizers = std::sync::Arc::new(
+    let authorizers = std::sync::Arc::new(
         [
             ("http".to_owned(), authorizer("http", http.clone(), false)),
             ("grpc".to_owned(), authorizer("grpc", AuthorizerProtocol::Grpc, false)),
@@ -78,6 +78,7 @@ async fn authorizers_decide_about_requests() {
         ]
         .into(),
     );
+    edge.gateway.translator = Translator::new(MeshSettings { authorizers, ..settings() });
 
     edge.apply(&[ask("/a*", "http")]).await;
     let status = async |edge: &Edge, path: &str| edge.get_path(path).await.status;

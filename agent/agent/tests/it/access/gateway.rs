@@ -2,14 +2,10 @@
 
 use std::net::IpAddr;
 use std::num::NonZeroU16;
-use std::sync::Arc;
 
-use agent_plan::mesh::access_policies;
-use agent_policy::SecurityPolicies;
 use serde_json::{Value, json};
 
 use crate::support::ingress::{Gateway, hosts, to};
-use crate::support::mesh::objects;
 use crate::support::sidecar::Answer;
 
 const HOST: &str = "shop.example.com";
@@ -18,17 +14,14 @@ const HOST: &str = "shop.example.com";
 pub(super) struct Edge {
     pub(super) gateway: Gateway,
     port: NonZeroU16,
-    /// What no document contains.
-    pub(super) others: SecurityPolicies,
 }
 
 impl Edge {
     pub(super) async fn start() -> Self {
         let (mut gateway, port) = Gateway::start_http().await;
-        gateway.config.gateway_targets =
-            [("demo/gateway".to_owned(), agent_policy::GatewayTarget::new("edge", [].into()))].into();
-        gateway.apply_http(port, hosts(&[(HOST, to(&[("web", 1)]))])).await;
-        Self { gateway, port, others: SecurityPolicies::default() }
+        gateway.cluster.extend(hosts(&[(HOST, to(&[("web", 1)]))]));
+        gateway.apply_http(port, Vec::new()).await;
+        Self { gateway, port }
     }
 
     /// Applies these documents for the Gateway.
@@ -44,11 +37,7 @@ impl Edge {
             document
         };
         let documents: Vec<Value> = documents.iter().enumerate().map(document).collect();
-        self.gateway.config.access = Arc::new(SecurityPolicies {
-            authorizers: Arc::clone(&self.others.authorizers),
-            ..access_policies(&objects(&documents), &"mesh".parse().unwrap())
-        });
-        self.gateway.apply().await;
+        self.gateway.apply_http(self.port, documents).await;
     }
 
     pub(super) async fn get(&self, headers: &[(&str, &str)]) -> Answer {

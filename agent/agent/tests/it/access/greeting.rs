@@ -2,14 +2,13 @@
 
 use std::net::SocketAddr;
 
-use agent_policy::TcpPort;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::gateway::Edge;
-use crate::support::ingress::{service, unused_port};
-use crate::support::{plain_target, unused_address, within_deadline};
+use crate::support::ingress::{Gateway, edge, route, to, unused_port};
+use crate::support::resources::resource;
+use crate::support::{unused_address, within_deadline};
 
 async fn greeting_server() -> SocketAddr {
     let listener = TcpListener::bind((unused_address(), 0)).await.unwrap();
@@ -29,12 +28,14 @@ async fn is_greeted(address: &str, port: u16) -> bool {
 
 #[tokio::test]
 async fn denied_client_of_a_traffic_split_receives_no_greeting() {
-    let (mut edge, port) = (Edge::start().await, unused_port());
+    let (mut gateway, port) = (Gateway::start().await, unused_port());
     for name in ["first", "second"] {
-        edge.gateway.add_endpoint(name, plain_target(greeting_server().await));
+        gateway.add_endpoints(name, "tcp", &[greeting_server().await]);
     }
-    let split = vec![(Some(service("first")), 1), (Some(service("second")), 1)];
-    edge.gateway.ingress.tcp.insert(port, TcpPort::Tcp(split));
+    gateway.cluster.extend([
+        edge([json!({"port": port, "protocol": "TCP"})]),
+        route("TCPRoute", "*", to(&[("first", 1), ("second", 1)])),
+    ]);
     let many = |first: &str| -> Vec<String> {
         let others = (0..2_000).map(|index| format!("2001:db8:aaaa:bbbb:cccc:{index:x}::/96"));
         [first.to_owned()].into_iter().chain(others).collect()
@@ -55,10 +56,13 @@ async fn denied_client_of_a_traffic_split_receives_no_greeting() {
                 .chunks(100)
                 .map(|some| json!({ "from": [{ "source": { "ipBlocks": some } }] }))
                 .collect();
-            edge.apply(&[
-                json!({ "kind": "AuthorizationPolicy", "spec": { "action": action, "rules": rules } }),
-            ])
-            .await;
+            gateway
+                .apply(&[resource(
+                    "AuthorizationPolicy",
+                    "edge",
+                    json!({ "action": action, "rules": rules }),
+                )])
+                .await;
             let greeted = [is_greeted("127.0.0.1", port.get()).await, is_greeted("::1", port.get()).await];
             assert_eq!(greeted, contains.map(|contains| contains == allows), "{action} {}", ranges[0]);
         }

@@ -4,11 +4,11 @@
 use std::sync::Arc;
 
 use federation_model::Revoked;
-use federation_model::sidecars::PortSet;
 use serde_json::{Value, json};
 
 use super::{Caller, Target};
 use crate::support::Ca;
+use crate::support::resources::resource;
 
 /// The statistics that count refusals, by their reason.
 const POLICY: &str = "http.*rbac.denied$";
@@ -47,9 +47,8 @@ async fn each_kind_of_rule_decides_about_each_kind_of_client() {
         ("STRICT", None, [None, None, Some(PLAIN_TEXT)]),
     ];
     for (name, policy, expected) in cases {
-        let required = if name == "STRICT" { PortSet::all() } else { PortSet::default() };
-        target.sidecar.known_pod().required = required;
-        target.apply(&policy.into_iter().collect::<Vec<_>>()).await;
+        let mtls = json!({"mtls": {"mode": if name == "STRICT" { name } else { "PERMISSIVE" }}});
+        target.apply_with(policy.as_slice(), &[resource("PeerAuthentication", "default", mtls)]).await;
         let [for_own, for_other, for_plain] = expected;
         for (caller, client, refusal) in [
             ("own cluster", Caller::Workload(&east, "spiffe://east.lab/ns/shop/sa/web"), for_own),

@@ -1,22 +1,20 @@
 //! Everything that the agent derives from some resources.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use agent_plan::ingress::{self, Input, backend_tls, istio};
-use agent_plan::mcs::{ObservedObjects, parse};
-use agent_plan::mesh::{self, KnownServices, PeerPolicies, Peers, RouteStatuses, RoutingRules, route_checks};
+use agent_plan::mesh::{Inventory, RouteStatuses, route_checks};
 use agent_plan::source_state::Problem;
-use agent_xds::{MeshConfig, NodeInfo, ResourceType, XdsServer};
+use agent_plan::translate::Translation;
+use agent_xds::build::{Encoder, PodDestinations};
+use agent_xds::{MeshSender, NodeInfo, ResourceType};
 use federation_model::data_plane::{AppProtocol, GatewayConfig};
-use federation_model::{FederationView, testing};
+use federation_model::testing;
 use serde_json::{Value, json};
-use tokio::sync::watch;
 
 use super::render::unpack;
-use crate::support::resources::Resources;
+use crate::support::resources::{Resources, publish, settings};
 use crate::support::routes_page::RoutesPage;
-use crate::support::{Ca, egress, gateway_target, plain_target, port, trust_domain};
+use crate::support::{egress, gateway_target, plain_target, port, trust_domain};
 
 pub(super) type Outputs = BTreeMap<String, Value>;
 
@@ -45,7 +43,14 @@ pub(super) fn nodes() -> [(&'static str, NodeInfo); 4] {
         ("sidecar", node("demo", "web", json!({"pod_ips": "10.1.0.1"}))),
         ("ingress", node("demo", "edge-isthmus", gateway.clone())),
         ("istio ingress", node("isthmus-system", "istio-ingressgateway", gateway)),
-        ("standalone", node("demo", "web", json!({"outbound": "127.0.0.1:15001", "inbound": [inbound]}))),
+        (
+            "standalone",
+            node(
+                "demo",
+                "web",
+                json!({"outbound": "127.0.0.1:15001", "inbound": [inbound], "labels": {"app": "web"}}),
+            ),
+        ),
     ]
 }
 
@@ -67,49 +72,12 @@ async fn explain(page: RoutesPage, outputs: &mut Outputs) {
 }
 
 pub(super) async fn outputs(resources: &[Value]) -> Outputs {
-    let Resources { objects, mesh, contents } = &Resources::decode(resources);
-    let (config, root) = (federation(), "isthmus-system".parse().unwrap());
-    let ports = &backend_tls::target_ports(objects, mesh);
-    let mut planned = ingress::plan(Input {
-        objects,
-        namespaces: &mesh.namespaces,
-        ports,
-        contents,
-        states: &BTreeMap::new(),
-    });
-    planned.gateways.extend(istio::plan(objects, contents, &"isthmus-system".parse().unwrap()).envoys);
-    let policies = PeerPolicies::new(&objects.peer_authentications, &root);
-    let peers = Peers::new(mesh, &policies, &config.trust_domain);
-    let mut local = MeshConfig {
-        ports: mesh::ports(mesh, &peers, &config.cluster),
-        pods: peers.0,
-        sidecars: mesh::sidecar_pods(mesh, &policies),
-        routing: RoutingRules::default().update(objects, &root),
-        access: mesh::access_policies(objects, &root).into(),
-        udp: mesh::udp_ports(mesh),
-        ..MeshConfig::default()
-    };
-    for (key, gateway) in &planned.gateways {
-        let account = format!("{}/{}", key.namespace, agent_inject::gateway::resource_name(&key.name));
-        let (target, ingress) =
-            mesh::gateway_with_policies(key, gateway, &local.access, &config.trust_domain);
-        local.gateway_targets.insert(account.clone(), target);
-        local.ingresses.insert(account, ingress);
-    }
-    let local = watch::channel(Some(Arc::new(local))).1;
-    let (sender, receiver) = agent_xds::config::channel();
-    sender.set(config.clone());
-    let server = XdsServer::new(
-        receiver,
-        Ca::new("east").issuer(),
-        Default::default(),
-        Default::default(),
-        &mut Default::default(),
-    )
-    .with_mesh(local.clone());
+    let sender = MeshSender::default();
+    let translation = publish(&sender, resources, federation());
+    let Translation { ir, mesh, ingresses: planned, .. } = &translation;
     let mut outputs = Outputs::new();
     for (proxy, node) in nodes() {
-        let snapshot = server.preview(node).unwrap();
+        let snapshot = Encoder::default().encode(ir, &node, &mut PodDestinations::default());
         for kind in ResourceType::ALL {
             for (name, resource) in snapshot.resources(kind).iter() {
                 outputs.insert(
@@ -119,13 +87,7 @@ pub(super) async fn outputs(resources: &[Value]) -> Outputs {
             }
         }
     }
-    let import = json!({
-        "metadata": { "namespace": "demo", "name": "web", "uid": "u", "resourceVersion": "1" },
-        "spec": { "type": "ClusterSetIP", "ips": ["240.0.0.1"], "sessionAffinity": "None", "ports": [{ "port": 80, "protocol": "TCP" }] },
-    });
-    let imports = parse::import(&serde_json::from_value(import).unwrap()).into_iter().collect();
-    let observed = ObservedObjects { imports, ..ObservedObjects::default() };
-    let statuses = RouteStatuses::new(mesh, &observed, &planned);
+    let statuses = RouteStatuses::new(&translation);
     let now = serde_json::from_value(json!("2026-01-01T00:00:00Z")).unwrap();
     let routes = mesh.routes.iter().map(|(key, route)| (key, statuses.entries(key, route, &[], &now).into()));
     let others =
@@ -133,10 +95,11 @@ pub(super) async fn outputs(resources: &[Value]) -> Outputs {
     outputs.extend(
         routes.chain(others).map(|((kind, key), status)| (format!("status {} {key}", kind.kind), status)),
     );
-    let mut view = FederationView::default();
-    Arc::make_mut(view.exports.get_or_insert_with(&"demo/web".parse().unwrap(), Default::default))
-        .insert("west".parse().unwrap(), testing::export("west", "demo/web").into());
-    let findings = route_checks::check(objects, &KnownServices::in_cluster(mesh, Some(&view)), &root);
+    let findings = route_checks::check(
+        &Resources::decode(resources).objects,
+        &Inventory::new(&translation),
+        &settings().root,
+    );
     outputs.insert(
         "analyze".to_owned(),
         findings
@@ -144,6 +107,6 @@ pub(super) async fn outputs(resources: &[Value]) -> Outputs {
             .map(|finding| format!("{:?}: {}", finding.severity, Problem::from(finding.clone())))
             .collect(),
     );
-    explain(RoutesPage::start_with(local, Some(config)).await, &mut outputs).await;
+    explain(RoutesPage::start(sender.subscribe()).await, &mut outputs).await;
     outputs
 }

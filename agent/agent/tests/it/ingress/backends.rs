@@ -1,7 +1,6 @@
 //! How a Gateway connects to services.
 
-use agent_policy::{BackendTls, Decrypted, Domain, Hostname, SubjectName, TcpPort, TlsHost, TlsVersion};
-use federation_model::data_plane::{AppProtocol, ExpectedPeer, Via};
+use federation_model::data_plane::AppProtocol;
 use federation_trust::infra;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -9,38 +8,31 @@ use tokio::net::TcpStream;
 
 use crate::support::backend::Backend;
 use crate::support::certificates::{self, WebCa};
-use crate::support::ingress::{Gateway, hostname, hosts, rules, to, unused_port};
+use crate::support::ingress::{
+    Gateway, ca_config_map, edge, hosts, route, secret, tls_listener, to, unused_port,
+};
+use crate::support::mesh::PORT;
 use crate::support::peers::{http_get, raw_server, remote_gateway};
-use crate::support::{bundles, egress, gateway_target, plain_target, port, trust_domain, within_deadline};
+use crate::support::resources::{pod, resource, service};
+use crate::support::{bundles, egress, gateway_target, port, trust_domain, within_deadline};
 
 #[tokio::test]
 async fn services_get_the_http_version_that_they_speak() {
     let mut gateway = Gateway::start().await;
     let number = unused_port();
     let backend = Backend::start("backend").await;
-    for (name, protocol) in [
-        ("plain", AppProtocol::Undeclared),
-        ("modern", AppProtocol::Http2),
-        ("headless", AppProtocol::Undeclared),
-    ] {
-        gateway.add_endpoint(name, plain_target(backend.address()));
-        gateway.declare(name, protocol);
-    }
-    gateway.config.ports.get_mut(&port("demo/headless", 15_001)).unwrap().vip.clear();
+    gateway.add_endpoints("plain", "undeclared", &[backend.address()]);
+    gateway.add_endpoints("modern", "http2", &[backend.address()]);
+    gateway.cluster.extend(service("headless", "None", ("undeclared", PORT), &[backend.address()]));
     let names = ["plain", "modern", "headless"].map(|name| (format!("{name}.example.com"), name));
     let mut routes = hosts(&names.each_ref().map(|(host, name)| (host.as_str(), to(&[(name, 1)]))));
-    routes.insert(hostname("grpc.example.com"), rules("GRPCRoute", &to(&[("plain", 1)])));
+    routes.push(route("GRPCRoute", "grpc.example.com", to(&[("plain", 1)])));
     let ca = WebCa::new();
-    gateway.ingress.certificates = [("all".to_owned(), ca.issue("*.example.com"))].into();
-    let then = Decrypted::Http(routes);
-    let tls = TlsHost::Terminate {
-        certificates: vec!["all".to_owned()],
-        clients: None,
-        min_version: TlsVersion::V1_2,
-        then,
-    };
-    gateway.ingress.tcp.insert(number, TcpPort::Tls([(Hostname::any(), tls)].into()));
-    gateway.apply().await;
+    gateway.cluster.extend([
+        secret("all", &ca.issue("*.example.com")),
+        edge([tls_listener(number, "HTTPS", "*.example.com", "all")]),
+    ]);
+    gateway.apply(&routes).await;
     for (host, version) in [
         ("plain.example.com", "HTTP/1.1"),
         ("modern.example.com", "HTTP/2.0"),
@@ -49,7 +41,8 @@ async fn services_get_the_http_version_that_they_speak() {
     ] {
         let client = gateway.client(&[host]).tls_backend_preconfigured(ca.client(None, &["h2"]));
         let request = client.build().unwrap().get(format!("https://{host}:{number}/version"));
-        let response = request.send().await.unwrap();
+        // A GRPCRoute matches only such requests.
+        let response = request.header("content-type", "application/grpc").send().await.unwrap();
         assert_eq!(response.version(), reqwest::Version::HTTP_2);
         assert_eq!(response.text().await.unwrap(), version, "{host}");
     }
@@ -62,7 +55,7 @@ async fn websockets_reach_a_service() {
     let number = unused_port();
     let switching =
         b"HTTP/1.1 101 Switching Protocols\r\nupgrade: websocket\r\nconnection: upgrade\r\n\r\nhello";
-    gateway.add_endpoint("chat", plain_target(raw_server(switching).await));
+    gateway.add_endpoints("chat", "undeclared", &[raw_server(switching).await]);
     gateway.apply_http(number, hosts(&[("*", to(&[("chat", 1)]))])).await;
     let mut stream = TcpStream::connect(gateway.at(number)).await.unwrap();
     let request = "GET / HTTP/1.1\r\nhost: chat\r\nupgrade: websocket\r\nconnection: upgrade\r\n\r\n";
@@ -79,24 +72,23 @@ async fn services_with_tls_must_have_the_expected_certificate() {
     let (ca, other) = (WebCa::new(), WebCa::new());
     let config = certificates::server(&ca.issue("db.example.com"), &["h2", "http/1.1"]);
     gateway.add_tls_service("secure", config).await;
-    let tls = |name: &str, ca: &WebCa, names: &[&str]| BackendTls {
-        hostname: hostname(name),
-        authorities: Some(ca.pem()),
-        names: names.iter().map(|name| SubjectName::Dns((*name).to_owned())).collect(),
-        certificate: None,
-    };
-    gateway.ingress.tcp.insert(number, TcpPort::Http(hosts(&[("*", to(&[("secure", 1)]))])));
-    for (backend, expected) in [
-        (tls("db.example.com", &ca, &[]), 200),
-        (tls("other.example.com", &ca, &["db.example.com"]), 200),
-        (tls("other.example.com", &ca, &[]), 503),
-        (tls("db.example.com", &other, &[]), 503),
-        (BackendTls { authorities: None, ..tls("db.example.com", &ca, &[]) }, 503),
+    gateway.cluster.extend([
+        ca_config_map("ca", &ca.pem()),
+        ca_config_map("other", &other.pem()),
+        route("HTTPRoute", "*", to(&[("secure", 1)])),
+    ]);
+    let [ca, other] = ["ca", "other"].map(|name| json!([{"group": "", "kind": "ConfigMap", "name": name}]));
+    let names = json!([{"type": "Hostname", "hostname": "db.example.com"}]);
+    for (case, expected) in [
+        (json!({"hostname": "db.example.com", "caCertificateRefs": ca}), 200),
+        (json!({"hostname": "other.example.com", "caCertificateRefs": ca, "subjectAltNames": names}), 200),
+        (json!({"hostname": "other.example.com", "caCertificateRefs": ca}), 503),
+        (json!({"hostname": "db.example.com", "caCertificateRefs": other}), 503),
+        (json!({"hostname": "db.example.com", "wellKnownCACertificates": "System"}), 503),
     ] {
-        let id = (Domain::Cluster, port("demo/secure", 15_001));
-        let case = format!("{backend:?}");
-        gateway.ingress.backend_tls.insert(id, backend);
-        gateway.apply().await;
+        let spec =
+            json!({"targetRefs": [{"group": "", "kind": "Service", "name": "secure"}], "validation": case});
+        gateway.apply_http(number, vec![resource("BackendTLSPolicy", "secure", spec)]).await;
         let (status, version) = http_get(gateway.at(number), "any", "/version").await.unwrap();
         assert_eq!(status, expected, "{case}: {version}");
         assert!(status != 200 || version == "HTTP/1.1");
@@ -111,13 +103,8 @@ async fn endpoints_with_a_sidecar_and_other_clusters_get_mtls() {
     let id = "spiffe://east.lab/ns/demo/sa/web".parse().unwrap();
     let trusted = bundles([&gateway.east, &gateway.west]);
     let (address, calls) = remote_gateway(&gateway.east, &id, trusted.clone(), "web").await;
-    let mut target = plain_target(address);
-    target.via = Via::Mtls {
-        sni: port("demo/web", 80).sni(),
-        trust_domain: id.trust_domain().clone(),
-        expect: ExpectedPeer::OneOf([id].into()),
-    };
-    gateway.add_endpoint("web", target);
+    gateway.cluster.push(pod("web", "web", address.ip(), json!({})));
+    gateway.add_endpoints("web", "undeclared", &[address]);
     let west = infra::gateway_id(&trust_domain("west"));
     let (address, calls_to_west) = remote_gateway(&gateway.west, &west, trusted, "west").await;
     let imported = port("demo/web", 15_001);
@@ -130,6 +117,6 @@ async fn endpoints_with_a_sidecar_and_other_clusters_get_mtls() {
     gateway.apply_http(number, routes).await;
     for (host, name, calls) in [("here", "web", calls), ("all", "west", calls_to_west)] {
         assert_eq!(http_get(gateway.at(number), host, "/").await.unwrap(), (200, name.to_owned()));
-        assert_eq!(calls.lock().unwrap()[0].client, "spiffe://east.lab/ns/demo/sa/gateway");
+        assert_eq!(calls.lock().unwrap()[0].client, "spiffe://east.lab/ns/demo/sa/edge-isthmus");
     }
 }

@@ -1,22 +1,21 @@
 //! TLS from clients: names, certificates of both sides, and passthrough.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
-use agent_policy::{
-    Certificate, ClientCertificateMode, ClientCertificates, Decrypted, TcpPort, TlsHost, TlsVersion,
-};
-use federation_model::data_plane::AppProtocol;
+use agent_policy::Certificate;
 use rustls::ClientConfig;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
+use super::istio;
 use crate::support::certificates::{self, WebCa};
-use crate::support::ingress::{Gateway, hostname, hosts, service, to, unused_port};
+use crate::support::ingress::{
+    Gateway, ca_config_map, edge, hosts, route, secret, tls_listener, to, unused_port,
+};
 use crate::support::peers::get_on;
 
 pub(super) async fn connect(
@@ -38,31 +37,20 @@ pub(super) async fn get(stream: TlsStream<TcpStream>, host: &str) -> io::Result<
 }
 
 /// Requests for `host` go to the service `to`.
-fn https(certificate: &str, clients: Option<ClientCertificates>, host: &str, service: &str) -> TlsHost {
-    let then = Decrypted::Http(hosts(&[(host, to(&[(service, 1)]))]));
-    TlsHost::Terminate {
-        certificates: vec![certificate.to_owned()],
-        clients,
-        min_version: TlsVersion::V1_2,
-        then,
-    }
-}
 
 #[tokio::test]
 async fn name_of_a_tls_connection_selects_certificate_and_rules() {
     let (mut gateway, port) = Gateway::start_http().await;
     let ca = WebCa::new();
-    gateway.ingress.certificates = BTreeMap::from([
-        ("www".to_owned(), ca.issue("www.example.com")),
-        ("all".to_owned(), ca.issue("*.example.com")),
+    let listeners = [("www.example.com", "www"), ("*.example.com", "all"), ("broken.example.net", "missing")];
+    gateway.cluster.extend([
+        edge(listeners.map(|(host, secret)| tls_listener(port, "HTTPS", host, secret))),
+        secret("all", &ca.issue("*.example.com")),
     ]);
-    let tls = [
-        ("www.example.com", https("www", None, "www.example.com", "web")),
-        ("*.example.com", https("all", None, "a.example.com", "other")),
-        ("broken.example.com", https("missing", None, "broken.example.com", "web")),
-    ];
-    gateway.ingress.tcp.insert(port, TcpPort::Tls(tls.map(|(host, then)| (hostname(host), then)).into()));
-    gateway.apply().await;
+    gateway
+        .cluster
+        .extend(hosts(&[("www.example.com", to(&[("web", 1)])), ("a.example.com", to(&[("other", 1)]))]));
+    gateway.apply(&[secret("www", &ca.issue("www.example.com"))]).await;
     let client = || ca.client(None, &["http/1.1"]);
     let served = async |gateway: &Gateway, name: &str| {
         let stream = connect(gateway, port, name, client()).await.unwrap();
@@ -82,15 +70,14 @@ async fn name_of_a_tls_connection_selects_certificate_and_rules() {
         let stream = connect(&gateway, port, name, client()).await.unwrap();
         assert_eq!(get(stream, host).await.unwrap(), expected, "{host} on a connection to {name}");
     }
-    for name in ["example.org", "broken.example.com"] {
+    for name in ["example.org", "broken.example.net"] {
         assert!(connect(&gateway, port, name, client()).await.is_err(), "{name}");
     }
 
     // Open connections continue with a renewed certificate.
     let open = connect(&gateway, port, "www.example.com", client()).await.unwrap();
-    gateway.ingress.certificates.insert("www".to_owned(), ca.issue("www.example.com"));
     let listeners = gateway.envoy.stats("^listener_manager.lds.update_success$").await;
-    gateway.apply().await;
+    gateway.apply(&[secret("www", &ca.issue("www.example.com"))]).await;
     assert_ne!(served(&gateway, "www.example.com").await, first);
     assert_eq!(gateway.envoy.stats("^listener_manager.lds.update_success$").await, listeners);
     assert_eq!(get(open, "www.example.com").await.unwrap(), "web");
@@ -104,21 +91,23 @@ async fn name_of_a_tls_connection_selects_certificate_and_rules() {
 
 #[tokio::test]
 async fn clients_need_certificates_only_if_required() {
-    let (mut gateway, port) = Gateway::start_http().await;
+    let (mut gateway, port) = Gateway::start_istio().await;
     let (ca, other) = (WebCa::new(), WebCa::new());
-    gateway.ingress.certificates = [("all".to_owned(), ca.issue("*.example.com"))].into();
-    let modes = [
-        ("required", ClientCertificateMode::Required),
-        ("optional", ClientCertificateMode::Optional),
-        ("unverified", ClientCertificateMode::Unverified),
-    ];
-    let tls = modes.map(|(name, mode)| {
-        let host = format!("{name}.example.com");
-        let clients = ClientCertificates { authorities: ca.pem(), mode };
-        (hostname(&host), https("all", Some(clients), &host, "web"))
-    });
-    gateway.ingress.tcp.insert(port, TcpPort::Tls(tls.into()));
-    gateway.apply().await;
+    let mut secret = secret("all", &ca.issue("*.example.com"));
+    secret["stringData"]["ca.crt"] = ca.pem().into();
+    let servers = [("required.example.com", "MUTUAL"), ("optional.example.com", "OPTIONAL_MUTUAL")].map(
+        |(host, mode)| istio::server(port, "HTTPS", &[host], json!({"mode": mode, "credentialName": "all"})),
+    );
+    let routes = istio::service("web", &["*"], json!({"http": [{"route": istio::to("web")}]}));
+    gateway.apply(&[secret.clone(), istio::gateway_with(&servers), routes]).await;
+    // Only the Gateway API accepts invalid certificates.
+    let (mut lenient, lenient_port) = Gateway::start_http().await;
+    let mut edge = edge([tls_listener(lenient_port, "HTTPS", "*.example.com", "all")]);
+    let validation = json!({"caCertificateRefs": [{"group": "", "kind": "ConfigMap", "name": "ca"}], "mode": "AllowInsecureFallback"});
+    edge["spec"]["tls"]["frontend"]["default"]["validation"] = validation;
+    lenient
+        .apply(&[secret, edge, ca_config_map("ca", &ca.pem()), route("HTTPRoute", "*", to(&[("web", 1)]))])
+        .await;
     let (valid, invalid) = (ca.issue("client"), other.issue("client"));
     let cases: [(&str, Option<&Certificate>, Option<&str>); 8] = [
         ("required.example.com", Some(&valid), Some("web")),
@@ -131,9 +120,11 @@ async fn clients_need_certificates_only_if_required() {
         ("unverified.example.com", None, Some("web")),
     ];
     for (host, own, expected) in cases {
+        let (gateway, port) =
+            if host.starts_with("unverified") { (&lenient, lenient_port) } else { (&gateway, port) };
         // With TLS 1.3, the client learns of a refusal when it reads.
         let answer =
-            async { get(connect(&gateway, port, host, ca.client(own, &[])).await?, host).await }.await;
+            async { get(connect(gateway, port, host, ca.client(own, &[])).await?, host).await }.await;
         assert_eq!(answer.ok().as_deref(), expected, "{host}, {}", own.is_some());
     }
     let stream = connect(&gateway, port, "required.example.com", ca.client(Some(&valid), &[])).await.unwrap();
@@ -145,20 +136,17 @@ async fn clients_need_certificates_only_if_required() {
 async fn tls_is_forwarded_or_ends_before_a_tcp_service() {
     let (mut gateway, _) = Gateway::start_http().await;
     let (port, ca, own) = (unused_port(), WebCa::new(), WebCa::new());
-    gateway.ingress.certificates = [("all".to_owned(), ca.issue("*.example.com"))].into();
     gateway.add_tls_service("secure", certificates::server(&own.issue("db.example.com"), &[])).await;
-    gateway.add_service("plain", &[("plain", "v1")]).await;
-    gateway.declare("plain", AppProtocol::Tcp);
-    let ended = TlsHost::Terminate {
-        certificates: vec!["all".to_owned()],
-        clients: None,
-        min_version: TlsVersion::V1_2,
-        then: Decrypted::Tcp(vec![(Some(service("plain")), 1)]),
-    };
-    let forwarded = TlsHost::Passthrough(vec![(Some(service("secure")), 1)]);
-    let tls = [(hostname("db.example.com"), forwarded), (hostname("*"), ended)];
-    gateway.ingress.tcp.insert(port, TcpPort::Tls(tls.into()));
-    gateway.apply().await;
+    gateway.add_service_with("plain", "tcp", &[("plain", "v1")]).await;
+    let passthrough = json!({"port": port, "protocol": "TLS", "hostname": "db.example.com", "tls": {"mode": "Passthrough"}});
+    gateway
+        .apply(&[
+            secret("all", &ca.issue("*.example.com")),
+            edge([passthrough, tls_listener(port, "TLS", "*.example.com", "all")]),
+            route("TLSRoute", "db.example.com", to(&[("secure", 1)])),
+            route("TLSRoute", "a.example.com", to(&[("plain", 1)])),
+        ])
+        .await;
     let stream = connect(&gateway, port, "db.example.com", own.client(None, &[])).await.unwrap();
     assert_eq!(get_on(stream, "any", "/").await.unwrap(), (200, "secure".to_owned()));
     let stream = connect(&gateway, port, "a.example.com", ca.client(None, &[])).await.unwrap();

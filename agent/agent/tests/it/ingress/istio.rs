@@ -1,32 +1,26 @@
 //! Gateways of Istio with their VirtualServices.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::num::NonZeroU16;
 
-use agent_objects::ObjectKey;
-use agent_plan::ingress::contents::Contents;
-use agent_plan::ingress::istio;
-use federation_model::data_plane::AppProtocol;
 use serde_json::{Value, json};
 
 use super::https::{connect, get};
 use crate::support::certificates::{self, WebCa};
-use crate::support::ingress::{Gateway, unused_port};
-use crate::support::mesh::{PORT, objects, routing};
+use crate::support::ingress::{Gateway, secret, unused_port};
+use crate::support::mesh::PORT;
 use crate::support::peers::{get_on, http_get};
-use crate::support::plain_target;
 use crate::support::sidecar::Sidecar;
 
 fn document(kind: &str, name: &str, spec: &Value) -> Value {
     json!({ "apiVersion": "networking.istio.io/v1", "kind": kind, "metadata": { "name": name }, "spec": spec })
 }
 
-fn gateway_with(servers: &[Value]) -> Value {
+pub(super) fn gateway_with(servers: &[Value]) -> Value {
     document("Gateway", "public", &json!({ "selector": { "istio": "ingressgateway" }, "servers": servers }))
 }
 
-fn server(port: NonZeroU16, protocol: &str, hosts: &[&str], tls: Value) -> Value {
+pub(super) fn server(port: NonZeroU16, protocol: &str, hosts: &[&str], tls: Value) -> Value {
     let mut server = json!({ "port": { "number": port, "name": "a", "protocol": protocol }, "hosts": hosts });
     if !tls.is_null() {
         server["tls"] = tls;
@@ -35,28 +29,20 @@ fn server(port: NonZeroU16, protocol: &str, hosts: &[&str], tls: Value) -> Value
 }
 
 /// A VirtualService for the Gateway.
-fn service(name: &str, hosts: &[&str], rules: Value) -> Value {
+pub(super) fn service(name: &str, hosts: &[&str], rules: Value) -> Value {
     let mut spec = json!({ "hosts": hosts, "gateways": ["public"] });
     spec.as_object_mut().unwrap().extend(rules.as_object().unwrap().clone());
     document("VirtualService", name, &spec)
 }
 
-fn to(service: &str) -> Value {
+pub(super) fn to(service: &str) -> Value {
     json!([{ "destination": { "host": service, "port": { "number": PORT } } }])
-}
-
-async fn apply(gateway: &mut Gateway, contents: &Contents, documents: &[Value]) {
-    let root = "isthmus-system".parse().unwrap();
-    let planned = istio::plan(&objects(documents), contents, &root);
-    assert_eq!(planned.problems, []);
-    gateway.ingress = planned.envoys.values().next().unwrap().ingress.as_ref().clone();
-    gateway.apply().await;
 }
 
 /// The same shape as the documents of Istio's example Bookinfo.
 #[tokio::test]
 async fn virtual_services_for_one_host_apply_together() {
-    let (mut gateway, port) = Gateway::start_http().await;
+    let (mut gateway, port) = Gateway::start_istio().await;
     let path = |kind: &str, path: &str| json!({ "uri": { kind: path } });
     let matches = json!([path("exact", "/productpage"), path("prefix", "/static"), path("exact", "/login")]);
     let delegate = json!({ "match": [path("prefix", "/api")], "delegate": { "name": "api" } });
@@ -73,7 +59,7 @@ async fn virtual_services_for_one_host_apply_together() {
         ),
         service("own", &["own.example.com"], json!({ "http": [{ "directResponse": { "status": 204 } }] })),
     ];
-    apply(&mut gateway, &Contents::default(), &documents).await;
+    gateway.apply(&documents).await;
     for (host, path, expected) in [
         ("www.example.com", "/productpage", "web"),
         ("www.example.com", "/static/a.css", "web"),
@@ -90,14 +76,11 @@ async fn virtual_services_for_one_host_apply_together() {
 
 #[tokio::test]
 async fn https_replaces_http_and_can_need_certificates_of_clients() {
-    let (mut gateway, http) = Gateway::start_http().await;
+    let (mut gateway, http) = Gateway::start_istio().await;
     let (https, ca) = (unused_port(), WebCa::new());
-    let key = |name: &str| ObjectKey::from(format!("demo/{name}"));
-    let contents = Contents {
-        certificates: BTreeMap::from([(key("all"), Ok(ca.issue("*.example.com")))]),
-        secret_authorities: BTreeMap::from([(key("all-cacert"), Ok(ca.pem()))]),
-        ..Contents::default()
-    };
+    let clients =
+        json!({"kind": "Secret", "metadata": {"name": "all-cacert"}, "stringData": {"ca.crt": ca.pem()}});
+    gateway.cluster.extend([secret("all", &ca.issue("*.example.com")), clients]);
     let tls = |mode: &str, version: &str| json!({ "mode": mode, "credentialName": "all", "minProtocolVersion": version });
     let documents = [
         gateway_with(&[
@@ -108,7 +91,7 @@ async fn https_replaces_http_and_can_need_certificates_of_clients() {
         ]),
         service("web", &["*.example.com"], json!({ "http": [{ "route": to("web") }] })),
     ];
-    apply(&mut gateway, &contents, &documents).await;
+    gateway.apply(&documents).await;
     let redirect = gateway.get(http, "www.example.com", "/a?b=c", &[]).await;
     assert_eq!((redirect.status, &*redirect.headers["location"]), (301, "https://www.example.com:443/a?b=c"));
     let own = ca.issue("client");
@@ -128,10 +111,9 @@ async fn https_replaces_http_and_can_need_certificates_of_clients() {
 
 #[tokio::test]
 async fn connections_are_forwarded_by_name_or_port() {
-    let (mut gateway, tcp) = Gateway::start_http().await;
+    let (mut gateway, tcp) = Gateway::start_istio().await;
     let (tls, ca) = (unused_port(), WebCa::new());
     gateway.add_tls_service("secure", certificates::server(&ca.issue("db.example.com"), &[])).await;
-    gateway.declare("web", AppProtocol::Tcp);
     let sni = |name: &str| json!({ "match": [{ "port": tls, "sniHosts": [name] }], "route": to("secure") });
     let documents = [
         gateway_with(&[
@@ -141,7 +123,7 @@ async fn connections_are_forwarded_by_name_or_port() {
         service("secure", &["db.example.com"], json!({ "tls": [sni("db.example.com")] })),
         service("plain", &["*"], json!({ "tcp": [{ "match": [{ "port": tcp }], "route": to("web") }] })),
     ];
-    apply(&mut gateway, &Contents::default(), &documents).await;
+    gateway.apply(&documents).await;
     let stream = connect(&gateway, tls, "db.example.com", ca.client(None, &[])).await.unwrap();
     assert_eq!(get_on(stream, "any", "/").await.unwrap(), (200, "secure".to_owned()));
     assert!(connect(&gateway, tls, "other.example.com", ca.client(None, &[])).await.is_err());
@@ -152,17 +134,17 @@ async fn connections_are_forwarded_by_name_or_port() {
 
 #[tokio::test]
 async fn requests_of_sidecars_can_go_through_a_gateway() {
-    let (mut gateway, port) = Gateway::start_http().await;
+    let (mut gateway, port) = Gateway::start_istio().await;
     let mut sidecar = Sidecar::start().await;
     sidecar.add_service("web", &[("direct", "v1")]).await;
-    sidecar.add_endpoint("egress", plain_target(gateway.at(port)));
+    sidecar.add_endpoints("egress", "undeclared", &[gateway.at(port)]);
     let host = "web.demo.svc.cluster.local";
     let rule = |place: &str, service| json!({ "match": [{ "gateways": [place] }], "route": to(service) });
     let rules = [rule("mesh", "egress"), rule("public", "other")];
     let spec = json!({ "hosts": [host], "gateways": ["mesh", "public"], "http": rules });
     let both = document("VirtualService", "egress", &spec);
     let server = server(port, "HTTP", &[host], Value::Null);
-    apply(&mut gateway, &Contents::default(), &[gateway_with(&[server]), both.clone()]).await;
+    gateway.apply(&[gateway_with(&[server]), both.clone()]).await;
     sidecar.apply(&[both]).await;
     assert_eq!(sidecar.send("GET", "web", "/", &[("host", host)]).await.pod(), "other");
 }
@@ -170,11 +152,10 @@ async fn requests_of_sidecars_can_go_through_a_gateway() {
 /// An egress gateway: sidecars send requests for a host to it, and it adds TLS.
 #[tokio::test]
 async fn requests_leave_the_mesh_through_a_gateway() {
-    let (mut gateway, port) = Gateway::start_http().await;
+    let (mut gateway, port) = Gateway::start_istio().await;
     let plain = gateway.start_pod("plain").await;
-    gateway.add_tls_service("secure", certificates::server(&WebCa::new().issue("secure"), &[])).await;
-    let groups = &gateway.config.ports[&crate::support::port("demo/secure", PORT)].groups;
-    let secure = groups[0].targets[0].address;
+    let secure =
+        gateway.add_tls_service("secure", certificates::server(&WebCa::new().issue("secure"), &[])).await;
     let host = |name: &str, server: SocketAddr| {
         let entry = json!({
             "hosts": [name],
@@ -196,8 +177,7 @@ async fn requests_leave_the_mesh_through_a_gateway() {
         route(hosts[0]),
         route(hosts[1]),
     ];
-    gateway.config.routing = routing(&documents);
-    apply(&mut gateway, &Contents::default(), &documents).await;
+    gateway.apply(&documents).await;
     assert_eq!(gateway.get(port, hosts[0], "/", &[]).await.pod(), "plain");
     assert_eq!(gateway.get(port, hosts[1], "/", &[]).await.body, "secure");
     assert_eq!(gateway.get(port, "other.example.com", "/", &[]).await.status, 404);

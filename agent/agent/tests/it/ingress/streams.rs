@@ -2,25 +2,22 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use agent_policy::{Targets, TcpPort};
 use federation_kit::testing::eventually;
-use federation_model::data_plane::AppProtocol;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::net::{TcpStream, UdpSocket};
 
 use crate::routing::{SAMPLE, assert_share};
-use crate::support::ingress::{Gateway, service};
+use crate::support::ingress::{Gateway, edge, route, to};
 use crate::support::peers::{get_on, http_get};
-use crate::support::{DEADLINE, port, unused_address, within_deadline};
+use crate::support::{DEADLINE, unused_address, within_deadline};
 
 #[tokio::test]
 async fn tcp_connections_are_distributed_by_weight() {
     let (mut gateway, port) = Gateway::start_http().await;
-    gateway.declare("web", AppProtocol::Tcp);
+    gateway.cluster.push(edge([json!({"port": port, "protocol": "TCP"})]));
     let listeners = "^listener_manager.lds.update_success$";
-    let split = |first, second| vec![(Some(service("web")), first), (Some(service("other")), second)];
-    gateway.ingress.tcp.insert(port, TcpPort::Tcp(split(1, 3)));
-    gateway.apply().await;
+    let split = |backends: &[_]| [route("TCPRoute", "*", to(backends))];
+    gateway.apply(&split(&[("web", 1), ("other", 3)])).await;
     let address = gateway.at(port);
     let pod = async || {
         let (_, body) = http_get(address, "any", "/").await.ok()?;
@@ -37,16 +34,13 @@ async fn tcp_connections_are_distributed_by_weight() {
 
     // Open connections continue.
     let (open, before) = (TcpStream::connect(address).await.unwrap(), gateway.envoy.stats(listeners).await);
-    gateway.ingress.tcp.insert(port, TcpPort::Tcp(split(0, 1)));
-    gateway.apply().await;
+    gateway.apply(&split(&[("web", 0), ("other", 1)])).await;
     for _ in 0..10 {
         assert_eq!(pod().await.as_deref(), Some("other"));
     }
     assert_eq!(get_on(open, "any", "/").await.unwrap().0, 200);
 
-    let missing: Targets = vec![(Some(service("web")), 1), (None, 1)];
-    gateway.ingress.tcp.insert(port, TcpPort::Tcp(missing));
-    gateway.apply().await;
+    gateway.apply(&split(&[("web", 1), ("missing", 1)])).await;
     assert_share(0.5, async || count(None).await).await;
     assert_eq!(gateway.envoy.stats(listeners).await, before);
     gateway.envoy.assert_no_rejections().await;
@@ -82,11 +76,10 @@ async fn answer(client: &UdpSocket) -> String {
 async fn datagrams_of_a_client_go_to_one_endpoint() {
     let (mut gateway, number) = Gateway::start_http().await;
     for name in ["first", "second"] {
-        let endpoints = [udp_server(name).await].into();
-        gateway.config.udp.insert(port(&format!("demo/{name}"), 15_001), endpoints);
+        gateway.add_endpoints(name, "udp", &[udp_server(name).await]);
     }
-    gateway.ingress.udp.insert(number, vec![(Some(service("first")), 3), (Some(service("second")), 1)]);
-    gateway.apply().await;
+    gateway.cluster.push(edge([json!({"port": number, "protocol": "UDP"})]));
+    gateway.apply(&[route("UDPRoute", "*", to(&[("first", 3), ("second", 1)]))]).await;
     let address = gateway.at(number);
     let mut first = 0;
     for _ in 0..100 {
@@ -98,8 +91,7 @@ async fn datagrams_of_a_client_go_to_one_endpoint() {
     }
     assert!((70..=80).contains(&first), "{first}");
 
-    gateway.ingress.udp.insert(number, vec![(Some(service("first")), 1), (None, 1)]);
-    gateway.apply().await;
+    gateway.apply(&[route("UDPRoute", "*", to(&[("first", 1), ("missing", 1)]))]).await;
     let mut clients = Vec::new();
     for _ in 0..20 {
         clients.push(udp_client(address).await);

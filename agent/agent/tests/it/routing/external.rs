@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::LazyLock;
 
-use federation_model::data_plane::ServicePortId;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -16,7 +15,7 @@ use crate::support::certificates::{WebCa, server};
 use crate::support::mesh::PORT;
 use crate::support::peers::remote_gateway;
 use crate::support::sidecar::{Answer, Sidecar};
-use crate::support::{bundles, port, unused_address, within_deadline};
+use crate::support::{bundles, unused_address, within_deadline};
 
 use super::{destination_rule, to, virtual_service};
 
@@ -184,10 +183,7 @@ async fn workloads_of_the_mesh_get_mtls() {
 
 /// Adds a server with TLS, and returns its endpoint.
 async fn tls_server(sidecar: &mut Sidecar, name: &'static str) -> Value {
-    sidecar.add_tls_service(name, server(&WebCa::new().issue(HOST), &[])).await;
-    let id: ServicePortId = port(&format!("demo/{name}"), PORT);
-    let service = sidecar.config.ports.remove(&id).unwrap();
-    let address = service.groups[0].targets[0].address;
+    let address = sidecar.add_tls_service(name, server(&WebCa::new().issue(HOST), &[])).await;
     endpoint(&address.ip().to_string(), address.port())
 }
 

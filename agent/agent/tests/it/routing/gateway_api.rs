@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::support::port;
+use crate::support::resources::service;
 use crate::support::sidecar::Sidecar;
 
 /// A route of the service `web`.
@@ -53,9 +53,8 @@ async fn requests_follow_routes_of_the_gateway_api() {
     assert_eq!(sidecar.get("web", "/").await.status, 500);
 
     // A headless Service has no address, but can get the requests to others.
-    sidecar.add_service("without-address", &[("headless", "v1")]).await;
-    let headless = port("demo/without-address", 15_001);
-    sidecar.config.ports.get_mut(&headless).unwrap().vip.clear();
+    let endpoint = sidecar.start_pod("headless").await;
+    sidecar.cluster.extend(service("without-address", "None", ("http", 15_001), &[endpoint]));
     sidecar.apply(&[route("HTTPRoute", &json!([{"backendRefs": to("without-address")}]))]).await;
     assert_eq!(sidecar.get("web", "/").await.pod(), "headless");
 

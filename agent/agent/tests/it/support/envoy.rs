@@ -43,7 +43,7 @@ impl Envoy {
         meta: NodeMeta,
         types: &[&str],
     ) -> Self {
-        let file = |name: &str| agent.dir.path().join(format!("{node}.{name}"));
+        let file = |name: &str| agent.dir.path().join(format!("{node}.{name}").replace('/', "-"));
         let bootstrap = Bootstrap {
             node_id: node.to_owned(),
             node_cluster: "east".to_owned(),

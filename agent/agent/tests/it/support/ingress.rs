@@ -1,14 +1,13 @@
-//! An Envoy of the Gateway `demo/gateway`, and its clients.
+//! An Envoy of an ingress gateway, and its clients.
 
-use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::num::NonZeroU16;
 use std::ops::{Deref, DerefMut};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
-use agent_policy::{Destination, Domain, Hostname, HttpHosts, Ingress, PortRoutes, ServiceRef, TcpPort};
+use agent_objects::GATEWAY_CONTROLLER;
+use agent_policy::Certificate;
 use agent_xds::NodeMeta;
 use agent_xds::bootstrap::Protocol;
 use serde_json::{Value, json};
@@ -16,7 +15,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::envoy::Envoy;
-use super::mesh::{Mesh, PORT, routing};
+use super::mesh::{Mesh, PORT};
+use super::resources::resource;
 use super::sidecar::Answer;
 use super::{unused_address, within_deadline, workload};
 
@@ -24,7 +24,6 @@ use super::{unused_address, within_deadline, workload};
 pub struct Gateway {
     mesh: Mesh,
     pub envoy: Envoy,
-    pub ingress: Ingress,
     /// An address at which clients reach it.
     pub address: IpAddr,
 }
@@ -56,30 +55,41 @@ pub fn unused_port() -> NonZeroU16 {
     ports.find(is_free).unwrap().try_into().unwrap()
 }
 
-pub fn hostname(name: &str) -> Hostname {
-    name.to_owned().try_into().unwrap()
+/// The Gateway `demo/edge`. Its listeners get their names here.
+pub fn edge(listeners: impl IntoIterator<Item = Value>) -> Value {
+    let mut listeners = Vec::from_iter(listeners);
+    for (index, listener) in listeners.iter_mut().enumerate() {
+        listener["name"] = format!("l{index}").into();
+    }
+    resource("Gateway", "edge", json!({"gatewayClassName": "isthmus", "listeners": listeners}))
 }
 
-/// A service in the namespace `demo`.
-pub fn service(name: &str) -> Destination {
-    let id = format!("demo/{name}").parse().unwrap();
-    let service = ServiceRef { id, domain: Some(Domain::Cluster) };
-    Destination { service, port: PORT.try_into().ok(), subset: None }
+/// A listener that terminates TLS with the certificate in a Secret.
+pub fn tls_listener(port: NonZeroU16, protocol: &str, host: &str, secret: &str) -> Value {
+    json!({"port": port, "protocol": protocol, "hostname": host, "tls": {"certificateRefs": [{"name": secret}]}})
 }
 
-/// The rules of an HTTPRoute or GRPCRoute.
-pub fn rules(kind: &str, rules: &Value) -> Arc<PortRoutes> {
-    let document = json!({
-        "apiVersion": "gateway.networking.k8s.io/v1", "kind": kind, "metadata": {"name": "route"},
-        "spec": {"parentRefs": [{"group": "", "kind": "Service", "name": "web"}], "rules": rules},
-    });
-    let routing = routing(&[document]);
-    Arc::new(PortRoutes::merge(routing.http.values().next().unwrap(), NonZeroU16::MIN))
+pub fn secret(name: &str, Certificate { chain, key }: &Certificate) -> Value {
+    json!({"kind": "Secret", "metadata": {"name": name}, "stringData": {"tls.crt": chain, "tls.key": key}})
+}
+
+/// A ConfigMap with CA certificates.
+pub fn ca_config_map(name: &str, pem: &str) -> Value {
+    json!({"kind": "ConfigMap", "metadata": {"name": name}, "data": {"ca.crt": pem}})
+}
+
+/// A route of `edge` for one host, or for `*`.
+pub fn route(kind: &str, host: &str, rules: Value) -> Value {
+    let mut spec = json!({"parentRefs": [{"name": "edge"}], "rules": rules});
+    if host != "*" {
+        spec["hostnames"] = json!([host]);
+    }
+    resource(kind, &host.replace('*', "any"), spec)
 }
 
 /// HTTPRoutes by host.
-pub fn hosts(hosts: &[(&str, Value)]) -> HttpHosts {
-    hosts.iter().map(|(host, of_host)| (hostname(host), rules("HTTPRoute", of_host))).collect()
+pub fn hosts(hosts: &[(&str, Value)]) -> Vec<Value> {
+    hosts.iter().map(|(host, rules)| route("HTTPRoute", host, rules.clone())).collect()
 }
 
 /// References to services with weights.
@@ -90,37 +100,52 @@ pub fn to(services: &[(&str, u32)]) -> Value {
 }
 
 impl Gateway {
-    /// Starts a Gateway without ports.
+    /// Starts the Envoy of [`edge`].
     pub async fn start() -> Self {
-        let mesh = Mesh::start().await;
+        Self::start_as("demo", "edge-isthmus").await
+    }
+
+    async fn start_as(namespace: &str, account: &str) -> Self {
+        let mut mesh = Mesh::start().await;
+        mesh.cluster.push(resource("GatewayClass", "isthmus", json!({"controllerName": GATEWAY_CONTROLLER})));
+        mesh.translate(&[]);
         let address = unused_address();
         let meta = NodeMeta {
             pod_ips: Some(format!("{address},::1")),
             gateway: true,
-            service_account: Some("gateway".to_owned()),
+            service_account: Some(account.to_owned()),
+            namespace: namespace.parse().ok(),
             ..workload()
         };
         let envoy = Envoy::start(&mesh.agent, "gateway", Protocol::Delta, meta, &["cds", "lds"]).await;
         envoy.wait_ready(0).await;
-        Self { mesh, envoy, ingress: Ingress::default(), address }
+        Self { mesh, envoy, address }
     }
 
     /// Starts a Gateway with one port for HTTP, and the services `web` and `other` with one pod each.
     pub async fn start_http() -> (Self, NonZeroU16) {
-        let mut gateway = Self::start().await;
-        gateway.add_service("web", &[("web", "v1")]).await;
-        gateway.add_service("other", &[("other", "v1")]).await;
-        (gateway, unused_port())
+        Self::start().await.with_services().await
     }
 
-    /// Applies [`Gateway::ingress`] and the configuration of the mesh.
-    pub async fn apply(&mut self) {
-        let ingress = Arc::new(self.ingress.clone());
-        self.mesh.config.ingresses = BTreeMap::from([("demo/gateway".to_owned(), ingress)]);
-        self.mesh.publish(&self.envoy).await;
-        self.envoy.wait_ready((self.ingress.tcp.len() + self.ingress.udp.len()) as u64).await;
+    /// The same for Istio Gateways with the selector `istio: ingressgateway`.
+    pub async fn start_istio() -> (Self, NonZeroU16) {
+        Self::start_as("isthmus-system", "istio-ingressgateway").await.with_services().await
+    }
+
+    async fn with_services(mut self) -> (Self, NonZeroU16) {
+        self.add_service("web", &[("web", "v1")]).await;
+        self.add_service("other", &[("other", "v1")]).await;
+        (self, unused_port())
+    }
+
+    /// Applies resources, and removes earlier ones.
+    pub async fn apply(&mut self, resources: &[Value]) {
+        let translation = self.mesh.publish(&self.envoy, resources).await;
+        assert_eq!(translation.ingresses.problems, []);
+        let listeners = &translation.ingresses.gateways.values().next().unwrap().ingress;
+        self.envoy.wait_ready((listeners.tcp.len() + listeners.udp.len()) as u64).await;
         // Envoy's worker has received the configuration before these bytes, and uses it afterwards.
-        for port in self.ingress.tcp.keys() {
+        for port in listeners.tcp.keys() {
             let mut stream = TcpStream::connect(self.at(*port)).await.unwrap();
             let _ = stream.write_all(b"GET / HTTP/1.1\r\nhost: none\r\n\r\n").await;
             let _ = within_deadline(stream.read(&mut [0])).await;
@@ -128,9 +153,9 @@ impl Gateway {
     }
 
     /// Applies these rules for requests to a port without TLS.
-    pub async fn apply_http(&mut self, port: NonZeroU16, hosts: HttpHosts) {
-        self.ingress.tcp.insert(port, TcpPort::Http(hosts));
-        self.apply().await;
+    pub async fn apply_http(&mut self, port: NonZeroU16, mut resources: Vec<Value>) {
+        resources.push(edge([json!({"port": port, "protocol": "HTTP"})]));
+        self.apply(&resources).await;
     }
 
     pub fn at(&self, port: NonZeroU16) -> SocketAddr {

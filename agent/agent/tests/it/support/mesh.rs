@@ -3,35 +3,31 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::time::Instant;
 
 use agent_agent::control::{Gateways, RequestLimits};
 use agent_envoy_api::envoy::service::accesslog::v3::access_log_service_server::AccessLogServiceServer;
-use agent_envoy_api::envoy::service::discovery::v3::aggregated_discovery_service_server::AggregatedDiscoveryServiceServer;
 use agent_envoy_api::envoy::service::ratelimit::v3::rate_limit_service_server::RateLimitServiceServer;
-use agent_objects::{Document, LocalObjects};
-use agent_plan::mesh::RoutingRules;
-use agent_policy::Routing;
-use agent_xds::{MeshConfig, MeshReceiver, PlainTextClients, PlainTextLog, XdsServer, XdsStatus};
+use agent_plan::translate::{Translation, Translator};
+use agent_xds::{AdsService, MeshReceiver, MeshSender, PlainTextClients, PlainTextLog, XdsServer, XdsStatus};
 use axum::Router;
 use axum::extract::Request;
 use federation_client::RequestCounts;
 use federation_kit::grpc::LocalIncoming;
 use federation_model::UnixMillis;
-use federation_model::data_plane::{AppProtocol, GatewayConfig, Target, TargetGroup};
-use federation_model::sidecars::{MeshPeer, PortSet};
+use federation_model::data_plane::GatewayConfig;
 use prometheus_client::registry::Registry;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Server;
 
 use super::backend::serve;
 use super::envoy::Envoy;
-use super::{
-    Ca, LocalApiServer, config, egress, plain_target, port, socket, unused_address, within_deadline,
-};
+use super::resources::{Resources, pod, resource, service, settings};
+use super::{Ca, LocalApiServer, config, socket, unused_address, within_deadline};
 
 /// The port of all services: that of sidecars, because no connection is redirected.
 pub const PORT: u16 = 15_001;
@@ -39,8 +35,12 @@ pub const PORT: u16 = 15_001;
 /// An agent of the cluster `east`.
 pub struct Mesh {
     pub agent: LocalApiServer,
-    pub sender: watch::Sender<Option<Arc<MeshConfig>>>,
-    pub config: MeshConfig,
+    pub sender: MeshSender,
+    pub translator: Translator,
+    /// The resources that all versions have: Services, EndpointSlices and pods.
+    pub cluster: Vec<Value>,
+    /// The addresses of services, by their name.
+    pub addresses: BTreeMap<String, IpAddr>,
     pub gateways: GatewayConfig,
     changes: u32,
     /// What pods receive: their address, and the path.
@@ -49,30 +49,6 @@ pub struct Mesh {
     pub plain_text: PlainTextClients,
     pub east: Ca,
     pub west: Ca,
-}
-
-/// The rules of documents in the namespace `demo`.
-pub fn routing(documents: &[Value]) -> Arc<Routing> {
-    RoutingRules::default().update(&objects(documents), &"isthmus-system".parse().unwrap())
-}
-
-/// The objects of documents in the namespace `demo`.
-pub fn objects(documents: &[Value]) -> LocalObjects {
-    let mut objects = LocalObjects::default();
-    for document in documents {
-        let mut document = document.clone();
-        document["metadata"]["namespace"] = "demo".into();
-        let version = document["apiVersion"].as_str();
-        let is_kind = |resource: &agent_objects::Resource| {
-            document["kind"] == resource.kind
-                && version.is_none_or(|version| version.starts_with(resource.group))
-        };
-        let kind = agent_objects::KINDS.iter().find(|kind| is_kind(&kind.resource)).unwrap();
-        let document = Document::from_value(&document).unwrap();
-        let object = (kind.decode)(&document).unwrap_or_else(|finding| panic!("{finding}"));
-        object.store(document.key(), &mut objects);
-    }
-    objects
 }
 
 /// Limits for requests, without other clusters.
@@ -88,12 +64,13 @@ impl Mesh {
         let (sender, receiver) = agent_xds::config::channel();
         let gateway_config = config([("east", &east), ("west", &west)]);
         sender.set(gateway_config.clone());
-        let (mesh, mesh_seen) = watch::channel(Some(Arc::default()));
+        let mesh = MeshSender::default();
+        let mesh_seen = mesh.subscribe();
         let (status, stop) = (XdsStatus::default(), CancellationToken::new());
         let registry = &mut Registry::default();
         let limits = request_limits(&mesh_seen, registry);
         let xds = XdsServer::new(receiver, east.issuer(), status.clone(), stop.clone(), registry);
-        let service = AggregatedDiscoveryServiceServer::new(xds.with_mesh(mesh_seen));
+        let service = AdsService::new(xds.with_mesh(mesh_seen), usize::MAX);
         let incoming = LocalIncoming::bind(&address).await.unwrap();
         let plain_text = PlainTextClients::default();
         let log = PlainTextLog::new(plain_text.clone(), stop.clone());
@@ -106,11 +83,14 @@ impl Mesh {
         let gateways = Gateways::default();
         let agent = LocalApiServer { address, config: sender, status, gateways, stop, task, dir };
         let (report, received) = mpsc::unbounded_channel();
-        let config = MeshConfig::default();
+        // No sidecar runs in front of the servers.
+        let plaintext = json!({"selector": {"matchLabels": {"app": "server"}}, "mtls": {"mode": "DISABLE"}});
         Self {
             agent,
             sender: mesh,
-            config,
+            translator: Translator::new(settings()),
+            cluster: vec![resource("PeerAuthentication", "servers", plaintext)],
+            addresses: BTreeMap::new(),
             gateways: gateway_config,
             changes: 0,
             received,
@@ -121,28 +101,29 @@ impl Mesh {
         }
     }
 
-    pub fn add_labels(&mut self, address: IpAddr, labels: BTreeMap<String, String>) {
-        let id = "spiffe://east.lab/ns/demo/sa/web".parse().unwrap();
-        let peer =
-            MeshPeer { id, mtls: PortSet::default(), required: PortSet::default(), labels: labels.into() };
-        self.config.pods.insert(address, peer);
-    }
-
     /// Adds a service with pods: their names and the value of their label `version`. A pod `broken` returns only errors.
     pub async fn add_service(&mut self, name: &str, pods: &[(&'static str, &str)]) {
-        let mut targets = Vec::new();
-        for (pod, version) in pods {
-            let address = self.start_pod(pod).await;
-            self.add_labels(address.ip(), [("version".to_owned(), (*version).to_owned())].into());
-            targets.push(plain_target(address));
+        self.add_service_with(name, "http", pods).await;
+    }
+
+    /// The same with another protocol, which is the name of the port.
+    pub async fn add_service_with(&mut self, name: &str, protocol: &str, pods: &[(&'static str, &str)]) {
+        let mut endpoints = Vec::new();
+        for (index, (answer, version)) in pods.iter().enumerate() {
+            let address = self.start_pod(answer).await;
+            self.cluster.push(pod(
+                &format!("{name}-{index}"),
+                "web",
+                address.ip(),
+                json!({"app": "server", "version": version}),
+            ));
+            endpoints.push(address);
         }
-        let mut listener = egress(&unused_address().to_string(), AppProtocol::Http, []);
-        listener.groups = vec![TargetGroup { targets }].into();
-        self.config.ports.insert(port(&format!("demo/{name}"), PORT), listener);
+        self.add_endpoints(name, protocol, &endpoints);
     }
 
     /// Adds a service with one pod, which expects TLS.
-    pub async fn add_tls_service(&mut self, name: &'static str, tls: rustls::ServerConfig) {
+    pub async fn add_tls_service(&mut self, name: &'static str, tls: rustls::ServerConfig) -> SocketAddr {
         let listener = TcpListener::bind((unused_address(), 0)).await.unwrap();
         let address = listener.local_addr().unwrap();
         let acceptor = TlsAcceptor::from(Arc::new(tls));
@@ -153,18 +134,15 @@ impl Mesh {
                 }
             }
         });
-        self.add_endpoint(name, plain_target(address));
+        self.add_endpoints(name, "undeclared", &[address]);
+        address
     }
 
-    /// Adds a service without a declared protocol, with one endpoint.
-    pub fn add_endpoint(&mut self, name: &str, target: Target) {
-        let service = egress(&unused_address().to_string(), AppProtocol::Undeclared, [vec![target]]);
-        self.config.ports.insert(port(&format!("demo/{name}"), PORT), service);
-    }
-
-    /// Declares the protocol of a service.
-    pub fn declare(&mut self, service: &str, protocol: AppProtocol) {
-        self.config.ports.get_mut(&port(&format!("demo/{service}"), PORT)).unwrap().app = protocol;
+    /// Adds a Service whose endpoints have no sidecar.
+    pub fn add_endpoints(&mut self, name: &str, protocol: &str, endpoints: &[SocketAddr]) {
+        let address = unused_address();
+        self.addresses.insert(name.to_owned(), address);
+        self.cluster.extend(service(name, &address.to_string(), (protocol, PORT), endpoints));
     }
 
     /// Each pod has its own address, because labels belong to addresses.
@@ -197,15 +175,24 @@ impl Mesh {
         server
     }
 
-    /// Sends the configuration to Envoy, and waits until Envoy has accepted it.
-    pub async fn publish(&mut self, envoy: &Envoy) {
-        self.sender.send_replace(Some(Arc::new(self.config.clone())));
-        // The next configuration of gateways has a sequence number, which shows when Envoy has both.
+    /// Translates the cluster with these resources, and publishes the IR. Also returns its sequence number.
+    pub fn translate(&mut self, resources: &[Value]) -> (Translation, u64) {
+        // Only a new sequence number shows when Envoy has the IR.
         self.changes += 1;
         let domain = format!("change-{}.lab", self.changes).parse().unwrap();
         self.gateways.cluster_domains.insert(domain, self.gateways.cluster.clone());
         let sequence = self.agent.config.set(self.gateways.clone());
+        let translation = Resources::decode(self.cluster.iter().chain(resources))
+            .translate(&mut self.translator, self.gateways.clone());
+        self.sender.set(Arc::clone(&translation.ir), sequence, Instant::now());
+        (translation, sequence)
+    }
+
+    /// The same, and waits until Envoy has accepted the result.
+    pub async fn publish(&mut self, envoy: &Envoy, resources: &[Value]) -> Translation {
+        let (translation, sequence) = self.translate(resources);
         let status = within_deadline(self.agent.status.wait_applied(&envoy.node, sequence)).await;
         assert_eq!((status.rejected, status.last_error), (0, None));
+        translation
     }
 }

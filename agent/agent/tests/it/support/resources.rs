@@ -1,18 +1,69 @@
 //! Kubernetes resources in YAML, as the input of a translation.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Instant;
 
 use agent_manifests::yaml::{self, Node};
 use agent_objects::{Document, KINDS, LocalObjects, ObjectKey, RouteObject};
-use agent_plan::ingress::contents::{Certificate, Contents};
+use agent_plan::ingress::contents::{Certificate, Contents, Reference};
 use agent_plan::mesh::{MeshObjects, MeshPod};
+use agent_plan::translate::{Input, MeshSettings, Translation, Translator};
+use agent_xds::MeshSender;
+use federation_model::data_plane::GatewayConfig;
 use federation_model::sidecars::PortSet;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// Parses YAML documents.
 pub fn parse(text: &str) -> Vec<Value> {
     yaml::documents(text.as_bytes()).unwrap().iter().map(Node::to_json).collect()
+}
+
+/// A resource. Kinds with one name in two APIs are those of the Gateway API.
+pub fn resource(kind: &str, name: &str, spec: Value) -> Value {
+    json!({"kind": kind, "metadata": {"name": name}, "spec": spec})
+}
+
+/// A Service with one port, and an EndpointSlice for each endpoint. `protocol` is the name of the port.
+pub fn service(
+    name: &str,
+    cluster_ip: &str,
+    (protocol, port): (&str, u16),
+    endpoints: &[SocketAddr],
+) -> Vec<Value> {
+    let ports = |port| json!([{"name": protocol, "port": port, "protocol": if protocol == "udp" { "UDP" } else { "TCP" }}]);
+    let slices = endpoints.iter().enumerate().map(|(index, endpoint)| {
+        json!({
+            "kind": "EndpointSlice", "metadata": {"name": format!("{name}-{index}"), "labels": {"kubernetes.io/service-name": name}},
+            "addressType": "IPv4", "ports": ports(endpoint.port()), "endpoints": [{"addresses": [endpoint.ip()]}],
+        })
+});
+    slices
+        .chain([resource("Service", name, json!({"clusterIP": cluster_ip, "ports": ports(port)}))])
+        .collect()
+}
+
+/// A pod with a sidecar.
+pub fn pod(name: &str, account: &str, address: impl ToString, labels: Value) -> Value {
+    let (spec, status) = (json!({"serviceAccountName": account}), json!({"podIP": address.to_string()}));
+    json!({"kind": "Pod", "metadata": {"name": name, "labels": labels}, "spec": spec, "status": status})
+}
+
+/// The settings of the chart.
+pub fn settings() -> MeshSettings {
+    MeshSettings {
+        root: "isthmus-system".parse().unwrap(),
+        ingress_namespace: "isthmus-system".parse().ok(),
+        ..MeshSettings::default()
+    }
+}
+
+/// Translates resources, and publishes the IR.
+pub fn publish(sender: &MeshSender, resources: &[Value], federation: GatewayConfig) -> Translation {
+    let translation = Resources::decode(resources).translate(&mut Translator::new(settings()), federation);
+    sender.set(Arc::clone(&translation.ir), 1, Instant::now());
+    translation
 }
 
 /// What the agent would read from an API server.
@@ -36,6 +87,37 @@ impl Resources {
         }
         all.mesh.services = MeshObjects::from_files(&all.objects).services;
         all
+    }
+
+    /// Translates once to learn which Secrets are missing, and again with that answer.
+    pub fn translate(mut self, translator: &mut Translator, federation: GatewayConfig) -> Translation {
+        let (mesh, federation) = (&self.mesh.into(), &federation.into());
+        let mut translate = |contents: &Contents| {
+            translator.translate(Input {
+                objects: &self.objects,
+                mesh,
+                federation,
+                shared_policies: &BTreeMap::new(),
+                jwks: &Arc::default(),
+                contents: &contents.clone().into(),
+                envoys: &Arc::default(),
+            })
+        };
+        for reference in translate(&self.contents).references {
+            let missing = "does not exist".to_owned();
+            match reference {
+                Reference::Certificate(key) => {
+                    _ = self.contents.certificates.entry(key).or_insert(Err(missing))
+                }
+                Reference::Authorities(key) => {
+                    _ = self.contents.authorities.entry(key).or_insert(Err(missing))
+                }
+                Reference::SecretAuthorities(key) => {
+                    _ = self.contents.secret_authorities.entry(key).or_insert(Err(missing))
+                }
+            }
+        }
+        translate(&self.contents)
     }
 
     fn add(&mut self, resource: &Value) {

@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 
 use agent_agent::local::routes;
-use agent_xds::{MeshReceiver, PlainTextClients};
+use agent_xds::{MeshReceiver, MeshSender, PlainTextClients};
 use federation_model::data_plane::GatewayConfig;
 use serde_json::Value;
 use tokio::net::TcpListener;
@@ -14,18 +14,17 @@ pub struct RoutesPage {
 }
 
 impl RoutesPage {
-    /// Serves the page without imported services.
-    pub async fn start(mesh: MeshReceiver) -> Self {
-        Self::start_with(mesh, None).await
+    /// Serves the pages about these resources.
+    pub async fn for_resources(resources: &[Value], federation: GatewayConfig) -> Self {
+        let sender = MeshSender::default();
+        super::resources::publish(&sender, resources, federation);
+        Self::start(sender.subscribe()).await
     }
 
-    /// Serves the page with imported services.
-    pub async fn start_with(mesh: MeshReceiver, config: Option<GatewayConfig>) -> Self {
+    pub async fn start(mesh: MeshReceiver) -> Self {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let address = listener.local_addr().unwrap();
-        let (sender, imports) = agent_xds::config::channel();
-        config.map(|config| sender.set(config));
-        let pages = routes::pages(mesh, imports, PlainTextClients::default());
+        let pages = routes::pages(mesh, PlainTextClients::default());
         tokio::spawn(async move { axum::serve(listener, pages).await.unwrap() });
         Self { address, client: reqwest::Client::builder().no_proxy().build().unwrap() }
     }

@@ -12,14 +12,14 @@ use std::time::Duration;
 use agent_xds::NodeMeta;
 use agent_xds::bootstrap::Protocol;
 use federation_model::data_plane::AppProtocol;
-use federation_model::sidecars::SidecarPod;
 use federation_trust::infra;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::sync::{Mutex, MutexGuard};
 
 use super::envoy::Envoy;
-use super::mesh::{Mesh, PORT, routing};
+use super::mesh::{Mesh, PORT};
 use super::peers::{ReceivedCall, http_get, remote_gateway};
+use super::resources;
 use super::routes_page::RoutesPage;
 use super::{bundles, egress, gateway_target, plain_target, port, trust_domain, unused_address, workload};
 
@@ -89,14 +89,11 @@ impl Sidecar {
         let mut mesh = Mesh::start().await;
         let pod = unused_address();
         let meta = NodeMeta { pod_ips: Some(pod.to_string()), ..workload() };
-        let labels = BTreeMap::from([("app".to_owned(), "client".to_owned())]);
-        mesh.add_labels(pod, labels.clone());
-        let service_account = meta.service_account.clone().unwrap();
-        let known = SidecarPod { service_account, labels: labels.into(), ..SidecarPod::default() };
-        mesh.config.sidecars.insert("client".to_owned(), known.into());
-        mesh.sender.send_replace(Some(Arc::new(mesh.config.clone())));
+        mesh.cluster.push(resources::pod("client", "client", pod, json!({"app": "client"})));
+        mesh.translate(&[]);
         let envoy =
-            Envoy::start(&mesh.agent, "client", Protocol::Delta, meta, &["cds", "lds", "rds", "vhds"]).await;
+            Envoy::start(&mesh.agent, "demo/client", Protocol::Delta, meta, &["cds", "lds", "rds", "vhds"])
+                .await;
         envoy.wait_ready(2).await;
         let client = reqwest::Client::builder()
             .redirect(reqwest::redirect::Policy::none())
@@ -105,11 +102,6 @@ impl Sidecar {
             .build()
             .unwrap();
         Self { mesh, pod, envoy, client, _port: port }
-    }
-
-    /// What the agent knows about the pod.
-    pub fn known_pod(&mut self) -> &mut SidecarPod {
-        Arc::make_mut(self.config.sidecars.get_mut("client").unwrap())
     }
 
     /// Adds a service of the clusterset with one pod here, and the gateway of `west`. Returns the calls that the gateway gets.
@@ -125,25 +117,22 @@ impl Sidecar {
         let local = plain_target(self.start_pod(pod).await);
         let targets = vec![local, gateway_target(address, "west", &id)];
         let listener = egress(&unused_address().to_string(), AppProtocol::Http, [targets]);
+        self.addresses.entry(name.to_owned()).or_insert(listener.vip[0]);
         self.gateways.egress.insert(id, listener);
         calls
     }
 
     /// Where clients reach a service.
     pub fn address(&self, service: &str) -> SocketAddr {
-        let id = port(&format!("demo/{service}"), PORT);
-        let port =
-            self.config.ports.get(&id).or_else(|| self.gateways.egress.get(&id)).expect("an added service");
-        (port.vip[0], PORT).into()
+        (self.addresses[service], PORT).into()
     }
 
     /// Applies documents in the namespace `demo`, and removes earlier ones.
     pub async fn apply(&mut self, documents: &[Value]) {
-        self.config.routing = routing(documents);
-        self.mesh.publish(&self.envoy).await;
+        self.mesh.publish(&self.envoy, documents).await;
         // Envoy's worker has received the rules before this request, and uses them afterwards.
-        if let Some(id) = self.config.ports.keys().chain(self.gateways.egress.keys()).next() {
-            self.get(id.service.name.as_str(), "/").await;
+        if let Some(service) = self.addresses.keys().next() {
+            self.get(service, "/").await;
         }
     }
 

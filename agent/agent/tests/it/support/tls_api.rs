@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use agent_agent::control::{LocalApi, ReviewToken, TlsListener, TokenOwner, TokenReviewError};
-use agent_xds::MeshConfig;
+use agent_xds::MeshSender;
 use federation_kit::grpc::connect_tls;
 use federation_trust::authorize::AllowOnly;
 use federation_trust::tls::{ClientTls, ServerAuth, client_config};
@@ -14,7 +14,6 @@ use federation_trust::{Identity, Lifetime, PrivateKey, SharedIdentity, csr, infr
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use prometheus_client::registry::Registry;
-use tokio::sync::watch;
 use tonic::transport::Channel;
 
 use super::mesh::request_limits;
@@ -46,7 +45,7 @@ pub struct TlsServer {
     pub reviewer: Arc<FakeReviewer>,
     pub registry: Registry,
     /// The cluster's own Services.
-    pub mesh: watch::Sender<Option<Arc<MeshConfig>>>,
+    pub mesh: MeshSender,
 }
 
 impl TlsServer {
@@ -78,7 +77,8 @@ pub async fn start(ca: &Ca, listen: SocketAddr) -> TlsServer {
         ("workload".to_owned(), Ok("demo/echo")),
         ("unreviewed".to_owned(), Err("the API server is unreachable")),
     ]);
-    let (mesh, mesh_seen) = watch::channel(None);
+    let mesh = MeshSender::default();
+    let mesh_seen = mesh.subscribe();
     let limits = request_limits(&mesh_seen, &mut registry);
     let tls = TlsListener {
         listen,

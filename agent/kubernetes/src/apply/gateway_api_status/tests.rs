@@ -1,6 +1,7 @@
 //! The writer with a fake API server, whose watch a task of the test replaces.
 
 use agent_objects::{Document, HttpRoute, Kind, ObjectKey};
+use agent_plan::translate::translate;
 use federation_kit::drain::{self, DrainTrigger};
 use federation_kit::testing::eventually;
 
@@ -28,9 +29,7 @@ impl Harness {
         });
         let (mesh, routes) = watch::channel(Some(Arc::new(observe(&fake, &path))));
         let (trigger, watcher) = drain::channel();
-        let ingresses = watch::channel(Arc::default()).1;
-        let feeds = StatusFeeds { mesh: routes, observed: fake.observed(), ingresses };
-        tokio::spawn(run(fake.client(), feeds, watcher));
+        tokio::spawn(run(fake.client(), routes, watcher));
         let (server, watched) = (fake.clone(), path.clone());
         tokio::spawn(async move {
             let mut changes = server.observed();
@@ -58,12 +57,13 @@ impl Harness {
     }
 }
 
-fn observe(fake: &FakeApiServer, path: &str) -> MeshObjects {
+fn observe(fake: &FakeApiServer, path: &str) -> Translation {
     let json = fake.get(path).unwrap().to_string();
     let key = ObjectKey::from("demo/a".to_owned());
     let route = RouteObject::read(&HttpRoute::RESOURCE, &Document::from_json(key.clone(), &json), None);
     let routes = route.map(|route| ((&HttpRoute::RESOURCE, key), Arc::new(route)));
-    MeshObjects { routes: routes.into_iter().collect(), ..MeshObjects::default() }
+    let mesh = MeshObjects { routes: routes.into_iter().collect(), ..MeshObjects::default() };
+    translate(&Default::default(), mesh, federation_model::testing::gateway_config("east"))
 }
 
 #[tokio::test(start_paused = true)]
@@ -98,7 +98,7 @@ async fn writer_gives_way_to_controller_that_removes_its_entries() {
     tokio::spawn(async move {
         let mut changes = fake.observed();
         while changes.changed().await.is_ok() {
-            if !observe(&fake, &path).routes.values().all(|route| route.status.is_empty()) {
+            if !observe(&fake, &path).mesh.routes.values().all(|route| route.status.is_empty()) {
                 fake.edit(|store| store.change(&path, |route| route["status"]["parents"] = json!([])));
             }
         }

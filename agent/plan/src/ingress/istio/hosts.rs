@@ -63,7 +63,7 @@ fn document(binding: &Binding<'_>) -> ServiceRoutes {
 fn merge(documents: &[ServiceRoutes], port: NonZeroU16) -> PortRoutes {
     let mut rules = PortRoutes::merge(documents, port);
     let no_labels = BTreeMap::new();
-    let applies = rules.of(Client { namespace: None, labels: &no_labels });
+    let applies = rules.applicable(Client { namespace: None, labels: &no_labels });
     rules.0.retain(applies);
     rules
 }

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::local::Backend;
-use crate::mesh::access_policies;
+use crate::mesh::security_policies;
 
 const WEB: &str = "spiffe://west.lab/ns/shop/sa/web";
 const OTHER: &str = "spiffe://west.lab/ns/shop/sa/other";
@@ -44,7 +44,7 @@ fn access(specs: &[Value], protocol: Protocol) -> ([bool; 3], Option<String>) {
     };
     let id: ServiceId = "demo/web".parse().unwrap();
     let mut view = LocalView { exports: [(id.clone(), Arc::new(own))].into(), ..LocalView::default() };
-    add_gateway_access(&mut view, &objects, &access_policies(&objects, &"isthmus-system".parse().unwrap()));
+    add_gateway_access(&mut view, &objects, &security_policies(&objects, &"isthmus-system".parse().unwrap()));
     let own: TrustDomain = "east.lab".parse().unwrap();
     let rules = view.exports[&id].clients.values().next().cloned().unwrap_or_default();
     let allowed = [WEB, OTHER, GATEWAY].map(|client| {

@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use agent_objects::{FieldPath, Kind, LocalObjects, ObjectKey};
 use agent_policy::{
-    Attribute, AuthorizationPolicy, AuthorizationRule, ClientIdentity, Condition, Glob, PolicyAction,
+    Attribute, AuthorizationPolicy, AuthorizationRule, ClientIdentity, Condition, Domain, Glob, PolicyAction,
     PolicyTarget, RequestAuthentication, RootNamespaces, Selection,
 };
 use federation_model::data_plane::AppProtocol;
 use k8s_openapi::api::core::v1::Service;
 
-use super::Checker;
+use super::inventory::KnownPod;
 use super::root_namespace::selects_istio_gateway;
-use super::services::KnownPod;
+use super::{Checker, list};
 use crate::mesh::PeerPolicies;
 use crate::source_state::{Reason, Severity};
 
@@ -58,6 +58,21 @@ impl AccessDocuments<'_> {
 
 impl Checker<'_> {
     pub(super) fn access_policy(&mut self, policy: &AuthorizationPolicy, documents: &AccessDocuments<'_>) {
+        if let (PolicyAction::Custom(name), Some(known)) = (&policy.action, &self.inventory.providers)
+            && !known.contains(name)
+            && !policy.is_dry_run
+        {
+            let message = format!(
+                "matching requests are denied, because sidecars.authorizers has no provider {name:?}; it has {}",
+                list(known)
+            );
+            self.add(
+                Severity::Error,
+                Reason::UnknownProvider,
+                FieldPath::of(&["spec", "provider", "name"]),
+                message,
+            );
+        }
         let Selection::Pods(selector) = &policy.selection else { return };
         self.selection(selector, documents);
         for (index, rule) in policy.rules.iter().enumerate() {
@@ -71,7 +86,7 @@ impl Checker<'_> {
 
     /// Labels that no pod has.
     fn selection(&mut self, selector: &BTreeMap<String, String>, documents: &AccessDocuments<'_>) {
-        let Some(pods) = self.services.pods() else { return };
+        let Some(pods) = self.inventory.pods.as_ref() else { return };
         let is_root = documents.root.contains(&self.key.namespace);
         let selects = |pod: &KnownPod| {
             (is_root || *self.key.namespace == *pod.namespace.as_str())
@@ -95,7 +110,7 @@ impl Checker<'_> {
         let identities: Vec<_> = identities.flatten().collect();
         for identity in identities {
             let account = |namespace: &str, name: &str| {
-                let pods = self.services.pods()?;
+                let pods = self.inventory.pods.as_ref()?;
                 let is_used =
                     pods.iter().any(|pod| pod.namespace.as_str() == namespace && pod.account == name);
                 (!is_used)
@@ -107,7 +122,7 @@ impl Checker<'_> {
                     let text = text.strip_prefix("spiffe://").unwrap_or(text);
                     let (domain, path) = text.split_once('/').unwrap_or((text, ""));
                     let workload = path.strip_prefix("ns/").and_then(|path| path.split_once("/sa/"));
-                    match (domain, workload, self.services.trust_domains()) {
+                    match (domain, workload, self.inventory.trust_domains.as_ref()) {
                         ("cluster.local", Some((namespace, name)), _)
                             if matches!(identity, ClientIdentity::Principal(Glob::Exact(_))) =>
                         {
@@ -163,11 +178,22 @@ impl Checker<'_> {
             return;
         }
         let is_root = documents.root.contains(&self.key.namespace);
-        let is_tcp = self.services.in_namespace(&self.key.namespace, is_root).find_map(|(id, service)| {
-            let is_selected = service.endpoints.iter().any(|labels| {
+        let mut services = self
+            .inventory
+            .endpoints
+            .iter()
+            .filter(|(id, _)| is_root || *id.namespace.as_str() == *self.key.namespace);
+        let is_tcp = services.find_map(|(id, endpoints)| {
+            let is_selected = endpoints.iter().any(|labels| {
                 !labels.is_empty() && selector.iter().all(|(key, value)| labels.get(key) == Some(value))
             });
-            let port = service.ports.iter().find(|(_, app)| **app == AppProtocol::Tcp)?;
+            let port = self
+                .inventory
+                .catalog
+                .get(Domain::Cluster, id)?
+                .tcp
+                .iter()
+                .find(|(_, app)| **app == AppProtocol::Tcp)?;
             is_selected.then(|| format!("port {} of Service {id} is TCP", port.0))
         });
         if let Some(port) = is_tcp {
@@ -232,11 +258,11 @@ impl Checker<'_> {
     pub(super) fn open_service(&mut self, service: &Service, documents: &AccessDocuments<'_>) {
         let Some(labels) = service.spec.as_ref().and_then(|spec| spec.selector.as_ref()) else { return };
         let enforced = || {
-            documents.objects.access_policies.iter().filter(|(_, policy)| {
-                policy.action != PolicyAction::Audit
-                    && !policy.is_dry_run
-                    && matches!(policy.selection, Selection::Pods(_))
-            })
+            documents
+                .objects
+                .access_policies
+                .iter()
+                .filter(|(_, policy)| policy.can_deny() && matches!(policy.selection, Selection::Pods(_)))
         };
         let has_others = enforced().any(|(key, _)| key.namespace == self.key.namespace);
         let could_apply = |(key, policy): (&ObjectKey, &std::sync::Arc<AuthorizationPolicy>)| {

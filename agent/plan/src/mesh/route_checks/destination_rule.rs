@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use agent_objects::FieldPath;
-use agent_policy::DestinationRule;
-use agent_policy::RootNamespaces;
+use agent_policy::{DestinationRule, Domain, RootNamespaces};
 
 use super::Checker;
 use crate::mesh::routing::is_for_all;
@@ -36,7 +35,12 @@ impl Checker<'_> {
         if found.is_empty() {
             return self.add_unknown_service(Severity::Warning, host, &rule.service);
         }
-        let endpoints: Vec<_> = found.iter().flat_map(|service| &service.endpoints).collect();
+        let local = self
+            .inventory
+            .endpoints
+            .get(&rule.service.id)
+            .filter(|_| rule.service.domain != Some(Domain::Clusterset));
+        let endpoints: Vec<_> = local.into_iter().flatten().collect();
         for (name, subset) in &rule.subsets {
             let selects = |endpoint: &BTreeMap<String, String>| {
                 subset.labels.iter().all(|(key, value)| endpoint.get(key) == Some(value))

@@ -2,13 +2,16 @@
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU16;
+use std::sync::Arc;
 
+use agent_ir::{CatalogEntry, Origin, Unresolved};
 use agent_objects::{FieldPath, Kind, Table, VirtualService};
-use agent_policy::{Action, Destination, Domain, Forward, HttpRoutes, Order, Parent};
+use agent_policy::{
+    Action, Destination, DestinationRule, Domain, Forward, HttpRoutes, HttpRule, Order, Parent,
+};
 use federation_model::data_plane::AppProtocol;
 
 use super::hidden_rules::hidden_rules;
-use super::services::KnownService;
 use super::{Checker, list, name_of};
 use crate::mesh::delegates::delegates;
 use crate::source_state::{Reason, Severity};
@@ -57,11 +60,17 @@ impl Checker<'_> {
         fields: &Fields,
         routes: &HttpRoutes,
         position: impl Fn(usize) -> usize,
+        is_at_ingress: bool,
     ) {
         let field = |rule| FieldPath::of(&["spec", fields.rules]).index(position(rule));
         for (index, rule) in routes.rules.iter().enumerate() {
             if let Action::Forward(forward) = &rule.action {
-                self.forward(fields, &field(index), forward);
+                let origins = if is_at_ingress {
+                    [Origin::Ingress].into()
+                } else {
+                    self.origins(&routes.parents, rule)
+                };
+                self.forward(fields, &field(index), forward, &origins);
                 // Gateways of other controllers may support more.
                 let severity = if routes.parents.is_empty() { Severity::Warning } else { Severity::Error };
                 self.unsupported_backends(severity, field(index).key(fields.destinations), forward);
@@ -83,17 +92,34 @@ impl Checker<'_> {
         self.ports_of_matches(routes, field);
     }
 
-    fn forward(&mut self, fields: &Fields, rule: &FieldPath, forward: &Forward) {
+    /// The known ports whose requests a rule can match.
+    fn origins(&self, parents: &[Parent], HttpRule { matches, .. }: &HttpRule) -> BTreeSet<Origin> {
+        let mut origins = BTreeSet::new();
+        for parent in parents {
+            for (domain, entry) in self.entries(&parent.service) {
+                let ports = entry.tcp.iter().filter(|(port, app)| {
+                    **app != AppProtocol::Tcp
+                        && parent.port.is_none_or(|named| named == **port)
+                        && (matches.is_empty()
+                            || matches.iter().any(|one| one.port.is_none_or(|named| named == port.get())))
+                });
+                origins.extend(ports.map(|(port, _)| Origin::Service(domain, *port)));
+            }
+        }
+        origins
+    }
+
+    fn forward(&mut self, fields: &Fields, rule: &FieldPath, forward: &Forward, origins: &BTreeSet<Origin>) {
         let destinations = rule.clone().key(fields.destinations);
         for (index, weighted) in forward.to.iter().enumerate() {
             let severity = if weighted.weight == 0 { Severity::Warning } else { Severity::Error };
             let field = destinations.clone().index(index);
             if let Some(to) = &weighted.to {
-                self.destination(severity, to, &field, &fields.destination);
+                self.destination(severity, to, origins, &field, &fields.destination);
             }
         }
         for mirror in &forward.mirrors {
-            self.destination(Severity::Warning, &mirror.to, rule, &MIRROR);
+            self.destination(Severity::Warning, &mirror.to, origins, rule, &MIRROR);
         }
         let sum: u32 = forward.to.iter().map(|weighted| weighted.weight).sum();
         if *self.kind == VirtualService::RESOURCE && forward.to.len() > 1 && sum != 100 {
@@ -106,7 +132,7 @@ impl Checker<'_> {
 
     pub(super) fn delegations(&mut self, service: &VirtualService, all: &Table<VirtualService>) {
         // In files, the delegate can be in the cluster already.
-        let severity = if self.services.are_all() { Severity::Error } else { Severity::Warning };
+        let severity = if self.inventory.is_complete() { Severity::Error } else { Severity::Warning };
         for (delegation, delegate) in service.delegations.iter().zip(delegates(self.key, service, all)) {
             if let Err(message) = delegate {
                 let field = FieldPath::of(&["spec", "http"]).index(delegation.position).key("delegate");
@@ -129,30 +155,53 @@ impl Checker<'_> {
         &mut self,
         severity: Severity,
         to: &Destination,
+        origins: &BTreeSet<Origin>,
         field: &FieldPath,
         fields: &DestinationFields,
     ) {
         let field = |below: &[&str]| field.clone().join(FieldPath::of(below));
         let service = &to.service;
-        match self.find(&to.service) {
-            Some(found) if found.is_empty() => {
-                return self.add_unknown_service(severity, field(fields.service), &to.service);
+        // Routes of an external service search all domains, which also suits an unknown origin.
+        let unknown = origins.is_empty().then_some(Origin::Service(Domain::External, NonZeroU16::MAX));
+        let results: BTreeSet<_> = origins
+            .iter()
+            .chain(&unknown)
+            .map(|origin| self.inventory.catalog.resolve(to, *origin))
+            .collect();
+        let Some(Err(reason)) = results.last() else { return };
+        // Only the requests to some ports or names fail.
+        let severity = if results.first().is_some_and(Result::is_ok) { Severity::Warning } else { severity };
+        let name = name_of(service);
+        match (reason, self.find(service)) {
+            (Unresolved::Service, Some(found)) if found.is_empty() => {
+                return self.add_unknown_service(severity, field(fields.service), service);
             }
-            Some(found) => {
-                if let Some(port) = to.port.filter(|port| !has_port(&found, *port)) {
-                    let message =
-                        format!("{} has no TCP port {port}; it has {}", name_of(service), ports(&found));
+            (Unresolved::Service, Some(_)) => {
+                let message = format!(
+                    "{name} exists only as a local or only as an imported service, so requests to the other name fail: use the full name"
+                );
+                return self.add(severity, Reason::UnknownService, field(fields.service), message);
+            }
+            (Unresolved::Port(known), _) if !known.is_empty() || self.inventory.is_complete() => {
+                let message = match to.port {
+                    Some(port) => Some(format!("{name} has no TCP port {port}; it has {}", list(known))),
+                    None => unknown
+                        .is_none()
+                        .then(|| format!("is required, because {name} has the TCP ports {}", list(known))),
+                };
+                if let Some(message) = message {
                     self.add(severity, Reason::UnknownPort, field(fields.port), message);
                 }
             }
-            None => {}
+            _ => {}
         }
         let Some(subset) = &to.subset else { return };
-        let rules = self.rules_of(&to.service);
-        if rules.iter().any(|(_, rule)| rule.subsets.contains_key(subset)) {
+        let rules = self.rules_of(service);
+        let defines = |(_, rule): &(_, &Arc<DestinationRule>)| rule.subsets.contains_key(subset);
+        if *reason != Unresolved::Subset && rules.iter().any(defines) {
             return;
         }
-        let (severity, message) = match rules.first() {
+        let (severity, message) = match rules.iter().find(|rule| !defines(rule)) {
             Some((key, rule)) => {
                 let subsets = list(rule.subsets.keys());
                 (
@@ -164,7 +213,7 @@ impl Checker<'_> {
             None => {
                 let message =
                     format!("no known DestinationRule for {service} defines the subset {subset:?}; add one");
-                (if self.services.are_all() { severity } else { Severity::Warning }, message)
+                (if self.inventory.is_complete() { severity } else { Severity::Warning }, message)
             }
         };
         self.add(severity, Reason::UnknownSubset, field(fields.subset), message);
@@ -180,7 +229,7 @@ impl Checker<'_> {
             let message = format!("{} has no TCP port {port}; it has {}", name_of(service), ports(&found));
             return self.add(Severity::Warning, Reason::UnknownPort, field.clone(), message);
         }
-        let all = found.iter().flat_map(|service| &service.ports);
+        let all = found.iter().flat_map(|service| &service.tcp);
         let mut concerned = all.filter(|(number, _)| port.is_none_or(|port| port == **number)).peekable();
         if concerned.peek().is_some() && concerned.all(|(_, app)| *app == AppProtocol::Tcp) {
             let message = format!(
@@ -212,10 +261,10 @@ impl Checker<'_> {
     }
 }
 
-fn has_port(services: &[&KnownService], port: NonZeroU16) -> bool {
-    services.iter().any(|service| service.ports.is_empty() || service.ports.contains_key(&port))
+fn has_port(services: &[&CatalogEntry], port: NonZeroU16) -> bool {
+    services.iter().any(|service| service.tcp.is_empty() || service.tcp.contains_key(&port))
 }
 
-fn ports(services: &[&KnownService]) -> String {
-    list(services.iter().flat_map(|service| service.ports.keys()).collect::<BTreeSet<_>>())
+fn ports(services: &[&CatalogEntry]) -> String {
+    list(services.iter().flat_map(|service| service.tcp.keys()).collect::<BTreeSet<_>>())
 }

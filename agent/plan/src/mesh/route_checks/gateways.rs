@@ -36,7 +36,7 @@ impl Checker<'_> {
             }
             if let Some(service) = service.at(name) {
                 let position = |rule: usize| service.positions.get(rule).copied().unwrap_or(rule);
-                self.document(&VIRTUAL_SERVICE, &service.routes, position);
+                self.document(&VIRTUAL_SERVICE, &service.routes, position, true);
                 self.delegations(&service, &objects.virtual_services);
             }
         }

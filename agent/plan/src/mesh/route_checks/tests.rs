@@ -4,13 +4,14 @@
 use std::net::IpAddr;
 
 use agent_objects::{Document, HttpRoute, Kind, VirtualService};
-use federation_model::FederationView;
-use federation_model::data_plane::AppProtocol;
+use federation_model::data_plane::{AppProtocol, EgressListener, GatewayConfig};
 use federation_model::sidecars::PortSet;
+use federation_model::testing::gateway_config;
 use serde_json::{Value, json};
 
 use super::*;
 use crate::mesh::{MeshObjects, MeshPod, MeshPort, MeshService};
+use crate::translate::translate;
 
 fn decode<K: Kind>(spec: &Value) -> (ObjectKey, Arc<K>) {
     let object = json!({ "metadata": { "name": "web", "namespace": "shop" }, "spec": spec });
@@ -62,12 +63,13 @@ fn documents_are_checked_after_a_change_of_what_they_depend_on() {
         .into(),
         ..LocalObjects::default()
     };
-    let mut view = FederationView::default();
+    let mut view = gateway_config("east");
     let mut checks = RouteChecks::new("isthmus-system".parse().unwrap());
     let mut update = |mesh: &MeshObjects,
-                      view: &FederationView|
+                      view: &GatewayConfig|
      -> Option<Vec<(Severity, &'static str, String)>> {
-        let findings = checks.update(&objects, KnownServices::in_cluster(mesh, Some(view)))?;
+        let findings =
+            checks.update(&objects, Inventory::new(&translate(&objects, mesh.clone(), view.clone())))?;
         let describe =
             |finding: RouteFinding| (finding.severity, finding.reason.as_str(), finding.field.to_string());
         Some(findings.into_iter().map(describe).collect())
@@ -78,11 +80,9 @@ fn documents_are_checked_after_a_change_of_what_they_depend_on() {
     let web = mesh("web");
     assert_eq!(update(&web, &view), Some(vec![unknown(1), empty_subset.clone()]), "not exported");
     assert_eq!(update(&web, &view), None, "unchanged");
-    view.upsert(federation_model::Item::Export(Arc::new(federation_model::testing::export(
-        "west", "shop/web",
-    ))));
+    view.egress.insert("shop/web:80".parse().unwrap(), EgressListener::new(AppProtocol::Http, Vec::new()));
     assert_eq!(update(&web, &view), Some(vec![empty_subset]));
-    let without_web = update(&mesh("other"), &FederationView::default()).unwrap();
+    let without_web = update(&mesh("other"), &gateway_config("east")).unwrap();
     assert!(without_web.contains(&unknown(0)), "{without_web:?}");
 }
 
@@ -94,7 +94,10 @@ fn routes_that_are_only_for_gateways_are_not_checked() {
         let route = decode::<HttpRoute>(&json!({ "parentRefs": [parent], "rules": [rule] }));
         let objects = LocalObjects { http_routes: [route].into(), ..LocalObjects::default() };
         let mut checks = RouteChecks::new("isthmus-system".parse().unwrap());
-        let findings = checks.update(&objects, KnownServices::in_cluster(&mesh("web"), None));
+        let findings = checks.update(
+            &objects,
+            Inventory::without_federation(&objects, Some(&mesh("web")), &RootNamespaces::default()),
+        );
         assert_eq!(findings.unwrap().len(), expected);
     }
 }
@@ -106,8 +109,8 @@ fn policies_are_compared_with_pods_and_trust_domains() {
     service.ports[0].app = AppProtocol::Tcp;
     let from = |source: Value| json!([{ "source": source }]);
     let version = |version: &str| json!({ "matchLabels": { "version": version } });
-    let mut view = FederationView::default();
-    view.upsert(federation_model::Item::Cluster(federation_model::testing::cluster("west")));
+    let mut view = gateway_config("east");
+    view.cluster_domains.insert("west.lab".parse().unwrap(), "west".parse().unwrap());
     for (spec, expected) in [
         (json!({ "selector": version("v1"), "rules": [{}] }), &[][..]),
         (json!({ "selector": version("v9"), "rules": [{}] }), &["selects_nothing"]),
@@ -126,7 +129,9 @@ fn policies_are_compared_with_pods_and_trust_domains() {
     ] {
         let objects = LocalObjects { access_policies: [decode(&spec)].into(), ..LocalObjects::default() };
         let mut checks = RouteChecks::new("isthmus-system".parse().unwrap());
-        let findings = checks.update(&objects, KnownServices::in_cluster(&mesh, Some(&view))).unwrap();
+        let findings = checks
+            .update(&objects, Inventory::new(&translate(&objects, mesh.clone(), view.clone())))
+            .unwrap();
         let codes: Vec<_> = findings.iter().map(|finding| finding.reason.as_str()).collect();
         assert_eq!(codes, expected, "{spec}");
     }

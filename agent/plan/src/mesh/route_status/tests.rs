@@ -1,11 +1,12 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use agent_objects::{Document, HttpRoute, Resource};
+use federation_model::data_plane::{AppProtocol, EgressListener, GatewayConfig};
 use serde_json::json;
 
 use super::*;
-use crate::mcs::parse;
-use crate::mesh::{MeshPort, MeshService};
+use crate::mesh::{MeshObjects, MeshPort, MeshService};
+use crate::translate::translate;
 
 const HTTP: &Resource = &HttpRoute::RESOURCE;
 const GRPC: &Resource = &GrpcRoute::RESOURCE;
@@ -32,7 +33,7 @@ fn mesh() -> MeshObjects {
         unready: [].into(),
         port: port.try_into().unwrap(),
         name: None,
-        app: federation_model::data_plane::AppProtocol::Http,
+        app: AppProtocol::Http,
         endpoints: BTreeSet::new(),
     };
     let service = |ports: &[u16]| {
@@ -56,16 +57,10 @@ fn mesh() -> MeshObjects {
 }
 
 /// The ServiceImport `web` with port 80.
-fn observed() -> ObservedObjects {
-    let import = json!({
-        "metadata": { "namespace": "shop", "name": "web", "uid": "u", "resourceVersion": "1" },
-        "spec": {
-            "type": "ClusterSetIP", "ips": ["10.0.0.1"], "sessionAffinity": "None",
-            "ports": [{ "port": 80, "protocol": "TCP" }],
-        },
-    });
-    let imports = parse::import(&serde_json::from_value(import).unwrap()).into_iter().collect();
-    ObservedObjects { imports, ..ObservedObjects::default() }
+fn federation() -> GatewayConfig {
+    let egress =
+        [("shop/web:80".parse().unwrap(), EgressListener::new(AppProtocol::Http, Vec::new()))].into();
+    GatewayConfig { egress, ..federation_model::testing::gateway_config("east") }
 }
 
 fn parent(name: &str, port: Value) -> Value {
@@ -77,9 +72,8 @@ fn parent(name: &str, port: Value) -> Value {
 }
 
 fn entries(route: &RouteObject, existing: &[Value], now: &str) -> Vec<Value> {
-    let (mesh, observed) = (mesh(), observed());
-    let ingresses = Ingresses::default();
-    let statuses = RouteStatuses::new(&mesh, &observed, &ingresses);
+    let translation = translate(&Default::default(), mesh(), federation());
+    let statuses = RouteStatuses::new(&translation);
     statuses.entries(&(HTTP, key("shop/a")), route, existing, &time(now))
 }
 

@@ -54,7 +54,7 @@ fn decide(in_east: &[Value], in_west: &[Value]) -> [bool; 2] {
     view.upsert(Item::Export(Arc::clone(&local.exports[&id].export)));
     let policies = SecurityPolicies {
         shared: shared_policies(&view, &"west".parse().unwrap(), &west),
-        ..crate::mesh::access_policies(&west, &"isthmus-system".parse().unwrap())
+        ..crate::mesh::security_policies(&west, &"isthmus-system".parse().unwrap())
     };
     let labels = BTreeMap::from([("app".to_owned(), "web".to_owned())]);
     ["spiffe://east.lab/ns/shop/sa/web", "spiffe://west.lab/ns/shop/sa/web"].map(|client| {
@@ -66,7 +66,8 @@ fn decide(in_east: &[Value], in_west: &[Value]) -> [bool; 2] {
             sent: Sent::Any,
         };
         let (shop, west) = ("shop".parse().unwrap(), "west.lab".parse().unwrap());
-        policies.decide(&shop, PolicyTarget::Pod(Some(&labels)), &west, call).verdict == Verdict::Allowed
+        policies.effective(&shop, PolicyTarget::Pod(Some(&labels))).decide(&west, call).verdict
+            == Verdict::Allowed
     })
 }
 

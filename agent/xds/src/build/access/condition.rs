@@ -12,8 +12,8 @@ use rbac::permission::Rule;
 use rbac::principal::Identifier;
 
 use super::identity::{behind_gateway, gateway, identity};
+use super::jwt;
 use super::logic::{all_clients, all_requests, not, one_client, one_request, permission, policy, principal};
-use super::tokens;
 use crate::build::http_rules::text;
 use crate::build::messages::{exact, glob, regex};
 
@@ -24,9 +24,9 @@ pub(super) enum Protocol {
     Tcp,
 }
 
-/// Translates the rules of one filter.
+/// Encodes the rules of one filter.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Translator<'a> {
+pub(super) struct RuleEncoder<'a> {
     /// The trust domain of the cluster.
     pub(super) own: &'a TrustDomain,
     /// Whether the rules let clients in.
@@ -42,41 +42,21 @@ enum Part {
     Request(rbac::Permission),
 }
 
-impl Translator<'_> {
-    /// `None` if the rule matches nothing.
-    pub(super) fn rule(self, rule: &AuthorizationRule) -> Option<rbac::Policy> {
-        let (clients, requests) = split(self.all_of(&rule.when)?);
-        let from = self.entries(&rule.from)?.into_iter().map(|parts| all_clients(split(parts).0));
-        let to = self.entries(&rule.to)?.into_iter().map(|parts| all_requests(split(parts).1));
-        let from = Some(from.collect::<Vec<_>>()).filter(|from| !from.is_empty()).map(one_client);
-        let to = Some(to.collect::<Vec<_>>()).filter(|to| !to.is_empty()).map(one_request);
-        Some(rbac::Policy {
-            permissions: vec![all_requests(requests.into_iter().chain(to).collect())],
-            principals: vec![all_clients(clients.into_iter().chain(from).collect())],
-        })
-    }
-
-    /// The entries that can match; `None` if there are only others.
-    fn entries(self, entries: &[Vec<Condition>]) -> Option<Vec<Vec<Part>>> {
-        let possible: Vec<_> = entries.iter().filter_map(|entry| self.all_of(entry)).collect();
-        (entries.is_empty() || !possible.is_empty()).then_some(possible)
-    }
-
-    /// Other connections than HTTP have no requests. Conditions about them are then false in policies that allow, and ignored in
-    /// those that refuse: none of them lets a client in that it should not.
-    fn all_of(self, conditions: &[Condition]) -> Option<Vec<Part>> {
-        let mut parts = Vec::new();
-        for condition in conditions {
-            match self.condition(condition) {
-                Some(part) => parts.push(part),
-                None if self.grants => return None,
-                None => {}
-            }
+impl RuleEncoder<'_> {
+    pub(super) fn rule(self, rule: &AuthorizationRule) -> rbac::Policy {
+        let encode =
+            |conditions: &[Condition]| split(conditions.iter().map(|one| self.condition(one)).collect());
+        let (mut clients, mut requests) = encode(&rule.when);
+        if !rule.from.is_empty() {
+            clients.push(one_client(rule.from.iter().map(|entry| all_clients(encode(entry).0)).collect()));
         }
-        Some(parts)
+        if !rule.to.is_empty() {
+            requests.push(one_request(rule.to.iter().map(|entry| all_requests(encode(entry).1)).collect()));
+        }
+        rbac::Policy { permissions: vec![all_requests(requests)], principals: vec![all_clients(clients)] }
     }
 
-    fn condition(self, Condition { attribute, is_negated }: &Condition) -> Option<Part> {
+    fn condition(self, Condition { attribute, is_negated }: &Condition) -> Part {
         let request = |rules: Vec<Rule>| {
             let any = one_request(rules.into_iter().map(permission).collect());
             Part::Request(if *is_negated { permission(Rule::NotRule(Box::new(any))) } else { any })
@@ -85,10 +65,10 @@ impl Translator<'_> {
         let token = |claims: Vec<Identifier>| client(one_client(claims.into_iter().map(principal).collect()));
         let header = |name: &str, matchers: Vec<HeaderMatchSpecifier>| {
             let rules = matchers.into_iter().map(|matcher| Rule::Header(header(name, matcher)));
-            (self.protocol == Protocol::Http).then(|| request(rules.collect()))
+            request(rules.collect())
         };
         let grants = self.grants != *is_negated;
-        Some(match attribute {
+        match attribute {
             Attribute::Identity(ids) => {
                 let named = one_client(ids.iter().map(|id| identity(id, self.own, grants)).collect());
                 // The local gateway connects for pods without an identity.
@@ -108,29 +88,24 @@ impl Translator<'_> {
                     let pattern = format!("(?i){}(:[0-9]+)?", glob_regex(host, "."));
                     HeaderMatchSpecifier::StringMatch(regex(pattern))
                 };
-                header(":authority", hosts.iter().map(host).collect())?
+                header(":authority", hosts.iter().map(host).collect())
             }
             Attribute::Method(methods) => {
                 // Some servers read `post` as `POST`.
                 let method = |name| {
                     HeaderMatchSpecifier::StringMatch(StringMatcher { ignore_case: !grants, ..glob(name) })
                 };
-                header(":method", methods.iter().map(method).collect())?
+                header(":method", methods.iter().map(method).collect())
             }
-            Attribute::Header(name, values) => header(name, values.iter().map(value).collect())?,
-            Attribute::Path(_) | Attribute::TokenSubject(_) | Attribute::Claim(..)
-                if self.protocol == Protocol::Tcp =>
-            {
-                return None;
-            }
-            Attribute::TokenSubject(subjects) => token(subjects.iter().flat_map(tokens::subject).collect()),
+            Attribute::Header(name, values) => header(name, values.iter().map(value).collect()),
+            Attribute::TokenSubject(subjects) => token(subjects.iter().flat_map(jwt::subject).collect()),
             Attribute::Claim(names, values) => {
-                token(values.iter().map(|value| tokens::claim(names, value)).collect())
+                token(values.iter().map(|value| jwt::claim(names, value)).collect())
             }
             Attribute::Path(paths) => {
                 request(paths.iter().map(|path| url_path(text(&path_condition(path, grants)))).collect())
             }
-        })
+        }
     }
 
     /// Clients with an address in the ranges. An east-west gateway hides the address, which can then be in any range.
@@ -160,11 +135,6 @@ pub(super) fn tunnel() -> rbac::Policy {
     policy(Rule::Header(method), all_clients(Vec::new()))
 }
 
-/// All requests and connections.
-pub(super) fn everything() -> rbac::Policy {
-    policy(Rule::Any(true), all_clients(Vec::new()))
-}
-
 fn header(name: &str, matcher: HeaderMatchSpecifier) -> HeaderMatcher {
     HeaderMatcher { name: name.to_owned(), header_match_specifier: Some(matcher), ..HeaderMatcher::default() }
 }
@@ -180,8 +150,8 @@ fn split(parts: Vec<Part>) -> (Vec<rbac::Principal>, Vec<rbac::Permission>) {
     (clients, requests)
 }
 
-fn range(IpRange { address, length }: &IpRange) -> CidrRange {
-    CidrRange { address_prefix: address.to_string(), prefix_len: Some((*length).into()) }
+fn range(IpRange(range): &IpRange) -> CidrRange {
+    CidrRange { address_prefix: range.addr().to_string(), prefix_len: Some(range.prefix_len().into()) }
 }
 
 fn url_path(path: StringMatcher) -> Rule {

@@ -12,11 +12,10 @@ use agent_envoy_api::envoy::config::route::v3::{
 };
 use agent_envoy_api::envoy::extensions::common::ratelimit::v3 as ratelimit;
 use agent_envoy_api::envoy::extensions::filters::http::local_ratelimit::v3::LocalRateLimit;
-use agent_envoy_api::envoy::extensions::filters::http::ratelimit::v3::RateLimit as CommonLimits;
+use agent_envoy_api::envoy::extensions::filters::http::ratelimit::v3::RateLimit as GlobalRateLimit;
 use agent_envoy_api::envoy::r#type::v3::{FractionalPercent, HttpStatus, StatusCode, TokenBucket};
-use agent_policy::{LimitScope, RequestLimit, any_reading, glob_regex};
+use agent_policy::{EffectivePolicies, LimitScope, RequestLimit, any_reading, glob_regex};
 
-use super::Applying;
 use crate::build::messages::{agent, duration, regex};
 
 /// Most clients that a pod counts separately. It forgets the one that was quiet longest.
@@ -26,19 +25,19 @@ const MAX_CLIENTS: u32 = 10_000;
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The limits with an id each.
-fn limits<'a>(applying: &Applying<'a>) -> impl Iterator<Item = (String, &'a RequestLimit)> {
-    applying.limits.iter().flat_map(|(namespace, name, policy)| {
+fn limits(policies: &EffectivePolicies) -> impl Iterator<Item = (String, &RequestLimit)> {
+    policies.rate_limits.iter().flat_map(|(name, policy)| {
         let limits = policy.limits.iter().enumerate();
-        limits.map(move |(index, limit)| (format!("{namespace}/{name}/{index}"), limit))
+        limits.map(move |(index, limit)| (format!("{name}/{index}"), limit))
     })
 }
 
 /// Asks the agent about requests with limits for several pods. `is_strict`: only those that are refused if it does not answer.
-pub(super) fn common_filter(applying: &Applying<'_>, is_strict: bool) -> Option<CommonLimits> {
+pub(super) fn global_filter(policies: &EffectivePolicies, is_strict: bool) -> Option<GlobalRateLimit> {
     let is_relevant = |limit: &RequestLimit| limit.scope != LimitScope::Pod && limit.is_strict == is_strict;
-    let limits = limits(applying).filter(|(_, limit)| is_relevant(limit));
-    let rate_limits: Vec<_> = limits.map(|(id, limit)| matching(&id, limit, applying.is_gateway)).collect();
-    (!rate_limits.is_empty()).then(|| CommonLimits {
+    let limits = limits(policies).filter(|(_, limit)| is_relevant(limit));
+    let rate_limits: Vec<_> = limits.map(|(id, limit)| matching(&id, limit, policies.is_ingress)).collect();
+    (!rate_limits.is_empty()).then(|| GlobalRateLimit {
         domain: "isthmus".to_owned(),
         timeout: Some(duration(TIMEOUT)),
         failure_mode_deny: is_strict,
@@ -53,8 +52,8 @@ pub(super) fn common_filter(applying: &Applying<'_>, is_strict: bool) -> Option<
 }
 
 /// Limits of the pod alone.
-pub(super) fn filter(applying: &Applying<'_>) -> LocalRateLimit {
-    let limits: Vec<_> = limits(applying).filter(|(_, limit)| limit.scope == LimitScope::Pod).collect();
+pub(super) fn filter(policies: &EffectivePolicies) -> LocalRateLimit {
+    let limits: Vec<_> = limits(policies).filter(|(_, limit)| limit.scope == LimitScope::Pod).collect();
     let all = RuntimeFractionalPercent {
         default_value: Some(FractionalPercent { numerator: 100, ..FractionalPercent::default() }),
     };
@@ -65,7 +64,7 @@ pub(super) fn filter(applying: &Applying<'_>) -> LocalRateLimit {
         filter_enforced: enabled,
         descriptors: limits.iter().map(|(id, limit)| bucket(id, limit)).collect(),
         rate_limited_as_resource_exhausted: true,
-        rate_limits: limits.iter().map(|(id, limit)| matching(id, limit, applying.is_gateway)).collect(),
+        rate_limits: limits.iter().map(|(id, limit)| matching(id, limit, policies.is_ingress)).collect(),
         max_dynamic_descriptors: Some(MAX_CLIENTS),
         ..LocalRateLimit::default()
     }
@@ -90,7 +89,7 @@ fn bucket(id: &str, limit: &RequestLimit) -> ratelimit::LocalRateLimitDescriptor
 }
 
 /// The entries of a request that the limit applies to.
-fn matching(id: &str, limit: &RequestLimit, is_gateway: bool) -> RateLimit {
+fn matching(id: &str, limit: &RequestLimit, is_ingress: bool) -> RateLimit {
     let header = |name: &str, pattern: String| HeaderMatcher {
         name: name.to_owned(),
         header_match_specifier: Some(HeaderMatchSpecifier::StringMatch(regex(pattern))),
@@ -109,7 +108,7 @@ fn matching(id: &str, limit: &RequestLimit, is_gateway: bool) -> RateLimit {
         ],
     };
     let client =
-        if is_gateway { "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%" } else { "%DOWNSTREAM_PEER_URI_SAN%" };
+        if is_ingress { "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%" } else { "%DOWNSTREAM_PEER_URI_SAN%" };
     let client = limit.is_per_client.then(|| {
         ActionSpecifier::GenericKey(GenericKey {
             descriptor_key: "client".to_owned(),

@@ -22,7 +22,7 @@ use agent_envoy_api::envoy::r#type::matcher::v3::{ValueMatcher, value_matcher};
 use agent_envoy_api::envoy::r#type::v3::Scope;
 use prost_types::{Struct, Value, value::Kind};
 
-use super::tokens::metadata;
+use super::jwt::metadata;
 use crate::build::messages::{agent, any, duration};
 use crate::open_connections::report;
 

@@ -8,7 +8,7 @@ use rds::route_action::{ClusterSpecifier, HostRewriteSpecifier};
 use rds::weighted_cluster::ClusterWeight;
 
 use super::path::{Rewrite, rewrite};
-use super::{Called, changes, filters, respond};
+use super::{RouteContext, changes, filters, respond};
 use crate::build::messages::duration;
 use crate::build::route;
 
@@ -16,10 +16,10 @@ use crate::build::route;
 pub(super) fn forward(
     forward: &Forward,
     matching: &HttpMatch,
-    called: &Called<'_>,
+    context: &RouteContext<'_>,
     converted: rds::Route,
 ) -> Vec<rds::Route> {
-    let (to, missing) = destination(&forward.to, called);
+    let (to, missing) = destination(&forward.to, context);
     let missing = missing.map(|share| {
         let mut route = respond(forward.missing_status.unwrap_or(503), "", converted.clone());
         if let Some(matching) = route.r#match.as_mut().filter(|_| share != Share::ALL) {
@@ -31,8 +31,8 @@ pub(super) fn forward(
     let Some(to) = to else { return missing.into_iter().collect() };
     let mut action = rds::RouteAction {
         host_rewrite_specifier: forward.host.clone().map(HostRewriteSpecifier::HostRewriteLiteral),
-        request_mirror_policies: mirrors(forward, called),
-        ..route::forward(to, called.hash)
+        request_mirror_policies: mirrors(forward, context),
+        ..route::forward(to, context.hash)
     };
     match forward.path.as_ref().map(|path| rewrite(path, matching)) {
         None => {}
@@ -60,14 +60,17 @@ pub(super) fn forward(
 }
 
 /// Where requests go, and the share of those whose destination does not exist. Envoy would ask the agent for a missing cluster.
-fn destination(to: &[WeightedDestination], called: &Called<'_>) -> (Option<ClusterSpecifier>, Option<Share>) {
-    if let (true, Some(cluster)) = (to.is_empty(), called.cluster) {
+fn destination(
+    to: &[WeightedDestination],
+    context: &RouteContext<'_>,
+) -> (Option<ClusterSpecifier>, Option<Share>) {
+    if let (true, Some(cluster)) = (to.is_empty(), context.cluster) {
         return (Some(ClusterSpecifier::Cluster(cluster.to_owned())), None);
     }
     let (mut clusters, mut missing, mut sum) = (Vec::new(), 0, 0);
     for to in to.iter().filter(|to| to.weight > 0) {
         sum += u64::from(to.weight);
-        let Some(name) = to.to.as_ref().and_then(called.resolve) else {
+        let Some(name) = to.to.as_ref().and_then(context.resolve) else {
             missing += u64::from(to.weight);
             continue;
         };
@@ -90,11 +93,11 @@ fn destination(to: &[WeightedDestination], called: &Called<'_>) -> (Option<Clust
     (Some(clusters), (missing > 0).then_some(Share { millionths }))
 }
 
-fn mirrors(forward: &Forward, called: &Called<'_>) -> Vec<rds::route_action::RequestMirrorPolicy> {
+fn mirrors(forward: &Forward, context: &RouteContext<'_>) -> Vec<rds::route_action::RequestMirrorPolicy> {
     let mirrors = forward.mirrors.iter().filter_map(|mirror| {
         let fraction = RuntimeFractionalPercent { default_value: Some(filters::fraction(mirror.share)) };
         Some(rds::route_action::RequestMirrorPolicy {
-            cluster: (called.resolve)(&mirror.to)?,
+            cluster: (context.resolve)(&mirror.to)?,
             runtime_fraction: Some(fraction),
             disable_shadow_host_suffix_append: true,
         })
@@ -121,7 +124,7 @@ fn retries(wanted: &Retries, default: rds::RetryPolicy) -> rds::RetryPolicy {
 pub(super) fn redirect(
     redirect: &Redirect,
     matching: &HttpMatch,
-    called: &Called<'_>,
+    context: &RouteContext<'_>,
 ) -> rds::RedirectAction {
     let path = redirect.path.as_ref().map(|path| match rewrite(path, matching) {
         Rewrite::Prefix(prefix) => PathRewriteSpecifier::PrefixRewrite(prefix),
@@ -130,7 +133,7 @@ pub(super) fn redirect(
     rds::RedirectAction {
         scheme_rewrite_specifier: redirect.scheme.clone().map(SchemeRewriteSpecifier::SchemeRedirect),
         host_redirect: redirect.host.clone().unwrap_or_default(),
-        port_redirect: redirect_port(redirect, called).into(),
+        port_redirect: redirect_port(redirect, context).into(),
         path_rewrite_specifier: path,
         response_code: match redirect.status {
             301 => RedirectResponseCode::MovedPermanently,
@@ -144,14 +147,14 @@ pub(super) fn redirect(
 }
 
 /// The port in the new address; 0 leaves out the one of a new host, and keeps that of the request's host.
-fn redirect_port(redirect: &Redirect, called: &Called<'_>) -> u16 {
+fn redirect_port(redirect: &Redirect, context: &RouteContext<'_>) -> u16 {
     let usual_of = |tls| if tls { 443 } else { 80 };
-    let usual = usual_of(redirect.scheme.as_deref().map_or(called.tls, |scheme| scheme == "https"));
+    let usual = usual_of(redirect.scheme.as_deref().map_or(context.tls, |scheme| scheme == "https"));
     // The request's host then has no port, or one that Envoy removes.
-    let keeps_no_port = redirect.host.is_some() || called.port == usual_of(called.tls);
+    let keeps_no_port = redirect.host.is_some() || context.port == usual_of(context.tls);
     let port = match redirect.port {
         RedirectPort::Keep if redirect.host.is_none() => return 0,
-        RedirectPort::Keep => called.port,
+        RedirectPort::Keep => context.port,
         RedirectPort::OfScheme => usual,
         RedirectPort::Number(port) => port,
     };

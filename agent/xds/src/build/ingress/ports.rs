@@ -8,9 +8,10 @@ use agent_envoy_api::envoy::config::listener::v3 as lds;
 use agent_envoy_api::envoy::extensions::filters::listener::tls_inspector::v3::TlsInspector;
 use agent_envoy_api::envoy::extensions::filters::network::set_filter_state::v3::Config as SetFilterState;
 use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
+use agent_ir::RouteProtocol;
 use agent_policy::{ClientCertificates, Decrypted, Hostname, HttpHosts, Ingress, Targets, TcpPort, TlsHost};
 
-use super::clusters::{Clusters, Protocol};
+use super::clusters::Clusters;
 use super::routes::{self, TlsConnection};
 use super::{BUFFER_LIMIT, http, tls, udp};
 use crate::build::access::gate::Stage;
@@ -60,7 +61,7 @@ impl<'a> Ports<'a> {
         let (listener_filters, filter_chains) = match port {
             TcpPort::Http(hosts) => (Vec::new(), vec![chain(self.http(&name, number, hosts, None, None))]),
             TcpPort::Tcp(targets) => {
-                (Vec::new(), vec![chain(self.tcp(&name, targets, Protocol::Tcp, Stage::Accept))])
+                (Vec::new(), vec![chain(self.tcp(&name, targets, RouteProtocol::Tcp, Stage::Accept))])
             }
             TcpPort::Tls(hosts) => {
                 let all: Vec<&Hostname> = hosts.keys().collect();
@@ -91,7 +92,9 @@ impl<'a> Ports<'a> {
     ) -> lds::FilterChain {
         let name = format!("{listener}/{}", connection.host);
         let (filters, transport_socket) = match then {
-            TlsHost::Passthrough(targets) => (self.tcp(&name, targets, Protocol::Tls, Stage::Accept), None),
+            TlsHost::Passthrough(targets) => {
+                (self.tcp(&name, targets, RouteProtocol::Tls, Stage::Accept), None)
+            }
             TlsHost::Terminate { certificates, clients, min_version, then } => {
                 let exists = |name: &&String| self.ingress.certificates.contains_key(*name);
                 let certificates: Vec<&String> = certificates.iter().filter(exists).collect();
@@ -103,7 +106,7 @@ impl<'a> Ports<'a> {
                         (self.http(&name, number, hosts, Some(connection), clients), HTTPS.as_slice())
                     }
                     Decrypted::Tcp(targets) => {
-                        (self.tcp(&name, targets, Protocol::Tcp, Stage::Handshake), [].as_slice())
+                        (self.tcp(&name, targets, RouteProtocol::Tcp, Stage::Handshake), [].as_slice())
                     }
                 };
                 let socket = tls::from_clients(&certificates, clients, *min_version, alpn);
@@ -140,7 +143,13 @@ impl<'a> Ports<'a> {
     }
 
     /// Forwards connections to weighted destinations. Those for a missing one are closed.
-    fn tcp(&mut self, name: &str, targets: &Targets, protocol: Protocol, stage: Stage) -> Vec<lds::Filter> {
+    fn tcp(
+        &mut self,
+        name: &str,
+        targets: &Targets,
+        protocol: RouteProtocol,
+        stage: Stage,
+    ) -> Vec<lds::Filter> {
         let backend = |(to, weight): &(Option<_>, u32)| {
             let cluster = to.as_ref().and_then(|to| self.clusters.get(to, protocol));
             (cluster.map_or(REFUSED, |cluster| &cluster.name), *weight)

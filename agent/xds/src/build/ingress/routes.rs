@@ -6,9 +6,9 @@ use agent_envoy_api::envoy::config::route::v3 as rds;
 use agent_policy::{Action, Destination, Hostname, HttpHosts, PortRoute};
 use federation_model::data_plane::UNREACHED_HEADER;
 
-use super::clusters::{Clusters, Protocol};
+use super::clusters::Clusters;
 use crate::build::capture::MAX_RESPONSE;
-use crate::build::http_rules::{self, Called};
+use crate::build::http_rules::{self, RouteContext};
 
 /// Most hosts of a port that are listed for each other one. With more, all requests for unknown hosts get status 421 instead of 404.
 const MAX_LISTED: usize = 64;
@@ -69,12 +69,33 @@ impl TlsConnection<'_> {
 }
 
 fn converted(route: &PortRoute, port: u16, tls: bool, clusters: &Clusters) -> Vec<rds::Route> {
-    let cluster = |to: &Destination| clusters.get(to, Protocol::of(route));
+    let cluster = |to: &Destination| clusters.get(to, route.kind.into());
     let resolve = |to: &Destination| Some(cluster(to)?.name.clone());
     let destinations = match route.action.as_ref() {
         Action::Forward(forward) => forward.to.as_slice(),
         _ => &[],
     };
     let hash = destinations.iter().find_map(|to| cluster(to.to.as_ref()?)?.hash.as_ref());
-    http_rules::routes(route, &Called { cluster: None, port, tls, hash, resolve: &resolve })
+    http_rules::routes(route, &RouteContext { cluster: None, port, tls, hash, resolve: &resolve })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Otherwise, the size of the configuration would grow with the square of the number of hosts.
+    #[test]
+    fn host_of_many_lists_only_those_below_it() {
+        let host = |name: &str| Hostname::try_from(name.to_owned()).unwrap();
+        let names: Vec<Hostname> = (0..100).map(|number| host(&format!("{number}.example.com"))).collect();
+        let (wildcard, any) = (host("*.example.com"), Hostname::any());
+        let all: Vec<&Hostname> = names.iter().chain([&wildcard]).collect();
+        let domains = |host: &Hostname| {
+            let tls = Some(TlsConnection { host, hosts: &all });
+            let routes = configuration("a", 443, &HttpHosts::new(), tls, &Clusters::default());
+            routes.virtual_hosts.into_iter().flat_map(|host| host.domains).collect::<Vec<_>>()
+        };
+        assert_eq!(domains(&names[0]), [any.to_string(), names[0].to_string()]);
+        assert_eq!(domains(&wildcard).len(), names.len() + 2);
+    }
 }

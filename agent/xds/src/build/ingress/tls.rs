@@ -66,7 +66,7 @@ pub(super) fn from_clients(
 }
 
 /// Connects to a service with TLS.
-pub(super) fn to_backend(backend: &BackendTls, app: AppProtocol) -> TransportSocket {
+pub(in crate::build) fn to_backend(backend: &BackendTls, app: AppProtocol) -> TransportSocket {
     let BackendTls { hostname, authorities, names, certificate } = backend;
     let of_host = [SubjectName::Dns(hostname.to_string())];
     let names = if names.is_empty() { &of_host } else { names.as_slice() };

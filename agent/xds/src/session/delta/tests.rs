@@ -194,7 +194,7 @@ fn response_is_acknowledged_once() {
     let mut stream = Stream::new(&[(Cluster, "a=1")]);
     stream.subscribe(Cluster, "");
     assert!(!stream.session.is_accepted());
-    let version = stream.session.snapshot().resources(Cluster).version().to_owned();
+    let version = stream.session.snapshot.resources(Cluster).version().to_owned();
     assert_eq!(stream.ack(Cluster), Some(Acknowledgement::Ack { kind: Cluster, version }));
     assert!(stream.session.is_accepted());
     assert_eq!(stream.ack(Cluster), None);
@@ -295,11 +295,11 @@ proptest! {
                 .map(|(name, content)| (name.to_string(), resource(&name.to_string(), &content.to_string())))
                 .collect();
             let all = Resources::shared(by_name);
-            let with_changes = all.clone().after(&last);
-            last = with_changes.clone();
+            last.advance(&all);
+            let with_changes = last.clone();
             if !is_missed {
                 let [one, other] = [with_changes, all].map(|all| {
-                    Arc::new(Snapshot::new(1, [(Cluster, all.clone()), (Endpoint, all)]))
+                    Arc::new(Snapshot::new([(Cluster, all.clone()), (Endpoint, all)]))
                 });
                 let [first, second] = &mut streams;
                 let responses = first.session.on_snapshot(one);

@@ -122,7 +122,7 @@ fn response_is_acknowledged_once() {
     let mut stream = Stream::new(&[(Cluster, "a=1")]);
     stream.subscribe(Cluster, "");
     assert!(!stream.session.is_accepted());
-    let version = stream.session.snapshot().resources(Cluster).version().to_owned();
+    let version = stream.session.snapshot.resources(Cluster).version().to_owned();
     assert_eq!(
         stream.send(stream.request(Cluster, "")).1,
         Some(Acknowledgement::Ack { kind: Cluster, version })

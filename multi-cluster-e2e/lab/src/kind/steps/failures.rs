@@ -9,17 +9,19 @@ use std::time::{Duration, Instant};
 use anyhow::ensure;
 
 use crate::kind::caller::PodAccess;
-use crate::kind::context::{EAST, KindContext, WEST, answered_by, host, url};
+use crate::kind::context::{EAST, KindContext, SYSTEM, WEST, answered_by, host, url};
 use crate::wait::{Condition, wait_until};
 
 /// Requests in each situation.
 const REQUESTS: u32 = 10;
-/// Most attempts of a retried request. Until the node knows that one of two gateways is gone, half of them fail.
+/// Maximum number of attempts of a request. Until the node knows that one of two gateways is gone, kube-proxy sends each attempt to it
+/// with a probability of 1/2. So one in 4,096 such requests fails all attempts.
 const MAX_ATTEMPTS: u32 = 12;
 /// How long a restarted process may take to serve again.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Kills the agents of both clusters, first with and then without federation servers.
+/// Kills the agents of both clusters, first with and then without federation servers. In between, it replaces their pods, which
+/// lose their data directories.
 pub(in crate::kind) async fn agent_restarted(context: &KindContext) -> anyhow::Result<String> {
     let mut slowest = 0;
     for cluster in [EAST, WEST] {
@@ -30,6 +32,20 @@ pub(in crate::kind) async fn agent_restarted(context: &KindContext) -> anyhow::R
         killed?;
         slowest = slowest.max(calls?);
     }
+    for cluster in [EAST, WEST] {
+        context
+            .lab
+            .kubectl(cluster, &["-n", SYSTEM, "delete", "pod", "-l", "app.kubernetes.io/name=isthmus-agent"])
+            .await?;
+        context
+            .lab
+            .kubectl(
+                cluster,
+                &["-n", SYSTEM, "rollout", "status", "deployment/isthmus-agent", "--timeout=120s"],
+            )
+            .await?;
+    }
+    let replaced = wait_without_retries(context, PodAccess::Exec).await?;
     context.scale_servers(0).await?;
     let without_servers = async {
         for cluster in [EAST, WEST] {
@@ -43,7 +59,8 @@ pub(in crate::kind) async fn agent_restarted(context: &KindContext) -> anyhow::R
     slowest = slowest.max(without_servers?);
     Ok(format!(
         "{0} of {0} requests succeeded while the agents of {EAST} and {WEST} were killed and restarted, and {REQUESTS} of \
-         {REQUESTS} after both restarted without any federation server (slowest {slowest} ms)",
+         {REQUESTS} after both restarted without any federation server (slowest {slowest} ms); all succeeded {replaced} ms \
+         after new pods of both were ready",
         2 * REQUESTS
     ))
 }

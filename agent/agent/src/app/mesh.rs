@@ -1,0 +1,74 @@
+//! Connects the translation of the mesh to its inputs and its readers.
+
+use std::sync::Arc;
+
+use agent_objects::GLOBAL_NAMESPACE;
+use agent_plan::SourceState;
+use agent_plan::mesh::MeshObjects;
+use agent_plan::translate::{MeshSettings, Translation};
+use agent_policy::RootNamespaces;
+use agent_xds::MeshReceiver;
+use federation_kit::daemon::Process;
+use federation_kit::drain::DrainWatcher;
+use federation_kit::exit::{Exit, Failure, OrExit};
+use tokio::sync::watch;
+
+use super::ingress::IngressInputs;
+use super::planner::MeshPlanner;
+use crate::config::Config;
+use crate::jwks::{self, Fetcher};
+use crate::local::DataDir;
+
+/// The last translation. `None` until all its inputs are known.
+pub(super) type Translations = watch::Receiver<Option<Arc<Translation>>>;
+
+/// Waits for a new translation. `None` at the drain.
+pub(super) async fn next(translations: &mut Translations, drain: &DrainWatcher) -> Option<Arc<Translation>> {
+    tokio::select! {
+        Ok(()) = translations.changed() => translations.borrow_and_update().clone(),
+        () = drain.wait() => None,
+    }
+}
+
+/// The ends of the channels of a [`MeshPlanner`].
+#[derive(Debug)]
+pub(super) struct MeshChannels {
+    pub(super) root: RootNamespaces,
+    pub(super) ir: MeshReceiver,
+    pub(super) translations: Translations,
+    pub(super) ingress: IngressInputs,
+}
+
+/// Starts to fetch JWKS. `None` if neither sidecars nor standalone Envoys are in the mesh. `objects` is set on Kubernetes.
+pub(super) fn start(
+    config: &Config,
+    data: &Arc<DataDir>,
+    source: &watch::Receiver<Arc<SourceState>>,
+    objects: Option<watch::Receiver<Option<Arc<MeshObjects>>>>,
+    Process { tasks, drain, .. }: &Process,
+) -> Result<Option<(MeshPlanner, MeshChannels)>, Failure> {
+    let Some(settings) = settings(config) else { return Ok(None) };
+    let (keys, keys_seen) = watch::channel(jwks::saved::load(data));
+    tasks.spawn("saved JWKS", jwks::saved::save_changes(Arc::clone(data), keys.subscribe(), drain.clone()));
+    tasks.spawn(
+        "JWKS",
+        jwks::follow(Fetcher::new().or_exit(Exit::Internal)?, source.clone(), keys, drain.clone()),
+    );
+    Ok(Some(MeshPlanner::new(settings, objects, keys_seen)))
+}
+
+fn settings(config: &Config) -> Option<MeshSettings> {
+    let Some(kubernetes) = config.kubernetes() else {
+        return config.standalone_mesh.then(|| MeshSettings {
+            root: GLOBAL_NAMESPACE.parse().into_iter().collect(),
+            ..MeshSettings::default()
+        });
+    };
+    let sidecars = kubernetes.sidecars.as_ref()?;
+    Some(MeshSettings {
+        root: kubernetes.root_namespaces(),
+        ingress_namespace: sidecars.ingress.is_some().then(|| kubernetes.namespace.clone()),
+        outbound: sidecars.outbound_traffic_policy,
+        authorizers: Arc::clone(&sidecars.authorizers),
+    })
+}

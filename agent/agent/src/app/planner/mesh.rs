@@ -1,0 +1,157 @@
+//! The planner's steps for the mesh: it adds subsets, mTLS modes and policies to the exports, and publishes the IR.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use agent_plan::ingress::contents::Contents;
+use agent_plan::mesh::{self, EndToEndRollout, MeshObjects, PeerPolicies, Peers};
+use agent_plan::translate::{Input, MeshSettings, Translation, Translator};
+use agent_plan::{ClusterFacts, LocalObjects, LocalView, SourceState};
+use agent_policy::{AuthorizationPolicy, ByNamespace, RootNamespaces, SecurityPolicies};
+use agent_xds::MeshSender;
+use agent_xds::config::PublishedConfig;
+use federation_model::{ClusterId, FederationView, UnixMillis};
+use tokio::sync::watch;
+
+use crate::app::ingress::{EnvoyStates, IngressInputs};
+use crate::app::mesh::MeshChannels;
+use crate::jwks::{self, JwksByUrl};
+
+#[derive(Debug)]
+pub(in crate::app) struct MeshPlanner {
+    root: RootNamespaces,
+    translator: Translator,
+    rollout: EndToEndRollout,
+    /// Services and pods; `None` until they are listed.
+    objects: Option<Arc<MeshObjects>>,
+    /// Their source on Kubernetes.
+    watched: Option<watch::Receiver<Option<Arc<MeshObjects>>>>,
+    shared_policies: ByNamespace<AuthorizationPolicy>,
+    jwks: watch::Receiver<JwksByUrl>,
+    contents: watch::Receiver<Arc<Contents>>,
+    envoys: watch::Receiver<Arc<EnvoyStates>>,
+    ir: MeshSender,
+    translations: watch::Sender<Option<Arc<Translation>>>,
+}
+
+impl MeshPlanner {
+    pub(in crate::app) fn new(
+        settings: MeshSettings,
+        watched: Option<watch::Receiver<Option<Arc<MeshObjects>>>>,
+        jwks: watch::Receiver<JwksByUrl>,
+    ) -> (Self, MeshChannels) {
+        let (root, ingress) = (settings.root.clone(), IngressInputs::default());
+        let planner = Self {
+            root: root.clone(),
+            translator: Translator::new(settings),
+            rollout: EndToEndRollout::default(),
+            objects: None,
+            watched,
+            shared_policies: ByNamespace::new(),
+            jwks,
+            contents: ingress.contents.subscribe(),
+            envoys: ingress.envoys.subscribe(),
+            ir: MeshSender::default(),
+            translations: watch::Sender::default(),
+        };
+        let channels = MeshChannels {
+            root,
+            ir: planner.ir.subscribe(),
+            translations: planner.translations.subscribe(),
+            ingress,
+        };
+        (planner, channels)
+    }
+
+    /// Waits until the pods are listed.
+    pub(in crate::app) async fn listed(&mut self) {
+        if let Some(watched) = &mut self.watched {
+            // Fails only when the agent stops.
+            let _ = watched.wait_for(Option::is_some).await;
+        }
+    }
+
+    /// Waits for a change of an input that only the mesh has.
+    pub(super) async fn changed(&mut self) {
+        tokio::select! {
+            Some(()) = async { self.watched.as_mut()?.changed().await.ok() } => {}
+            Ok(()) = self.jwks.changed() => {}
+            Ok(()) = self.contents.changed() => {}
+            Ok(()) = self.envoys.changed() => {}
+            else => std::future::pending().await,
+        }
+    }
+
+    /// Reads pods, Services and the policies of other clusters. Returns whether they changed.
+    pub(super) fn refresh(
+        &mut self,
+        source: &LocalObjects,
+        is_source_new: bool,
+        view: &FederationView,
+        cluster: &ClusterId,
+    ) -> bool {
+        let objects = match &mut self.watched {
+            Some(watched) => watched.borrow_and_update().clone(),
+            None if is_source_new => Some(MeshObjects::from_files(source).into()),
+            None => self.objects.clone(),
+        };
+        let shared = mesh::shared_policies(view, cluster, source);
+        let has_changed = objects != self.objects || shared != self.shared_policies;
+        (self.objects, self.shared_policies) = (objects, shared);
+        has_changed
+    }
+
+    /// Returns when the exports change without new input.
+    pub(super) fn apply_to_exports(
+        &mut self,
+        local: &mut LocalView,
+        source: &LocalObjects,
+        view: &FederationView,
+        facts: &ClusterFacts,
+        now: UnixMillis,
+    ) -> Option<UnixMillis> {
+        let next_change_at = if let Some(objects) = &self.objects {
+            let peers = Peers::new(
+                objects,
+                &PeerPolicies::new(&source.peer_authentications, &self.root),
+                &facts.trust_domain,
+            );
+            mesh::add_subsets(local, &mesh::destination_rules(&source.destination_rules, &self.root), &peers);
+            self.rollout.apply(local, source, &peers, &facts.trust_domain, now)
+        } else {
+            EndToEndRollout::keep(local, source, |id| {
+                view.exports.get(id)?.get(&facts.cluster).map(AsRef::as_ref)
+            });
+            None
+        };
+        mesh::share_policies(local, source);
+        let policies = SecurityPolicies {
+            shared: self.shared_policies.clone(),
+            ..mesh::security_policies(source, &self.root)
+        };
+        mesh::add_gateway_access(local, source, &policies);
+        next_change_at
+    }
+
+    /// Translates the resources, and publishes the result if it has changed.
+    pub(super) fn publish(&mut self, source: &SourceState, federation: &PublishedConfig, started: Instant) {
+        let jwks = &Arc::clone(&self.jwks.borrow_and_update());
+        let contents = &Arc::clone(&self.contents.borrow_and_update());
+        let envoys = &Arc::clone(&self.envoys.borrow_and_update());
+        // Without the JWKS, running proxies would reject valid tokens after a restart of the agent.
+        let has_jwks = self.translations.borrow().is_some()
+            || jwks::urls(source).iter().all(|url| jwks.contains_key(url));
+        let Some(mesh) = self.objects.as_ref().filter(|_| source.loaded && has_jwks) else { return };
+        let translation = self.translator.translate(Input {
+            objects: &source.objects,
+            mesh,
+            federation: &federation.config,
+            shared_policies: &self.shared_policies,
+            jwks,
+            contents,
+            envoys,
+        });
+        self.ir.set(Arc::clone(&translation.ir), federation.sequence, started);
+        self.translations.send_if_modified(|last| last.replace(translation.into()) != *last);
+    }
+}

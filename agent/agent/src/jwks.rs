@@ -1,0 +1,118 @@
+//! Fetches the keys of JSON Web Tokens (JWTs) from the URLs in RequestAuthentications, for all sidecars and Gateways.
+//!
+//! The last keys stay in use while a URL cannot be read, also after a restart. Without them, a URL has no entry until the first
+//! attempt has ended.
+
+mod fetch;
+pub mod saved;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use agent_plan::SourceState;
+use federation_kit::backoff::Backoff;
+use federation_kit::drain::DrainWatcher;
+use federation_kit::exit::chain;
+use tokio::sync::watch;
+use tokio::time::sleep;
+use tokio_util::task::AbortOnDropHandle;
+
+pub use self::fetch::{FetchError, Fetcher};
+
+/// How often keys are fetched again. Issuers publish a new key before they use it.
+const REFRESH: Duration = Duration::from_secs(300);
+/// Most URLs. Others have no keys, so that their tokens are refused.
+const MAX_URLS: usize = 1_000;
+/// A set without keys.
+const NONE: &str = r#"{"keys":[]}"#;
+
+/// The last JWK set of each URL. It is empty if there was none yet.
+pub type JwksByUrl = Arc<BTreeMap<String, Arc<str>>>;
+
+/// The URLs in the documents.
+pub fn urls(source: &SourceState) -> BTreeSet<String> {
+    let policies = source.objects.token_policies.values();
+    policies.flat_map(|policy| policy.urls()).collect()
+}
+
+/// Keeps `keys` up to date until the agent stops.
+pub async fn follow(
+    fetcher: Fetcher,
+    mut source: watch::Receiver<Arc<SourceState>>,
+    keys: watch::Sender<JwksByUrl>,
+    drain: DrainWatcher,
+) {
+    // Each URL has its own task, so that none waits for a slow server of another one.
+    let mut tasks: BTreeMap<String, AbortOnDropHandle<()>> = BTreeMap::new();
+    // Before that, no keys seem to be in use.
+    tokio::select! {
+        _ = source.wait_for(|source| source.loaded) => {}
+        () = drain.wait() => return,
+    }
+    loop {
+        let wanted = urls(&source.borrow_and_update());
+        tasks.retain(|url, _| wanted.contains(url));
+        keys.send_if_modified(|keys| {
+            let is_unused = keys.keys().any(|url| !wanted.contains(url));
+            if is_unused {
+                Arc::make_mut(keys).retain(|url, _| wanted.contains(url));
+            }
+            is_unused
+        });
+        for url in wanted {
+            if tasks.contains_key(&url) {
+                continue;
+            }
+            if tasks.len() < MAX_URLS {
+                let task = follow_url(fetcher.clone(), url.clone(), keys.clone());
+                tasks.insert(url, AbortOnDropHandle::new(tokio::spawn(task)));
+            } else {
+                publish(&keys, &url, None);
+            }
+        }
+        tokio::select! {
+            Ok(()) = source.changed() => {}
+            () = drain.wait() => return,
+        }
+    }
+}
+
+async fn follow_url(fetcher: Fetcher, url: String, keys: watch::Sender<JwksByUrl>) {
+    let mut backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(60));
+    let mut is_failing = false;
+    loop {
+        let fetched = fetcher.fetch(&url).await;
+        let was_failing = std::mem::replace(&mut is_failing, fetched.is_err());
+        let delay = match &fetched {
+            Ok(_) => {
+                backoff.reset();
+                if was_failing {
+                    tracing::info!(url, "the keys of JWTs were fetched again");
+                }
+                REFRESH
+            }
+            Err(error) => {
+                if !was_failing {
+                    tracing::warn!(url, error = %chain(error), "cannot fetch the keys of JWTs; the last ones stay in use");
+                }
+                backoff.next_delay()
+            }
+        };
+        publish(&keys, &url, fetched.ok());
+        sleep(delay).await;
+    }
+}
+
+/// Replaces the keys of a URL. `None`: it could not be read.
+fn publish(keys: &watch::Sender<JwksByUrl>, url: &str, fetched: Option<Arc<str>>) {
+    keys.send_if_modified(|keys| {
+        let last = keys.get(url);
+        let new = fetched.or_else(|| last.cloned()).unwrap_or_else(|| NONE.into());
+        let is_new = last != Some(&new);
+        if is_new {
+            Arc::make_mut(keys).insert(url.to_owned(), new);
+        }
+        is_new
+    });
+}

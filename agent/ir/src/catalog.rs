@@ -1,0 +1,122 @@
+//! Resolves the destination of a route to a backend. Proxies, statuses and diagnostics all use this one function.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::num::NonZeroU16;
+
+use agent_policy::{Destination, Domain};
+use federation_model::ServiceId;
+use federation_model::data_plane::{AppProtocol, ServicePortId};
+
+use crate::BackendId;
+
+/// All services, without their endpoints.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Catalog(pub BTreeMap<(Domain, ServiceId), CatalogEntry>);
+
+/// A local, imported or external service.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct CatalogEntry {
+    /// Its cluster IPs or VIPs.
+    pub addresses: Vec<IpAddr>,
+    /// Its TCP ports.
+    pub tcp: BTreeMap<NonZeroU16, AppProtocol>,
+    /// The UDP ports that an ingress gateway can use.
+    pub udp: BTreeSet<NonZeroU16>,
+    /// The subsets that its DestinationRule defines.
+    pub subsets: BTreeSet<String>,
+    /// Whether it has session affinity.
+    pub sticky: bool,
+}
+
+/// What a route is attached to. It supplies the domain and port that a destination omits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Origin {
+    /// A port of a service.
+    Service(Domain, NonZeroU16),
+    /// A TCP listener of an ingress gateway.
+    Ingress,
+    /// A UDP listener of an ingress gateway.
+    IngressUdp,
+}
+
+/// Why a destination has no backend. Later variants are closer to a match.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Unresolved {
+    /// There is no such service.
+    Service,
+    /// The service has only these ports. If the destination names none, it is ambiguous.
+    Port(BTreeSet<NonZeroU16>),
+    /// No DestinationRule defines the subset.
+    Subset,
+}
+
+impl Catalog {
+    /// A service.
+    pub fn get(&self, domain: Domain, id: &ServiceId) -> Option<&CatalogEntry> {
+        self.0.get(&(domain, id.clone()))
+    }
+
+    /// The TCP ports of local and imported services, in the order of their ids.
+    pub fn ports(&self) -> impl Iterator<Item = (BackendId, AppProtocol, &CatalogEntry)> {
+        let services = self.0.iter().filter(|((domain, _), _)| *domain != Domain::External);
+        services.flat_map(|((domain, service), entry)| {
+            entry.tcp.iter().map(move |(port, app)| (entry.id(*domain, service, *port, None), *app, entry))
+        })
+    }
+
+    /// The backend of a destination.
+    ///
+    /// # Errors
+    /// If there is none. Its share of the requests then fails.
+    pub fn resolve(&self, to: &Destination, origin: Origin) -> Result<BackendId, Unresolved> {
+        // `example.com` can be an external service, and `web` is a Service also in the routes of an external one.
+        let domains: &[Domain] = match (to.service.domain, origin) {
+            (Some(domain), _) => &[domain],
+            (None, Origin::Service(Domain::External, _)) => {
+                &[Domain::External, Domain::Cluster, Domain::Clusterset]
+            }
+            (None, Origin::Service(domain, _)) => &[domain, Domain::External],
+            (None, _) => &[Domain::Cluster, Domain::External],
+        };
+        let mut closest = Unresolved::Service;
+        for domain in domains {
+            match self.resolve_in(*domain, to, origin) {
+                Ok(id) => return Ok(id),
+                Err(reason) => closest = closest.max(reason),
+            }
+        }
+        Err(closest)
+    }
+
+    fn resolve_in(&self, domain: Domain, to: &Destination, origin: Origin) -> Result<BackendId, Unresolved> {
+        let entry = self.get(domain, &to.service.id).ok_or(Unresolved::Service)?;
+        let ports = if origin == Origin::IngressUdp {
+            entry.udp.clone()
+        } else {
+            entry.tcp.keys().copied().collect()
+        };
+        let port = match (to.port, origin) {
+            (Some(port), _) => ports.get(&port),
+            (None, _) if ports.len() == 1 => ports.first(),
+            (None, Origin::Service(_, requested)) => ports.get(&requested),
+            (None, _) => None,
+        };
+        let port = port.copied().ok_or(Unresolved::Port(ports))?;
+        if to.subset.as_ref().is_some_and(|subset| !entry.subsets.contains(subset)) {
+            return Err(Unresolved::Subset);
+        }
+        Ok(entry.id(domain, &to.service.id, port, to.subset.clone()))
+    }
+}
+
+impl CatalogEntry {
+    fn id(&self, domain: Domain, service: &ServiceId, port: NonZeroU16, subset: Option<String>) -> BackendId {
+        BackendId {
+            domain,
+            port: ServicePortId { service: service.clone(), port },
+            subset,
+            address: self.addresses.first().copied(),
+        }
+    }
+}

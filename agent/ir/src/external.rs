@@ -1,0 +1,97 @@
+//! External services, and the destinations that each sidecar can reach.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use agent_policy::{Client, Clients, EntryPort, ExternalHost, Hostname, Sidecar};
+use federation_model::Namespace;
+use federation_model::data_plane::ServicePortId;
+use federation_model::sidecars::OutboundTrafficPolicy;
+
+use crate::{Backend, BackendId, Ir, Routes};
+
+/// A port of a host, as one ServiceEntry declares it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ExternalPort {
+    /// The id of the backend with all endpoints.
+    pub id: BackendId,
+    /// The host with its ServiceEntry.
+    pub host: Arc<ExternalHost>,
+    /// The port.
+    pub port: EntryPort,
+    /// All endpoints, and each subset.
+    pub backends: Vec<Arc<Backend>>,
+    /// `None` for TCP and TLS.
+    pub routes: Option<Arc<Routes>>,
+}
+
+impl ExternalPort {
+    /// The backend with this id, if it belongs to the port.
+    pub fn backend(&self, id: &BackendId) -> Option<&Arc<Backend>> {
+        self.backends.iter().find(|backend| backend.id == *id)
+    }
+
+    /// A client prefers the ServiceEntry of its namespace, which has the lower rank. `None` if it is not exported to the client.
+    fn rank(&self, client: Option<&Namespace>) -> Option<bool> {
+        let is_exported = match &self.host.entry.clients {
+            Clients::All => true,
+            Clients::In(namespaces) => client.is_some_and(|client| namespaces.contains(client)),
+        };
+        is_exported.then_some(client != Some(&self.host.namespace))
+    }
+}
+
+/// The destinations that a sidecar can reach.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct EgressScope {
+    /// What happens to connections to other destinations.
+    pub outbound: OutboundTrafficPolicy,
+    /// Positions in [`Ir::external`].
+    pub external: Vec<usize>,
+    /// The resource that lists the allowed hosts, and the namespace of the client.
+    restriction: Option<(Sidecar, Option<Namespace>)>,
+}
+
+impl EgressScope {
+    /// Whether it includes a service that a resource in `namespace` declares.
+    pub fn includes(&self, id: &BackendId, namespace: &Namespace) -> bool {
+        self.restriction.as_ref().is_none_or(|(sidecar, client)| {
+            let client = Client { namespace: client.as_ref(), labels: &BTreeMap::new() };
+            Hostname::try_from(id.host()).is_ok_and(|host| sidecar.knows(client, namespace, &host))
+        })
+    }
+}
+
+impl Ir {
+    /// The declaration of a port that clients in a namespace use. Without a namespace, the oldest one.
+    pub fn external_port(
+        &self,
+        id: &ServicePortId,
+        client: Option<&Namespace>,
+    ) -> Option<&Arc<ExternalPort>> {
+        let ports = self.external.iter().filter(|port| port.id.port == *id);
+        let ranked = ports.filter_map(|port| Some((client.is_some() && port.rank(client)?, port)));
+        ranked.min_by_key(|(rank, _)| *rank).map(|(_, port)| port)
+    }
+
+    /// The destinations of a sidecar.
+    pub fn egress_scope(&self, client: Client<'_>) -> EgressScope {
+        let sidecar = self.egress.select(client);
+        let outbound = sidecar.and_then(|sidecar| sidecar.outbound).unwrap_or(self.outbound);
+        // With ALLOW_ANY, a sidecar also forwards connections to hosts that are not listed.
+        let restriction = sidecar
+            .filter(|sidecar| sidecar.hosts.is_some() && outbound == OutboundTrafficPolicy::RegistryOnly);
+        let restriction = restriction.map(|sidecar| (sidecar.clone(), client.namespace.cloned()));
+        let scope = EgressScope { outbound, external: Vec::new(), restriction };
+        let mut preferred = BTreeMap::new();
+        for (index, port) in self.external.iter().enumerate() {
+            if let Some(rank) = port.rank(client.namespace)
+                && scope.includes(&port.id, &port.host.namespace)
+            {
+                let best = preferred.entry(&port.id).or_insert((rank, index));
+                *best = (*best).min((rank, index));
+            }
+        }
+        EgressScope { external: preferred.into_values().map(|(_, index)| index).collect(), ..scope }
+    }
+}

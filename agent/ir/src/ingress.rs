@@ -1,0 +1,51 @@
+//! An ingress gateway with the backends of its routes.
+
+use std::collections::BTreeMap;
+use std::num::NonZeroU16;
+use std::sync::Arc;
+
+use agent_policy::{Destination, Ingress, RouteKind};
+use federation_model::data_plane::EgressListener;
+
+use crate::{Backend, Unresolved, WorkloadClass};
+
+/// What the Envoys of one ingress gateway share.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct IngressGateway {
+    /// Selects its policies.
+    pub class: WorkloadClass,
+    /// Its listeners with their routes.
+    pub listeners: Arc<Ingress>,
+    /// The backend of each destination of these routes.
+    pub backends: BTreeMap<(Destination, RouteProtocol), Result<Arc<Backend>, Unresolved>>,
+    /// The weighted endpoints of each UDP listener.
+    pub udp: BTreeMap<NonZeroU16, EgressListener>,
+}
+
+/// What a route sends to its backends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RouteProtocol {
+    /// HTTP requests.
+    Http,
+    /// gRPC requests.
+    Grpc,
+    /// TCP connections.
+    Tcp,
+    /// TLS connections of the client.
+    Tls,
+    /// Datagrams.
+    Udp,
+}
+
+impl From<RouteKind> for RouteProtocol {
+    fn from(kind: RouteKind) -> Self {
+        if kind == RouteKind::Grpc { Self::Grpc } else { Self::Http }
+    }
+}
+
+impl IngressGateway {
+    /// The backend of one of the destinations.
+    pub fn backend(&self, to: &Destination, protocol: RouteProtocol) -> Option<&Arc<Backend>> {
+        self.backends.get(&(to.clone(), protocol))?.as_ref().ok()
+    }
+}

@@ -1,0 +1,82 @@
+//! The intermediate representation (IR) of the mesh: what all resources of a cluster mean together, with every reference resolved.
+//! `agent-plan` translates resources into it, `agent-xds` encodes it, and statuses and diagnostics read it.
+//!
+//! Reading order: [`Ir`] → [`Catalog`] (resolves destinations) → [`Backend`] → [`Routes`] → [`ExternalPort`] → [`IngressGateway`] →
+//! [`Policies`]. With [`memo`], unchanged parts are shared between versions.
+
+mod backend;
+mod catalog;
+mod external;
+mod ingress;
+pub mod memo;
+mod policies;
+mod routes;
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+use agent_policy::{Domain, Sidecars};
+use federation_model::Namespace;
+use federation_model::data_plane::{EgressListener, GatewayConfig, ServicePortId, Target, Via};
+use federation_model::sidecars::{MeshPeer, OutboundTrafficPolicy, SidecarPod};
+
+pub use backend::{Backend, BackendId, Backends, Discovery};
+pub use catalog::{Catalog, CatalogEntry, Origin, Unresolved};
+pub use external::{EgressScope, ExternalPort};
+pub use ingress::{IngressGateway, RouteProtocol};
+pub use policies::{Policies, WorkloadClass};
+pub use routes::{RouteTable, Routes};
+
+/// The mesh of one cluster. A change of endpoints replaces only the fields that contain endpoints.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Ir {
+    /// Trust bundles, exports and imports, as the east-west gateways have them.
+    pub federation: Arc<GatewayConfig>,
+    /// All services with their ports and subsets.
+    pub catalog: Arc<Catalog>,
+    /// The TCP ports of local and imported services, and their subsets.
+    pub backends: Arc<Backends>,
+    /// The endpoints of local Services, before routes and DestinationRules apply.
+    pub local_ports: Arc<BTreeMap<ServicePortId, EgressListener>>,
+    /// The HTTP routes of local and imported services.
+    pub routes: Arc<RouteTable>,
+    /// The ports of external services. Those of older ServiceEntries come first.
+    pub external: Arc<Vec<Arc<ExternalPort>>>,
+    /// The `Sidecar` resources, for [`Ir::egress_scope`].
+    pub egress: Sidecars,
+    /// The default for connections to unknown destinations.
+    pub outbound: OutboundTrafficPolicy,
+    /// The pods with a sidecar.
+    pub pods: Arc<BTreeMap<IpAddr, MeshPeer>>,
+    /// The same pods by `namespace/name`, also those without an address.
+    pub sidecars: Arc<BTreeMap<String, Arc<SidecarPod>>>,
+    /// The ingress gateways by their service account (`namespace/name`). `None` until their Secrets are read.
+    pub ingresses: Option<BTreeMap<String, Arc<IngressGateway>>>,
+    /// The security policies of each class of workloads.
+    pub policies: Arc<Policies>,
+    /// The backends of external authorizers, by the name of the provider.
+    pub authorizers: Arc<BTreeMap<String, BackendId>>,
+}
+
+impl Ir {
+    /// A backend, as clients in a namespace see it.
+    pub fn backend(&self, id: &BackendId, client: Option<&Namespace>) -> Option<&Arc<Backend>> {
+        match id.domain {
+            Domain::External => self.external_port(&id.port, client)?.backend(id),
+            _ => self.backends.get(id),
+        }
+    }
+
+    /// The ingress gateway with this service account.
+    pub fn ingress(&self, account: &str) -> Option<&Arc<IngressGateway>> {
+        self.ingresses.as_ref()?.get(account)
+    }
+
+    /// How a sidecar connects to the address of a pod.
+    pub fn pod_target(&self, address: SocketAddr) -> Target {
+        let peer = self.pods.get(&address.ip()).filter(|peer| peer.mtls.contains(address.port()));
+        let via = Via::sidecar(address.port(), address.ip(), peer.map(|peer| peer.id.clone()));
+        Target { address, weight: 1, cluster: self.federation.cluster.clone(), via }
+    }
+}

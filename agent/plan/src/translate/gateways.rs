@@ -1,0 +1,203 @@
+//! Plans ingress gateways, and resolves the destinations of their routes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+use agent_inject::gateway::resource_name;
+use agent_ir::memo::Memo;
+use agent_ir::{
+    Backend, BackendId, ExternalPort, IngressGateway, Origin, Policies, RouteProtocol, Unresolved,
+    WorkloadClass,
+};
+use agent_objects::{LocalObjects, ObjectKey};
+use agent_policy::{
+    Call, Connection, Decrypted, Destination, Domain, GatewayTarget, Ingress, Sent, Targets, TcpPort,
+    TlsHost, TrafficPolicy, Verdict,
+};
+use federation_model::Namespace;
+use federation_model::data_plane::{AppProtocol, EgressListener, Target, Via};
+
+use super::backends::traffic_split;
+use super::{Context, Input};
+use crate::ingress::backend_tls::{TargetPorts, target_ports};
+use crate::ingress::contents::{self, Contents, Reference};
+use crate::ingress::{self, EnvoyState, Ingresses, NamespaceLabels, PlannedGateway, istio};
+
+/// The endpoint for the datagrams of a missing destination. Nothing can listen on port 0.
+const DROP: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 0);
+
+type PlanInput =
+    (LocalObjects, NamespaceLabels, TargetPorts, Arc<Contents>, Arc<BTreeMap<ObjectKey, EnvoyState>>);
+
+#[derive(Debug, Default)]
+pub(super) struct GatewayPlanner(Memo<PlanInput, Ingresses>);
+
+impl GatewayPlanner {
+    /// The Secrets and ConfigMaps in use, and the last plan for which all were read. An unread one would be reported as missing.
+    pub(super) fn plan(
+        &mut self,
+        input: Input<'_>,
+        system: Option<&Namespace>,
+    ) -> (BTreeSet<Reference>, Option<Arc<Ingresses>>) {
+        let Some(system) = system else { return (BTreeSet::new(), Some(Arc::default())) };
+        let Input { objects, mesh, contents, envoys, .. } = input;
+        let references = &contents::references(objects) | &istio::references(objects, system);
+        if references.iter().all(|reference| contents.has(reference)) {
+            let key = (
+                ingress::relevant(objects),
+                mesh.namespaces.clone(),
+                target_ports(objects, mesh),
+                contents.clone(),
+                envoys.clone(),
+            );
+            self.0.get(key, |(objects, namespaces, ports, contents, states)| {
+                let mut planned =
+                    ingress::plan(ingress::Input { objects, namespaces, ports, contents, states });
+                let istio = istio::plan(objects, contents, system);
+                planned.gateways.extend(istio.envoys);
+                Ingresses { problems: istio.problems, ..planned }
+            });
+        }
+        (references, self.0.last().cloned())
+    }
+}
+
+pub(super) fn class((key, gateway): (&ObjectKey, &PlannedGateway)) -> Option<WorkloadClass> {
+    let labels = gateway.object.as_ref().map(|object| object.spec.infrastructure.labels.clone());
+    Some(WorkloadClass::Ingress(
+        key.namespace.parse().ok()?,
+        GatewayTarget::new(&key.name, labels.unwrap_or_default()),
+    ))
+}
+
+impl Context<'_> {
+    pub(super) fn ingress_gateways(
+        &self,
+        planned: &Ingresses,
+        external: &[Arc<ExternalPort>],
+        policies: &Policies,
+    ) -> BTreeMap<String, Arc<IngressGateway>> {
+        let gateways = planned.gateways.iter().filter_map(|(key, planned)| {
+            let class = class((key, planned))?;
+            let mut listeners = Arc::clone(&planned.ingress);
+            // Envoy cannot authorize datagrams, so a UDP port is open only if the policies allow all clients.
+            for &port in planned.ingress.udp.keys() {
+                let call = Call { client: None, port, sent: Sent::Tcp, connection: Connection::default() };
+                if policies.get(&class).decide(&self.federation.trust_domain, call).verdict
+                    != Verdict::Allowed
+                {
+                    Arc::make_mut(&mut listeners).udp.remove(&port);
+                }
+            }
+            let resolve = |to, protocol| {
+                let origin =
+                    if protocol == RouteProtocol::Udp { Origin::IngressUdp } else { Origin::Ingress };
+                let id = self.catalog.resolve(to, origin)?;
+                let backend = match id.domain {
+                    Domain::External => external.iter().find_map(|port| port.backend(&id)).cloned(),
+                    _ => self.ingress_backend(id, protocol, &listeners).map(Arc::new),
+                };
+                backend.ok_or(Unresolved::Service)
+            };
+            let backends = destinations(&listeners)
+                .into_iter()
+                .map(|(to, protocol)| ((to.clone(), protocol), resolve(to, protocol)))
+                .collect();
+            let mut gateway = IngressGateway { class, listeners, backends, udp: BTreeMap::new() };
+            gateway.udp = gateway
+                .listeners
+                .udp
+                .iter()
+                .map(|(port, to)| (*port, self.udp_split(&gateway, to)))
+                .collect();
+            Some((format!("{}/{}", key.namespace, resource_name(&key.name)), Arc::new(gateway)))
+        });
+        gateways.collect()
+    }
+
+    fn ingress_backend(
+        &self,
+        id: BackendId,
+        protocol: RouteProtocol,
+        listeners: &Ingress,
+    ) -> Option<Backend> {
+        if protocol == RouteProtocol::Udp {
+            let port = self
+                .mesh
+                .services
+                .get(&id.port.service)?
+                .udp
+                .iter()
+                .find(|port| port.port == id.port.port)?;
+            return Some(Backend::new(id, self.udp_endpoints(&port.endpoints), TrafficPolicy::default()));
+        }
+        let tls = listeners
+            .backend_tls
+            .get(&(id.domain, id.port.clone()))
+            .filter(|_| protocol != RouteProtocol::Tls);
+        let mut backend = Backend { tls: tls.cloned(), ..self.backend(id)? };
+        // Browsers use HTTP/2, but most services understand only HTTP/1.1.
+        backend.port.app = match (protocol, backend.port.app) {
+            (RouteProtocol::Grpc, _) | (RouteProtocol::Http, AppProtocol::Http2) => AppProtocol::Http2,
+            (RouteProtocol::Http, _) => AppProtocol::Http,
+            _ => AppProtocol::Tcp,
+        };
+        if tls.is_some() {
+            // The sidecar of an endpoint passes ordinary TLS through.
+            backend.port.filter_map_targets(|target| {
+                let has_sidecar = self.workloads.pods.contains_key(&target.address.ip());
+                Some(if has_sidecar { Target { via: Via::Plain, ..target } } else { target })
+            });
+        }
+        Some(backend)
+    }
+
+    fn udp_endpoints(&self, addresses: &BTreeSet<SocketAddr>) -> EgressListener {
+        let target = |&address| Target {
+            address,
+            weight: 1,
+            cluster: self.federation.cluster.clone(),
+            via: Via::Plain,
+        };
+        EgressListener::new(AppProtocol::Tcp, addresses.iter().map(target).collect())
+    }
+
+    fn udp_split(&self, gateway: &IngressGateway, targets: &Targets) -> EgressListener {
+        let dropped = self.udp_endpoints(&[DROP.into()].into());
+        let destinations = targets.iter().map(|(to, weight)| {
+            let port = to
+                .as_ref()
+                .and_then(|to| gateway.backend(to, RouteProtocol::Udp))
+                .map(|backend| &backend.port);
+            (port.filter(|port| !port.groups.is_empty()).unwrap_or(&dropped).clone(), *weight)
+        });
+        EgressListener { groups: traffic_split(&destinations.collect::<Vec<_>>()), ..dropped }
+    }
+}
+
+fn destinations(listeners: &Ingress) -> BTreeSet<(&Destination, RouteProtocol)> {
+    let mut streams: Vec<_> = listeners.udp.values().map(|targets| (targets, RouteProtocol::Udp)).collect();
+    let mut http = Vec::new();
+    for port in listeners.tcp.values() {
+        match port {
+            TcpPort::Http(hosts) => http.push(hosts),
+            TcpPort::Tcp(targets) => streams.push((targets, RouteProtocol::Tcp)),
+            TcpPort::Tls(hosts) => hosts.values().for_each(|host| match host {
+                TlsHost::Passthrough(targets) => streams.push((targets, RouteProtocol::Tls)),
+                TlsHost::Terminate { then: Decrypted::Tcp(targets), .. } => {
+                    streams.push((targets, RouteProtocol::Tcp))
+                }
+                TlsHost::Terminate { then: Decrypted::Http(hosts), .. } => http.push(hosts),
+            }),
+        }
+    }
+    let streams = streams.into_iter().flat_map(|(targets, protocol)| {
+        targets.iter().filter_map(move |(to, _)| Some((to.as_ref()?, protocol)))
+    });
+    let routes = http.into_iter().flat_map(BTreeMap::values).flat_map(|routes| &routes.0);
+    routes
+        .flat_map(|route| route.action.destinations().map(|to| (to, route.kind.into())))
+        .chain(streams)
+        .collect()
+}

@@ -1,0 +1,164 @@
+//! Selects the policies of a workload, and lowers them to the rules that a proxy evaluates in order.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use federation_model::Namespace;
+
+use super::{
+    AuthorizationPolicy, AuthorizationRule, Authorizer, PolicyAction, PolicyTarget, RateLimitPolicy,
+    RequestAuthentication, SecurityPolicies,
+};
+
+/// What a proxy enforces for one class of workloads.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct EffectivePolicies {
+    /// Whether the proxy is an ingress gateway.
+    pub is_ingress: bool,
+    /// The rules for HTTP requests.
+    pub http: Authorization,
+    /// The rules for other connections. They have no conditions on requests.
+    pub tcp: Authorization,
+    /// Whether `CONNECT` is denied, because the proxy could not read the requests in the tunnel.
+    pub denies_tunnels: bool,
+    /// Whether paths with dot segments are denied, because rules depend on paths.
+    pub denies_ambiguous_paths: bool,
+    /// The provider for [`Authorization::custom`], with its name.
+    pub authorizer: Option<(String, Authorizer)>,
+    /// By `namespace/name`.
+    pub authentications: Vec<(String, RequestAuthentication)>,
+    /// The last JWKS of each URL.
+    pub jwks: Arc<BTreeMap<String, Arc<str>>>,
+    /// By `namespace/name`.
+    pub rate_limits: Vec<(String, RateLimitPolicy)>,
+}
+
+/// The stages of authorization for one protocol.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Authorization {
+    /// A match is logged.
+    pub audit: RuleSet,
+    /// The external authorizer decides about a match.
+    pub custom: RuleSet,
+    /// A match is denied.
+    pub deny: RuleSet,
+    /// The rules of local policies, and of those that other clusters share. Each set that exists must have a match.
+    pub allow: [RuleSet; 2],
+}
+
+/// The rules of one stage. `None`: there is no such policy.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct RuleSet {
+    /// Those that are enforced.
+    pub enforced: Option<Vec<NamedRule>>,
+    /// Those whose matches are only counted.
+    pub dry_run: Option<Vec<NamedRule>>,
+}
+
+/// A rule with its origin.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NamedRule {
+    /// For Envoy's logs, in Istio's format.
+    pub id: String,
+    /// For diagnostics.
+    pub description: String,
+    /// The conditions.
+    pub rule: AuthorizationRule,
+}
+
+/// A policy with its namespace and name.
+type Named<'a, T> = (&'a str, &'a str, &'a T);
+
+impl SecurityPolicies {
+    /// The policies of a workload. They deny everything if its labels are unknown and a selector needs them.
+    pub fn effective(&self, namespace: &Namespace, workload: PolicyTarget<'_>) -> EffectivePolicies {
+        self.lower(namespace, workload).unwrap_or_else(|| {
+            let description = "the labels of the workload are not known".to_owned();
+            let all = NamedRule {
+                id: "unknown workload".to_owned(),
+                description,
+                rule: AuthorizationRule::default(),
+            };
+            let deny = RuleSet { enforced: Some(vec![all]), dry_run: None };
+            let rules = Authorization { deny, ..Authorization::default() };
+            EffectivePolicies { http: rules.clone(), tcp: rules, ..EffectivePolicies::default() }
+        })
+    }
+
+    fn lower(&self, namespace: &Namespace, workload: PolicyTarget<'_>) -> Option<EffectivePolicies> {
+        let local = self.select(&self.rules, namespace, workload)?;
+        let shared = self.select(&self.shared, namespace, workload)?;
+        let authentications = owned(self.select(&self.tokens, namespace, workload)?);
+        let rate_limits = owned(self.select(&self.limits, namespace, workload)?);
+        let enforced =
+            || local.iter().chain(&shared).map(|(.., policy)| *policy).filter(|policy| policy.can_deny());
+        // Envoy has one external authorizer.
+        let authorizer = enforced().find_map(|policy| {
+            let PolicyAction::Custom(name) = &policy.action else { return None };
+            Some((name.clone(), self.authorizers.get(name)?.clone()))
+        });
+        Some(EffectivePolicies {
+            is_ingress: matches!(workload, PolicyTarget::Gateway(_)),
+            http: Authorization::new([&local, &shared], true, authorizer.as_ref().map(|(name, _)| name)),
+            tcp: Authorization::new([&local, &shared], false, None),
+            denies_tunnels: enforced().any(AuthorizationPolicy::is_about_requests)
+                || !authentications.is_empty()
+                || !rate_limits.is_empty(),
+            denies_ambiguous_paths: enforced().any(AuthorizationPolicy::has_paths),
+            authorizer,
+            authentications,
+            jwks: Arc::clone(&self.jwks),
+            rate_limits,
+        })
+    }
+}
+
+fn owned<T: Clone>(policies: Vec<Named<'_, T>>) -> Vec<(String, T)> {
+    policies
+        .into_iter()
+        .map(|(namespace, name, policy)| (format!("{namespace}/{name}"), policy.clone()))
+        .collect()
+}
+
+impl Authorization {
+    fn new(
+        policies: [&[Named<'_, AuthorizationPolicy>]; 2],
+        is_http: bool,
+        authorizer: Option<&String>,
+    ) -> Self {
+        let mut stages = Self::default();
+        for (policies, allow) in policies.into_iter().zip(&mut stages.allow) {
+            for (namespace, name, policy) in policies {
+                let (stage, remark) = match &policy.action {
+                    PolicyAction::Allow => (&mut *allow, String::new()),
+                    PolicyAction::Deny => (&mut stages.deny, String::new()),
+                    _ if policy.is_dry_run => continue,
+                    PolicyAction::Audit => (&mut stages.audit, String::new()),
+                    PolicyAction::Custom(provider) if Some(provider) == authorizer => {
+                        (&mut stages.custom, format!(": {provider} decides"))
+                    }
+                    PolicyAction::Custom(provider) => {
+                        (&mut stages.deny, format!(": {provider} cannot decide"))
+                    }
+                };
+                // A condition that the proxy cannot evaluate never lets a client in.
+                let closed = policy.action != PolicyAction::Allow;
+                let rules = policy.rules.iter().enumerate().filter_map(|(index, rule)| {
+                    Some(NamedRule {
+                        rule: rule.simplify(|condition| {
+                            (!is_http && condition.attribute.is_about_requests()).then_some(closed)
+                        })?,
+                        id: format!("ns[{namespace}]-policy[{name}]-rule[{index}]"),
+                        description: format!(
+                            "AuthorizationPolicy {namespace}/{name}, rule {}{remark}",
+                            index + 1
+                        ),
+                    })
+                });
+                let set = if policy.is_dry_run { &mut stage.dry_run } else { &mut stage.enforced };
+                set.get_or_insert_default().extend(rules);
+            }
+        }
+        stages
+    }
+}

@@ -1,0 +1,110 @@
+//! CDS and EDS: the cluster of a backend, and its endpoints.
+
+mod discovery;
+mod server_tls;
+mod traffic_policy;
+
+use std::net::SocketAddr;
+
+use agent_ir::{Backend, BackendId, Discovery};
+use agent_policy::{Domain, TlsMode};
+use federation_model::data_plane::{AppProtocol, HTTP_ALPN, ServicePortId};
+
+use super::{cluster, endpoint, ingress, tls};
+use crate::resource::{ByName, Resource};
+
+/// The kind of Envoy that uses a cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Proxy {
+    Sidecar,
+    Ingress,
+    Standalone,
+}
+
+/// A cluster, with its endpoints unless Envoy discovers them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Upstream {
+    pub(super) name: String,
+    pub(super) cluster: Resource,
+    pub(super) endpoints: Option<Resource>,
+}
+
+/// The name that the routes of sidecars use for a backend.
+pub(super) fn name(id: &BackendId) -> String {
+    let ServicePortId { service, port } = &id.port;
+    let base = match (id.address, id.domain) {
+        (Some(address), _) => SocketAddr::new(address, port.get()).to_string(),
+        (None, Domain::Cluster) => format!("{port}.{}.{}", service.name, service.namespace),
+        (None, _) => format!("{}:{port}", id.host()),
+    };
+    id.subset.iter().fold(base, |base, subset| format!("{base}/{subset}"))
+}
+
+/// That name, and one for each other address: a sidecar requests a cluster by the original destination of a connection.
+pub(super) fn names(Backend { id, port, .. }: &Backend) -> impl Iterator<Item = String> {
+    let others = port.vip.iter().filter(|address| id.subset.is_none() && Some(**address) != id.address);
+    [name(id)]
+        .into_iter()
+        .chain(others.map(|address| SocketAddr::new(*address, id.port.port.get()).to_string()))
+}
+
+/// The clusters of a sidecar for a backend.
+pub(super) fn for_sidecars(backend: &Backend) -> Vec<Upstream> {
+    names(backend).map(|name| Upstream::new(name, backend, Proxy::Sidecar)).collect()
+}
+
+/// The clusters and the endpoints.
+pub(super) fn by_type<'a>(all: impl Iterator<Item = &'a Upstream> + Clone) -> [ByName; 2] {
+    let clusters = all.clone().map(|one| (one.name.clone(), one.cluster.clone()));
+    [clusters.collect(), all.filter_map(|one| Some((one.name.clone(), one.endpoints.clone()?))).collect()]
+}
+
+impl Upstream {
+    pub(super) fn new(name: String, backend: &Backend, proxy: Proxy) -> Self {
+        let Backend { id, port, policy, .. } = backend;
+        let behind_gateway = id.domain == Domain::Clusterset && !tls::modes(port).is_empty();
+        let mut cluster = cluster::service(name.clone(), port, behind_gateway, alpn(backend, proxy));
+        cluster.alt_stat_name = match id.domain {
+            Domain::Clusterset => id.port.to_string(),
+            Domain::Cluster => format!("local/{}", id.port),
+            Domain::External => format!("external/{}:{}", id.host().replace('.', "_"), id.port.port),
+        };
+        cluster.per_connection_buffer_limit_bytes =
+            (proxy == Proxy::Ingress).then_some(ingress::BUFFER_LIMIT);
+        traffic_policy::apply(policy, port.app, behind_gateway, &mut cluster);
+        let origination = match (&backend.tls, &policy.tls) {
+            (Some(tls), _) => Some(ingress::tls::to_backend(tls, port.app)),
+            (None, Some(TlsMode::Server(tls))) => Some(server_tls::socket(tls, &id.host(), port.app)),
+            _ => None,
+        };
+        if origination.is_some() {
+            let mut sockets = cluster.transport_socket_matches.iter_mut();
+            if let Some(plaintext) = sockets.find(|socket| socket.name == tls::PLAIN) {
+                plaintext.transport_socket = origination;
+            }
+        } else if proxy == Proxy::Sidecar && port.app == AppProtocol::Http && id.domain != Domain::External {
+            // Requests keep their version: many ports with the name `http` also serve gRPC.
+            let limits = policy.limits.clone().unwrap_or_default();
+            cluster.typed_extension_protocol_options =
+                cluster::protocol(AppProtocol::Undeclared, behind_gateway, &limits);
+        }
+        discovery::apply(backend, &mut cluster);
+        let endpoints = (backend.discovery == Discovery::Static)
+            .then(|| Resource::new(&endpoint::assignment(name.clone(), port)));
+        Self { name, cluster: Resource::new(&cluster), endpoints }
+    }
+}
+
+/// Tells the sidecar of an endpoint that it gets HTTP.
+fn alpn(backend: &Backend, proxy: Proxy) -> &'static [&'static str] {
+    match (backend.port.app, backend.id.domain) {
+        _ if proxy == Proxy::Standalone => &tls::ALPN_UPSTREAM,
+        (AppProtocol::Http, _) => &["http/1.1", "istio"],
+        (AppProtocol::Http2, _) => &["h2", "istio"],
+        // Envoy names the detected version itself.
+        (AppProtocol::Undeclared, Domain::Cluster) => &[],
+        // East-west gateways require a protocol of the mesh. The filter chain for TCP replaces this list.
+        (AppProtocol::Undeclared, Domain::Clusterset) => &[HTTP_ALPN, "istio"],
+        _ => &tls::ALPN_UPSTREAM,
+    }
+}

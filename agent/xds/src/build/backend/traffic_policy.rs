@@ -1,0 +1,93 @@
+//! Settings of a DestinationRule for a cluster.
+
+use std::time::Duration;
+
+use agent_envoy_api::envoy::config::cluster::v3::{
+    CircuitBreakers, Cluster, OutlierDetection, circuit_breakers::Thresholds, cluster as cds,
+};
+use agent_envoy_api::envoy::r#type::v3::Percent;
+use agent_policy::{Balancing, ConnectionLimits, TrafficPolicy};
+use cds::{LbConfig, LbPolicy, LeastRequestLbConfig, RoundRobinLbConfig, SlowStartConfig};
+use federation_model::data_plane::AppProtocol;
+
+use crate::build::cluster::protocol;
+use crate::build::messages::duration;
+
+/// Changes a cluster as the policy says. `behind_gateway` is whether a target stands for all workloads of another cluster.
+pub(super) fn apply(policy: &TrafficPolicy, app: AppProtocol, behind_gateway: bool, cluster: &mut Cluster) {
+    if let Some(balancing) = &policy.balancing {
+        cluster.lb_policy = match balancing {
+            Balancing::RoundRobin => LbPolicy::RoundRobin,
+            Balancing::LeastRequest => LbPolicy::LeastRequest,
+            Balancing::Random => LbPolicy::Random,
+            Balancing::Hash(_) => LbPolicy::Maglev,
+        }
+        .into();
+    }
+    cluster.lb_config = policy.warm_up.and_then(|time| slow_start(time, cluster.lb_policy()));
+    if let Some(limits) = &policy.limits {
+        set_limits(limits, cluster);
+        cluster.typed_extension_protocol_options = protocol(app, behind_gateway, limits);
+    }
+    if let (Some(outliers), Some(default)) = (&policy.outliers, cluster.outlier_detection.take()) {
+        cluster.outlier_detection = Some(outlier_detection(outliers, behind_gateway, default));
+        if let (Some(percent), Some(common)) = (outliers.min_healthy_percent, &mut cluster.common_lb_config) {
+            common.healthy_panic_threshold = Some(Percent { value: percent.into() });
+        }
+    }
+}
+
+/// New endpoints get more and more requests.
+fn slow_start(time: Duration, balancing: LbPolicy) -> Option<LbConfig> {
+    let slow_start_config = Some(SlowStartConfig { slow_start_window: Some(duration(time)) });
+    match balancing {
+        LbPolicy::RoundRobin => Some(LbConfig::RoundRobinLbConfig(RoundRobinLbConfig { slow_start_config })),
+        LbPolicy::LeastRequest => {
+            Some(LbConfig::LeastRequestLbConfig(LeastRequestLbConfig { slow_start_config }))
+        }
+        _ => None,
+    }
+}
+
+fn set_limits(limits: &ConnectionLimits, cluster: &mut Cluster) {
+    let or_unlimited = |limit: Option<u32>| Some(limit.unwrap_or(u32::MAX));
+    let thresholds = Thresholds {
+        max_connections: or_unlimited(limits.connections),
+        max_pending_requests: or_unlimited(limits.pending_requests),
+        max_requests: or_unlimited(limits.requests),
+        max_retries: or_unlimited(limits.retries),
+        ..Thresholds::default()
+    };
+    cluster.circuit_breakers =
+        Some(CircuitBreakers { thresholds: vec![thresholds], ..CircuitBreakers::default() });
+    if let Some(timeout) = limits.connect_timeout {
+        cluster.connect_timeout = Some(duration(timeout));
+    }
+}
+
+/// Adds responses with errors to what ejects an endpoint. They say nothing about a gateway, because they come from a workload
+/// behind it.
+fn outlier_detection(
+    outliers: &agent_policy::OutlierDetection,
+    behind_gateway: bool,
+    default: OutlierDetection,
+) -> OutlierDetection {
+    let errors = |count: Option<u32>| count.filter(|count| *count > 0 && !behind_gateway);
+    let enforcing = |count: Option<u32>| Some(if errors(count).is_some() { 100 } else { 0 });
+    OutlierDetection {
+        consecutive_5xx: errors(outliers.server_errors),
+        enforcing_consecutive_5xx: enforcing(outliers.server_errors),
+        consecutive_gateway_failure: errors(outliers.gateway_errors),
+        enforcing_consecutive_gateway_failure: enforcing(outliers.gateway_errors),
+        interval: outliers.interval.map(duration).or(default.interval),
+        base_ejection_time: outliers.ejection_time.map(duration).or(default.base_ejection_time),
+        // Envoy's own maximum of 300 s would otherwise be less than what the user wants.
+        max_ejection_time: outliers
+            .ejection_time
+            .map(|time| duration(time.max(Duration::from_secs(300))))
+            .or(default.max_ejection_time),
+        max_ejection_percent: outliers.max_ejected_percent.or(default.max_ejection_percent),
+        always_eject_one_host: Some(true),
+        ..default
+    }
+}

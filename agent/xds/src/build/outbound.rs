@@ -1,0 +1,152 @@
+//! The resources of a sidecar for the connections of its application.
+
+mod pod_destinations;
+mod scope;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use agent_ir::memo::{Cache, Memo, MemoTable};
+use agent_ir::{Backend, BackendId, Backends, Catalog, EgressScope, ExternalPort, Ir, RouteTable};
+use agent_policy::Client;
+use federation_model::Namespace;
+use federation_model::sidecars::Topology;
+
+pub use self::pod_destinations::PodDestinations;
+use self::pod_destinations::{PodRanges, range_of};
+use self::scope::Scope;
+use super::backend::{self, Upstream};
+use super::virtual_host::VirtualHost;
+use super::{capture, endpoint};
+use crate::resource::{ByName, Resource, ResourceType, Resources, Snapshot};
+
+type ScopeInput = (Arc<Catalog>, Arc<Vec<Arc<ExternalPort>>>, Arc<PodRanges>);
+type ClientKey = (Option<Namespace>, BTreeMap<String, String>);
+
+/// Encodes what has changed since the last IR.
+#[derive(Debug, Default)]
+pub(super) struct OutboundBuilder {
+    last: Option<Arc<Ir>>,
+    /// What all sidecars get.
+    shared: Snapshot,
+    pod_ranges: Arc<PodRanges>,
+    upstreams: MemoTable<BackendId, Arc<Backend>, Vec<Upstream>>,
+    clusters: Memo<(Arc<Backends>, BTreeSet<String>), [Resources; 2]>,
+    hosts: MemoTable<(BackendId, String), VirtualHost, (String, Resource)>,
+    all_hosts: Memo<(Arc<Catalog>, Arc<RouteTable>), Resources>,
+    /// The virtual hosts whose routes depend on the client.
+    client_hosts: Arc<Vec<VirtualHost>>,
+    by_client: Cache<Arc<Vec<VirtualHost>>, ClientKey, ByName>,
+    /// The backends with topology hints.
+    hinted: Arc<Vec<Arc<Backend>>>,
+    nearby: Cache<Arc<Vec<Arc<Backend>>>, (usize, Topology), ByName>,
+    scopes: Cache<ScopeInput, EgressScope, Scope>,
+}
+
+impl OutboundBuilder {
+    pub(super) fn build(
+        &mut self,
+        ir: &Arc<Ir>,
+        client: Client<'_>,
+        topology: &[Topology],
+        ipv6: bool,
+        pods: &mut PodDestinations,
+    ) -> Snapshot {
+        if self.last.replace(Arc::clone(ir)).is_none_or(|last| !Arc::ptr_eq(&last, ir)) {
+            self.update_clusters(ir);
+            self.update_routes(ir);
+            self.pod_ranges = Arc::new(ir.pods.keys().copied().map(range_of).collect());
+        }
+        let input = (ir.catalog.clone(), ir.external.clone(), self.pod_ranges.clone());
+        let scope =
+            self.scopes.get(input, ir.egress_scope(client), |scope| Scope::new(ir, scope, &self.pod_ranges));
+        let pods = pods.upstreams(ir, &self.pod_ranges, self.shared.resources(ResourceType::Cluster));
+        let [clusters, mut endpoints] =
+            backend::by_type(pods.iter().map(AsRef::as_ref).chain(&scope.upstreams));
+        endpoints.extend(self.nearby_endpoints(topology));
+
+        let mut snapshot = self.shared.clone();
+        snapshot.share(ResourceType::Listener, scope.listeners(ipv6));
+        snapshot.resources_mut(ResourceType::Cluster).offer(clusters);
+        snapshot.resources_mut(ResourceType::Endpoint).offer(endpoints);
+        snapshot.add(ResourceType::VirtualHost, scope.virtual_hosts(client));
+        if !self.client_hosts.is_empty() {
+            let key = (client.namespace.cloned(), client.labels.clone());
+            let hosts = self.by_client.get(self.client_hosts.clone(), key, |_| {
+                self.client_hosts.iter().map(|host| host.encode(Some(client))).collect()
+            });
+            snapshot.add(ResourceType::VirtualHost, hosts.as_ref().clone());
+        }
+        snapshot
+    }
+
+    fn update_clusters(&mut self, ir: &Ir) {
+        let fixed = capture::clusters().map(|cluster| (cluster.name.clone(), Resource::new(&cluster)));
+        // Envoy does not request the clusters of mirrors and authorizers on demand.
+        let routes = ir.routes.values().chain(ir.external.iter().filter_map(|port| port.routes.as_ref()));
+        let eager =
+            routes.flat_map(|routes| routes.mirrors()).chain(ir.authorizers.values()).map(backend::name);
+        let eager = eager.chain(fixed.iter().map(|(name, _)| name.clone())).collect();
+        let resources = self.clusters.get((ir.backends.clone(), eager), |(backends, eager)| {
+            self.hinted =
+                Arc::new(backends.values().filter(|backend| !backend.hints.is_empty()).cloned().collect());
+            let backends = backends.iter().map(|(id, backend)| (id.clone(), backend.clone()));
+            let upstreams = self.upstreams.update(backends, |_, backend| backend::for_sidecars(backend));
+            let [mut clusters, endpoints] =
+                backend::by_type(upstreams.iter().flat_map(|(_, all)| all.iter()));
+            clusters.extend(fixed);
+            [Resources::on_demand(clusters, eager.clone()), Resources::on_demand(endpoints, BTreeSet::new())]
+        });
+        let [clusters, endpoints] = resources.as_ref();
+        self.shared.resources_mut(ResourceType::Cluster).advance(clusters);
+        self.shared.resources_mut(ResourceType::Endpoint).advance(endpoints);
+    }
+
+    fn update_routes(&mut self, ir: &Ir) {
+        let hosts = self.all_hosts.get((ir.catalog.clone(), ir.routes.clone()), |_| {
+            // Clients of a headless Service connect to its pods.
+            let ports = ir.routes.iter().filter(|(id, _)| id.address.is_some());
+            let hosts = ports.flat_map(|(id, routes)| {
+                let names = ir.backends.get(id).into_iter().flat_map(|backend| backend::names(backend));
+                names.map(|cluster| VirtualHost {
+                    id: id.clone(),
+                    routes: routes.clone(),
+                    domains: vec![cluster.clone()],
+                    cluster,
+                })
+            });
+            let (for_all, by_client): (Vec<_>, _) = hosts.partition(|host| host.routes.rules.are_for_all());
+            self.client_hosts = by_client.into();
+            let for_all = for_all.into_iter().map(|host| ((host.id.clone(), host.cluster.clone()), host));
+            let hosts = self
+                .hosts
+                .update(for_all, |_, host| host.encode(None))
+                .into_iter()
+                .map(|(_, host)| host.as_ref().clone());
+            let default = capture::default_host();
+            Resources::shared(hosts.chain([(default.name.clone(), Resource::new(&default))]).collect())
+        });
+        self.shared.resources_mut(ResourceType::VirtualHost).advance(&hosts);
+        let routes = capture::routes();
+        self.shared.share(
+            ResourceType::Route,
+            &Resources::shared([(routes.name.clone(), Resource::new(&routes))].into()),
+        );
+    }
+
+    /// As in kube-proxy, hints for the node of a client take precedence over those for its zone.
+    fn nearby_endpoints(&mut self, client: &[Topology]) -> ByName {
+        let mut endpoints = ByName::new();
+        for (index, backend) in self.hinted.iter().enumerate() {
+            let Some(place) = client.iter().find(|place| backend.hints.contains_key(place)) else { continue };
+            let nearby = self.nearby.get(self.hinted.clone(), (index, place.clone()), |_| {
+                let port = backend.preferring(place);
+                backend::names(backend)
+                    .map(|name| (name.clone(), Resource::new(&endpoint::assignment(name, &port))))
+                    .collect()
+            });
+            endpoints.extend(nearby.as_ref().clone());
+        }
+        endpoints
+    }
+}

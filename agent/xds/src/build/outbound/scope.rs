@@ -1,0 +1,129 @@
+//! The listeners and external services of sidecars that can reach the same destinations.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use agent_ir::{EgressScope, ExternalPort, Ir};
+use agent_policy::{Client, Domain};
+use federation_model::data_plane::AppProtocol;
+use federation_model::sidecars::OutboundTrafficPolicy;
+
+use super::pod_destinations::PodRanges;
+use crate::build::backend::{self, Upstream};
+use crate::build::destination::{Protocol, Unknown};
+use crate::build::virtual_host::VirtualHost;
+use crate::build::{capture, external};
+use crate::resource::{ByName, Resource, Resources};
+
+/// The resources of an [`EgressScope`].
+#[derive(Debug)]
+pub(super) struct Scope {
+    /// Without and with IPv6.
+    listeners: [Resources; 2],
+    pub(super) upstreams: Vec<Upstream>,
+    virtual_hosts: ByName,
+    by_client: Vec<VirtualHost>,
+}
+
+impl Scope {
+    pub(super) fn new(ir: &Ir, scope: &EgressScope, pods: &PodRanges) -> Self {
+        let ports: Vec<&ExternalPort> =
+            scope.external.iter().filter_map(|index| ir.external.get(*index)).map(AsRef::as_ref).collect();
+        let (known, unknown) = destinations(ir, scope, &ports);
+        let backends = ports.iter().flat_map(|port| &port.backends);
+        let mut upstreams: Vec<_> = backends.flat_map(|backend| backend::for_sidecars(backend)).collect();
+        let tls = (!unknown.tls.is_empty()).then(|| {
+            upstreams.push(Upstream {
+                name: external::TLS.to_owned(),
+                cluster: Resource::new(&external::tls_cluster()),
+                endpoints: None,
+            });
+            let hosts = ports.iter().filter(|port| port.port.tls);
+            external::tls_listener(
+                hosts.map(|port| (&port.host.host, port.port.number.get(), backend::name(&port.id))),
+                scope.outbound,
+            )
+        });
+        let listeners = [false, true].map(|ipv6| {
+            let outbound = capture::outbound(&known, pods, &unknown, scope.outbound, ipv6);
+            Resources::shared(
+                [&outbound]
+                    .into_iter()
+                    .chain(&tls)
+                    .map(|listener| (listener.name.clone(), Resource::new(listener)))
+                    .collect(),
+            )
+        });
+        let hosts = ports.iter().filter_map(|port| {
+            let mut domains = external::domains(&port.host.host, port.port.number.get());
+            domains.extend(addresses(port).map(|address| address.to_string()));
+            Some(VirtualHost {
+                id: port.id.clone(),
+                routes: port.routes.clone()?,
+                cluster: backend::name(&port.id),
+                domains,
+            })
+        });
+        let (for_all, by_client): (Vec<_>, _) = hosts.partition(|host| host.routes.rules.are_for_all());
+        let others = (!unknown.http.is_empty()).then(|| external::others(scope.outbound));
+        let others = others.map(|host| (host.name.clone(), Resource::new(&host)));
+        Self {
+            listeners,
+            upstreams,
+            virtual_hosts: for_all.iter().map(|host| host.encode(None)).chain(others).collect(),
+            by_client,
+        }
+    }
+
+    pub(super) fn listeners(&self, ipv6: bool) -> &Resources {
+        let [ipv4_only, dual_stack] = &self.listeners;
+        if ipv6 { dual_stack } else { ipv4_only }
+    }
+
+    pub(super) fn virtual_hosts(&self, client: Client<'_>) -> ByName {
+        self.virtual_hosts
+            .clone()
+            .into_iter()
+            .chain(self.by_client.iter().map(|host| host.encode(Some(client))))
+            .collect()
+    }
+}
+
+fn addresses(port: &ExternalPort) -> impl Iterator<Item = SocketAddr> {
+    port.backends
+        .iter()
+        .flat_map(|backend| &backend.port.vip)
+        .map(|address| SocketAddr::new(*address, port.port.number.get()))
+}
+
+/// The filter chains for the addresses of services, and for ports of other addresses.
+fn destinations(
+    ir: &Ir,
+    scope: &EgressScope,
+    external: &[&ExternalPort],
+) -> (Vec<(SocketAddr, Protocol)>, Unknown) {
+    let (mut known, mut unknown) = (BTreeMap::new(), Unknown::default());
+    for (id, app, entry) in
+        ir.catalog.ports().filter(|(id, ..)| scope.includes(id, &id.port.service.namespace))
+    {
+        known.extend(
+            entry.addresses.iter().map(|address| {
+                (SocketAddr::new(*address, id.port.port.get()), Protocol::new(id.domain, app))
+            }),
+        );
+    }
+    for external @ ExternalPort { host, port, .. } in external {
+        for address in addresses(external) {
+            known.entry(address).or_insert_with(|| Protocol::new(Domain::External, port.app));
+        }
+        match (port.tls, port.app, scope.outbound) {
+            (true, ..) => drop(unknown.tls.insert(port.number.get())),
+            (false, AppProtocol::Tcp, OutboundTrafficPolicy::RegistryOnly) => {
+                unknown.allowed.entry(port.number.get()).or_default().extend(&host.entry.addresses)
+            }
+            (false, AppProtocol::Tcp, _) => {}
+            _ => drop(unknown.http.insert(port.number.get())),
+        }
+    }
+    (known.into_iter().collect(), unknown)
+}

@@ -1,0 +1,64 @@
+//! The virtual host of a service port with HTTP routes.
+
+use std::sync::Arc;
+
+use agent_envoy_api::envoy::config::route::v3 as rds;
+use agent_ir::{BackendId, Routes};
+use agent_policy::{Client, PortRoute};
+use rds::route_action::ClusterSpecifier;
+
+use super::capture::host_name;
+use super::http_rules::{self, RouteContext};
+use super::{backend, route};
+use crate::resource::Resource;
+
+/// The routes to `cluster` or its destinations, from the rules that apply to a client. `name` gives the cluster of a backend.
+pub(super) fn routes(
+    id: &BackendId,
+    routes: &Routes,
+    cluster: &str,
+    name: fn(&BackendId) -> String,
+    applies: impl Fn(&PortRoute) -> bool,
+) -> Vec<rds::Route> {
+    let context = RouteContext {
+        cluster: Some(cluster),
+        port: id.port.port.get(),
+        tls: false,
+        hash: routes.hash.as_ref(),
+        resolve: &|to| routes.backend(to).map(name),
+    };
+    let mut rules = routes.rules.0.iter().filter(|rule| applies(rule)).peekable();
+    if rules.peek().is_none() {
+        return route::forward_all(
+            String::new(),
+            ClusterSpecifier::Cluster(cluster.to_owned()),
+            context.hash,
+        )
+        .routes;
+    }
+    rules.flat_map(|rule| http_rules::routes(rule, &context)).chain([http_rules::not_found()]).collect()
+}
+
+/// A virtual host of sidecars (VHDS).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct VirtualHost {
+    pub(super) id: BackendId,
+    pub(super) routes: Arc<Routes>,
+    pub(super) cluster: String,
+    pub(super) domains: Vec<String>,
+}
+
+impl VirtualHost {
+    /// The resource for one client, or with all rules.
+    pub(super) fn encode(&self, client: Option<Client<'_>>) -> (String, Resource) {
+        let applies = client.map(|client| self.routes.rules.applicable(client));
+        let applies = |rule: &PortRoute| applies.as_ref().is_none_or(|applies| applies(rule));
+        let host = rds::VirtualHost {
+            name: host_name(&self.cluster),
+            domains: self.domains.clone(),
+            routes: routes(&self.id, &self.routes, &self.cluster, backend::name, applies),
+            ..rds::VirtualHost::default()
+        };
+        (host.name.clone(), Resource::new(&host))
+    }
+}

@@ -1,0 +1,50 @@
+//! Finds an Envoy in the IR.
+
+use std::sync::Arc;
+
+use agent_ir::{IngressGateway, Ir, WorkloadClass};
+use federation_model::sidecars::{PortSet, SidecarPod};
+
+use crate::node::NodeInfo;
+
+/// What an Envoy works for.
+pub(crate) enum Role<'a> {
+    Sidecar { pod: Arc<SidecarPod>, is_known: bool },
+    Ingress { account: String, gateway: Option<&'a Arc<IngressGateway>> },
+    Standalone,
+}
+
+impl<'a> Role<'a> {
+    pub(crate) fn new(ir: &'a Ir, NodeInfo { id, meta, .. }: &NodeInfo) -> Self {
+        let account = meta.service_account.as_deref().unwrap_or_default();
+        if meta.pod_ips.is_none() {
+            return Self::Standalone;
+        }
+        if meta.gateway {
+            let account =
+                format!("{}/{account}", meta.namespace.as_ref().map_or("", |namespace| namespace.as_str()));
+            return Self::Ingress { gateway: ir.ingress(&account), account };
+        }
+        match ir.sidecars.get(id).filter(|pod| pod.service_account == account) {
+            Some(pod) => Self::Sidecar { pod: Arc::clone(pod), is_known: true },
+            // Any PeerAuthentication could apply to it.
+            None => Self::Sidecar {
+                pod: SidecarPod { required: PortSet::all(), ..SidecarPod::default() }.into(),
+                is_known: false,
+            },
+        }
+    }
+
+    /// What selects its policies. `None` without a namespace: it then has no certificate either.
+    pub(crate) fn class(&self, NodeInfo { meta, .. }: &NodeInfo) -> Option<WorkloadClass> {
+        let namespace = meta.namespace.clone()?;
+        Some(match self {
+            Self::Sidecar { pod, is_known } => {
+                WorkloadClass::Pods(namespace, is_known.then(|| Arc::clone(&pod.labels)))
+            }
+            Self::Ingress { gateway: Some(gateway), .. } => gateway.class.clone(),
+            Self::Ingress { gateway: None, .. } => WorkloadClass::Ingress(namespace, Default::default()),
+            Self::Standalone => WorkloadClass::Pods(namespace, meta.labels.clone()),
+        })
+    }
+}
