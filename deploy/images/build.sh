@@ -64,8 +64,12 @@ if docker buildx version >/dev/null 2>&1; then export DOCKER_BUILDKIT=1; else ex
 
 programs='isthmus isthmus-agent isthmus-gateway isthmus-server'
 if [ -z "$from" ]; then
-    # The same packages as in other builds, so that cargo reuses the results.
-    (cd "$root" && "${CARGO:-cargo}" build --locked --profile "$profile" --workspace --exclude multi-cluster-e2e-sim --bins) >&2
+    # The same packages as in other builds, so that cargo reuses the results, but only the binaries of the images.
+    binaries=$programs
+    [ "$sample" = false ] || binaries="$binaries isthmus-lab"
+    # shellcheck disable=SC2046,SC2086 # one flag for each binary
+    (cd "$root" && "${CARGO:-cargo}" build --locked --profile "$profile" --workspace --exclude multi-cluster-e2e-sim \
+        $(printf -- '--bin %s ' $binaries)) >&2
     from=${CARGO_TARGET_DIR:-$root/target}/$built
 fi
 

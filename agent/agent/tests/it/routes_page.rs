@@ -165,6 +165,31 @@ async fn page_explains_hosts_outside_of_the_clusterset() {
 }
 
 #[test]
+fn clients_prefer_the_service_entry_of_their_namespace() {
+    let entries = [("private", "."), ("shared", "*"), ("shop", ".")].map(|(namespace, export)| {
+        let port = json!({"number": 80, "name": "http", "protocol": "HTTP"});
+        let mut entry = resource(
+            "ServiceEntry",
+            "api",
+            json!({"hosts": ["api.example.com"], "ports": [port], "exportTo": [export]}),
+        );
+        entry["metadata"]["namespace"] = namespace.into();
+        entry
+    });
+    let ir = publish(&MeshSender::default(), &entries, federation()).ir;
+    for (client, owner) in
+        [("private", "private"), ("shop", "shop"), ("shared", "shared"), ("demo", "shared")]
+    {
+        let client = client.parse().unwrap();
+        let scope =
+            ir.egress_scope(agent_policy::Client { namespace: Some(&client), labels: &BTreeMap::new() });
+        let port = &ir.external[scope.external[0]];
+        assert_eq!((scope.external.len(), port.host.namespace.as_str()), (1, owner));
+        assert_eq!(ir.external_port(&port.id.port, Some(&client)), Some(port), "explain agrees");
+    }
+}
+
+#[test]
 fn servers_get_the_first_rules_for_the_clusterset() {
     let listener = |number| (port("demo/web", number), egress("127.240.0.1", AppProtocol::Http, []));
     let egress = (1..=100).map(listener).collect();

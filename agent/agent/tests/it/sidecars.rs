@@ -47,6 +47,11 @@ impl Sidecar {
 
     async fn next(&mut self) -> Vec<String> {
         let response = within_deadline(self.responses.message()).await.unwrap().unwrap();
+        let DeltaDiscoveryResponse { type_url, nonce: response_nonce, .. } = response.clone();
+        self.requests
+            .send(DeltaDiscoveryRequest { type_url, response_nonce, ..DeltaDiscoveryRequest::default() })
+            .await
+            .unwrap();
         let missing = response.removed_resources.iter().map(|name| format!("-{name}"));
         response.resources.into_iter().map(|resource| resource.name).chain(missing).collect()
     }
@@ -151,6 +156,39 @@ async fn connections_to_addresses_of_pods_use_mtls() {
         if String::from_utf8_lossy(body).contains("mtls:east.lab") { "mTLS" } else { "plain" }
     });
     assert_eq!(modes.collect::<Vec<_>>(), ["mTLS", "plain", "plain"]);
+}
+
+#[tokio::test]
+async fn changed_routes_reach_all_sidecars_and_are_timed() {
+    let east = Ca::new("east");
+    let agent = start(&east, ANY).await;
+    // Enough virtual hosts for streams to share their encoding.
+    let apply = |timeout: &str| {
+        let resources = (1..=100).flat_map(|number| {
+let name = format!("s{number}");
+let route = json!({"hosts": [name], "http": [{"timeout": timeout, "route": [{"destination": {"host": name}}]}]});
+[service(&name, &format!("10.96.0.{number}"), ("http", 80), &[]), vec![resource("VirtualService", &name, route)]].concat()
+});
+        publish(&agent.mesh, &resources.collect::<Vec<_>>(), config([("east", &east)]));
+    };
+    apply("1s");
+    let mut sidecars = Vec::new();
+    for _ in 0..2 {
+        let mut sidecar = Sidecar::connect(&agent, &east, &["workload"]).await.unwrap();
+        sidecar.next().await;
+        assert_eq!(sidecar.subscribe(ResourceType::VirtualHost, &[]).await.len(), 101);
+        sidecars.push(sidecar);
+    }
+    apply("2s");
+    for sidecar in &mut sidecars {
+        assert_eq!(sidecar.next().await.len(), 100);
+    }
+    let is_timed = async || {
+        let mut metrics = String::new();
+        prometheus_client::encoding::text::encode(&mut metrics, &agent.registry).unwrap();
+        metrics.contains("isthmus_xds_settle_seconds_count 2\n")
+    };
+    eventually(DEADLINE, is_timed).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]

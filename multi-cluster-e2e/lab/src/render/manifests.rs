@@ -176,6 +176,9 @@ fn mesh_files(cluster: &LabCluster, index: usize, clusters: &[ClusterId]) -> Vec
     service.annotations = vec![("isthmus.dev/mtls".to_owned(), "EndToEnd".to_owned())];
     vec![
         (service.file_name(), service.to_yaml()),
-        ("policies.yaml".to_owned(), include_str!("policies.yaml").to_owned()),
+        (
+            "policies.yaml".to_owned(),
+            include_str!("policies.yaml").replace("PORT", &address.port().to_string()),
+        ),
     ]
 }

@@ -9,4 +9,4 @@ spec:
     matchLabels: {app: guarded}
   action: DENY
   rules:
-    - to: [operation: {paths: ["/admin*"]}]
+    - to: [operation: {ports: ["PORT"], paths: ["/admin*"]}]

@@ -107,3 +107,24 @@ async fn broken_link_is_reported() {
     assert_eq!(state.problems[0].file, "b.yaml");
     assert_eq!(service_names(&state), ["a"]);
 }
+
+#[tokio::test]
+async fn policy_without_a_valid_version_fails_closed() {
+    let policy = |field: &str| {
+        let spec = format!("{{action: DENY, rules: [to: [operation: {{{field}: [/admin]}}]]}}");
+        format!(
+            "{}---\napiVersion: security.istio.io/v1\nkind: AuthorizationPolicy\nmetadata: {{name: a}}\nspec: {spec}\n",
+            service("a")
+        )
+    };
+    let denies_all = |state: &SourceState| {
+        state.objects.access_policies.values().next().unwrap().rules == [Default::default()]
+    };
+    let mut lab = Lab::new(&[("a.yaml", &policy("path"))]);
+    let state = lab.until("the error", |state| state.loaded && !state.ok()).await;
+    assert!(denies_all(&state) && state.objects.services.is_empty());
+    lab.write("a.yaml", policy("paths"));
+    assert!(!denies_all(&*lab.services(&["a"]).await));
+    lab.restart(&policy("path"));
+    assert!(!denies_all(&*lab.services(&["a"]).await), "the last valid version applies");
+}
