@@ -85,7 +85,7 @@ On Kubernetes, instead of [source] and [[gateways]]:
   kubeconfig = "/etc/isthmus/kubeconfig"   # default: the pod's service account
   context = "kind-east"                    # default: the current context
   namespace = "isthmus-system"             # default: POD_NAMESPACE
-  gateway_service = "isthmus-gateway"      # the gateways of this cluster
+  gateway_service = "isthmus-gateway"      # the local east-west gateways
   write = true                             # run the MCS controller; false: read only
   manage_coredns = false                   # add clusterset.local to the configuration of CoreDNS, and keep it there
   restart_coredns = false                  # restart the CoreDNS pods for that, instead of waiting for a reload
@@ -108,7 +108,7 @@ On Kubernetes, instead of [source] and [[gateways]]:
   service = "opa/opa:9191"
   protocol = "grpc"                        # or http, with path_prefix, request_headers, forwarded_headers and refusal_headers
   timeout_millis = 600
-  allow_on_failure = false                 # requests are refused if there is no answer
+  allow_on_failure = false                 # requests are denied if there is no answer
 "#;
 
 /// Starts the agent and returns once it is a member of the federation.

@@ -88,13 +88,13 @@ async fn follow_url(fetcher: Fetcher, url: String, keys: watch::Sender<JwksByUrl
             Ok(_) => {
                 backoff.reset();
                 if was_failing {
-                    tracing::info!(url, "the keys of JWTs were fetched again");
+                    tracing::info!(url, "fetched the JWKS again");
                 }
                 REFRESH
             }
             Err(error) => {
                 if !was_failing {
-                    tracing::warn!(url, error = %chain(error), "cannot fetch the keys of JWTs; the last ones stay in use");
+                    tracing::warn!(url, error = %chain(error), "cannot fetch the JWKS; the cached keys stay in use");
                 }
                 backoff.next_delay()
             }

@@ -59,7 +59,7 @@ const WRITE: &[&str] = &["get", "list", "watch", "create", "patch", "delete"];
 
 const GATEWAY_API: &str = "gateway.networking.k8s.io";
 const ROUTE_STATUS: &str = "reports whether sidecars and Gateways follow a route";
-const DOCUMENT_STATUS: &str = "reports mistakes in the document";
+const DOCUMENT_STATUS: &str = "reports validation errors in the resource";
 const GATEWAY_STATUS: &str = "reports the state of Gateways";
 
 /// All rules.
@@ -94,12 +94,12 @@ pub const RULES: &[Rule] = &[
     ),
     cluster("networking.istio.io", "gateways", READ, "reads what gateways accept"),
     cluster("networking.istio.io", "destinationrules", READ, "reads how sidecars use services"),
-    cluster("networking.istio.io", "serviceentries", READ, "reads the hosts outside of the clusterset"),
+    cluster("networking.istio.io", "serviceentries", READ, "reads external services"),
     cluster(
         "networking.istio.io",
         "workloadentries",
         READ,
-        "reads the endpoints of hosts outside of the clusterset",
+        "reads the endpoints of external services",
     ),
     cluster("networking.istio.io", "sidecars", READ, "reads what sidecars may connect to"),
     cluster("networking.istio.io", "virtualservices/status", &["patch"], DOCUMENT_STATUS),
@@ -108,7 +108,7 @@ pub const RULES: &[Rule] = &[
     cluster("networking.istio.io", "serviceentries/status", &["patch"], DOCUMENT_STATUS),
     cluster("networking.istio.io", "workloadentries/status", &["patch"], DOCUMENT_STATUS),
     cluster("networking.istio.io", "sidecars/status", &["patch"], DOCUMENT_STATUS),
-    cluster("security.istio.io", "authorizationpolicies", READ, "reads who may call workloads"),
+    cluster("security.istio.io", "authorizationpolicies", READ, "reads authorization policies"),
     cluster("security.istio.io", "requestauthentications", READ, "reads which tokens workloads accept"),
     cluster("isthmus.dev", "ratelimitpolicies", READ, "reads how many requests workloads accept"),
     cluster("security.istio.io", "peerauthentications/status", &["patch"], DOCUMENT_STATUS),

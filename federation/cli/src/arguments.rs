@@ -219,7 +219,7 @@ pub enum Verb {
     },
     /// Explain how requests from a cluster, from a pod with a sidecar, or to a Gateway are routed.
     ///
-    /// With --from, fails if the service is not reachable from that cluster. With --pod, lists the rules for requests; with
+    /// With --from, fails if the service is not reachable from that cluster. With --pod, lists the HTTP routes; with
     /// --method, --path or --header, shows what happens to this request.
     #[command(after_help = EXPLAIN_EXAMPLES)]
     Explain {
@@ -233,7 +233,7 @@ pub enum Verb {
         /// Client pod. Asks the agent of its cluster, and not the federation servers.
         #[arg(long, value_name = "NAMESPACE/POD", conflicts_with = "from")]
         pod: Option<String>,
-        /// A Gateway, to which a client outside of the mesh connects. Asks the agent of its cluster.
+        /// An ingress gateway, to which a client outside of the mesh connects. Asks the agent of its cluster.
         #[arg(long, value_name = "NAMESPACE/NAME", conflicts_with_all = ["from", "pod"], value_parser = parse_key)]
         gateway: Option<String>,
         /// A request of the client.
@@ -313,13 +313,13 @@ pub enum Verb {
     /// Create and inspect CAs and certificates in local files, without contacting a server.
     #[command(subcommand)]
     Ca(CaCommand),
-    /// Find mistakes in manifests before they are applied. Needs no server and no cluster.
+    /// Validate manifests before they are applied. Needs no server and no cluster.
     ///
     /// Fails if there are errors. Objects of Istio and of the Gateway API that have no effect are warnings. Routing rules are
     /// compared with the Services and DestinationRules in the same files.
     #[command(after_help = ANALYZE_EXAMPLES)]
     Analyze(AnalyzeArgs),
-    /// Show who may call the services of a cluster.
+    /// Inspect authorization for the services of a cluster.
     #[command(subcommand)]
     Authz(AuthzCommand),
     /// Add sidecars to the pods of manifests, and print the result.
@@ -333,7 +333,7 @@ pub enum Verb {
     /// Create, list and revoke join tokens.
     #[command(subcommand)]
     Token(TokenCommand),
-    /// Show the version of this program and, if reachable, of a server.
+    /// Show the version of this binary and, if reachable, of a server.
     #[command(after_help = VERSION_EXAMPLE)]
     Version,
     /// Print a shell completion script.

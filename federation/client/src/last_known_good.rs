@@ -35,7 +35,7 @@ pub enum LoadError {
     #[error("{} is not a saved view", .0.display())]
     UnknownFormat(PathBuf),
     /// The file was written by a later version of this program.
-    #[error("{} has format version {found}; this program supports up to {VERSION}", path.display())]
+    #[error("{} has format version {found}; this binary supports up to {VERSION}", path.display())]
     UnsupportedVersion {
         /// The file.
         path: PathBuf,

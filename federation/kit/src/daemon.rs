@@ -217,11 +217,11 @@ impl Daemon {
 /// Drains, then stops all tasks. A second signal has no effect: the deadline limits the drain.
 async fn shut_down(trigger: DrainTrigger, tasks: &Tasks, deadline: Duration) {
     if let Drained::Forced { held } = trigger.drain(deadline).await {
-        tracing::warn!(held, "drain deadline exceeded, remaining work is cancelled");
+        tracing::warn!(held, "drain deadline exceeded, remaining work is canceled");
     }
     let cancelled = tasks.stop(TASK_GRACE).await;
     if cancelled > 0 {
-        tracing::warn!(cancelled, "tasks did not stop in time and were cancelled");
+        tracing::warn!(cancelled, "tasks did not stop in time and were canceled");
     }
     tracing::info!("stopped");
 }

@@ -60,10 +60,10 @@ pub struct Backup {
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     /// The file does not start like a backup.
-    #[error("is not a backup of Isthmus")]
+    #[error("is not an Isthmus backup")]
     NotABackup,
     /// A newer version wrote the file.
-    #[error("has format {found}; this program reads format {FORMAT}")]
+    #[error("has format {found}; this binary reads format {FORMAT}")]
     Format {
         /// The format found.
         found: String,
@@ -193,7 +193,7 @@ mod tests {
         assert!(matches!(Backup::from_bytes(b"apiVersion: v1\n"), Err(BackupError::NotABackup)));
         assert!(matches!(Backup::from_bytes(b""), Err(BackupError::NotABackup)));
         let newer = Backup::from_bytes(b"isthmus backup 2\nunknown").unwrap_err();
-        assert_eq!(newer.to_string(), "has format 2; this program reads format 1");
+        assert_eq!(newer.to_string(), "has format 2; this binary reads format 1");
     }
 
     #[test]

@@ -63,7 +63,7 @@ impl Metrics {
     pub fn register(registry: &mut Registry) -> (Self, PortMetrics) {
         let metrics = Self::default();
         let ours = registry.sub_registry_with_prefix("isthmus");
-        ours.register("refused", "Refused calls and changes, by reason", metrics.refused.clone());
+        ours.register("refused", "Rejected requests and changes, by reason", metrics.refused.clone());
         let fetched = "Fetches of the bundles of federated trust domains, by outcome";
         ours.register("foreign_bundle_fetches", fetched, metrics.fetched_bundles.clone());
         ours.register("watchers", "Open watch streams", metrics.watchers.clone());
@@ -166,7 +166,7 @@ impl Collector for NodeCollector {
         let disk_full = gauge(u64::from(disk_status.low));
         let (name, help) = (
             "isthmus_raft_disk_full",
-            "1 if free disk space is below the minimum: the server refuses writes",
+            "1 if free disk space is below the minimum: the server rejects writes",
         );
         disk_full.encode(encoder.encode_descriptor(name, help, None, disk_full.metric_type())?)?;
         let disk = gauge(status.disk_bytes);

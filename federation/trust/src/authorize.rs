@@ -7,7 +7,7 @@ use federation_model::{SpiffeId, TrustDomain};
 use crate::infra::{Role, role};
 use crate::verify::VerifiedPeer;
 
-/// A verified peer is not authorised.
+/// A verified peer is not authorized.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{id}: {reason}")]
 pub struct NotAuthorized {

@@ -83,7 +83,7 @@ pub enum PeerError {
     #[error("the join token belongs to another clusterset than this server of {0}, or to an older CA of it")]
     NotPinned(TrustDomain),
     /// The certificate is valid, but the identity is not authorised.
-    #[error("peer is not authorised")]
+    #[error("peer is not authorized")]
     NotAuthorized(#[source] NotAuthorized),
 }
 

@@ -232,7 +232,7 @@ impl KubernetesTasks {
             tasks.spawn("status of Gateways", gateway_api_status::run(api.client(), feeds, drain.clone()));
         }
         if let Some(feeds) = problems {
-            tasks.spawn("mistakes in documents", document_problems::run(api.client(), feeds, drain.clone()));
+            tasks.spawn("validation errors", document_problems::run(api.client(), feeds, drain.clone()));
         }
         if let Some(TlsTasks { certificate, ca_config_map, trust }) = tls {
             tasks.spawn("agent certificate", certificate.run(trust.clone(), drain.clone()));

@@ -71,8 +71,8 @@ impl RouteCheckTask {
         let last = self.problems.send_replace(Arc::new(problems.clone()));
         for problem in Problem::added(&problems, &last) {
             match problem.severity {
-                Severity::Error => tracing::error!(%problem, "requests fail because of a routing document"),
-                Severity::Warning => tracing::warn!(%problem, "mistake in a routing document"),
+                Severity::Error => tracing::error!(%problem, "requests fail because of a routing resource"),
+                Severity::Warning => tracing::warn!(%problem, "validation error in a routing resource"),
             }
         }
     }

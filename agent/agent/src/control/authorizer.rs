@@ -95,7 +95,7 @@ impl CallAuthorizer {
         }
         registry.register(
             "gateway_calls_refused",
-            "Gateway calls over TLS that were refused because of their token, by reason",
+            "East-west gateway requests over TLS that were denied because of their token, by reason",
             refused.clone(),
         );
         Self { reviewer, accounts: Some(Arc::new(accounts)), refused }
@@ -128,11 +128,11 @@ impl CallAuthorizer {
         match self.reviewer.review(token).await {
             Ok(owner) if self.accounts.as_ref().is_none_or(|all| all.contains(&owner.account)) => Ok(owner),
             Ok(TokenOwner { account, .. }) => {
-                tracing::warn!(%account, "refused a gateway call: the service account has no access");
+                tracing::warn!(%account, "denied an east-west gateway request: the service account has no access");
                 Err(CallRefusal::OtherAccount)
             }
             Err(error @ TokenReviewError::Invalid(_)) => {
-                tracing::debug!(error = %chain(&error), "refused a gateway call");
+                tracing::debug!(error = %chain(&error), "denied an east-west gateway request");
                 Err(CallRefusal::InvalidToken)
             }
             Err(error @ TokenReviewError::Unavailable(_)) => {

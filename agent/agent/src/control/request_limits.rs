@@ -42,7 +42,7 @@ impl RequestLimits {
         }
         registry.register(
             "isthmus_agent_limited_requests",
-            "Requests with a limit for several pods, by result. Unknown: how many others there were",
+            "Requests with a global rate limit, by result. Unknown: the request count was unavailable",
             requests.clone(),
         );
         Self { mesh, counts, clock, requests }

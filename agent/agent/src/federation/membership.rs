@@ -54,7 +54,7 @@ pub enum MembershipError {
         source: TrustError,
     },
     /// A newer version wrote the file.
-    #[error("{} has version {found}; this program reads up to {VERSION}", path.display())]
+    #[error("{} has version {found}; this binary reads up to {VERSION}", path.display())]
     NewerVersion {
         /// The file.
         path: PathBuf,

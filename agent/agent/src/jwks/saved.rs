@@ -28,7 +28,7 @@ pub fn load(data: &DataDir) -> JwksByUrl {
         Ok(Some(saved)) if saved.version == VERSION => Arc::new(saved.keys),
         Ok(_) => JwksByUrl::default(),
         Err(error) => {
-            tracing::warn!(error = %chain(&error), "cannot load the keys of JWTs; they are fetched again");
+            tracing::warn!(error = %chain(&error), "cannot load the saved JWKS; fetching it again");
             JwksByUrl::default()
         }
     }
@@ -48,7 +48,7 @@ pub async fn save_changes(data: Arc<DataDir>, mut keys: watch::Receiver<JwksByUr
             size += 2 * (url.len() + keys.len()) as u64;
             **keys != *NONE && size < MAX_FILE_BYTES
         });
-        save_json(data.file(FILE), Saved { version: VERSION, keys }, "keys of JWTs").await;
+        save_json(data.file(FILE), Saved { version: VERSION, keys }, "JWKS").await;
     }
 }
 

@@ -28,7 +28,7 @@ impl KubernetesMetrics {
         );
         registry.register(
             "isthmus_agent_gateways",
-            "Gateways of this cluster: number of ready gateways, and of addresses for other clusters",
+            "Local east-west gateways: number of ready gateways, and of addresses for other clusters",
             metrics.gateways.clone(),
         );
         metrics

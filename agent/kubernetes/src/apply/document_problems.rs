@@ -109,7 +109,7 @@ pub async fn run(client: Client, mut feeds: ProblemFeeds, drain: DrainWatcher) {
         };
         match &result {
             Ok(()) => backoff.reset(),
-            Err(message) => tracing::warn!(message, "cannot report mistakes in documents, retrying"),
+            Err(message) => tracing::warn!(message, "cannot report validation errors, retrying"),
         }
         tokio::select! {
             Ok(()) = feeds.source.changed() => {}

@@ -143,7 +143,7 @@ fn routing_documents_are_compared_with_other_objects() {
         ),
         (
             virtual_service("web", to_web).replace("spec:", "spec:\n  gateways: [public, mesh, missing]"),
-            &["unknown_gateway a.yaml:5 spec.gateways: there is no valid Gateway default/missing of Istio"],
+            &["unknown_gateway a.yaml:5 spec.gateways: there is no valid Istio Gateway default/missing"],
         ),
         (
             virtual_service("a.org", "  - match: [{port: 80}]\n    route: [{destination: {host: wbe}}]\n")
@@ -262,7 +262,7 @@ fn policies_are_compared_with_other_objects() {
         (policy("a", &format!("{from}\n  {web}")), &[][..]),
         (
             policy("a", &format!("action: DENY\n  {from}")),
-            &["plain_text a.yaml:6 spec.rules[0]: does not refuse"],
+            &["plain_text a.yaml:6 spec.rules[0]: does not deny"],
         ),
         (format!("{strict}{}", policy("a", &format!("action: DENY\n  {from}"))), &[]),
         (

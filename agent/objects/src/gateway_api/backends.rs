@@ -176,7 +176,7 @@ impl TryFrom<MirrorFields> for Mirror {
             Some(millionths) if part <= whole => {
                 Ok(Self { target: fields.backend_ref, share: Share { millionths } })
             }
-            _ => Err("must copy between 0 and 100 percent of the requests"),
+            _ => Err("must mirror between 0 and 100 percent of the requests"),
         }
     }
 }

@@ -106,7 +106,7 @@ impl super::Rule for GrpcRouteRule {
 
     fn translate(self, namespace: &Namespace) -> Result<HttpRule, String> {
         let Filters { redirect: None, rewrite: None, cors: None, .. } = &self.filters else {
-            return Err("supports only filters that change headers or copy requests".to_owned());
+            return Err("supports only filters that change headers or mirror requests".to_owned());
         };
         let matches = self.matches.0.into_iter().map(Into::into).collect();
         // gRPC clients read 503 as UNAVAILABLE.

@@ -116,7 +116,7 @@ impl Kind for VirtualService {
         }
         let is_external = |parent: &Parent| parent.service.domain == Some(Domain::External);
         if !service.tcp.is_empty() && service.routes.parents.iter().any(is_external) {
-            let message = "is not supported for hosts outside of the clusterset";
+            let message = "is not supported for external services";
             return Err(Finding::new(FieldPath::of(&["spec", "tcp"]), message));
         }
         if !names.is_empty() || is_delegate {

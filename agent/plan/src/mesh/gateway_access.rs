@@ -51,7 +51,7 @@ pub fn add_gateway_access(view: &mut LocalView, objects: &LocalObjects, policies
         if is_deciding && !unchecked.is_empty() {
             let names = unchecked.into_iter().collect::<Vec<_>>().join(", ");
             let warning = format!(
-                "gateways refuse clients of other clusters because of AuthorizationPolicies that only a sidecar can check: {names}"
+                "east-west gateways deny clients of other clusters because of AuthorizationPolicies that only a sidecar can check: {names}"
             );
             let warnings = view.warnings.entry(id.clone()).or_default();
             if !warnings.is_empty() {

@@ -35,7 +35,7 @@ use super::routing::{applied_destination_rules, domains, routing_resources};
 use crate::ingress::istio::servers;
 use crate::source_state::{Problem, Reason, Severity, Subject};
 
-/// A mistake in a routing document.
+/// A validation error in a routing resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RouteFinding {
     /// The kind of the document.

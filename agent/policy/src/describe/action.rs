@@ -56,7 +56,7 @@ impl fmt::Display for Forward {
         parts.extend(timeout.map(|timeout| format!("timeout {timeout:?}")));
         parts.extend(retries.as_ref().map(|retries| format!("up to {} retries", retries.attempts)));
         parts.extend(faults(fault));
-        parts.extend(mirrors.iter().map(|mirror| format!("copy {} to {}", mirror.share, mirror.to)));
+        parts.extend(mirrors.iter().map(|mirror| format!("mirror {} to {}", mirror.share, mirror.to)));
         parts.extend(cors.as_ref().map(|_| "CORS".to_owned()));
         f.write_str(&parts.join("; "))
     }

@@ -111,7 +111,7 @@ fn actions_are_described_in_one_line() {
         (
             Action::Forward(everything.into()),
             "reviews.shop subset v1; matched path prefix becomes /; host becomes web.example; changed request \
-             headers: x-b; timeout 1.5s; up to 3 retries; delay 50 % by 2s; abort 0.1 % with gRPC status 14; copy 100 % \
+             headers: x-b; timeout 1.5s; up to 3 retries; delay 50 % by 2s; abort 0.1 % with gRPC status 14; mirror 100 % \
              to reviews.shop; CORS",
         ),
         (

@@ -73,7 +73,7 @@ impl Authorize for ClientAuthorizer {
     fn authorize(&self, caller: &SpiffeId) -> Result<(), NotAuthorized> {
         match self.outcome.get_or_init(|| self.decide(caller)) {
             Ok(admitted) if admitted == caller => Ok(()),
-            Ok(_) => Err(NotAuthorized { id: caller.clone(), reason: "a different client was authorised" }),
+            Ok(_) => Err(NotAuthorized { id: caller.clone(), reason: "a different client was authorized" }),
             Err(reason) => Err(NotAuthorized { id: caller.clone(), reason: reason.label() }),
         }
     }

@@ -15,7 +15,7 @@ pub struct AnalyzeArgs {
     /// Print SARIF 2.1.0, the format of code scanning tools.
     #[arg(long)]
     pub sarif: bool,
-    /// Also warn about clients that the PeerAuthentications would refuse, because they sent plain text within the last hour. Asks
+    /// Also warn about clients that the PeerAuthentications would deny, because they sent plaintext within the last hour. Asks
     /// the agent of the cluster.
     #[arg(long)]
     pub live: bool,

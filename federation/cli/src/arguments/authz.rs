@@ -16,7 +16,7 @@ Examples:
   isthmus authz check --from west/none --to payments.shop            # the same, under the clusterset name from west
   isthmus authz check --from none --address 203.0.113.7 --to istio-ingressgateway.isthmus-system
 
-Exit code 1: some pods of the service refuse the call.";
+Exit code 1: some pods of the service deny the request.";
 
 const MATRIX_EXAMPLES: &str = "\
 Examples:
@@ -26,13 +26,13 @@ Examples:
 const PLAIN_TEXT_EXAMPLES: &str = "\
 Examples:
   isthmus authz plain-text
-  isthmus analyze strict.yaml --live    # only those that these PeerAuthentications would refuse";
+  isthmus analyze strict.yaml --live    # only those that these PeerAuthentications would deny";
 
-/// Who may call whom.
+/// Authorization commands.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 #[command(after_help = MATRIX_EXAMPLES)]
 pub enum AuthzCommand {
-    /// Show whether a client may call a service, which rule decides, and where.
+    /// Show whether a client is authorized for a service, which rule decides, and where.
     ///
     /// Asks the agent of the called cluster, with kubectl.
     #[command(after_help = CHECK_EXAMPLES)]
@@ -60,7 +60,7 @@ pub enum AuthzCommand {
         #[command(flatten)]
         cluster: KubectlArgs,
     },
-    /// Show for each service of a cluster who may call it.
+    /// Show the authorized clients of each service of a cluster.
     #[command(after_help = MATRIX_EXAMPLES)]
     Matrix {
         /// A client, as in `authz check`. Can be repeated. Default: those of the cluster with a sidecar, and none.
@@ -70,9 +70,9 @@ pub enum AuthzCommand {
         #[command(flatten)]
         cluster: KubectlArgs,
     },
-    /// Show which clients sent plain text to pods with a sidecar within the last hour.
+    /// Show which clients sent plaintext to pods with a sidecar within the last hour.
     ///
-    /// They would be refused if a PeerAuthentication required mTLS.
+    /// They would be denied if a PeerAuthentication required mTLS.
     #[command(after_help = PLAIN_TEXT_EXAMPLES)]
     PlainText {
         /// The called cluster.

@@ -95,7 +95,7 @@ pub enum CaCommand {
     },
     /// Sign the certificate request of a cluster's CA and print the certificate chain up to the root.
     ///
-    /// The CA's key stays in the cluster. The agent creates such requests itself and passes them to the program in
+    /// The CA's key stays in the cluster. The agent creates such requests itself and passes them to the command in
     /// `ca.upstream` of its configuration.
     #[command(after_help = SIGN_EXAMPLE)]
     Sign {

@@ -24,7 +24,7 @@ pub struct KubectlArgs {
     /// Context of the kubeconfig. Default: the current one.
     #[arg(long, value_name = "NAME")]
     pub context: Option<String>,
-    /// Namespace of Isthmus.
+    /// System namespace.
     #[arg(long, value_name = "NAMESPACE", default_value = "isthmus-system")]
     pub system_namespace: String,
 }

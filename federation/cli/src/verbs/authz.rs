@@ -128,7 +128,7 @@ impl Check {
             return Ok(());
         }
         let client = self.client.as_deref().unwrap_or("clients without mTLS");
-        Err(Failure::new(Kind::Refused, format!("{} refuses {client}", self.host)))
+        Err(Failure::new(Kind::Refused, format!("{} denies {client}", self.host)))
     }
 }
 

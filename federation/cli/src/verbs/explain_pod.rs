@@ -137,7 +137,7 @@ impl Route {
         let table = if self.targets.is_empty() { "no ready endpoint\n".to_owned() } else { table.to_text() };
         let rules = match &self.rules {
             Some(rules) => explain_request::rules_to_text(rules),
-            None => "The agent has an older release, which does not list rules for requests\n".to_owned(),
+            None => "The agent has an older release, which does not list HTTP routes\n".to_owned(),
         };
         table + &rules
     }

@@ -107,7 +107,7 @@ impl PlainText {
             let Connection { namespace, labels, port, seconds, pod, .. } = connection;
             analysis.requires_mtls(namespace, labels, *port).then(|| {
                 let message = format!(
-                    "sends plain text to port {port} of {namespace} (pod {pod}), which would be refused; its last connection was {} ago. \
+                    "sends plaintext to port {port} of {namespace} (pod {pod}), which would be denied; its last connection was {} ago. \
                      Add a sidecar to the client first",
                     format_age(seconds.saturating_mul(1_000))
                 );
@@ -121,7 +121,7 @@ impl PlainText {
 impl Report for PlainText {
     fn to_text(&self) -> String {
         if self.0.is_empty() {
-            return "No client sent plain text to a pod with a sidecar within the last hour.\n".to_owned();
+            return "No client sent plaintext to a pod with a sidecar within the last hour.\n".to_owned();
         }
         let mut table = Table::new(&["CLIENT", "NAMESPACE", "POD", "PORT", "LAST CONNECTION"]);
         for connection in &self.0 {

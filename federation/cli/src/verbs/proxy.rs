@@ -120,7 +120,7 @@ impl Report for Proxies {
         for pod in &self.pods_without_sidecar {
             // Writing to a String cannot fail.
             let _ =
-                writeln!(text, "{pod} has no sidecar, because it started before it was labelled: restart it");
+                writeln!(text, "{pod} has no sidecar, because it started before it was labeled: restart it");
         }
         text
     }

@@ -1,4 +1,4 @@
-//! `version`: the version of this program and of a server.
+//! `version`: the version of this binary and of a server.
 
 use serde::Serialize;
 

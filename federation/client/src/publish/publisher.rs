@@ -42,7 +42,7 @@ impl Publisher {
             if error.is_displaced() {
                 succeeded = false;
                 if !std::mem::replace(&mut displaced, true) {
-                    tracing::warn!(error = problem, "the servers refuse this agent");
+                    tracing::warn!(error = problem, "the servers reject this agent");
                 }
             } else if succeeded {
                 displaced = false;

@@ -95,7 +95,7 @@ pub(super) async fn run(
             raft.runtime_config().elect(!now.low);
             let free = now.free.unwrap_or(0);
             if now.low {
-                tracing::error!(free, min_free, "disk is nearly full; this server refuses writes");
+                tracing::error!(free, min_free, "disk is nearly full; this server rejects writes");
             } else {
                 tracing::info!(free, "disk has enough free space again");
             }

@@ -19,7 +19,7 @@ pub enum CodecError {
     #[error("value does not match its checksum")]
     Checksum,
     /// The version is not supported.
-    #[error("value has format version {found}; this program reads version {VERSION}")]
+    #[error("value has format version {found}; this binary reads version {VERSION}")]
     Version {
         /// The version byte found.
         found: u8,

@@ -30,14 +30,14 @@ pub enum StoreError {
     },
     /// A newer version of this program wrote it.
     #[error(
-        "data directory {path} has format {found}, but this program supports only {supported}; upgrade it"
+        "data directory {path} has format {found}, but this binary supports only {supported}; upgrade it"
     )]
     NewerFormat {
         /// The directory.
         path: PathBuf,
         /// The format found.
         found: u32,
-        /// The newest format this program reads.
+        /// The newest format this binary reads.
         supported: u32,
     },
     /// The log is missing although the directory has an owner. A server that starts without its vote could

@@ -82,7 +82,7 @@ pub(super) async fn check_session(
     next: Next,
 ) -> Response {
     if !is_own_page(request.headers()) {
-        return (StatusCode::FORBIDDEN, "requests from other websites are refused\n").into_response();
+        return (StatusCode::FORBIDDEN, "requests from other websites are denied\n").into_response();
     }
     let credential = match access {
         Access::Loopback => Credential::Loopback,

@@ -43,7 +43,7 @@ async fn move_traffic(
     Json(request): Json<TrafficRequest>,
 ) -> Response {
     if !access::is_own_page(&headers) {
-        return (StatusCode::FORBIDDEN, "requests from other websites are refused\n").into_response();
+        return (StatusCode::FORBIDDEN, "requests from other websites are denied\n").into_response();
     }
     let Some(operator) = access::session(&headers).and_then(|session| state.operator(session)) else {
         return access::unauthorized();

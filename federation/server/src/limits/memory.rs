@@ -53,7 +53,7 @@ impl MemoryLimit {
                 tracing::warn!(
                     limit,
                     present,
-                    "memory use is over the limit; new streams and exports are refused"
+                    "memory use is over the limit; new streams and exports are rejected"
                 );
             }
             Ok(()) if !was_admitted => tracing::info!(resident, "memory use is under the limit again"),

@@ -47,7 +47,7 @@ pub enum DataDirError {
         cluster: ClusterId,
     },
     /// A newer version wrote the directory.
-    #[error("{} has version {found}; this program reads up to {VERSION}", path.display())]
+    #[error("{} has version {found}; this binary reads up to {VERSION}", path.display())]
     NewerVersion {
         /// The directory.
         path: PathBuf,
@@ -65,7 +65,7 @@ pub enum DataDirError {
         cluster: ClusterId,
     },
     /// A newer version wrote the copy of the identity files.
-    #[error("the copy of the identity files has version {found}; this program reads up to {VERSION}")]
+    #[error("the copy of the identity files has version {found}; this binary reads up to {VERSION}")]
     NewerCopy {
         /// The version of the copy.
         found: u32,

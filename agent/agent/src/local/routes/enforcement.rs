@@ -62,7 +62,7 @@ pub(super) fn decide(
                 None,
             ),
             Some(_) => (
-                decision(Verdict::Allowed, "the service is exported, and no AuthorizationPolicy refuses it"),
+                decision(Verdict::Allowed, "the service is exported, and no AuthorizationPolicy denies it"),
                 Some("gateway"),
             ),
             None => (decision(Verdict::Allowed, "the pod has no sidecar, so no policy applies"), None),

@@ -31,7 +31,7 @@ fn mistakes_in_virtual_services_name_the_field() {
         (json!({ "hosts": ["*.local"] }), "spec.hosts[0]: \"*.local\" is not the host"),
         (
             json!({ "hosts": ["www.example.com"], "tcp": [{ "route": [{ "destination": { "host": "a" } }] }] }),
-            "spec.tcp: is not supported for hosts outside of the clusterset",
+            "spec.tcp: is not supported for external services",
         ),
         (
             json!({ "hosts": ["web.svc.cluster.local"] }),

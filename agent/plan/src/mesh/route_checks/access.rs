@@ -95,7 +95,7 @@ impl Checker<'_> {
         let is_for_gateway = selector.keys().any(|key| key.ends_with("/gateway-name"))
             || selects_istio_gateway(documents.objects, &Selection::Pods(selector.clone()));
         if !selector.is_empty() && !pods.iter().any(selects) && !is_for_gateway {
-            let message = "no pod with a sidecar has these labels; correct them, or remove the document";
+            let message = "no pod with a sidecar has these labels; correct them, or remove the resource";
             let field = FieldPath::of(&["spec", "selector"]);
             self.add(Severity::Warning, Reason::SelectsNothing, field, message.to_owned());
         }
@@ -158,7 +158,7 @@ impl Checker<'_> {
             && has_identity
             && !documents.is_strict(&self.key.namespace, selector)
         {
-            let message = "does not refuse these clients if they send plain text, because they have no identity then; require \
+            let message = "does not deny these clients if they send plaintext, because they have no identity then; require \
                            mTLS with a PeerAuthentication";
             self.add(Severity::Warning, Reason::PlainText, field.clone(), message.to_owned());
         }
@@ -199,7 +199,7 @@ impl Checker<'_> {
         if let Some(port) = is_tcp {
             let effect = match policy.action {
                 PolicyAction::Allow => "allows nothing there",
-                _ => "ignores these conditions there, and refuses more",
+                _ => "ignores these conditions there, and denies more",
             };
             let message = format!(
                 "has conditions on HTTP requests, but {port}: it {effect}; add the ports of the pods that it is for"
@@ -227,7 +227,7 @@ impl Checker<'_> {
                 && other.rules.iter().any(|other| covers(other, rule))
         });
         if let Some((key, _)) = refused {
-            let message = format!("has no effect, because AuthorizationPolicy {key} refuses all of this");
+            let message = format!("has no effect, because AuthorizationPolicy {key} denies all of this");
             self.add(Severity::Warning, Reason::ContradictingRules, field.clone(), message);
         }
     }

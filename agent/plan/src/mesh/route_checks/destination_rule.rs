@@ -19,7 +19,7 @@ impl Checker<'_> {
         if !is_for_all(self.key, &rule.service, root) {
             let namespace = &rule.service.id.namespace;
             let message = format!(
-                "is ignored, because the DestinationRules of a Service must be in its namespace or that of Isthmus: move it to {namespace}"
+                "is ignored, because the DestinationRules of a Service must be in its namespace or the root namespace: move it to {namespace}"
             );
             return self.add(Severity::Warning, Reason::OtherNamespace, host, message);
         }

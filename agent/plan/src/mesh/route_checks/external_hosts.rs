@@ -28,7 +28,7 @@ impl Checker<'_> {
         let Some(owner) = owner else {
             let namespaces = list(entries.iter().map(|(key, ..)| &key.namespace));
             let message = format!(
-                "is ignored, because the DestinationRules of a host must be in the namespace of its ServiceEntry or that of Isthmus: move it to {namespaces}"
+                "is ignored, because the DestinationRules of a host must be in the namespace of its ServiceEntry or the root namespace: move it to {namespaces}"
             );
             return self.add(Severity::Warning, Reason::OtherNamespace, field, message);
         };

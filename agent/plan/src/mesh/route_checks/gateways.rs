@@ -15,7 +15,7 @@ impl Checker<'_> {
         for name in &own.names {
             let Some(gateway) = objects.istio_gateways.get(name) else {
                 let message =
-                    format!("there is no valid Gateway {name} of Istio; create it or correct the name");
+                    format!("there is no valid Istio Gateway {name}; create it or correct the name");
                 self.add(
                     Severity::Warning,
                     Reason::UnknownGateway,

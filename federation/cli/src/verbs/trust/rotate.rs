@@ -87,7 +87,7 @@ async fn wait_for_end(client: &Client, cluster: &ClusterId) -> Result<(), Failur
 pub(super) fn describe(rotation: &Rotation, now: u64) -> String {
     let progress = rotation.progress.unwrap_or_default();
     let step = match progress.step() {
-        RotationStep::Unspecified => "unknown step; this program is older than the server",
+        RotationStep::Unspecified => "unknown step; this binary is older than the server",
         RotationStep::Requested => {
             "waiting for the agent to publish a new CA; if the CA comes from files (`ca` in agent.toml), replace them now"
         }

@@ -38,7 +38,7 @@ fn calls_with_the_same_cause_are_one_problem() {
     assert_eq!(
         texts(&calls),
         [
-            "the gateways of west do not respond to east and south: calls fail for demo/a and demo/b",
+            "the east-west gateways of west do not respond to east and south: calls fail for demo/a and demo/b",
             "demo/c has no ready endpoints in west: calls fail",
         ]
     );
@@ -67,7 +67,7 @@ fn long_lists_are_shortened() {
     let services: Vec<String> = (10..40).map(|number| format!("demo/s{number}")).collect();
     let unhealthy: Vec<_> =
         services.iter().map(|name| (name.as_str(), "east", down(Cause::NoGateway, &["west"]))).collect();
-    let expected = ["no gateway of west runs: calls fail to demo/s10, demo/s11 and 28 others"];
+    let expected = ["no east-west gateway runs in west: calls fail to demo/s10, demo/s11 and 28 others"];
     assert_eq!(texts(&calls(&unhealthy)), expected);
 }
 

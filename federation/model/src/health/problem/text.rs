@@ -66,7 +66,7 @@ impl fmt::Display for Problem {
             ),
             Self::AgentRefused(RefusedAgent { cluster, instance, copied: false }) => write!(
                 f,
-                "agent {instance} was refused: cluster {cluster} belongs to another agent; to replace that agent: isthmus \
+                "agent {instance} was rejected: cluster {cluster} belongs to another agent; to replace that agent: isthmus \
                  clusters remove {cluster}"
             ),
             Self::ClusterExpired { cluster, millis, exports } => {
@@ -79,7 +79,7 @@ impl fmt::Display for Problem {
                 )
             }
             Self::Calls(calls) => calls.fmt(f),
-            Self::DiskFull { server } => write!(f, "the disk of server {server} is full: it refuses changes"),
+            Self::DiskFull { server } => write!(f, "the disk of server {server} is full: it rejects changes"),
             Self::AgentDisconnected { cluster, millis } => write!(
                 f,
                 "the agent of {cluster} has been disconnected for {}: changes in {cluster} do not reach other clusters",

@@ -183,7 +183,7 @@ mod tests {
             let (cluster, instance) = (from.parse().unwrap(), "0".repeat(32).parse().unwrap());
             clusterset.apply(Command::PutFailoverInputs { cluster, instance, inputs: Arc::new(inputs) });
         }
-        let text = "the gateways of west do not respond to east and south: calls fail for demo/a";
+        let text = "the east-west gateways of west do not respond to east and south: calls fail for demo/a";
         assert_eq!(texts(&clusterset.snapshot()), [(true, text.to_owned())]);
     }
 }

@@ -151,7 +151,7 @@ async fn rules_of_client_clusters_are_listed() -> anyhow::Result<()> {
     };
     let request = wire::MeasureRequest { instance: instance('0'), measurements: Some(measurements) };
     dashboard.federation.agent(0, "oslo").measure(request).await?;
-    let texts = ["Rules for requests", &rule.conditions, &rule.action, &rule.source];
+    let texts = ["HTTP routes", &rule.conditions, &rule.action, &rule.source];
     browser.open(&dashboard.url("services/shop/cart"), &texts).await?;
     assert_eq!(browser.take_errors(), [""; 0]);
     dashboard.end().await;

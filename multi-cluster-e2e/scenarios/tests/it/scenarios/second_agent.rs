@@ -48,7 +48,7 @@ async fn second_agent_is_refused_until_the_cluster_is_removed() -> anyhow::Resul
     let status = || async {
         let status = run_isthmus(&lab, &["status"]).await?.stdout;
         let reported = status.contains("cluster west is disconnected")
-            && status.contains("was refused: cluster west belongs to another agent");
+            && status.contains("was rejected: cluster west belongs to another agent");
         Ok(if reported { Condition::Met(()) } else { Condition::NotMet(status) })
     };
     wait_until("the conflict to be reported after the lease has expired", TIMEOUT, status).await?;

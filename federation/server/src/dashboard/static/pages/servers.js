@@ -66,6 +66,6 @@ function server(here, me) {
     ["Free disk space", here.disk_free === null ? null : [here.disk_full && icon("bad", "too low"), bytes(here.disk_free)]],
     ["Watch streams", number(here.watchers)],
     ["Publish streams", number(here.publishers)],
-    ["Refused requests", refused.length === 0 ? "none" : h("ul", null, refused.map(([reason, times]) => h("li", null, `${number(times)} × ${reason}`)))],
+    ["Rejected requests", refused.length === 0 ? "none" : h("ul", null, refused.map(([reason, times]) => h("li", null, `${number(times)} × ${reason}`)))],
   ]);
 }

@@ -26,8 +26,8 @@ export function view(data) {
     calls("Live calls", data.calls),
     history(data.history),
     h("section", null, h("h2", null, "Planned routing"), ports(data), h("div", { class: "routings" }, data.ways.map(routing))),
-    data.rules.length > 0 && h("section", null, h("h2", null, "Rules for requests"), data.rules.map(rules)),
-    data.access.length > 0 && h("section", null, h("h2", null, "Who may call"), data.access.map(access)),
+    data.rules.length > 0 && h("section", null, h("h2", null, "HTTP routes"), data.rules.map(rules)),
+    data.access.length > 0 && h("section", null, h("h2", null, "Authorization"), data.access.map(access)),
     data.failures.length > 0 && failures(data.failures),
     exporters(data.exporters),
     data.changes.length > 0 && changes(data.changes),
@@ -136,7 +136,7 @@ const rules = ({ from, rules: rows }) =>
         { title: "Requests", head: true, cell: ({ conditions }) => conditions },
         { title: "Go to", cell: ({ action }) => action },
         { title: "Clients", kind: "secondary", cell: ({ clients }) => clients },
-        { title: "Document", kind: "secondary", cell: ({ source }) => source },
+        { title: "Resource", kind: "secondary", cell: ({ source }) => source },
       ],
     }),
   );
@@ -154,7 +154,7 @@ const access = ({ from, rules: rows }) =>
         { title: "Clients", head: true, cell: ({ clients }) => clients },
         { title: "Action", cell: ({ action }) => action },
         { title: "Requests", cell: ({ conditions }) => conditions },
-        { title: "Document", kind: "secondary", cell: ({ source }) => source },
+        { title: "Resource", kind: "secondary", cell: ({ source }) => source },
       ],
     }),
   );
