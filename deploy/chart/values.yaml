@@ -1,5 +1,5 @@
 # Values of the Isthmus chart. One release connects one cluster. To run a federation server in the same cluster, install a
-# second release with the agent and the gateway disabled. Guide: docs/guides/kubernetes.md.
+# second release with the agent and the east-west gateway disabled. Guide: docs/guides/kubernetes.md.
 
 # Name of this cluster: an RFC 1123 label, unique in the clusterset. Required by the agent.
 cluster: ""
@@ -91,11 +91,11 @@ agent:
     size: 1Gi
     className: ""
     hostPath: /var/lib/isthmus-agent
-  # Gateway addresses for other clusters: [{address: "ip:port"}]. Default: taken from the Service of the gateways.
+  # East-west gateway addresses for other clusters: [{address: "ip:port"}]. Default: taken from the Service of the gateways.
   gateways: []
   # IP families of imported services: IPv4, IPv6. Default: those of this cluster's pods.
   ipFamilies: []
-  # Port range in which the gateways listen for imported services.
+  # Port range in which the east-west gateways listen for imported services.
   egressPorts: 16000-24999
   resources:
     requests: {cpu: 50m, memory: 64Mi}
@@ -107,7 +107,7 @@ gateway:
   enabled: true
   replicas: 2
   service:
-    # How other clusters reach the gateways: LoadBalancer, NodePort, or ClusterIP if all clusters share one pod network.
+    # How other clusters reach the east-west gateways: LoadBalancer, NodePort, or ClusterIP if all clusters share one pod network.
     type: LoadBalancer
     port: 15443
     # Node port for type NodePort. 0: chosen by Kubernetes.
@@ -124,7 +124,7 @@ gateway:
   limits: {serviceConnections: 0, serviceConnectionsPerSecond: 0, clusterConnections: 0, clusterConnectionsPerSecond: 0}
   # Whether a load balancer puts a PROXY protocol header (version 2) before each connection. Others are then refused.
   proxyProtocol: false
-  # Whether programs of other clusters can also connect with HBONE, at port 15008. Gateways do not need it.
+  # Whether proxies of other clusters can also connect with HBONE, at port 15008. East-west gateways do not need it.
   hbone: false
   resources:
     requests: {cpu: 100m, memory: 64Mi}
@@ -161,7 +161,7 @@ sidecars:
 # Deployments and read Secrets by name in all namespaces. Guide: docs/guides/ingress.md.
 ingress:
   enabled: false
-  # How clients reach a Gateway: LoadBalancer, NodePort or ClusterIP.
+  # How clients reach an ingress gateway: LoadBalancer, NodePort or ClusterIP.
   serviceType: LoadBalancer
   # The ports of Istio Gateways that this Service has. Their other ports get a Service of type ClusterIP.
   publishedPorts: [80, 443]

@@ -4,7 +4,7 @@ kind: CustomResourceDefinition
 metadata:
   name: clusterproperties.about.k8s.io
   annotations:
-    # Groups under k8s.io need this; the API server refuses them without.
+    # Groups under k8s.io need this; the API server rejects them without.
     api-approved.kubernetes.io: https://github.com/kubernetes/enhancements/pull/3084
 spec:
   group: about.k8s.io

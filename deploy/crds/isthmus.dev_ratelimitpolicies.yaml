@@ -86,7 +86,7 @@ spec:
                         enum: [Pod, Cluster, ClusterSet]
                         default: Pod
                       onFailure:
-                        description: For several pods, what happens with requests while their number is not known.
+                        description: For global rate limits, what happens to requests while the request count is unavailable.
                         type: string
                         enum: [Allow, Refuse]
                         default: Allow

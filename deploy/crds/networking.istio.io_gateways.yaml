@@ -1,5 +1,5 @@
-# Gateway of Istio: what Envoys accept from clients outside of the mesh. Clusters with Istio already have this CRD, and
-# keep theirs. The agent checks the fields and reports mistakes.
+# Istio Gateway: what Envoys accept from clients outside of the mesh. Clusters with Istio already have this CRD, and
+# keep theirs. The agent checks the fields and reports validation errors.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

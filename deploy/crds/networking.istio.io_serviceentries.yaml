@@ -1,5 +1,5 @@
-# ServiceEntry: hosts outside of the clusterset. Clusters with Istio already have this CRD, and keep theirs. The agent checks the fields and
-# reports mistakes.
+# ServiceEntry: external services. Clusters with Istio already have this CRD, and keep theirs. The agent checks the fields and
+# reports validation errors.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
@@ -34,7 +34,7 @@ spec:
       schema: &schema
         openAPIV3Schema:
           description: >-
-            A ServiceEntry declares hosts outside of the clusterset.
+            A ServiceEntry declares external services.
           type: object
           properties:
             apiVersion:

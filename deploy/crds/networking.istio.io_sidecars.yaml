@@ -1,5 +1,5 @@
 # Sidecar: what sidecars may connect to. Clusters with Istio already have this CRD, and keep theirs. The agent checks the fields and
-# reports mistakes.
+# reports validation errors.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

@@ -1,5 +1,5 @@
-# VirtualService: rules for the requests to services. Clusters with Istio already have this CRD, and keep theirs. The agent checks the fields and
-# reports mistakes.
+# VirtualService: HTTP routes for services. Clusters with Istio already have this CRD, and keep theirs. The agent checks the fields and
+# reports validation errors.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

@@ -1,5 +1,5 @@
-# AuthorizationPolicy: who may call workloads. Clusters with Istio already have this CRD, and keep theirs. The agent checks the
-# fields and reports mistakes.
+# AuthorizationPolicy: authorization for workloads. Clusters with Istio already have this CRD, and keep theirs. The agent checks the
+# fields and reports validation errors.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
@@ -28,7 +28,7 @@ spec:
       schema: &schema
         openAPIV3Schema:
           description: >-
-            An AuthorizationPolicy says who may call the selected pods. Without a selector, it applies to its namespace, or to all
+            An AuthorizationPolicy defines authorization for the selected pods. Without a selector, it applies to its namespace, or to all
             namespaces if it is in isthmus-system.
           type: object
           properties:

@@ -56,7 +56,7 @@ spec:
                   properties:
                     mode:
                       description: >-
-                        STRICT refuses connections without mTLS, PERMISSIVE accepts them, DISABLE expects them. UNSET inherits the mode of
+                        STRICT denies connections without mTLS, PERMISSIVE accepts them, DISABLE expects them. UNSET inherits the mode of
                         the namespace or of all namespaces.
                       type: string
                       enum: [UNSET, DISABLE, PERMISSIVE, STRICT]

@@ -1,5 +1,5 @@
 # RequestAuthentication: which JSON Web Tokens (JWTs) workloads accept. Clusters with Istio already have this CRD, and keep theirs. The agent checks the
-# fields and reports mistakes.
+# fields and reports validation errors.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
@@ -25,7 +25,7 @@ spec:
       schema: &schema
         openAPIV3Schema:
           description: >-
-            A RequestAuthentication says which tokens the selected pods or Gateways accept. Requests with another token are refused, and
+            A RequestAuthentication says which tokens the selected pods or Gateways accept. Requests with another token are rejected, and
             those without a token are not.
           type: object
           properties:

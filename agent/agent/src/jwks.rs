@@ -1,4 +1,4 @@
-//! Fetches the keys of JSON Web Tokens (JWTs) from the URLs in RequestAuthentications, for all sidecars and Gateways.
+//! Fetches JSON Web Key Sets (JWKS) from the URLs in RequestAuthentications, for all sidecars and Gateways.
 //!
 //! The last keys stay in use while a URL cannot be read, also after a restart. Without them, a URL has no entry until the first
 //! attempt has ended.
@@ -22,7 +22,7 @@ pub use self::fetch::{FetchError, Fetcher};
 
 /// How often keys are fetched again. Issuers publish a new key before they use it.
 const REFRESH: Duration = Duration::from_secs(300);
-/// Most URLs. Others have no keys, so that their tokens are refused.
+/// Maximum number of URLs. Others have no keys, so that their tokens are rejected.
 const MAX_URLS: usize = 1_000;
 /// A set without keys.
 const NONE: &str = r#"{"keys":[]}"#;
@@ -30,7 +30,7 @@ const NONE: &str = r#"{"keys":[]}"#;
 /// The last JWK set of each URL. It is empty if there was none yet.
 pub type JwksByUrl = Arc<BTreeMap<String, Arc<str>>>;
 
-/// The URLs in the documents.
+/// The URLs in the resources.
 pub fn urls(source: &SourceState) -> BTreeSet<String> {
     let policies = source.objects.token_policies.values();
     policies.flat_map(|policy| policy.urls()).collect()
@@ -104,7 +104,7 @@ async fn follow_url(fetcher: Fetcher, url: String, keys: watch::Sender<JwksByUrl
     }
 }
 
-/// Replaces the keys of a URL. `None`: it could not be read.
+/// Replaces the JWKS of a URL. `None`: it could not be read.
 fn publish(keys: &watch::Sender<JwksByUrl>, url: &str, fetched: Option<Arc<str>>) {
     keys.send_if_modified(|keys| {
         let last = keys.get(url);

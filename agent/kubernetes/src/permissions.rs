@@ -95,12 +95,7 @@ pub const RULES: &[Rule] = &[
     cluster("networking.istio.io", "gateways", READ, "reads what gateways accept"),
     cluster("networking.istio.io", "destinationrules", READ, "reads how sidecars use services"),
     cluster("networking.istio.io", "serviceentries", READ, "reads external services"),
-    cluster(
-        "networking.istio.io",
-        "workloadentries",
-        READ,
-        "reads the endpoints of external services",
-    ),
+    cluster("networking.istio.io", "workloadentries", READ, "reads the endpoints of external services"),
     cluster("networking.istio.io", "sidecars", READ, "reads what sidecars may connect to"),
     cluster("networking.istio.io", "virtualservices/status", &["patch"], DOCUMENT_STATUS),
     cluster("networking.istio.io", "gateways/status", &["patch"], DOCUMENT_STATUS),

@@ -1,7 +1,7 @@
 //! Gateways of the Gateway API: what their Envoys accept, and the status of all objects that take part.
 //!
 //! Reading order: [`contents`] (Secrets and ConfigMaps) → `listeners` → `attachment` (which routes a listener serves) → `hosts`
-//! → `build` → `status`. [`istio`] does the same for Gateways of Istio.
+//! → `build` → `status`. [`istio`] does the same for Istio Gateways.
 
 mod attachment;
 pub mod backend_tls;
@@ -79,7 +79,7 @@ pub struct Ingresses {
     pub routes: BTreeMap<RouteKey, RouteResult>,
     /// The entries in `status.ancestors` of BackendTLSPolicies, which other controllers also write.
     pub policies: BTreeMap<RouteKey, PlannedStatus>,
-    /// Mistakes in Gateways of Istio, which have no status.
+    /// Validation errors in Istio Gateways, which have no status.
     pub problems: Vec<RouteFinding>,
 }
 

@@ -1,6 +1,6 @@
-//! Who may call a workload, in one neutral form.
+//! Authorization for a workload, in one neutral form.
 //!
-//! A request is refused if an authorizer refuses it, or if a policy of [`PolicyAction::Deny`] matches it. Otherwise it is allowed if the
+//! A request is denied if an authorizer denies it, or if a policy of [`PolicyAction::Deny`] matches it. Otherwise it is allowed if the
 //! workload has no policies of [`PolicyAction::Allow`], or if one of them matches.
 
 mod authorizer;
@@ -43,7 +43,7 @@ pub struct AuthorizationPolicy {
     /// What happens to requests that match.
     #[serde(rename = "effect")]
     pub action: PolicyAction,
-    /// Whether it only counts what it would refuse.
+    /// Whether it only counts what it would deny.
     pub is_dry_run: bool,
     /// Its `spec` as JSON, if it holds in all clusters.
     pub shared: Option<Arc<str>>,
@@ -56,9 +56,9 @@ pub struct AuthorizationPolicy {
 pub enum PolicyAction {
     /// They are allowed, and others are not.
     Allow,
-    /// They are refused.
+    /// They are denied.
     Deny,
-    /// The [`Authorizer`] with this name decides whether they are refused.
+    /// The [`Authorizer`] with this name decides whether they are denied.
     #[serde(rename = "Ask")]
     Custom(String),
     /// They are logged.

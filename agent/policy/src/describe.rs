@@ -36,7 +36,7 @@ fn unmet_condition(route: &PortRoute, client: Client<'_>, request: &Request) -> 
     unmet.map(|(description, _)| format!("requires: {description}"))
 }
 
-/// A text from a document, in quotes if it would be unclear where it ends.
+/// A text from a resource, in quotes if it would be unclear where it ends.
 fn quoted(text: &str) -> String {
     let is_clear =
         !text.is_empty() && !text.contains(|c: char| c.is_whitespace() || c.is_control() || c == '"');

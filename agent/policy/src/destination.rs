@@ -13,9 +13,9 @@ use crate::Hostname;
 pub enum Domain {
     /// `svc.clusterset.local`: the endpoints of all clusters that export the service.
     Clusterset,
-    /// `svc.cluster.local`: the endpoints of the own cluster.
+    /// `svc.cluster.local`: the endpoints of the local cluster.
     Cluster,
-    /// Hosts outside of the clusterset, which ServiceEntries declare. Their ids follow from their names: see [`Hostname::id`].
+    /// External services, which ServiceEntries declare. Their ids follow from their names: see [`Hostname::id`].
     External,
 }
 
@@ -26,7 +26,7 @@ const ANY: &str = "any---name";
 
 impl Hostname {
     /// The id of the host in [`Domain::External`]: its first label is the name, and the rest the namespace. So `example.com` has
-    /// the same id as a Service that documents call `example.com`. `None` if the host has no dot, or a label is too long.
+    /// the same id as a Service that resources call `example.com`. `None` if the host has no dot, or a label is too long.
     pub fn id(&self) -> Option<ServiceId> {
         let (name, domain) = self.as_str().split_once('.')?;
         let name = if name == "*" { ANY } else { Some(name).filter(|name| *name != ANY)? };
@@ -49,12 +49,12 @@ impl Domain {
     }
 }
 
-/// A service that a document names.
+/// A service that a resource names.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ServiceRef {
     /// The service.
     pub id: ServiceId,
-    /// `None` if the document does not say it, as with the host `reviews`: a rule for such a service applies in all
+    /// `None` if the resource does not say it, as with the host `reviews`: a rule for such a service applies in all
     /// domains, and its destinations are in the domain of the request if they exist there.
     pub domain: Option<Domain>,
 }

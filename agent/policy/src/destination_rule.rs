@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Clients, ServiceRef};
 
-/// What one document says about the use of a service.
+/// What one resource says about the use of a service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DestinationRule {
     /// The service.
@@ -20,7 +20,7 @@ pub struct DestinationRule {
     pub ports: BTreeMap<u16, TrafficPolicy>,
     /// Parts of the endpoints, by name.
     pub subsets: BTreeMap<String, Subset>,
-    /// When the document was created, in RFC 3339. Older ones take precedence.
+    /// When the resource was created, in RFC 3339. Older ones take precedence.
     pub created: String,
 }
 

@@ -27,7 +27,7 @@ pub struct Forward {
     pub retries: Option<Retries>,
     /// Faults for tests.
     pub fault: Fault,
-    /// Services that get a copy. Their responses are ignored.
+    /// Mirror backends. Their responses are ignored.
     pub mirrors: Vec<Mirror>,
     /// What browsers may do on pages of other origins.
     pub cors: Option<Cors>,
@@ -36,7 +36,7 @@ pub struct Forward {
 /// A destination that gets a share of the requests.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WeightedDestination {
-    /// Where they go. `None`: the document must not use this destination, or it is of an unsupported kind. Requests for it get
+    /// Where they go. `None`: the resource must not use this destination, or it is of an unsupported kind. Requests for it get
     /// [`Forward::missing_status`].
     pub to: Option<Destination>,
     /// Its weight. The share is this weight divided by the sum of all.
@@ -98,7 +98,7 @@ pub struct Abort {
     pub is_grpc: bool,
 }
 
-/// A service that gets a copy of the requests.
+/// A service that receives mirrored requests.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mirror {
     /// The service.
@@ -127,7 +127,7 @@ pub struct Cors {
     pub forwards_others: bool,
 }
 
-/// Documents that an earlier release has saved mean this.
+/// Resources that an earlier release has saved mean this.
 fn forwarded() -> bool {
     true
 }

@@ -1,4 +1,4 @@
-//! What the Envoys of a Gateway accept from clients outside of the mesh, and where it goes.
+//! What the Envoys of an ingress gateway accept from clients outside of the mesh, and where it goes.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -26,10 +26,10 @@ pub struct Ingress {
     pub backend_tls: BTreeMap<(Domain, ServicePortId), BackendTls>,
 }
 
-/// Destinations with their weights. `None` is one that the document must not use, or that does not exist.
+/// Destinations with their weights. `None` is one that the resource must not use, or that does not exist.
 pub type Targets = Vec<(Option<Destination>, u32)>;
 
-/// Rules for requests, by the host that clients request. The most specific host applies.
+/// HTTP routes, by the host that clients request. The most specific host applies.
 pub type HttpHosts = BTreeMap<Hostname, Arc<PortRoutes>>;
 
 /// What happens to the connections to a port.

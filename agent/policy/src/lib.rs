@@ -1,10 +1,10 @@
-//! Routing rules in one neutral form. The documents of Istio and of the Gateway API are translated into it
+//! Routing rules in one neutral form. The resources of Istio and of the Gateway API are translated into it
 //! (`agent-objects`), and Envoy's configuration is built from it (`agent-xds`).
 //!
 //! Reading order: [`Destination`] → [`Text`] → [`HttpMatch`] → [`Action`] → [`HttpRule`] → [`HttpRoutes`], which is what
-//! one document says → [`PortRoutes`], which combines the documents for a service → [`Routing`]. [`DestinationRule`] says how
-//! clients use a service, [`ServiceEntry`] declares hosts outside of the clusterset, [`Sidecar`] says what a sidecar may connect
-//! to, and [`Ingress`] what a Gateway accepts. [`SecurityPolicies`] say who may call a workload.
+//! one resource says → [`PortRoutes`], which combines the resources for a service → [`Routing`]. [`DestinationRule`] says how
+//! clients use a service, [`ServiceEntry`] declares external services, [`Sidecar`] says what a sidecar may connect
+//! to, and [`Ingress`] what an ingress gateway accepts. [`SecurityPolicies`] define authorization for a workload.
 
 mod access;
 mod action;

@@ -1,4 +1,4 @@
-//! The rules of all documents for one port of a service.
+//! The rules of all resources for one port of a service.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
@@ -8,10 +8,10 @@ use federation_model::Namespace;
 
 use crate::{Action, Clients, HttpMatch, HttpRoutes, Order, Precedence, Request};
 
-/// What one document says about a service.
+/// What one resource says about a service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServiceRoutes {
-    /// The document, for example `VirtualService shop/reviews`.
+    /// The resource, for example `VirtualService shop/reviews`.
     pub name: Arc<str>,
     /// Its rules.
     pub routes: Arc<HttpRoutes>,
@@ -19,13 +19,13 @@ pub struct ServiceRoutes {
     pub clients: Clients,
     /// The ports that they are for; `None`: all.
     pub ports: Option<BTreeSet<NonZeroU16>>,
-    /// Whether its clients follow no rules of documents without this property.
+    /// Whether its clients follow no rules of resources without this property.
     pub replaces_others: bool,
-    /// The kind of the document.
+    /// The kind of the resource.
     pub kind: RouteKind,
 }
 
-/// Kinds of documents with different precedence.
+/// Kinds of resources with different precedence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RouteKind {
     /// A VirtualService.
@@ -47,16 +47,16 @@ impl RouteKind {
     }
 }
 
-/// The rules for requests to one port of a service, in the order in which they are tried.
+/// The HTTP routes for one port of a service, in the order in which they are tried.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PortRoutes(pub Vec<PortRoute>);
 
 /// A condition with its action.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PortRoute {
-    /// The document and the rule, for example `VirtualService shop/reviews, rule 2`.
+    /// The resource and the rule, for example `VirtualService shop/reviews, rule 2`.
     pub source: Arc<str>,
-    /// The kind of the document.
+    /// The kind of the resource.
     pub kind: RouteKind,
     /// The clients to which it applies.
     pub clients: Clients,
@@ -78,8 +78,8 @@ pub struct Client<'a> {
 }
 
 impl PortRoutes {
-    /// Merges documents. The order within a document remains if it says so. Otherwise more specific conditions come first, so that
-    /// a rule for all requests in one document hides no rule of another; then older documents.
+    /// Merges resources. The order within a resource remains if it says so. Otherwise more specific conditions come first, so that
+    /// a rule for all requests in one resource hides no rule of another; then older resources.
     pub fn merge(documents: &[ServiceRoutes], port: NonZeroU16) -> Self {
         let is_for_port = |ports: &BTreeSet<NonZeroU16>| ports.contains(&port);
         let mut documents: Vec<_> =
@@ -135,7 +135,7 @@ impl PortRoute {
     }
 }
 
-/// The conditions of one document for a port, in its order.
+/// The conditions of one resource for a port, in its order.
 fn entries(document: &ServiceRoutes, port: NonZeroU16) -> Vec<PortRoute> {
     let ServiceRoutes { name, routes, clients, replaces_others, kind, .. } = document;
     let mut entries = Vec::new();

@@ -1,4 +1,4 @@
-//! Rules for the requests to a service, and the document that contains them.
+//! HTTP routes for a service, and the resource that contains them.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Action, HttpMatch, Path, ServiceRef, Text};
 
-/// What one document says about HTTP requests.
+/// What one resource says about HTTP requests.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HttpRoutes {
     /// The services whose requests follow the rules.
@@ -20,7 +20,7 @@ pub struct HttpRoutes {
     pub rules: Vec<HttpRule>,
     /// Which rule applies if several match.
     pub order: Order,
-    /// When the document was created, in RFC 3339. Older ones take precedence.
+    /// When the resource was created, in RFC 3339. Older ones take precedence.
     pub created: String,
 }
 
@@ -42,7 +42,7 @@ pub enum Clients {
     In(BTreeSet<Namespace>),
 }
 
-/// Which rule of a document applies if several match.
+/// Which rule of a resource applies if several match.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Order {
     /// The first one.
@@ -51,10 +51,10 @@ pub enum Order {
     MostSpecific,
 }
 
-/// A rule for HTTP requests.
+/// An HTTP route.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HttpRule {
-    /// The name that the document gives it.
+    /// The name that the resource gives it.
     pub name: Option<String>,
     /// It applies if one of them matches. Empty: to all requests.
     pub matches: Vec<HttpMatch>,

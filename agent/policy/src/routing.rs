@@ -1,4 +1,4 @@
-//! What all documents of users say, by service.
+//! What all user resources say, by service.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,16 +7,16 @@ use federation_model::ServiceId;
 
 use crate::{DestinationRule, Domain, ExternalHost, ServiceRoutes, Sidecars, TcpRule};
 
-/// What documents of users say about services.
+/// What user resources say about services.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Routing {
-    /// Rules for HTTP requests.
+    /// HTTP routes.
     pub http: BTreeMap<(Domain, ServiceId), Vec<ServiceRoutes>>,
     /// Rules for TCP connections. The first one for a port applies.
     pub tcp: BTreeMap<(Domain, ServiceId), Vec<TcpRule>>,
     /// How clients use services.
     pub destination_rules: BTreeMap<(Domain, ServiceId), Arc<DestinationRule>>,
-    /// Hosts outside of the clusterset, by their ids in [`Domain::External`]. Several documents can declare a host: the oldest is
+    /// External services, by their ids in [`Domain::External`]. Several resources can declare a host: the oldest is
     /// the first.
     pub external: BTreeMap<ServiceId, Vec<Arc<ExternalHost>>>,
     /// What sidecars may connect to.

@@ -1,4 +1,4 @@
-//! Hosts outside of the clusterset.
+//! External services.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Clients, DestinationRule, Hostname, ServiceRoutes};
 
-/// Hosts that one document declares. They have the same ports and endpoints.
+/// Hosts that one resource declares. They have the same ports and endpoints.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServiceEntry {
     /// The hosts.
@@ -32,7 +32,7 @@ pub struct ServiceEntry {
     pub names: BTreeSet<String>,
     /// The clients that know the hosts.
     pub clients: Clients,
-    /// When the document was created, in RFC 3339. Older ones take precedence.
+    /// When the resource was created, in RFC 3339. Older ones take precedence.
     pub created: String,
 }
 
@@ -79,7 +79,7 @@ pub struct WorkloadEntry {
     pub service_account: Option<String>,
 }
 
-/// A host of a [`ServiceEntry`], with the documents that apply to it.
+/// A host of a [`ServiceEntry`], with the resources that apply to it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExternalHost {
     /// The host.
@@ -90,7 +90,7 @@ pub struct ExternalHost {
     pub entry: Arc<ServiceEntry>,
     /// The WorkloadEntries that it selects.
     pub workloads: Vec<Arc<WorkloadEntry>>,
-    /// Rules for requests.
+    /// HTTP routes.
     pub routes: Vec<ServiceRoutes>,
     /// How clients use the host.
     pub rule: Option<Arc<DestinationRule>>,

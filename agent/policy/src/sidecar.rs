@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::RootNamespaces;
 use crate::{Client, Hostname};
 
-/// What one document says about the connections of sidecars.
+/// What one resource says about the connections of sidecars.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Sidecar {
     /// Labels of the pods that it applies to. Empty: all pods of its scope.
@@ -42,7 +42,7 @@ pub enum EgressNamespace {
     Named(Namespace),
 }
 
-/// The documents of all namespaces.
+/// The resources of all namespaces.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Sidecars {
     /// By namespace, the oldest first.
@@ -52,7 +52,7 @@ pub struct Sidecars {
 }
 
 impl Sidecars {
-    /// The document for a client: of its pod, or else of its namespace, or else of all namespaces.
+    /// The resource for a client: of its pod, or else of its namespace, or else of all namespaces.
     pub fn select(&self, client: Client<'_>) -> Option<&Sidecar> {
         let in_namespace = |namespace| self.by_namespace.get(namespace).into_iter().flatten();
         let selects = |sidecar: &&Sidecar| {

@@ -88,7 +88,7 @@ impl CallCollector {
         collected.failing.iter().filter_map(target).take(MAX_CALLS).collect()
     }
 
-    /// Forgets earlier failures, because the gateways of `cluster` are reachable again.
+    /// Forgets earlier failures, because the east-west gateways of `cluster` are reachable again.
     pub fn recovered(&self, cluster: &ClusterId) {
         let mut collected = self.0.collected.lock().unwrap_or_else(PoisonError::into_inner);
         collected.failing.retain(|(_, target), _| target.as_ref().is_some_and(|target| target != cluster));

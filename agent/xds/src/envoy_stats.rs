@@ -28,7 +28,7 @@ pub struct EnvoyStats {
 }
 
 impl EnvoyStats {
-    /// Creates the service. Its streams end when `stop` is cancelled.
+    /// Creates the service. Its streams end when `stop` is canceled.
     pub fn new(
         calls: CallCollector,
         connections: OpenConnections,

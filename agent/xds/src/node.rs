@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 /// Longest node id, in bytes.
 pub const MAX_NODE_ID: usize = 256;
-/// Most inbound listeners of one node.
+/// Maximum number of inbound listeners of one node.
 pub const MAX_INBOUND: usize = 64;
 /// The key of the settings in the node metadata.
 pub const METADATA_KEY: &str = "isthmus";

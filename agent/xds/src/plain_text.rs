@@ -1,4 +1,4 @@
-//! Which clients send plain text to pods with a sidecar. They would be refused if the pods required mTLS.
+//! Which clients send plaintext to pods with a sidecar. They would be denied if the pods required mTLS.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
@@ -16,14 +16,14 @@ use tonic::{Request, Response, Status, Streaming};
 
 /// How long a connection counts.
 const LIFETIME: Duration = Duration::from_secs(3_600);
-/// Most pairs of a client and a port. Any pod can send invented ones.
+/// Maximum number of pairs of a client and a port. Any pod can send invented ones.
 const MAX_PAIRS: usize = 10_000;
 
 /// The clients of the last hour. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub struct PlainTextClients(Arc<Mutex<HashMap<(IpAddr, SocketAddr), Instant>>>);
 
-/// Receives connections from Envoys. Streams end when `stop` is cancelled.
+/// Receives connections from Envoys. Streams end when `stop` is canceled.
 #[derive(Debug, Clone)]
 pub struct PlainTextLog {
     clients: PlainTextClients,

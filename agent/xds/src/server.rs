@@ -47,7 +47,7 @@ pub struct XdsServer {
 }
 
 impl XdsServer {
-    /// Creates the service and registers its metrics. Its streams end when `stop` is cancelled.
+    /// Creates the service and registers its metrics. Its streams end when `stop` is canceled.
     pub fn new(
         config: ConfigReceiver,
         issuer: Arc<dyn CertificateIssuer>,

@@ -20,7 +20,7 @@ pub use sotw::Sotw;
 
 /// Longest stored error message of an Envoy, in bytes. Longer ones are truncated.
 pub const MAX_ERROR_BYTES: usize = 1_024;
-/// Most resource names that one stream may subscribe to, over all types. Further names are ignored.
+/// Maximum number of resource names that one stream may subscribe to, over all types. Further names are ignored.
 pub const MAX_NAMES: usize = 100_000;
 
 /// The result of a request.

@@ -8,7 +8,7 @@ use tokio::sync::watch;
 
 use super::session::Acknowledgement;
 
-/// Most connected Envoys.
+/// Maximum number of connected Envoys.
 pub const MAX_NODES: usize = 4_096;
 
 /// The status of one Envoy.

@@ -33,7 +33,7 @@ pub(super) struct IngressTask {
     pub(super) translations: Translations,
     pub(super) inputs: IngressInputs,
     pub(super) settings: Settings,
-    /// How clients reach the gateways.
+    /// How clients reach the ingress gateways.
     pub(super) exposure: Exposure,
 }
 

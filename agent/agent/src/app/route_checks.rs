@@ -1,4 +1,4 @@
-//! Checks the routing documents of the cluster, and reports mistakes in logs, metrics and `/status`.
+//! Checks the routing resources of the cluster, and reports validation errors in logs, metrics and `/status`.
 
 use std::sync::Arc;
 use std::time::Duration;

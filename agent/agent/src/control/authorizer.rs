@@ -1,6 +1,6 @@
 //! Authorizes gateway calls over TLS by the service-account token in their headers.
 //!
-//! A token is verified before the request body is read. Refusals do not reveal which accounts have access.
+//! A token is verified before the request body is read. Denials do not reveal which accounts have access.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -24,7 +24,7 @@ use crate::config::AccountName;
 /// How often the token of an open stream is verified again. A stream outlives a revoked token by at most this time.
 pub const REVIEW_INTERVAL: Duration = Duration::from_secs(600);
 
-/// Why a call was refused. The metric label `reason`.
+/// Why a request was denied. The metric label `reason`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum CallRefusal {
     /// The call carries no well-formed token.
@@ -107,7 +107,7 @@ impl CallAuthorizer {
         Self { accounts: None, ..self.clone() }
     }
 
-    /// The number of calls refused for `reason`.
+    /// The number of requests denied for `reason`.
     pub fn refusals(&self, reason: CallRefusal) -> u64 {
         self.refused.get_or_create(&[("reason", reason.label())]).get()
     }

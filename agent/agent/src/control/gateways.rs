@@ -22,7 +22,7 @@ const MAX_SENT: usize = 512;
 /// The state of a gateway.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct GatewayStatus {
-    /// The version of the program; empty if it does not report one.
+    /// The version of the binary; empty if it does not report one.
     pub program_version: String,
     /// The version of its last report; `None` before the first report.
     pub version: Option<String>,

@@ -148,7 +148,7 @@ impl LocalApi {
         self.calls.clone()
     }
 
-    /// Clients that send plain text to sidecars.
+    /// Clients that send plaintext to sidecars.
     pub fn plain_text_clients(&self) -> PlainTextClients {
         self.plain_text.clone()
     }

@@ -118,7 +118,7 @@ pub fn best_measurements(reports: &ProbeReports, now: Instant) -> BTreeMap<Clust
     best
 }
 
-/// The gateways of reachable clusters that a current report names as unreachable.
+/// The east-west gateways of reachable clusters that a current report names as unreachable.
 pub fn unreachable_gateways(reports: &ProbeReports, now: Instant) -> BTreeSet<SocketAddr> {
     let current = reports.values().filter(|report| report.is_current(now));
     current.flat_map(|report| &report.unreachable).copied().collect()

@@ -1,4 +1,4 @@
-//! Tells Envoys whether a limit for several pods is reached. Speaks Envoy's protocol for rate limits.
+//! Tells Envoys whether a global rate limit is reached. Speaks Envoy's protocol for rate limits.
 //!
 //! The agent counts the requests to its cluster. For limits of all clusters, the federation servers pass the counts on.
 

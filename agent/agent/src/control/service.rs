@@ -24,7 +24,7 @@ use super::authorizer::AuthorizedCall;
 use super::gateways::{GatewayWatch, Gateways, MAX_NAME_BYTES};
 use super::probes::Probes;
 
-/// Serves all gateways of the cluster.
+/// Serves all east-west gateways of the cluster.
 #[derive(Debug, Clone)]
 pub struct GatewayControlService {
     config: ConfigReceiver,

@@ -16,7 +16,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_REDIRECTS: usize = 3;
 /// Maximum size of a response, in bytes. Every Envoy gets the keys.
 const MAX_BYTES: usize = 256 * 1024;
-/// The end of URLs that lead to a document with the URL of the keys.
+/// The end of URLs that lead to the OIDC discovery document with the JWKS URL.
 const DISCOVERY: &str = "/.well-known/openid-configuration";
 
 /// Reads JWK sets. Clones share connections.

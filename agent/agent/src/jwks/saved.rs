@@ -22,7 +22,7 @@ struct Saved {
     keys: BTreeMap<String, Arc<str>>,
 }
 
-/// The keys of the last run. A file that cannot be read is ignored. Blocking.
+/// The JWKS of the last run. A file that cannot be read is ignored. Blocking.
 pub fn load(data: &DataDir) -> JwksByUrl {
     match read_json::<Saved>(&data.file(FILE)) {
         Ok(Some(saved)) if saved.version == VERSION => Arc::new(saved.keys),

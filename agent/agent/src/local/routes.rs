@@ -1,4 +1,4 @@
-//! `/routes/NAMESPACE/SERVICE`: the rules for the requests to a service, and where the sidecars of the cluster connect to.
+//! `/routes/NAMESPACE/SERVICE`: the HTTP routes for a service, and where the sidecars of the cluster connect to.
 //! With [parameters](request) for a request: what happens to it. [`gateway`] answers this for Gateways, and [`access`] says who may
 //! call.
 
@@ -100,9 +100,8 @@ async fn gateway_page(
     let gateway = [&resource_name(&name), &name]
         .into_iter()
         .find_map(|name| ir.ingress(&format!("{namespace}/{name}")));
-    let gateway = gateway.ok_or_else(|| {
-        (StatusCode::NOT_FOUND, format!("there is no Gateway {namespace}/{name} of Isthmus"))
-    })?;
+    let gateway = gateway
+        .ok_or_else(|| (StatusCode::NOT_FOUND, format!("Isthmus manages no Gateway {namespace}/{name}")))?;
     Ok(Json(gateway::render(gateway, &host, &request).into()))
 }
 

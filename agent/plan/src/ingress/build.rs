@@ -1,4 +1,4 @@
-//! What the Envoys of a Gateway accept.
+//! What the Envoys of an ingress gateway accept.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;

@@ -141,7 +141,7 @@ impl Contents {
         }
     }
 
-    /// The CA certificates of all `references` that are valid, and the first mistake.
+    /// The CA certificates of all `references` that are valid, and the first validation error.
     pub(super) fn authorities(
         &self,
         grants: Grants<'_>,

@@ -1,4 +1,4 @@
-//! Rules for HTTP requests, by host.
+//! HTTP routes, by host.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
@@ -14,7 +14,7 @@ use super::attachment::{Attached, Route, Rules};
 use super::build::referrer;
 use super::listeners::PlannedListener;
 
-/// Documents with rules, by the host that they are for.
+/// Resources with rules, by the host that they are for.
 type Documents = BTreeMap<Hostname, Vec<ServiceRoutes>>;
 
 impl<'a> Planner<'a> {
@@ -84,7 +84,7 @@ fn only_grpc(rule: &mut HttpRule) {
     }
 }
 
-/// The rules for requests to `host`: first those of documents that name it, then those with wildcards, the longest first.
+/// The HTTP routes for `host`: first those of resources that name it, then those with wildcards, the longest first.
 fn rules_of(host: &Hostname, documents: &Documents, port: NonZeroU16) -> PortRoutes {
     let mut rules = Vec::new();
     for documents in host.covering().filter_map(|host| documents.get(&host)) {

@@ -1,4 +1,4 @@
-//! Gateways of Istio: what their Envoys accept.
+//! Istio Gateways: what their Envoys accept.
 //!
 //! In Istio, a Gateway selects pods that a user has installed. Here, the agent runs the Envoys for each selector, in the namespace of
 //! Isthmus.
@@ -33,7 +33,7 @@ use crate::mesh::RouteFinding;
 /// The Envoys for Istio's Gateways.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct IstioGateways {
-    /// By the namespace of Isthmus, and the selector as in `istio=ingressgateway`. No Kubernetes object has such a name.
+    /// By the system namespace, and the selector as in `istio=ingressgateway`. No Kubernetes object has such a name.
     pub envoys: BTreeMap<ObjectKey, PlannedGateway>,
     /// Certificates that are missing or invalid.
     pub problems: Vec<RouteFinding>,
@@ -46,7 +46,7 @@ struct Bound<'a> {
     bindings: &'a [Binding<'a>],
 }
 
-/// Plans the Envoys of all Gateways. `root` is the namespace of Isthmus.
+/// Plans the Envoys of all Gateways. `root` is the root namespace.
 pub fn plan(objects: &LocalObjects, contents: &Contents, root: &Namespace) -> IstioGateways {
     let mut planned = IstioGateways::default();
     let bindings = objects.istio_gateways.keys().map(|key| (key, bindings::of_gateway(key, objects, root)));

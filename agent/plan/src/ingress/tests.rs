@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::*;
 
-/// Documents without a namespace are in `shop`. `web.example.com` has a certificate there.
+/// Resources without a namespace are in `shop`. `web.example.com` has a certificate there.
 fn planned(documents: &[Value]) -> Ingresses {
     let class = json!({
         "kind": "GatewayClass", "metadata": { "name": "isthmus" }, "spec": { "controllerName": "isthmus.dev/gateway" },

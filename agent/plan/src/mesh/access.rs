@@ -1,4 +1,4 @@
-//! What the documents of a cluster say about access to workloads.
+//! What the resources of a cluster say about access to workloads.
 
 use std::sync::Arc;
 

@@ -7,10 +7,10 @@ use agent_policy::{Action, Clients, Forward, HeaderChanges, HttpMatch, HttpRoute
 
 use super::route_checks::{includes_path, includes_text};
 
-/// Most conditions that a document gets from its delegates. Those of both are multiplied.
+/// Maximum number of conditions that a resource gets from its delegates. Those of both are multiplied.
 const MAX_MATCHES: usize = 5_000;
 
-/// The rules of a document, with those of its delegates.
+/// The rules of a resource, with those of its delegates.
 pub(crate) fn with_delegates<'a>(
     key: &ObjectKey,
     service: &'a VirtualService,

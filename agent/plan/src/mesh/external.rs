@@ -1,4 +1,4 @@
-//! Hosts outside of the clusterset, with the documents that apply to them.
+//! External services, with the resources that apply to them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -110,7 +110,7 @@ pub(super) fn rule<'a>(
     rules.iter().filter(applies).min_by_key(|(key, rule)| (&rule.created, *key))
 }
 
-/// Whether a document can mean a host outside of the clusterset.
+/// Whether a resource can mean an external service.
 pub(super) fn can_be_external(service: &ServiceRef) -> bool {
     service.domain.is_none_or(|domain| domain == Domain::External)
 }
@@ -128,7 +128,7 @@ pub(super) fn sidecars(objects: &LocalObjects, root: &RootNamespaces) -> Sidecar
     sidecars
 }
 
-/// The id of a host outside of the clusterset, in requests to the agent. `None` if it is not a complete DNS name.
+/// The id of an external service, in requests to the agent. `None` if it is not a complete DNS name.
 pub fn host_id(host: &str) -> Option<ServiceId> {
     Hostname::try_from(host.to_owned()).ok()?.id()
 }

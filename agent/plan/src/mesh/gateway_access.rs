@@ -1,6 +1,7 @@
 //! Access to exported services whose pods have no sidecar: the gateways decide about clients of other clusters.
 //!
-//! A gateway knows the identity of the client and the port. Other conditions allow nothing there, and are ignored where they refuse,
+//! An east-west gateway knows the identity of the client and the port.
+//! Other conditions allow nothing there, and are ignored where they deny,
 //! so that no client gets in that it should not.
 
 use std::collections::{BTreeMap, BTreeSet};

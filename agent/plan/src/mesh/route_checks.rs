@@ -1,4 +1,4 @@
-//! Mistakes in routing documents that only other objects or other rules show. The documents apply nevertheless.
+//! Validation errors in routing resources that only other objects or other rules show. The resources apply nevertheless.
 //!
 //! Reading order: [`inventory`] → [`document`] (VirtualServices, HTTPRoutes and GRPCRoutes) → [`hidden_rules`] →
 //! [`destination_rule`] → [`external_hosts`] → [`gateways`]; [`access`].
@@ -38,7 +38,7 @@ use crate::source_state::{Problem, Reason, Severity, Subject};
 /// A validation error in a routing resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RouteFinding {
-    /// The kind of the document.
+    /// The kind of the resource.
     pub kind: &'static Resource,
     /// Its namespace and name.
     pub key: ObjectKey,
@@ -52,17 +52,17 @@ pub struct RouteFinding {
     pub message: String,
 }
 
-/// Checks the documents of a cluster again when they or the services change.
+/// Checks the resources of a cluster again when they or the services change.
 #[derive(Debug)]
 pub struct RouteChecks {
     root: RootNamespaces,
-    /// Only the routing documents.
+    /// Only the routing resources.
     objects: LocalObjects,
     inventory: Inventory,
 }
 
 impl RouteChecks {
-    /// Without documents.
+    /// Without resources.
     pub fn new(root: RootNamespaces) -> Self {
         Self { root, objects: LocalObjects::default(), inventory: Inventory::default() }
     }
@@ -79,7 +79,7 @@ impl RouteChecks {
         if !documents.access_policies.is_empty() {
             documents.services = objects.services.clone();
         }
-        // Other controllers support more. The status of a route has the mistakes for the agent's own Gateways.
+        // Other controllers support more. The status of a route has the validation errors for the agent's own Gateways.
         documents.http_routes.retain(|_, route| !route.routes.parents.is_empty());
         documents.grpc_routes.retain(|_, route| !route.routes.parents.is_empty());
         if self.inventory == inventory && self.objects == documents {
@@ -90,7 +90,7 @@ impl RouteChecks {
     }
 }
 
-/// Checks all documents.
+/// Checks all resources.
 pub fn check(objects: &LocalObjects, inventory: &Inventory, root: &RootNamespaces) -> Vec<RouteFinding> {
     let entries = external::entries(objects);
     let mut rules = applied_destination_rules(&objects.destination_rules, root);
@@ -142,7 +142,7 @@ pub fn check(objects: &LocalObjects, inventory: &Inventory, root: &RootNamespace
     findings
 }
 
-/// Checks the documents in files. The cluster can have other services.
+/// Checks the resources in files. The cluster can have other services.
 pub fn check_files(objects: &LocalObjects, root: &RootNamespaces) -> Vec<RouteFinding> {
     check(objects, &Inventory::without_federation(objects, None, root), root)
 }
@@ -150,7 +150,7 @@ pub fn check_files(objects: &LocalObjects, root: &RootNamespaces) -> Vec<RouteFi
 /// The DestinationRule for each service, with its name.
 type AppliedRules<'a> = BTreeMap<(Domain, &'a ServiceId), (&'a ObjectKey, &'a Arc<DestinationRule>)>;
 
-/// Checks one document.
+/// Checks one resource.
 struct Checker<'a> {
     kind: &'static Resource,
     key: &'a ObjectKey,
@@ -169,7 +169,7 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// The services that the document can mean: one in each domain. `None` if those of the domain are unknown.
+    /// The services that the resource can mean: one in each domain. `None` if those of the domain are unknown.
     fn find(&self, service: &ServiceRef) -> Option<Vec<&'a CatalogEntry>> {
         let is_known = self.inventory.is_complete() || service.domain != Some(Domain::Clusterset);
         is_known.then(|| self.entries(service).map(|(_, entry)| entry).collect())
@@ -182,7 +182,7 @@ impl<'a> Checker<'a> {
             .filter_map(|domain| Some((domain, self.inventory.catalog.get(domain, &service.id)?)))
     }
 
-    /// Reports a missing service, but only once for each document. It is a warning if others than the known ones may exist.
+    /// Reports a missing service, but only once for each resource. It is a warning if others than the known ones may exist.
     fn add_unknown_service(&mut self, severity: Severity, field: FieldPath, service: &ServiceRef) {
         let severity = if self.inventory.is_complete() { severity } else { Severity::Warning };
         let message = match service.domain {

@@ -1,4 +1,4 @@
-//! Collects what documents of users say about each service.
+//! Collects what user resources say about each service.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use federation_model::ServiceId;
 use super::delegates::with_delegates;
 use super::external;
 
-/// Only the documents that routing depends on.
+/// Only the resources that routing depends on.
 pub(crate) fn routing_resources(objects: &LocalObjects) -> LocalObjects {
     LocalObjects {
         virtual_services: objects.virtual_services.clone(),
@@ -27,7 +27,7 @@ pub(crate) fn routing_resources(objects: &LocalObjects) -> LocalObjects {
     }
 }
 
-/// The rules of all documents. Those in the namespace of their service apply to all clients, and so do those in `root`.
+/// The rules of all resources. Those in the namespace of their service apply to all clients, and so do those in `root`.
 /// Others apply only to the clients of their own namespace, and cannot redirect the requests of others.
 pub(crate) fn routing(objects: &LocalObjects, root: &RootNamespaces) -> Routing {
     let mut routing = Routing::default();
@@ -88,19 +88,19 @@ pub(super) fn applied_destination_rules<'a>(
     applied
 }
 
-/// A document with rules for requests.
+/// A resource with HTTP routes.
 struct Document<'a> {
     kind: RouteKind,
     key: &'a ObjectKey,
     routes: &'a HttpRoutes,
-    /// The clients to which the document wants to apply.
+    /// The clients to which the resource wants to apply.
     clients: &'a Clients,
     /// Whether the clients of a namespace follow its own rules for a service of another one instead of those of the service.
     replaces_others: bool,
 }
 
 impl Document<'_> {
-    /// Adds the document to each service that it has rules for.
+    /// Adds the resource to each service that it has rules for.
     fn add_to(&self, routing: &mut Routing, root: &RootNamespaces) {
         let name: Arc<str> =
             format!("{} {}/{}", self.kind.as_str(), self.key.namespace, self.key.name).into();
@@ -113,7 +113,7 @@ impl Document<'_> {
                 let of_service = routing.http.entry((domain, parent.service.id.clone())).or_default();
                 let port = parent.port.map(|port| BTreeSet::from([port]));
                 match of_service.last_mut().filter(|last| Arc::ptr_eq(&last.routes, &routes)) {
-                    // The document names several ports of the service.
+                    // The resource names several ports of the service.
                     Some(ServiceRoutes { ports, .. }) => {
                         *ports = ports.take().zip(port).map(|(ports, port)| &ports | &port);
                     }
@@ -135,7 +135,7 @@ pub(super) fn is_for_all(document: &ObjectKey, service: &ServiceRef, root: &Root
     *document.namespace == *service.id.namespace.as_str() || root.contains(&document.namespace)
 }
 
-/// The domains of the clusterset in which a document means the service.
+/// The domains of the clusterset in which a resource means the service.
 pub(super) fn domains(service: &ServiceRef) -> impl Iterator<Item = Domain> {
     let domain = service.domain;
     [Domain::Cluster, Domain::Clusterset].into_iter().filter(move |one| domain.is_none_or(|own| own == *one))

@@ -1,7 +1,7 @@
 //! AuthorizationPolicies that hold in all clusters (label `isthmus.dev/share: clusterset`).
 //!
 //! A cluster publishes them with its exports, so that they can only affect services that it exports itself. The other clusters apply
-//! them to their own pods of these services. They can refuse clients there, but never let one in that a local policy refuses.
+//! them to their own pods of these services. They can deny clients there, but never let one in that a local policy denies.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -51,8 +51,8 @@ pub fn share_policies(view: &mut LocalView, objects: &LocalObjects) {
     }
 }
 
-/// The policies of other clusters for the pods of the cluster `own`. Invalid ones refuse everything, because it is unknown what
-/// they would refuse.
+/// The policies of other clusters for the pods of the cluster `own`. Invalid ones deny everything, because it is unknown what
+/// they would deny.
 pub fn shared_policies(
     view: &FederationView,
     own: &ClusterId,
@@ -104,7 +104,7 @@ fn decode(id: &ServiceId, name: &str, spec: &str, origin: &TrustDomain) -> Optio
         let AuthorizationRule { from, to, when } = rule;
         for Condition { attribute, is_negated } in from.iter_mut().chain(to).flatten().chain(when) {
             if let Attribute::Identity(clients) = attribute {
-                // `cluster.local` means the cluster of the document.
+                // `cluster.local` means the cluster of the resource.
                 let grants = allows != *is_negated;
                 *clients = clients.iter().filter_map(|client| client.seen_from(origin, grants)).collect();
             }

@@ -30,7 +30,7 @@ pub enum AuthorizerProtocol {
         request_headers: Vec<String>,
         /// Headers of the answer that the workload gets.
         forwarded_headers: Vec<String>,
-        /// Headers of the answer that a refused client gets.
+        /// Headers of the answer that a denied client gets.
         refusal_headers: Vec<String>,
     },
 }

@@ -28,7 +28,7 @@ pub struct RequestLimit {
     pub is_per_client: bool,
     /// Which pods count together.
     pub scope: LimitScope,
-    /// Whether requests are refused while it is not known how many others there were.
+    /// Whether requests are rejected while it is not known how many others there were.
     pub is_strict: bool,
     /// Methods, one of which must match. Empty: all.
     pub methods: Vec<Glob>,

@@ -66,13 +66,13 @@ impl GatewayTarget {
 pub struct SecurityPolicies {
     /// The namespaces whose policies apply to all namespaces.
     pub root: RootNamespaces,
-    /// Who may call.
+    /// Authorization policies.
     pub rules: ByNamespace<AuthorizationPolicy>,
     /// Those of other clusters. Where they allow clients, they do not replace the ones in `rules`: both must allow them.
     pub shared: ByNamespace<AuthorizationPolicy>,
     /// Which tokens are accepted.
     pub tokens: ByNamespace<RequestAuthentication>,
-    /// The last keys for tokens, by their URL.
+    /// The last fetched JWKS, by URL.
     pub jwks: Arc<BTreeMap<String, Arc<str>>>,
     /// How many requests are accepted.
     pub limits: ByNamespace<RateLimitPolicy>,

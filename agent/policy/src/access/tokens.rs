@@ -1,6 +1,6 @@
 //! Which JSON Web Tokens (JWTs) a workload accepts.
 //!
-//! A request with an invalid token is refused. One without a token is not: an access policy can require a token.
+//! A request with an invalid token is rejected. One without a token is not: an access policy can require a token.
 
 use std::sync::Arc;
 
@@ -40,7 +40,7 @@ pub struct TokenIssuer {
     pub claim_headers: Vec<ClaimHeader>,
 }
 
-/// Where the keys of an issuer are.
+/// Where the JWKS of an issuer is.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TokenKeys {
     /// They are a JWK set.
@@ -70,7 +70,8 @@ pub struct ClaimHeader {
 }
 
 impl TokenIssuer {
-    /// The URL that the agent fetches the keys from. With [`TokenKeys::Discovery`], it leads to a document with the URL of the keys.
+    /// The URL that the agent fetches the JWKS from.
+    /// With [`TokenKeys::Discovery`], it leads to the OIDC discovery document with the JWKS URL.
     pub fn url(&self) -> Option<String> {
         match &self.keys {
             TokenKeys::Inline(_) => None,

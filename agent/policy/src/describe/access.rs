@@ -1,4 +1,4 @@
-//! Describes who may call.
+//! Describes authorization policies.
 
 use std::fmt;
 

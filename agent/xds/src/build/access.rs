@@ -62,7 +62,7 @@ const DENY: &str = "access_deny";
 const ALLOW: &str = "access_allow";
 const SHARED: &str = "access_allow_shared";
 const LIMITS: &str = "access_limits";
-/// Limits for several pods, without and with `onFailure: Refuse`.
+/// Global rate limits, without and with `onFailure: Refuse`.
 const GLOBAL_LIMITS: &str = "access_common_limits";
 const STRICT_LIMITS: &str = "access_strict_limits";
 /// The same for other connections.

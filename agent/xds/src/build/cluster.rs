@@ -50,7 +50,7 @@ pub fn outbound(id: &ServicePortId, port: &EgressListener) -> cds::Cluster {
     }
 }
 
-/// The cluster `name` for a service port. `behind_gateway` is whether a target is the gateway of another cluster, `alpn` what
+/// The cluster `name` for a service port. `behind_gateway` is whether a target is the east-west gateway of another cluster, `alpn` what
 /// is offered with mTLS.
 pub(super) fn service(
     name: String,
@@ -81,7 +81,7 @@ pub(super) fn service(
         }),
         connect_timeout: Some(duration(connect_timeout)),
         transport_socket_matches: matches,
-        // An endpoint without a match uses mTLS, never plain text.
+        // An endpoint without a match uses mTLS, never plaintext.
         transport_socket: modes.values().next().map(mtls),
         typed_extension_protocol_options: protocol(port.app, behind_gateway, &ConnectionLimits::default()),
         preconnect_policy: (port.app == AppProtocol::Http2 && behind_gateway).then_some(

@@ -43,7 +43,7 @@ pub(super) fn http1_options() -> Http1ProtocolOptions {
         header_key_format: Some(HeaderKeyFormat {
             header_format: Some(HeaderFormat::StatefulFormatter(extension("preserve_case", &preserve_case))),
         }),
-        // Some clients offer an upgrade to TLS in plain requests, which Envoy would refuse.
+        // Some clients offer an upgrade to TLS in plain requests, which Envoy would reject.
         ignore_http_11_upgrade: vec![prefix("TLS/".to_owned())],
         ..Http1ProtocolOptions::default()
     }

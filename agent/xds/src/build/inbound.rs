@@ -1,4 +1,4 @@
-//! `EndToEnd` mode: the Envoy next to a workload terminates mTLS and authorises clients by their SPIFFE id.
+//! `EndToEnd` mode: the Envoy next to a workload terminates mTLS and authorizes clients by their SPIFFE id.
 
 use agent_envoy_api::envoy::config::cluster::v3 as cds;
 use agent_envoy_api::envoy::config::core::v3::TrafficDirection;

@@ -33,7 +33,7 @@ pub fn outbound_http(config: &GatewayConfig) -> rds::RouteConfiguration {
     for (id, _) in declared.chain(http()) {
         main_ports.entry(&id.service).or_insert(id);
     }
-    // Envoy rejects the whole configuration if a domain appears twice. VIPs should be unique, but one mistake must not
+    // Envoy rejects the whole configuration if a domain appears twice. VIPs should be unique, but one duplicate must not
     // affect all services.
     let mut used: BTreeSet<String> = BTreeSet::new();
     let mut hosts = Vec::new();

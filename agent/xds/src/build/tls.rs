@@ -99,7 +99,7 @@ pub fn upstream(mtls: &Mtls<'_>, alpn: &[&str]) -> TransportSocket {
     socket("envoy.transport_sockets.tls", &context)
 }
 
-/// mTLS from clients of all known trust domains. The RBAC filter authorises them afterwards.
+/// mTLS from clients of all known trust domains. The RBAC filter authorizes them afterwards.
 pub fn downstream() -> TransportSocket {
     server(&ALPN_DOWNSTREAM)
 }

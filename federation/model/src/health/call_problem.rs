@@ -208,7 +208,10 @@ impl fmt::Display for CallProblem {
                 write!(f, "no east-west gateway runs in {clusters}: {effect} to {services}")
             }
             Cause::GatewaysUnreachable => {
-                write!(f, "the east-west gateways of {clusters} do not respond to {callers}: {effect} for {services}")
+                write!(
+                    f,
+                    "the east-west gateways of {clusters} do not respond to {callers}: {effect} for {services}"
+                )
             }
             Cause::ConnectionsFail if !self.clusters.is_empty() => {
                 let effect = if down { "" } else { ": other clusters answer" };

@@ -158,7 +158,9 @@ impl fmt::Display for CallHealth {
         match self.cause {
             None => f.write_str("no problem is known"),
             Some(Cause::NoGateway) => write!(f, "no east-west gateway runs in {clusters}"),
-            Some(Cause::GatewaysUnreachable) => write!(f, "the east-west gateways of {clusters} do not respond"),
+            Some(Cause::GatewaysUnreachable) => {
+                write!(f, "the east-west gateways of {clusters} do not respond")
+            }
             Some(Cause::ConnectionsFail) if self.clusters.is_empty() => f.write_str("connections fail"),
             Some(Cause::ConnectionsFail) => write!(f, "connections to {clusters} fail"),
             Some(Cause::RequestsFail) => f.write_str("requests fail"),

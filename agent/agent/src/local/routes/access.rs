@@ -1,4 +1,4 @@
-//! `/access/NAMESPACE/SERVICE?client=CLIENT`: whether a client may call the pods of a service, and why. `/access` answers this for all
+//! `/access/NAMESPACE/SERVICE?client=CLIENT`: whether a client is authorized for a service, and why. `/access` answers this for all
 //! services, and the clients that it names or that are in the cluster.
 //!
 //! `CLIENT` is `none` (without mTLS), a SPIFFE id, `NAMESPACE/ACCOUNT`, `CLUSTER/NAMESPACE/ACCOUNT`, or `CLUSTER/none`
@@ -22,7 +22,7 @@ use super::enforcement::{Traffic, decide};
 
 /// The name of a client without mTLS.
 const NONE: &str = "none";
-/// Most pairs of a service port and a client.
+/// Maximum number of pairs of a service port and a client.
 const MAX_PAIRS: usize = 100_000;
 
 /// The SPIFFE id of a client; `None` without mTLS.
@@ -106,7 +106,7 @@ pub(super) fn matrix(ir: &Ir, names: &[String]) -> Result<Value, String> {
     Ok(pairs.take(MAX_PAIRS).map(render).collect())
 }
 
-/// The rules about who may call the pods of exported services, for the federation servers. Long lists are cut.
+/// The authorization rules for the pods of exported services, for the federation servers. Long lists are cut.
 pub fn reported_access(ir: &Ir) -> BTreeMap<ServiceId, Vec<RouteRule>> {
     let mut room = MAX_RULES;
     let mut reported: BTreeMap<ServiceId, Vec<RouteRule>> = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! `/plain-text`: clients that sent plain text to pods with a sidecar within the last hour.
+//! `/plain-text`: clients that sent plaintext to pods with a sidecar within the last hour.
 
 use agent_ir::Ir;
 use agent_xds::PlainTextClients;

@@ -13,7 +13,7 @@ use crate::mesh::delegates::with_delegates;
 pub(super) struct Binding<'a> {
     pub(super) key: &'a ObjectKey,
     hosts: &'a [Hostname],
-    /// The rules for requests, with those of its delegates.
+    /// The HTTP routes, with those of its delegates.
     pub(super) routes: Arc<HttpRoutes>,
     /// The other rules.
     pub(super) service: VirtualService,

@@ -1,4 +1,4 @@
-//! The Secrets that Gateways of Istio name: in the system namespace if a ReferenceGrant allows it, or in that of the Gateway.
+//! The Secrets that Istio Gateways name: in the system namespace if a ReferenceGrant allows it, or in that of the Gateway.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,7 +20,7 @@ pub(super) struct Certificates<'a> {
     pub(super) problems: Vec<RouteFinding>,
 }
 
-/// All Secrets that Gateways of Istio may use.
+/// All Secrets that Istio Gateways may use.
 pub fn references(objects: &LocalObjects, root: &Namespace) -> BTreeSet<Reference> {
     let mut all = BTreeSet::new();
     let lookup = Lookup { objects, system: root };

@@ -1,4 +1,4 @@
-//! Rules for HTTP requests, by host.
+//! HTTP routes, by host.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
@@ -16,7 +16,7 @@ use super::bindings::Binding;
 /// VirtualServices by the host that clients request, then by their own host, which can be wider.
 type Documents<'a> = BTreeMap<&'a Hostname, BTreeMap<&'a Hostname, BTreeMap<&'a ObjectKey, ServiceRoutes>>>;
 
-/// The rules for requests to servers on the same port.
+/// The HTTP routes for servers on the same port.
 ///
 /// As in Istio, all VirtualServices with the same host apply together, and those with a wider host do not.
 pub(super) fn of_servers(servers: &[Bound<'_>], port: NonZeroU16) -> HttpHosts {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::*;
 
-/// Plans documents, which are in `shop` unless their name says more. The valid Secrets are `isthmus-system/tls` and `shop/own`, and
+/// Plans resources, which are in `shop` unless their name says more. The valid Secrets are `isthmus-system/tls` and `shop/own`, and
 /// `isthmus-system/tls-cacert` has CA certificates. Only `shop` has a ReferenceGrant for those of `isthmus-system`.
 fn planned(documents: &[Value]) -> IstioGateways {
     let mut objects = LocalObjects::default();

@@ -16,7 +16,7 @@ use super::{Checker, list};
 use crate::mesh::PeerPolicies;
 use crate::source_state::{Reason, Severity};
 
-/// All documents about access.
+/// All security policies.
 pub(super) struct AccessDocuments<'a> {
     pub(super) objects: &'a LocalObjects,
     pub(super) root: &'a RootNamespaces,
@@ -143,7 +143,7 @@ impl Checker<'_> {
         }
     }
 
-    /// Clients without mTLS have no identity that a rule could refuse.
+    /// Clients without mTLS have no identity that a rule could deny.
     fn plain_text(
         &mut self,
         field: &FieldPath,
@@ -208,7 +208,7 @@ impl Checker<'_> {
         }
     }
 
-    /// Rules that allow only what another policy refuses.
+    /// Rules that allow only what another policy denies.
     fn contradiction(
         &mut self,
         field: &FieldPath,
@@ -279,7 +279,7 @@ impl Checker<'_> {
     }
 }
 
-/// Checks all documents about access.
+/// Checks all security policies.
 pub(super) fn check(
     documents: &AccessDocuments<'_>,
     mut check: impl FnMut(&'static agent_objects::Resource, &ObjectKey, &dyn Fn(&mut Checker<'_>)),

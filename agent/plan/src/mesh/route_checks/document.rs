@@ -16,7 +16,7 @@ use super::{Checker, list, name_of};
 use crate::mesh::delegates::delegates;
 use crate::source_state::{Reason, Severity};
 
-/// The names of fields in a kind of document.
+/// The names of fields in a kind of resource.
 pub(super) struct Fields {
     parents: &'static str,
     rules: &'static str,
@@ -54,7 +54,7 @@ pub(super) const ROUTE: Fields = Fields {
 const MIRROR: DestinationFields = DestinationFields { service: &[], port: &[], subset: &[] };
 
 impl Checker<'_> {
-    /// `position` returns the position of a rule in the document.
+    /// `position` returns the position of a rule in the resource.
     pub(super) fn document(
         &mut self,
         fields: &Fields,
@@ -241,7 +241,7 @@ impl Checker<'_> {
         }
     }
 
-    /// A common mistake is the port of the pod instead of that of the Service.
+    /// A common error is the port of the pod instead of that of the Service.
     fn ports_of_matches(&mut self, routes: &HttpRoutes, field: impl Fn(usize) -> FieldPath) {
         let services: Option<Vec<_>> =
             routes.parents.iter().map(|parent| self.find(&parent.service)).collect();

@@ -1,7 +1,7 @@
-//! Finds rules that never apply, because earlier rules of the same document match all of their requests.
+//! Finds rules that never apply, because earlier rules of the same resource match all of their requests.
 //!
-//! Conditions are compared without examples of requests, so that some hidden rules remain unnoticed, but none is reported by
-//! mistake.
+//! Conditions are compared without examples of requests, so that some hidden rules remain unnoticed, but there are no false
+//! positives.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use agent_policy::{HttpMatch, HttpRoutes, HttpRule, Order, Path, Text, ValueMatc
 /// Each condition is compared with this many others at most.
 const MAX_COMPARED: usize = 100;
 
-/// The hidden rules of a document, each with a rule that hides it, from 0.
+/// The hidden rules of a resource, each with a rule that hides it, from 0.
 pub(super) fn hidden_rules(routes: &HttpRoutes) -> BTreeMap<usize, usize> {
     let all_requests = HttpMatch::default();
     let mut conditions: Vec<(usize, &HttpMatch)> = Vec::new();

@@ -1,4 +1,4 @@
-//! What only a cluster shows. The other findings are tested with documents in `agent-manifests`.
+//! What only a cluster shows. The other findings are tested with resources in `agent-manifests`.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::net::IpAddr;

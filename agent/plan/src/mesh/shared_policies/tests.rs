@@ -30,7 +30,7 @@ fn shared(spec: Value) -> Value {
     json!({ "metadata": { "labels": { "isthmus.dev/share": "clusterset" } }, "spec": spec })
 }
 
-/// What another cluster decides about clients of `east` and `west`, if `east` has these documents.
+/// What another cluster decides about clients of `east` and `west`, if `east` has these resources.
 fn decide(in_east: &[Value], in_west: &[Value]) -> [bool; 2] {
     let (east, west) = (objects(in_east), objects(in_west));
     let id: ServiceId = "shop/web".parse().unwrap();
@@ -84,7 +84,7 @@ fn shared_policies_hold_in_other_clusters_and_widen_nothing() {
         (vec![local(deny_all.clone())], vec![], [true, true]),
         (vec![shared(deny_all)], vec![], [false, false]),
         (vec![shared(json!({ "selector": other, "action": "DENY", "rules": [{}] }))], vec![], [true, true]),
-        // Names without a trust domain mean the cluster of the document.
+        // Names without a trust domain mean the cluster of the resource.
         (vec![shared(json!({ "rules": of_shop() }))], vec![], [true, false]),
         (vec![shared(json!({ "rules": own() }))], vec![], [true, false]),
         (vec![shared(json!({ "action": "DENY", "rules": own() }))], vec![], [false, true]),

@@ -18,7 +18,7 @@ use agent_policy::{EffectivePolicies, LimitScope, RequestLimit, any_reading, glo
 
 use crate::build::messages::{agent, duration, regex};
 
-/// Most clients that a pod counts separately. It forgets the one that was quiet longest.
+/// Maximum number of clients that a pod counts separately. It forgets the one that was quiet longest.
 const MAX_CLIENTS: u32 = 10_000;
 
 /// How long a request waits for the agent.
@@ -32,7 +32,7 @@ fn limits(policies: &EffectivePolicies) -> impl Iterator<Item = (String, &Reques
     })
 }
 
-/// Asks the agent about requests with limits for several pods. `is_strict`: only those that are refused if it does not answer.
+/// Asks the agent about requests with global rate limits. `is_strict`: only those that are rejected if it does not answer.
 pub(super) fn global_filter(policies: &EffectivePolicies, is_strict: bool) -> Option<GlobalRateLimit> {
     let is_relevant = |limit: &RequestLimit| limit.scope != LimitScope::Pod && limit.is_strict == is_strict;
     let limits = limits(policies).filter(|(_, limit)| is_relevant(limit));

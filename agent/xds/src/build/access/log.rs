@@ -41,7 +41,7 @@ const FIELDS: [(&str, &str); 11] = [
     ("milliseconds", "%DURATION%"),
 ];
 
-/// Tells the agent about connections without mTLS. Clients that are not part of the mesh would be refused if the pod required it.
+/// Tells the agent about connections without mTLS. Clients that are not part of the mesh would be denied if the pod required it.
 pub(in crate::build) fn plain_text_log() -> accesslog::AccessLog {
     let config = TcpGrpcAccessLogConfig {
         common_config: Some(CommonGrpcAccessLogConfig {

@@ -1,4 +1,4 @@
-//! RDS: the rules for requests to a port, or to a host with TLS.
+//! RDS: the HTTP routes for a port, or for a host with TLS.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,8 @@ use super::clusters::Clusters;
 use crate::build::capture::MAX_RESPONSE;
 use crate::build::http_rules::{self, RouteContext};
 
-/// Most hosts of a port that are listed for each other one. With more, all requests for unknown hosts get status 421 instead of 404.
+/// Maximum number of hosts of a port that are listed for each other one.
+/// With more, all requests for unknown hosts get status 421 instead of 404.
 const MAX_LISTED: usize = 64;
 
 /// The host of a TLS connection.

@@ -35,7 +35,7 @@ pub(super) fn certificates(ingress: &Ingress) -> ByName {
     ingress.certificates.iter().map(secret).collect()
 }
 
-/// Ends TLS. Clients select an application protocol from `alpn`.
+/// Terminates TLS. Clients select an application protocol from `alpn`.
 pub(super) fn from_clients(
     certificates: &[&String],
     clients: Option<&ClientCertificates>,
