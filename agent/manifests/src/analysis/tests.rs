@@ -275,7 +275,7 @@ fn policies_are_compared_with_other_objects() {
         (format!("{tokens}{required}"), &[]),
         (
             format!("{service}{}", policy("a", &format!("{web}\n  {from}"))),
-            &["open_service a.yaml:1 spec.selector: all clients may call its pods"],
+            &["open_service a.yaml:1 spec.selector: its pods allow all clients"],
         ),
         (format!("{service}{}", policy("a", from)), &[]),
     ];

@@ -58,9 +58,9 @@ impl Delta {
         let current = self.snapshot.resources(kind);
         let TypeState { subscription, unacknowledged } = self.types.entry(kind).or_default();
         let mut resources = Vec::new();
-        for name in &names {
-            let Some(resource) = current.get(name) else { continue };
-            subscription.record_sent(name, resource);
+        let sent = names.iter().filter_map(|name| Some((name, current.get(name)?)));
+        subscription.record_sent(sent.clone());
+        for (name, resource) in sent {
             resources.push(WireResource {
                 name: name.clone(),
                 version: resource.version.to_string(),

@@ -62,8 +62,8 @@ impl Sotw {
             subscription.clear_held();
         }
         let names = included.iter().map(|(name, _)| (*name).clone()).collect();
-        for (name, resource) in included {
-            subscription.record_sent(name, resource);
+        subscription.record_sent(included.iter().copied());
+        for (_, resource) in included {
             resources.push(resource.body.as_ref().clone());
         }
         resources.extend(retained);

@@ -106,9 +106,15 @@ impl Subscription {
         self.held = held.into_iter().map(|(name, version)| (name, version.into())).collect();
     }
 
-    /// Records that a resource is sent.
-    pub(super) fn record_sent(&mut self, name: &str, resource: &Resource) {
-        self.held.insert(name.to_owned(), Arc::clone(&resource.version));
+    /// Records that these resources are sent.
+    pub(super) fn record_sent<'a>(&mut self, sent: impl Iterator<Item = (&'a String, &'a Resource)>) {
+        let versions = sent.map(|(name, resource)| (name.clone(), Arc::clone(&resource.version)));
+        if self.held.is_empty() {
+            // This fills the nodes of the tree. Inserting in order leaves them half empty, for each sidecar and virtual host.
+            self.held = versions.collect();
+        } else {
+            self.held.extend(versions);
+        }
     }
 
     /// Records that Envoy deletes these resources.

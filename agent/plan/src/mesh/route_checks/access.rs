@@ -271,7 +271,7 @@ impl Checker<'_> {
             in_scope && selector.iter().all(|(key, value)| labels.get(key).is_none_or(|own| own == value))
         };
         if has_others && !enforced().any(could_apply) {
-            let message = "all clients may call its pods, because no AuthorizationPolicy applies to them, although the namespace has \
+            let message = "its pods allow all clients, because no AuthorizationPolicy applies to them, although the namespace has \
                            some";
             let field = FieldPath::of(&["spec", "selector"]);
             self.add(Severity::Warning, Reason::OpenService, field, message.to_owned());
