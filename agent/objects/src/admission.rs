@@ -23,7 +23,7 @@ const INVALID_IN_ISTIO: [&str; 23] = [
     "is not ROUND_ROBIN",
     "is not DISABLE",
     "is not PASSTHROUGH",
-    "is neither an address nor a range",
+    "is not an IP address or a range",
     "needs values or notValues",
     "cannot be combined with selector",
     "requires a selector",

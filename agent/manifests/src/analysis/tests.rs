@@ -143,7 +143,7 @@ fn routing_documents_are_compared_with_other_objects() {
         ),
         (
             virtual_service("web", to_web).replace("spec:", "spec:\n  gateways: [public, mesh, missing]"),
-            &["unknown_gateway a.yaml:5 spec.gateways: there is no valid Istio Gateway default/missing"],
+            &["unknown_gateway a.yaml:5 spec.gateways: there is no valid Istio Gateway default/missing", "unknown_port a.yaml:8 spec.http[0].route[0].destination.port.number: is required"],
         ),
         (
             virtual_service("a.org", "  - match: [{port: 80}]\n    route: [{destination: {host: wbe}}]\n")

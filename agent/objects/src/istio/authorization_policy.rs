@@ -268,7 +268,7 @@ mod tests {
         for (spec, expected) in [
             (source(json!({})), "spec.rules[0].from[0].source: is empty"),
             (source(json!({ "principal": ["a"] })), "principal"),
-            (source(json!({ "ipBlocks": ["10.0.0.0/40"] })), "is neither an address nor a range"),
+            (source(json!({ "ipBlocks": ["10.0.0.0/40"] })), "is not an IP address or a range"),
             (
                 json!({ "rules": [{ "when": [{ "key": "request.auth.claims[a", "values": ["b"] }] }] }),
                 "spec.rules[0].when[0].key: is not one of",
