@@ -32,7 +32,7 @@ pub type JwksByUrl = Arc<BTreeMap<String, Arc<str>>>;
 
 /// The URLs in the resources.
 pub fn urls(source: &SourceState) -> BTreeSet<String> {
-    let policies = source.objects.token_policies.values();
+    let policies = source.objects.request_authentications.values();
     policies.flat_map(|policy| policy.urls()).collect()
 }
 

@@ -42,7 +42,7 @@ pub fn analyze(files: &[(String, Vec<u8>)], root: &RootNamespaces) -> Analysis {
                 documents.retain(|document| document.get("kind").is_some());
                 Contents::of(&documents)
             }
-            Err(mistake) => mistake.into(),
+            Err(error) => error.into(),
         };
         let (objects, of_file) = contents.into_parts(name);
         problems.extend(of_file.into_iter().filter(|problem| problem.reason != Reason::NotRead));
@@ -64,8 +64,8 @@ fn locate(finding: RouteFinding, found: &[(&str, Vec<Found>)]) -> Option<Problem
     // The first definition applies.
     let (file, object) =
         found.iter().find_map(|(file, objects)| Some((file, objects.iter().find(is_concerned)?)))?;
-    let mistake = Diagnostic::at(object.document.as_ref()?, &field, message);
-    Some(Diagnostic { reason, ..mistake }.into_problem(severity, file))
+    let error = Diagnostic::at(object.document.as_ref()?, &field, message);
+    Some(Diagnostic { reason, ..error }.into_problem(severity, file))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Reads manifests: YAML or JSON files with Kubernetes objects. Each mistake has its position and field. The agent uses it
+//! Reads manifests: YAML or JSON files with Kubernetes objects. Each error has its position and field. The agent uses it
 //! for a directory of files, and `isthmus analyze` for any files.
 //!
 //! Reading order: [`limits`] → [`yaml`] (bytes to documents with positions) → [`object`] (documents to objects) → [`merge`]

@@ -20,7 +20,7 @@ pub struct Found {
     pub(crate) object: AnyObject,
     /// Whether workloads would be more open without it.
     pub is_security_policy: bool,
-    /// The document, if other objects can show mistakes in its fields.
+    /// The document, if other objects can show errors in its fields.
     pub(crate) document: Option<Node>,
 }
 
@@ -45,7 +45,7 @@ pub struct Contents {
     /// For each invalid or unsupported security policy, one that fails closed.
     pub replacements: Vec<Found>,
     /// If there are any, the file is invalid.
-    pub mistakes: Vec<Diagnostic>,
+    pub errors: Vec<Diagnostic>,
     /// Objects that the agent does not use, although they can be valid.
     pub warnings: Vec<Diagnostic>,
 }
@@ -57,7 +57,7 @@ impl Contents {
         for document in documents {
             contents.add(document, document, &FieldPath::default());
         }
-        contents.mistakes.truncate(limits::MAX_PROBLEMS_PER_FILE);
+        contents.errors.truncate(limits::MAX_PROBLEMS_PER_FILE);
         contents.warnings.truncate(limits::MAX_PROBLEMS_PER_FILE);
         contents
     }
@@ -69,10 +69,10 @@ impl Contents {
 
     /// The objects, and all problems of the file `name`.
     pub fn into_parts(self, name: &str) -> (Vec<Found>, Vec<Problem>) {
-        let problems = |mistakes: Vec<Diagnostic>, severity| {
-            mistakes.into_iter().map(move |mistake| mistake.into_problem(severity, name))
+        let problems = |errors: Vec<Diagnostic>, severity| {
+            errors.into_iter().map(move |error| error.into_problem(severity, name))
         };
-        let errors = problems(self.mistakes, Severity::Error);
+        let errors = problems(self.errors, Severity::Error);
         (self.objects, errors.chain(problems(self.warnings, Severity::Warning)).collect())
     }
 
@@ -100,18 +100,18 @@ impl Contents {
         match read {
             Ok(found) => self.objects.push(found),
             Err(Finding { field, message, verdict }) => {
-                let mistake = Diagnostic::at(document, &base.clone().join(field), message);
+                let error = Diagnostic::at(document, &base.clone().join(field), message);
                 match verdict {
-                    Verdict::Invalid => self.mistakes.push(mistake),
-                    Verdict::Unsupported => self.warnings.push(mistake),
-                    Verdict::Unused => self.warnings.push(Diagnostic { reason: Reason::NotRead, ..mistake }),
+                    Verdict::Invalid => self.errors.push(error),
+                    Verdict::Unsupported => self.warnings.push(error),
+                    Verdict::Unused => self.warnings.push(Diagnostic { reason: Reason::NotRead, ..error }),
                 }
             }
         }
     }
 }
 
-/// The kinds in which other objects can show a mistake.
+/// The kinds in which other objects can show an error.
 const COMPARED_KINDS: [&str; 9] = [
     "VirtualService",
     "DestinationRule",
@@ -230,8 +230,8 @@ fn type_of(node: &Node) -> Result<Type<'_>, Finding> {
 
 impl From<Diagnostic> for Contents {
     /// A file that cannot be read.
-    fn from(mistake: Diagnostic) -> Self {
-        Self { mistakes: vec![mistake], ..Self::default() }
+    fn from(error: Diagnostic) -> Self {
+        Self { errors: vec![error], ..Self::default() }
     }
 }
 

@@ -53,7 +53,7 @@ impl Diagnostic {
 }
 
 /// The documents of a file, in order and without empty ones. Duplicate keys, deep nesting, too many nodes and anchors
-/// that expand too far are mistakes as well.
+/// that expand too far are errors as well.
 pub fn documents(bytes: &[u8]) -> Result<Vec<Node>, Diagnostic> {
     let text = text::decode(bytes)?;
     let mut documents = Vec::new();
@@ -61,8 +61,8 @@ pub fn documents(bytes: &[u8]) -> Result<Vec<Node>, Diagnostic> {
         let parsed: Result<Vec<Node>, Error> = serde_saphyr::from_multiple_with_options(part, options());
         let moved = |position: Position| Position { line: position.line + first_line, ..position };
         let parsed = parsed.map_err(|error| {
-            let mistake = mistake(&error);
-            Diagnostic { position: mistake.position.map(moved), ..mistake }
+            let diagnostic = diagnostic(&error);
+            Diagnostic { position: diagnostic.position.map(moved), ..diagnostic }
         })?;
         documents.extend(
             parsed
@@ -97,7 +97,7 @@ fn options() -> Options {
     }
 }
 
-fn mistake(error: &Error) -> Diagnostic {
+fn diagnostic(error: &Error) -> Diagnostic {
     let position = error.location().map(|at| Position { line: at.line(), column: at.column() });
     // An error inside an alias is reported without the alias around it.
     let mut inner = error.without_snippet();

@@ -42,16 +42,16 @@ pub struct Finding {
 /// What a [`Finding`] means for its object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// It has a mistake. Its last valid version stays in use.
+    /// It has an error. Its last valid version stays in use.
     Invalid,
-    /// It has a mistake for this agent, but can be for another controller. Its last valid version stays in use.
+    /// It has an error for this agent, but can be for another controller. Its last valid version stays in use.
     Unsupported,
     /// It is valid, but the agent has no use for it.
     Unused,
 }
 
 impl Finding {
-    /// A mistake in a field.
+    /// An error in a field.
     pub fn new(field: FieldPath, message: impl Into<String>) -> Self {
         Self { field, message: message.into(), verdict: Verdict::Invalid }
     }
@@ -136,7 +136,7 @@ impl<'a> Document<'a> {
     pub fn parse<T: DeserializeOwned>(&self) -> Result<T, Finding> {
         let parsed = match self.body {
             Body::Value(value) => serde_path_to_error::deserialize(value),
-            // Keeping track of the field costs time: only for objects that have a mistake.
+            // Keeping track of the field costs time: only for objects that have an error.
             Body::Json(json) => match serde_json::from_str(json) {
                 Ok(object) => return Ok(object),
                 Err(_) => serde_path_to_error::deserialize(&mut serde_json::Deserializer::from_str(json)),

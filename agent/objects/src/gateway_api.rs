@@ -1,6 +1,6 @@
 //! The Gateway API: Gateways, and routes for them and for requests to services (GAMMA).
 //!
-//! Types in `fields` validate single values, so that serde reports the field of a mistake. Reading order: `parents` →
+//! Types in `fields` validate single values, so that serde reports the field of an error. Reading order: `parents` →
 //! `matches` and `grpc_matches` → `filters` → `backends` → `rules` → `stream_route`; `route_object` for the status. `listener` →
 //! `gateway` → the other kinds.
 

@@ -1,6 +1,6 @@
 //! Istio's API `networking.istio.io`, translated into the neutral rules of `agent-policy`.
 //!
-//! Every type of this module deserializes one part of a document and validates it at the same time, so that a mistake
+//! Every type of this module deserializes one part of a document and validates it at the same time, so that an error
 //! has the path of its field. A field that Istio has and Isthmus does not support yet has the type `Unsupported`.
 //!
 //! Reading order: `values` → `host` → `text_match` → `headers` → `http_match` → `forward` → `http_route` → `places` → `rules` →

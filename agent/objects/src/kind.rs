@@ -13,7 +13,7 @@ pub trait Kind: Sized + 'static {
     /// Reads and validates one object.
     ///
     /// # Errors
-    /// With the first mistake and its field.
+    /// With the first error and its field.
     fn decode(document: &Document<'_>) -> Result<Self, Finding>;
 }
 
@@ -39,7 +39,7 @@ const METADATA_FIELDS: [&str; 15] = [
 /// Decodes an object of a known kind and checks its metadata.
 ///
 /// # Errors
-/// With the first mistake and its field.
+/// With the first error and its field.
 pub fn decode<K: Kind>(document: &Document<'_>) -> Result<K, Finding> {
     document.only_fields(&["metadata"], &METADATA_FIELDS)?;
     let object = K::decode(document)?;

@@ -47,7 +47,7 @@
 //!    ```
 //! 2. Add the module below and a line to the list in `local_objects.rs`: `reference_grants: ReferenceGrant,`.
 //!
-//! The plan then finds the objects in `LocalObjects::reference_grants`. Mistakes are reported with file, line and
+//! The plan then finds the objects in `LocalObjects::reference_grants`. Errors are reported with file, line and
 //! field, or with the object's name; the last valid version stays in use. The API server is watched as soon as the CRD
 //! is installed. For that the agent needs the right to read the kind: add it to `agent/kubernetes/src/permissions.rs`
 //! and to the chart's role (a test compares the two).

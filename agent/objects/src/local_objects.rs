@@ -90,17 +90,21 @@ pub fn put<K: Ord, T: PartialEq>(map: &mut BTreeMap<K, Arc<T>>, key: K, object: 
 /// Kinds that only files have. Of the API server, the agent reads the objects that Kubernetes makes of them.
 pub const FILE_KINDS: &[AnyKind] = &[AnyKind::of::<Endpoints>()];
 
+// The snapshot on disk has these names, or those in `rename`.
 kinds! {
     /// FailoverPolicies.
     policies: FailoverPolicyResource,
     /// PeerAuthentications, for sidecars.
     peer_authentications: PeerAuthentication,
     /// AuthorizationPolicies, for sidecars.
-    access_policies: AuthorizationPolicy,
+    #[serde(rename = "access_policies")]
+    authorization_policies: AuthorizationPolicy,
     /// RequestAuthentications, for sidecars and Gateways.
-    token_policies: RequestAuthentication,
+    #[serde(rename = "token_policies")]
+    request_authentications: RequestAuthentication,
     /// RateLimitPolicies, for sidecars.
-    limit_policies: RateLimitPolicy,
+    #[serde(rename = "limit_policies")]
+    rate_limit_policies: RateLimitPolicy,
     /// VirtualServices.
     virtual_services: VirtualService,
     /// DestinationRules, for sidecars.
@@ -131,6 +135,6 @@ kinds! {
     udp_routes: UdpRoute,
     /// Services that expect TLS from Gateways.
     backend_tls_policies: BackendTlsPolicy,
-    /// Gateways of Istio.
+    /// Istio Gateways.
     istio_gateways: IstioGateway,
 }

@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_name_the_field() {
+    fn errors_name_the_field() {
         for (spec, expected) in [
             (
                 json!({ "mtls": { "mode": "STRCT" } }),

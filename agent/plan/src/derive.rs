@@ -52,13 +52,13 @@ struct DerivedExport {
     export: LocalExport,
     options: ExportOptions,
     /// What is wrong with the present settings, if the last valid ones are used.
-    mistake: Option<InvalidExport>,
+    error: Option<InvalidExport>,
     /// What an operator should know about it.
     warning: Option<String>,
 }
 
 /// Derives one export. `last_options` are its last valid settings. They stay in use while the present ones have a
-/// mistake.
+/// error.
 fn derive_export(
     id: &ServiceId,
     objects: &ExportObjects,
@@ -79,10 +79,10 @@ fn derive_export(
         let problem = "gateways do not forward SCTP, and the Service has no other port";
         return Err(invalid_field("spec.ports", problem));
     }
-    let (options, mistake) = match (annotations::parse(service_export, service, facts), last_options) {
+    let (options, error) = match (annotations::parse(service_export, service, facts), last_options) {
         (Ok(options), _) => (options, None),
-        (Err(mistake), Some(last)) => (last.clone(), Some(mistake)),
-        (Err(mistake), None) => return Err(mistake),
+        (Err(error), Some(last)) => (last.clone(), Some(error)),
+        (Err(error), None) => return Err(error),
     };
     check_metadata("spec.exportedLabels", &service_export.exported_labels)?;
     check_metadata("spec.exportedAnnotations", &service_export.exported_annotations)?;
@@ -126,7 +126,7 @@ fn derive_export(
         clients: BTreeMap::new(),
         proxy_protocol: options.proxy_protocol,
     };
-    Ok(DerivedExport { export, options, mistake, warning })
+    Ok(DerivedExport { export, options, error, warning })
 }
 
 /// The ports of a Service with a cluster IP.

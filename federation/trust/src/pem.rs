@@ -77,7 +77,7 @@ pub fn decode_text(bytes: &[u8]) -> Option<Zeroizing<String>> {
 /// Decodes UTF-16, as some editors on Windows write it. `None` without a byte order mark.
 ///
 /// # Errors
-/// The text before the first mistake.
+/// The text before the first error.
 pub fn decode_utf16(bytes: &[u8]) -> Option<Result<String, String>> {
     let (rest, unit): (_, fn([u8; 2]) -> u16) = match bytes {
         [0xFF, 0xFE, rest @ ..] => (rest, u16::from_le_bytes),

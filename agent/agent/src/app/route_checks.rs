@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn mistakes_are_reported_until_the_document_is_correct() {
+    async fn errors_are_reported_until_the_document_is_correct() {
         let object = json!({
             "metadata": { "name": "web", "namespace": "shop" },
             "spec": { "hosts": ["web"], "http": [{ "route": [{ "destination": { "host": "web" } }] }] },

@@ -29,7 +29,7 @@ pub struct StatusPage {
     pub join_problem: watch::Receiver<Option<String>>,
     /// The objects of the cluster and their problems.
     pub source: watch::Receiver<Arc<SourceState>>,
-    /// Mistakes in routing documents that only other objects show.
+    /// Errors in routing documents that only other objects show.
     pub route_problems: watch::Receiver<Arc<Vec<Problem>>>,
     /// The exports of this cluster.
     pub local: watch::Receiver<Arc<LocalView>>,
@@ -126,8 +126,8 @@ impl StatusPage {
             let mut export = item_state(published.get(service).unwrap_or(&ItemState::Pending));
             let (ready, total) = (own.export.ready(), own.export.total());
             merge(&mut export, json!({"service": service.to_string(), "ready": ready, "total": total}));
-            let mistake = local.invalid.get(service);
-            let problem = mistake.map(|mistake| format!("{mistake}; the last valid settings stay in use"));
+            let error = local.invalid.get(service);
+            let problem = error.map(|error| format!("{error}; the last valid settings stay in use"));
             if let Some(problem) = problem.or_else(|| local.warning(service, view)) {
                 merge(&mut export, json!({"problem": problem}));
             }

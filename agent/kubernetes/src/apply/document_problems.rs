@@ -1,7 +1,7 @@
-//! Reports mistakes in documents where their authors look: in an Event about the document and, for Istio's kinds, in a condition of
+//! Reports errors in documents where their authors look: in an Event about the document and, for Istio's kinds, in a condition of
 //! its status. [`gateway_api_status`](super::gateway_api_status) writes the status of the Gateway API's objects.
 //!
-//! Only documents with a mistake get the condition. It becomes true when the last mistake is corrected, also if that happened
+//! Only documents with an error get the condition. It becomes true when the last error is corrected, also if that happened
 //! while no agent was running.
 
 use std::collections::BTreeMap;
@@ -37,12 +37,12 @@ const PAGE: usize = 500;
 type DocumentKey = (&'static Resource, ObjectKey);
 type Problems = BTreeMap<DocumentKey, Vec<Problem>>;
 
-/// Where mistakes are found.
+/// Where errors are found.
 #[derive(Debug)]
 pub struct ProblemFeeds {
     /// Documents that cannot be read.
     pub source: watch::Receiver<Arc<SourceState>>,
-    /// Mistakes that only other objects show. The first change means that all documents were checked.
+    /// Errors that only other objects show. The first change means that all documents were checked.
     pub routes: watch::Receiver<Arc<Vec<Problem>>>,
 }
 
@@ -86,7 +86,7 @@ struct Metadata {
     generation: i64,
 }
 
-/// Reports each mistake once, until the drain.
+/// Reports each error once, until the drain.
 pub async fn run(client: Client, mut feeds: ProblemFeeds, drain: DrainWatcher) {
     let mut reporter =
         Reporter { events: Events::new(client.clone()), client, reported: Problems::default() };
@@ -140,10 +140,10 @@ impl Reporter {
                 let response = self.get(kind, &|version| format!("{}?{query}", kind.path(version))).await?;
                 let Some((_, response)) = response else { break };
                 let list: List = response.object().map_err(|error| error.to_string())?;
-                let has_mistake = |document: &Document| {
+                let has_error = |document: &Document| {
                     conditions(&document.status).0.iter().any(|own| own["status"] != "True")
                 };
-                for Document { metadata, .. } in list.items.into_iter().filter(has_mistake) {
+                for Document { metadata, .. } in list.items.into_iter().filter(has_error) {
                     let key = ObjectKey { namespace: metadata.namespace.into(), name: metadata.name.into() };
                     self.reported.entry((kind, key)).or_default();
                 }

@@ -54,7 +54,7 @@ pub(super) trait WatchedKind: Sync {
     /// Decodes an object.
     ///
     /// # Errors
-    /// With the first mistake and its field.
+    /// With the first error and its field.
     fn decode(&self, document: &Document<'_>) -> Result<Insert, Finding>;
 
     /// Removes an object from the index.

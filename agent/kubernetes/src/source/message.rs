@@ -64,7 +64,7 @@ pub(super) enum Change {
     Remove(ObjectKey),
 }
 
-/// An object: how to put it into the index, or its mistake.
+/// An object: how to put it into the index, or its error.
 pub(super) struct Item {
     pub(super) key: ObjectKey,
     pub(super) decoded: Result<Insert, Finding>,

@@ -170,7 +170,7 @@ fn routing_documents_are_compared_with_other_objects() {
 }
 
 #[test]
-fn mistakes_in_routes_of_gateways_are_warnings() {
+fn errors_in_routes_of_gateways_are_warnings() {
     let route = |rule: &str| {
         format!(
             "apiVersion: gateway.networking.k8s.io/v1\nkind: HTTPRoute\nmetadata: {{name: a}}\n\

@@ -1,4 +1,4 @@
-//! Mistakes in documents, with line and field.
+//! Errors in documents, with line and field.
 
 use super::*;
 use crate::yaml;
@@ -7,17 +7,17 @@ fn contents(text: &str) -> Contents {
     Contents::of(&yaml::documents(text.as_bytes()).unwrap())
 }
 
-fn text(mistake: &Diagnostic) -> String {
-    let line = mistake.position.map_or(0, |position| position.line);
-    format!("{line} {}: {}", mistake.field.as_deref().unwrap_or("-"), mistake.message)
+fn text(error: &Diagnostic) -> String {
+    let line = error.position.map_or(0, |position| position.line);
+    format!("{line} {}: {}", error.field.as_deref().unwrap_or("-"), error.message)
 }
 
-/// The only mistake of a document, which follows another one in the file.
-fn mistake(document: &str) -> String {
+/// The only error of a document, which follows another one in the file.
+fn error(document: &str) -> String {
     let found =
         contents(&format!("apiVersion: v1\nkind: Namespace\nmetadata: {{name: demo}}\n---\n{document}"));
-    assert_eq!(found.mistakes.len(), 1, "{document}: {found:?}");
-    text(&found.mistakes[0])
+    assert_eq!(found.errors.len(), 1, "{document}: {found:?}");
+    text(&found.errors[0])
 }
 
 fn service(rest: &str) -> String {
@@ -33,7 +33,7 @@ fn slice(rest: &str) -> String {
 }
 
 #[test]
-fn every_mistake_has_line_and_field() {
+fn every_error_has_line_and_field() {
     let long = "a".repeat(300);
     let cases: Vec<(String, &str)> = vec![
         (service("spec:\n  ports:\n  - port: 80\n  - port: 0\n"), "11 spec.ports[1].port: 0 is not a port number"),
@@ -86,7 +86,7 @@ fn every_mistake_has_line_and_field() {
         ),
     ];
     for (document, expected) in cases {
-        let found = mistake(&document);
+        let found = error(&document);
         assert!(found.starts_with(expected), "{document}\nfound    {found}\nexpected {expected}");
     }
 }
@@ -126,7 +126,7 @@ endpoints: []
     );
     let keys: Vec<String> = found.objects.iter().map(|found| found.id.to_string()).collect();
     assert_eq!(keys, ["Namespace demo", "Service demo/echo", "ServiceExport demo/echo"]);
-    assert!(found.mistakes.is_empty(), "{:?}", found.mistakes);
+    assert!(found.errors.is_empty(), "{:?}", found.errors);
     let warnings: Vec<String> = found.warnings.iter().map(text).collect();
     assert_eq!(
         warnings,
@@ -149,7 +149,7 @@ fn objects_are_read_as_kubectl_reads_them() {
          - {{addresses: [10.0.0.2], conditions: {{ready: No}}}}\n"
     );
     let found = contents(&text);
-    assert_eq!(found.mistakes, []);
+    assert_eq!(found.errors, []);
     let keys: Vec<String> = found.objects.iter().map(|found| found.id.to_string()).collect();
     assert_eq!(keys, ["Service default/echo".to_owned(), format!("EndpointSlice default/{name}")]);
     let mut objects = agent_objects::LocalObjects::default();
@@ -178,7 +178,7 @@ fn endpoints_are_read_as_endpoint_slices() {
     let found: Vec<_> = slices.values().map(|slice| ready(slice)).collect();
     let (first, second, third) = ("10.0.0.1".to_owned(), "10.0.0.2".to_owned(), "fd00::1".to_owned());
     assert_eq!(found, [vec![(first, Some(true)), (second, Some(false))], vec![(third, Some(true))]]);
-    let wrong = mistake(&text.replace("10.0.0.2", "10.0.0"));
+    let wrong = error(&text.replace("10.0.0.2", "10.0.0"));
     assert!(
         wrong.ends_with("subsets[0].notReadyAddresses[0].ip: \"10.0.0\" is not an IP address"),
         "{wrong}"
@@ -186,8 +186,8 @@ fn endpoints_are_read_as_endpoint_slices() {
 }
 
 #[test]
-fn number_of_mistakes_is_bounded() {
+fn number_of_errors_is_bounded() {
     let one = service("spec: {ports: [{port: 0}]}\n");
-    assert_eq!(contents(&vec![one.clone(); 3].join("---\n")).mistakes.len(), 3);
-    assert_eq!(contents(&vec![one; 150].join("---\n")).mistakes.len(), limits::MAX_PROBLEMS_PER_FILE);
+    assert_eq!(contents(&vec![one.clone(); 3].join("---\n")).errors.len(), 3);
+    assert_eq!(contents(&vec![one; 150].join("---\n")).errors.len(), limits::MAX_PROBLEMS_PER_FILE);
 }

@@ -1,13 +1,13 @@
-//! Invalid files and the positions of their mistakes.
+//! Invalid files and the positions of their errors.
 
 use proptest::prelude::*;
 
 use super::*;
 
 fn error(text: &str) -> String {
-    let mistake = documents(text.as_bytes()).unwrap_err();
-    let position = mistake.position.map_or_else(|| "?".to_owned(), |at| format!("{}:{}", at.line, at.column));
-    format!("{position} {}", mistake.message)
+    let error = documents(text.as_bytes()).unwrap_err();
+    let position = error.position.map_or_else(|| "?".to_owned(), |at| format!("{}:{}", at.line, at.column));
+    format!("{position} {}", error.message)
 }
 
 #[test]
@@ -52,9 +52,9 @@ fn anchor_bomb_is_rejected_and_plain_anchor_is_not() {
 
 #[test]
 fn invalid_utf8_has_position() {
-    let mistake = documents(b"a: 1\nb: \xff\n").unwrap_err();
-    assert_eq!(mistake.position, Some(Position { line: 2, column: 4 }));
-    assert_eq!(mistake.message, "is not UTF-8 text");
+    let error = documents(b"a: 1\nb: \xff\n").unwrap_err();
+    assert_eq!(error.position, Some(Position { line: 2, column: 4 }));
+    assert_eq!(error.message, "is not UTF-8 text");
 }
 
 #[test]
@@ -66,8 +66,8 @@ fn utf16_and_byte_order_marks_are_accepted() {
     for bytes in [utf16(u16::to_le_bytes), utf16(u16::to_be_bytes), format!("\u{feff}{text}").into_bytes()] {
         assert_eq!(documents(&bytes).unwrap()[0].to_json(), serde_json::json!({"a": 1}));
     }
-    let mistake = documents(&[0xFF, 0xFE, b'a', 0, b'\n', 0, 0, 0xD8]).unwrap_err();
-    assert_eq!((mistake.message.as_str(), mistake.position.unwrap().line), ("is not UTF-16 text", 2));
+    let error = documents(&[0xFF, 0xFE, b'a', 0, b'\n', 0, 0, 0xD8]).unwrap_err();
+    assert_eq!((error.message.as_str(), error.position.unwrap().line), ("is not UTF-16 text", 2));
 }
 
 #[test]

@@ -25,7 +25,7 @@ fn utf8(bytes: &[u8]) -> Result<Cow<'_, str>, Diagnostic> {
     })
 }
 
-/// A mistake behind the text `before`.
+/// An error behind the text `before`.
 fn not_text(message: &str, before: &str) -> Diagnostic {
     let line = before.rsplit('\n').next().unwrap_or_default();
     let number = |count: usize| u64::try_from(count).unwrap_or(u64::MAX).saturating_add(1);

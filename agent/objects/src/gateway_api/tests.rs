@@ -280,7 +280,7 @@ fn cors_origins_are_texts_or_patterns() {
 }
 
 #[test]
-fn mistakes_name_the_field() {
+fn errors_name_the_field() {
     let filter =
         |kind: &str, field: &str, value: Value| json!([{ "filters": [{ "type": kind, field: value }] }]);
     let path = |value: &str| json!([{ "matches": [{ "path": { "value": value } }] }]);

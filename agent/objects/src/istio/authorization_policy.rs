@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_in_authorization_policies_name_the_field() {
+    fn errors_in_authorization_policies_name_the_field() {
         let source = |source: Value| json!({ "rules": [{ "from": [{ "source": source }] }] });
         for (spec, expected) in [
             (source(json!({})), "spec.rules[0].from[0].source: is empty"),

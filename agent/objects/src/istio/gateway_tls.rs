@@ -107,28 +107,28 @@ impl TlsFields {
     /// # Errors
     /// With a field below that of the server.
     pub(super) fn into_kind(tls: Option<Self>, protocol: Protocol) -> Result<ServerKind, Finding> {
-        let mistake = |field: &[&str], message: &str| Err(Finding::new(FieldPath::of(field), message));
+        let error = |field: &[&str], message: &str| Err(Finding::new(FieldPath::of(field), message));
         let Some(tls) = tls else {
             return match protocol {
                 Protocol::Http => Ok(ServerKind::Http { redirect: false }),
                 Protocol::Tcp => Ok(ServerKind::Tcp),
-                Protocol::Https | Protocol::Tls => mistake(&["tls"], "is missing"),
+                Protocol::Https | Protocol::Tls => error(&["tls"], "is missing"),
             };
         };
         if protocol == Protocol::Http {
             return match tls.mode {
                 Mode::Passthrough => Ok(ServerKind::Http { redirect: tls.https_redirect }),
-                Mode::Terminate(_) => mistake(&["tls", "mode"], "needs the protocol HTTPS or TLS"),
+                Mode::Terminate(_) => error(&["tls", "mode"], "needs the protocol HTTPS or TLS"),
             };
         }
         if tls.https_redirect {
-            return mistake(&["tls", "httpsRedirect"], "needs the protocol HTTP");
+            return error(&["tls", "httpsRedirect"], "needs the protocol HTTP");
         }
         let Mode::Terminate(clients) = tls.mode else { return Ok(ServerKind::Passthrough) };
         let names = tls.credential_names.0.into_iter().chain(tls.credential_name);
         let credentials: Vec<String> = names.map(|SecretName(name)| name).collect();
         let Some(first) = credentials.first().cloned() else {
-            return mistake(&["tls", "credentialName"], "is missing: name a Secret with a certificate");
+            return error(&["tls", "credentialName"], "is missing: name a Secret with a certificate");
         };
         let authorities = tls.ca_cert_credential_name.map_or(first, |SecretName(name)| name);
         let clients = clients.map(|mode| (authorities, mode));

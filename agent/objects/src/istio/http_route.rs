@@ -99,7 +99,7 @@ impl HttpRoute {
         mut self,
         namespace: &Namespace,
     ) -> Result<(Matches<HttpMatch>, HttpRule), Finding> {
-        let mistake = |field, message: &str| Err(Finding::new(FieldPath::of(&[field]), message));
+        let error = |field, message: &str| Err(Finding::new(FieldPath::of(&[field]), message));
         let is_forwarded = !self.route.is_empty();
         let actions =
             (is_forwarded, self.delegate.is_some(), self.redirect.take(), self.direct_response.take());
@@ -115,7 +115,7 @@ impl HttpRoute {
             }
         };
         if let (Some(_), Some(field)) = (&action, self.field_of_forwarding()) {
-            return mistake(field, "is supported only together with route");
+            return error(field, "is supported only together with route");
         }
         let name = self.name.take().filter(|name| !name.is_empty());
         let matches = std::mem::take(&mut self.matches).0.into_iter();

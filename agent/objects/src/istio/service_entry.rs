@@ -1,6 +1,6 @@
 //! `ServiceEntry`: hosts outside of the clusterset.
 
-mod mistakes;
+mod validation;
 
 use agent_policy::{EntryPort, Hostname, IpRange, Resolution, ServiceEntry};
 use federation_model::data_plane::AppProtocol;
@@ -156,7 +156,7 @@ impl Kind for ServiceEntry {
             clients: spec.export_to.into_clients(&namespace),
             created: metadata.creation_timestamp.unwrap_or_default(),
         };
-        match mistakes::first(&entry) {
+        match validation::first_error(&entry) {
             Some((field, message)) => Err(Finding::new(FieldPath::of(&["spec"]).join(field), message)),
             None => Ok(entry),
         }

@@ -1,7 +1,7 @@
 mod bookinfo;
 mod destination_rules;
 mod gateways;
-mod mistakes;
+mod invalid;
 mod routes;
 mod service_entries;
 mod sidecars;

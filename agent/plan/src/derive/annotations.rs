@@ -8,7 +8,7 @@
 //!   Not in `EndToEnd` mode.
 //!
 //! The letter case of the values does not matter. Unknown annotations with this prefix, and these names as labels or on
-//! the Service, are mistakes: a misspelt or misplaced scope must not export a service to all clusters.
+//! the Service, are errors: a misspelt or misplaced scope must not export a service to all clusters.
 
 use std::collections::{BTreeMap, BTreeSet};
 

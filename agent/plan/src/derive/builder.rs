@@ -27,7 +27,7 @@ struct CachedExport {
     /// The last valid settings.
     options: Option<ExportOptions>,
     /// What is wrong with the present settings, if `options` are older.
-    mistake: Option<InvalidExport>,
+    error: Option<InvalidExport>,
     /// What an operator should know about the export.
     warning: Option<String>,
 }
@@ -61,8 +61,8 @@ impl LocalViewBuilder {
                 Ok(export) => drop(view.exports.insert(id.clone(), Arc::clone(export))),
                 Err(reason) => drop(view.invalid.insert(id.clone(), reason.clone())),
             }
-            if let Some(mistake) = &derived.mistake {
-                view.invalid.insert(id.clone(), mistake.clone());
+            if let Some(error) = &derived.error {
+                view.invalid.insert(id.clone(), error.clone());
             }
             if let Some(warning) = &derived.warning {
                 view.warnings.insert(id.clone(), warning.clone());
@@ -81,9 +81,9 @@ impl LocalViewBuilder {
     ) -> CachedExport {
         let last_options = before.as_ref().and_then(|before| before.options.clone());
         let derived = derive_export(id, &objects, &self.facts, last_options.as_ref());
-        let (mut result, options, mistake, warning) = match derived {
-            Ok(DerivedExport { export, options, mistake, warning }) => {
-                (Ok(export), Some(options), mistake, warning)
+        let (mut result, options, error, warning) = match derived {
+            Ok(DerivedExport { export, options, error, warning }) => {
+                (Ok(export), Some(options), error, warning)
             }
             Err(reason) => (Err(reason), last_options, None, None),
         };
@@ -96,7 +96,7 @@ impl LocalViewBuilder {
         let result = result.map(Arc::new);
         // An irrelevant change of an object keeps the old pointer.
         let unchanged = before.map(|derived| derived.result).filter(|before| *before == result);
-        CachedExport { objects, result: unchanged.unwrap_or(result), options, mistake, warning }
+        CachedExport { objects, result: unchanged.unwrap_or(result), options, error, warning }
     }
 }
 

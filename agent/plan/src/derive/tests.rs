@@ -244,7 +244,7 @@ fn misplaced_settings_are_reported() {
 }
 
 #[test]
-fn last_valid_settings_stay_in_use_after_a_mistake() {
+fn last_valid_settings_stay_in_use_after_an_error() {
     let mut builder = LocalViewBuilder::new(facts());
     let mut build = |annotations: Value, port: u16| {
         let mut objects = LocalObjects::default();
@@ -254,8 +254,8 @@ fn last_valid_settings_stay_in_use_after_a_mistake() {
     let west = ExportScope::Clusters(["west".parse().unwrap()].into());
     let valid = build(json!({"isthmus.dev/scope": "west"}), 80);
     assert_eq!((&valid.exports[&id("a")].export.scope, valid.invalid.len()), (&west, 0));
-    for mistake in [json!({"isthmus.dev/scop": "west"}), json!({"isthmus.dev/scope": "we_st"})] {
-        let view = build(mistake, 81);
+    for error in [json!({"isthmus.dev/scop": "west"}), json!({"isthmus.dev/scope": "we_st"})] {
+        let view = build(error, 81);
         let export = &view.exports[&id("a")].export;
         assert_eq!((&export.scope, export.ports[0].port.get()), (&west, 81), "other changes apply");
         assert!(view.invalid.contains_key(&id("a")));

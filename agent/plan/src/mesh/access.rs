@@ -9,9 +9,9 @@ use agent_policy::{ByNamespace, RootNamespaces, SecurityPolicies};
 pub fn security_policies(objects: &LocalObjects, root: &RootNamespaces) -> SecurityPolicies {
     SecurityPolicies {
         root: root.clone(),
-        rules: by_namespace(&objects.access_policies),
-        tokens: by_namespace(&objects.token_policies),
-        limits: by_namespace(&objects.limit_policies),
+        rules: by_namespace(&objects.authorization_policies),
+        tokens: by_namespace(&objects.request_authentications),
+        limits: by_namespace(&objects.rate_limit_policies),
         ..SecurityPolicies::default()
     }
 }

@@ -71,12 +71,12 @@ impl RouteChecks {
     pub fn update(&mut self, objects: &LocalObjects, inventory: Inventory) -> Option<Vec<RouteFinding>> {
         let mut documents = LocalObjects {
             istio_gateways: objects.istio_gateways.clone(),
-            access_policies: objects.access_policies.clone(),
-            token_policies: objects.token_policies.clone(),
+            authorization_policies: objects.authorization_policies.clone(),
+            request_authentications: objects.request_authentications.clone(),
             peer_authentications: objects.peer_authentications.clone(),
             ..routing_resources(objects)
         };
-        if !documents.access_policies.is_empty() {
+        if !documents.authorization_policies.is_empty() {
             documents.services = objects.services.clone();
         }
         // Other controllers support more. The status of a route has the validation errors for the agent's own Gateways.

@@ -19,7 +19,7 @@ use crate::local::{LocalExport, LocalView};
 /// Adds the shared policies of the cluster to its exports.
 pub fn share_policies(view: &mut LocalView, objects: &LocalObjects) {
     let shared = objects
-        .access_policies
+        .authorization_policies
         .iter()
         .filter_map(|(key, policy)| Some((key, policy.selection.labels()?, policy.shared.as_ref()?)));
     let shared: Vec<_> = shared.collect();

@@ -1,4 +1,4 @@
-//! `analyze`: finds mistakes in manifests before they are applied. Needs no server, and a cluster only with `--live`.
+//! `analyze`: finds errors in manifests before they are applied. Needs no server, and a cluster only with `--live`.
 
 use std::fmt::Write as _;
 use std::io::Read;
@@ -22,7 +22,7 @@ pub struct Analysis {
     pub files: usize,
     /// Number of valid objects that Isthmus uses.
     pub objects: usize,
-    /// The mistakes, by file and line.
+    /// The errors, by file and line.
     pub findings: Vec<Problem>,
 }
 

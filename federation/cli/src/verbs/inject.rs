@@ -98,12 +98,12 @@ mod tests {
     }
 
     #[test]
-    fn pods_can_opt_out_and_mistakes_name_the_object() {
+    fn pods_can_opt_out_and_errors_name_the_object() {
         let labelled = "kind: Pod\nmetadata: {name: a, labels: {isthmus.dev/inject: disabled}}\nspec: {containers: []}\n";
         assert!(!inject(labelled, &settings(), Format::Table).unwrap().contains("isthmus-proxy"));
-        let mistake =
+        let invalid =
             "kind: Pod\nmetadata: {name: a, annotations: {isthmus.dev/exclude-inbound-ports: x}}\nspec: {}\n";
-        let failure = inject(mistake, &settings(), Format::Table).unwrap_err();
+        let failure = inject(invalid, &settings(), Format::Table).unwrap_err();
         assert!(
             failure.cause().starts_with("Pod a: annotation isthmus.dev/exclude-inbound-ports"),
             "{failure}"

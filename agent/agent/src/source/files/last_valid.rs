@@ -1,4 +1,4 @@
-//! Copies of the last valid version of each file. After a restart they replace files that have a mistake.
+//! Copies of the last valid version of each file. After a restart they replace files that have an error.
 
 use std::ffi::OsStr;
 use std::fs;

@@ -142,7 +142,7 @@ impl Reader {
         next_scan_in
     }
 
-    /// Uses the copy of the last valid version if the first version since the start has a mistake.
+    /// Uses the copy of the last valid version if the first version since the start has an error.
     fn restore(&mut self, name: &OsStr) {
         let Some(file) = self.files.get_mut(name) else { return };
         let is_invalid = file.problems.iter().any(|problem| problem.severity == Severity::Error);
@@ -225,9 +225,9 @@ impl File {
     fn read(&mut self, bytes: &[u8], label: &str) -> bool {
         let mut contents = match yaml::documents(bytes) {
             Ok(documents) => Contents::of(&documents),
-            Err(mistake) => mistake.into(),
+            Err(error) => error.into(),
         };
-        let is_valid = contents.mistakes.is_empty();
+        let is_valid = contents.errors.is_empty();
         let replacements = std::mem::take(&mut contents.replacements);
         let (mut objects, problems) = contents.into_parts(label);
         objects.extend(replacements);

@@ -1,6 +1,6 @@
 //! The source on a real directory with real inotify. Every wait is for a state, never for a time.
 
-mod mistakes;
+mod invalid;
 mod replaced;
 
 use std::fs;

@@ -25,7 +25,7 @@ fn condition_of(fake: &FakeApiServer, name: &str) -> Vec<String> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn mistakes_are_in_the_status_and_in_events_until_they_are_corrected() {
+async fn errors_are_in_the_status_and_in_events_until_they_are_corrected() {
     let fake = FakeApiServer::new();
     let former = json!({ "type": CONDITION, "status": "False", "reason": "Weights", "message": "former" });
     let of_istio = json!({ "type": "Reconciled", "status": "True" });

@@ -337,7 +337,7 @@ fn route_that_leaves_the_mesh_is_removed() {
 }
 
 #[test]
-fn mistake_for_another_controller_is_no_problem() {
+fn error_for_another_controller_is_no_problem() {
     let kind: KindRef = TABLE_KINDS.iter().find(|kind| kind.kind.resource == HttpRoute::RESOURCE).unwrap();
     let route = |rule: Value| {
         let spec = json!({"parentRefs": [{"name": "gateway"}], "rules": [rule]});

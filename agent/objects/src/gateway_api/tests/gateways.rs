@@ -118,14 +118,14 @@ fn names_in_the_certificates_of_backends_are_read() {
     );
 }
 
-fn assert_mistake<K: Decoded>(spec: Value, expected: &str) {
+fn assert_error<K: Decoded>(spec: Value, expected: &str) {
     let finding = decode::<K>(spec).unwrap_err();
     assert_eq!(finding.verdict, Verdict::Invalid);
     assert!(finding.to_string().starts_with(expected), "found    {finding}\nexpected {expected}");
 }
 
 #[test]
-fn mistakes_in_listeners_name_the_field() {
+fn errors_in_listeners_name_the_field() {
     let listener = |field: &str, value: Value| {
         let mut listener = json!({ "name": "a", "port": 80, "protocol": "HTTP" });
         listener[field] = value;
@@ -151,18 +151,18 @@ fn mistakes_in_listeners_name_the_field() {
     ] {
         let listener = listener(field, value);
         let expected = format!("spec.listeners[0].{expected}");
-        assert_mistake::<Gateway>(gateway(listener.clone()), &expected);
+        assert_error::<Gateway>(gateway(listener.clone()), &expected);
         let set = json!({ "parentRef": { "name": "a" }, "listeners": [listener] });
-        assert_mistake::<ListenerSet>(set, &expected);
+        assert_error::<ListenerSet>(set, &expected);
     }
     let listeners = many(listener("port", json!(80)), 65);
     let spec = json!({ "gatewayClassName": "a", "listeners": listeners });
-    assert_mistake::<Gateway>(spec, "spec.listeners: has more than 64 entries");
-    assert_mistake::<ListenerSet>(json!({ "listeners": [] }), "spec: missing field `parentRef`");
+    assert_error::<Gateway>(spec, "spec.listeners: has more than 64 entries");
+    assert_error::<ListenerSet>(json!({ "listeners": [] }), "spec: missing field `parentRef`");
 }
 
 #[test]
-fn mistakes_in_other_kinds_name_the_field() {
+fn errors_in_other_kinds_name_the_field() {
     let gateway =
         |field: &str, value: Value| json!({ "gatewayClassName": "a", "listeners": [], field: value });
     for (spec, expected) in [
@@ -178,12 +178,12 @@ fn mistakes_in_other_kinds_name_the_field() {
             "spec.tls.frontend.perPort[0]: missing field `port`",
         ),
     ] {
-        assert_mistake::<Gateway>(spec, expected);
+        assert_error::<Gateway>(spec, expected);
     }
-    assert_mistake::<GatewayClass>(json!({}), "spec: missing field `controllerName`");
-    assert_mistake::<GatewayClass>(json!({ "controller": "a" }), "spec.controller: is an unknown field");
-    assert_mistake::<ReferenceGrant>(json!({ "from": [{ "group": "" }], "to": [] }), "spec.from[0]: missing");
-    assert_mistake::<ReferenceGrant>(json!({ "from": [], "to": [{ "kind": "a" }] }), "spec.to[0]: missing");
+    assert_error::<GatewayClass>(json!({}), "spec: missing field `controllerName`");
+    assert_error::<GatewayClass>(json!({ "controller": "a" }), "spec.controller: is an unknown field");
+    assert_error::<ReferenceGrant>(json!({ "from": [{ "group": "" }], "to": [] }), "spec.from[0]: missing");
+    assert_error::<ReferenceGrant>(json!({ "from": [], "to": [{ "kind": "a" }] }), "spec.to[0]: missing");
     let policy = |validation: Value| json!({ "targetRefs": [], "validation": validation });
     for (validation, expected) in [
         (json!({}), "spec.validation: missing field `hostname`"),
@@ -193,6 +193,6 @@ fn mistakes_in_other_kinds_name_the_field() {
             "spec.validation.subjectAltNames[0]",
         ),
     ] {
-        assert_mistake::<BackendTlsPolicy>(policy(validation), expected);
+        assert_error::<BackendTlsPolicy>(policy(validation), expected);
     }
 }

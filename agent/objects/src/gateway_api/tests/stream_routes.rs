@@ -29,7 +29,7 @@ fn backends_and_hostnames_of_stream_routes_are_read() {
 }
 
 #[test]
-fn mistakes_in_stream_routes_name_the_field() {
+fn errors_in_stream_routes_name_the_field() {
     let backend = |backend: Value| json!({ "rules": [{ "backendRefs": [backend] }] });
     for (spec, expected) in [
         (json!({ "rules": [{}, {}] }), "spec.rules: has several rules"),

@@ -68,7 +68,7 @@ fn hosts_can_be_for_a_namespace() {
 }
 
 #[test]
-fn mistakes_in_gateways_name_the_field() {
+fn errors_in_gateways_name_the_field() {
     let simple = |field: &str, value: Value| json!({ "tls": { "mode": "SIMPLE", "credentialName": "a", field: value } });
     for (fields, expected) in [
         (json!({ "port": port("UDP") }), ".port.protocol: \"UDP\" is not HTTP"),
@@ -86,8 +86,8 @@ fn mistakes_in_gateways_name_the_field() {
         (simple("maxProtocolVersion", json!("TLSV1_2")), ".tls.maxProtocolVersion: is not TLS_AUTO"),
         (simple("credentialName", json!("a/b")), ".tls.credentialName: \"a/b\" is not the name"),
     ] {
-        let mistake = server(&fields).unwrap_err();
-        assert!(mistake.starts_with(&format!("spec.servers[0]{expected}")), "{mistake}\n{expected}");
+        let error = server(&fields).unwrap_err();
+        assert!(error.starts_with(&format!("spec.servers[0]{expected}")), "{error}\n{expected}");
     }
     for (spec, expected) in [
         (json!({ "servers": [] }), "spec.selector: is missing or empty"),

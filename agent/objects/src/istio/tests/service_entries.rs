@@ -1,4 +1,4 @@
-//! What ServiceEntries and WorkloadEntries mean, and their mistakes.
+//! What ServiceEntries and WorkloadEntries mean, and their errors.
 
 use agent_policy::{Clients, Resolution, ServiceEntry, WorkloadEntry};
 use federation_model::data_plane::AppProtocol;
@@ -33,7 +33,7 @@ fn ports_and_endpoints_are_read() {
 
 /// The fields are below `spec`.
 #[test]
-fn mistakes_in_service_entries_name_the_field() {
+fn errors_in_service_entries_name_the_field() {
     let port = |protocol: &str| json!({ "ports": [{ "number": 443, "name": "a", "protocol": protocol }] });
     let endpoint = |fields: Value| json!({ "endpoints": [fields] });
     let with = |resolution: &str, mut fields: Value| {
@@ -80,7 +80,7 @@ fn mistakes_in_service_entries_name_the_field() {
             "subjectAltNames: requires SPIFFE",
         ),
     ] {
-        let mistake = decode::<ServiceEntry>(&spec(&fields)).unwrap_err();
-        assert!(mistake.starts_with(&format!("spec.{expected}")), "{mistake}\nexpected: {expected}");
+        let error = decode::<ServiceEntry>(&spec(&fields)).unwrap_err();
+        assert!(error.starts_with(&format!("spec.{expected}")), "{error}\nexpected: {expected}");
     }
 }

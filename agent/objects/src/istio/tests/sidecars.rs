@@ -1,4 +1,4 @@
-//! What Sidecars mean, and their mistakes.
+//! What Sidecars mean, and their errors.
 
 use agent_policy::{EgressNamespace, Sidecar};
 use federation_model::sidecars::OutboundTrafficPolicy;
@@ -23,7 +23,7 @@ fn policy_and_hosts_are_read() {
 
 /// The fields are below `spec`.
 #[test]
-fn mistakes_in_sidecars_say_what_happens_instead() {
+fn errors_in_sidecars_say_what_happens_instead() {
     for (spec, expected) in [
         (
             json!({ "ingress": [{}] }),
@@ -43,7 +43,7 @@ fn mistakes_in_sidecars_say_what_happens_instead() {
             "outboundTrafficPolicy.egressProxy: is not supported: connections to unknown destinations go there",
         ),
     ] {
-        let mistake = decode::<Sidecar>(&spec).unwrap_err();
-        assert!(mistake.starts_with(&format!("spec.{expected}")), "{mistake}\nexpected: {expected}");
+        let error = decode::<Sidecar>(&spec).unwrap_err();
+        assert!(error.starts_with(&format!("spec.{expected}")), "{error}\nexpected: {expected}");
     }
 }

@@ -121,13 +121,13 @@ fn find<T: Clone>(
     contents: &BTreeMap<ObjectKey, Result<T, String>>,
     secrets: Vec<ObjectKey>,
 ) -> Result<(ObjectKey, T), String> {
-    let mut mistakes = Vec::new();
+    let mut errors = Vec::new();
     for key in secrets {
         match contents.get(&key) {
             Some(Ok(found)) => return Ok((key, found.clone())),
-            Some(Err(message)) => mistakes.push(format!("Secret {key} {message}")),
-            None => mistakes.push(format!("Secret {key} does not exist")),
+            Some(Err(message)) => errors.push(format!("Secret {key} {message}")),
+            None => errors.push(format!("Secret {key} does not exist")),
         }
     }
-    Err(mistakes.join("; "))
+    Err(errors.join("; "))
 }

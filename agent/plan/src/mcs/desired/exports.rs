@@ -37,8 +37,8 @@ pub(super) fn conditions(
                 let valid = condition(ConditionKind::Valid, ConditionStatus::True, "Valid", &message);
                 exported_conditions(valid, id, existing, input, services)
             }
-            ExportValidity::OldSettings(mistake) => {
-                let message = format!("{mistake}. The last valid settings stay in use.");
+            ExportValidity::OldSettings(error) => {
+                let message = format!("{error}. The last valid settings stay in use.");
                 let invalid =
                     condition(ConditionKind::Valid, ConditionStatus::False, "InvalidService", &message);
                 exported_conditions(invalid, id, existing, input, services)

@@ -220,7 +220,7 @@ impl Checker<'_> {
         if policy.action != PolicyAction::Allow || policy.is_dry_run {
             return;
         }
-        let refused = documents.objects.access_policies.iter().find(|(key, other)| {
+        let refused = documents.objects.authorization_policies.iter().find(|(key, other)| {
             other.action == PolicyAction::Deny
                 && !other.is_dry_run
                 && documents.applies(key, &other.selection, &self.key.namespace, selector)
@@ -243,7 +243,7 @@ impl Checker<'_> {
             key.namespace == self.key.namespace
                 || [&key.namespace, &self.key.namespace].iter().any(|name| documents.root.contains(name))
         };
-        let mut policies = documents.objects.access_policies.iter();
+        let mut policies = documents.objects.authorization_policies.iter();
         if !policy.issuers.is_empty()
             && !policies.any(|(key, policy)| is_in_scope(key) && requires_token(policy))
         {
@@ -260,7 +260,7 @@ impl Checker<'_> {
         let enforced = || {
             documents
                 .objects
-                .access_policies
+                .authorization_policies
                 .iter()
                 .filter(|(_, policy)| policy.can_deny() && matches!(policy.selection, Selection::Pods(_)))
         };
@@ -285,13 +285,14 @@ pub(super) fn check(
     mut check: impl FnMut(&'static agent_objects::Resource, &ObjectKey, &dyn Fn(&mut Checker<'_>)),
 ) {
     let objects = documents.objects;
-    for (key, policy) in &objects.access_policies {
+    for (key, policy) in &objects.authorization_policies {
         check(&AuthorizationPolicy::RESOURCE, key, &|checker| checker.access_policy(policy, documents));
     }
-    for (key, policy) in &objects.token_policies {
+    for (key, policy) in &objects.request_authentications {
         check(&RequestAuthentication::RESOURCE, key, &|checker| checker.token_policy(policy, documents));
     }
-    let namespaces: BTreeSet<&str> = objects.access_policies.keys().map(|key| &*key.namespace).collect();
+    let namespaces: BTreeSet<&str> =
+        objects.authorization_policies.keys().map(|key| &*key.namespace).collect();
     for (id, service) in objects.services.iter().filter(|(id, _)| namespaces.contains(id.namespace.as_str()))
     {
         check(&Service::RESOURCE, &ObjectKey::from(id), &|checker| checker.open_service(service, documents));

@@ -17,11 +17,11 @@ pub(super) fn check(objects: &LocalObjects, root: &RootNamespaces) -> Vec<RouteF
     let peers = objects.peer_authentications.iter().filter(|(_, policy)| policy.selector.is_empty());
     let peers = peers.map(|(key, _)| (&PeerAuthentication::RESOURCE, key, &mesh_wide));
     let access = objects
-        .access_policies
+        .authorization_policies
         .iter()
         .map(|(key, policy)| (&AuthorizationPolicy::RESOURCE, key, &policy.selection));
     let tokens = objects
-        .token_policies
+        .request_authentications
         .iter()
         .map(|(key, policy)| (&RequestAuthentication::RESOURCE, key, &policy.selection));
     let finding = |(kind, key, selection): (&'static Resource, &ObjectKey, &Selection)| {

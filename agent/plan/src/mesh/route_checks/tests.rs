@@ -127,7 +127,8 @@ fn policies_are_compared_with_pods_and_trust_domains() {
         (json!({ "rules": [{ "to": [{ "operation": { "methods": ["GET"] } }] }] }), &["not_http"]),
         (json!({ "rules": [{ "to": [{ "operation": { "methods": ["GET"], "ports": ["80"] } }] }] }), &[]),
     ] {
-        let objects = LocalObjects { access_policies: [decode(&spec)].into(), ..LocalObjects::default() };
+        let objects =
+            LocalObjects { authorization_policies: [decode(&spec)].into(), ..LocalObjects::default() };
         let mut checks = RouteChecks::new("isthmus-system".parse().unwrap());
         let findings = checks
             .update(&objects, Inventory::new(&translate(&objects, mesh.clone(), view.clone())))

@@ -236,5 +236,5 @@ fn certificate_that_is_not_a_ca_is_reported() {
     let text = report.to_text();
     assert!(text.contains("is not a CA certificate"), "{text}");
     assert!(text.contains("leaf/tls.crt") && text.contains("east/cert-chain.pem"), "{text}");
-    inspect(&[ca.join("admin/cert.pem")]).unwrap().to_result().expect("a leaf alone is no mistake");
+    inspect(&[ca.join("admin/cert.pem")]).unwrap().to_result().expect("a leaf alone is no error");
 }

@@ -7,21 +7,21 @@ use crate::kind::context::KindContext;
 
 const GUIDE: &str = include_str!("../../../../../docs/guides/routing.md");
 /// Creates a rule for a service that does not exist.
-const MISTAKE: &str = r#"
+const UNKNOWN_SERVICE: &str = r#"
 kubectl apply -f - <<END
 apiVersion: networking.istio.io/v1
 kind: VirtualService
-metadata: {name: mistake, namespace: shop}
+metadata: {name: unresolved, namespace: shop}
 spec: {hosts: [nowhere], http: [{route: [{destination: {host: nowhere}}]}]}
 END
-kubectl -n shop get virtualservice mistake -o jsonpath='{.status.conditions[*].reason}' | grep UnknownService
-kubectl -n shop get events --field-selector involvedObject.name=mistake | grep UnknownService
+kubectl -n shop get virtualservice unresolved -o jsonpath='{.status.conditions[*].reason}' | grep UnknownService
+kubectl -n shop get events --field-selector involvedObject.name=unresolved | grep UnknownService
 "#;
 
 pub(super) async fn check(context: &KindContext) -> anyhow::Result<()> {
     let result = run_guide(context).await;
-    repeat_commands(context, MISTAKE).await?;
-    run_commands(context, "kubectl -n shop delete virtualservice mistake").await?;
+    repeat_commands(context, UNKNOWN_SERVICE).await?;
+    run_commands(context, "kubectl -n shop delete virtualservice unresolved").await?;
     for sample in ["external", "clusters", "canary"] {
         let delete = format!("kubectl delete --ignore-not-found -f deploy/kind/samples/{sample}.yaml");
         run_commands(context, &delete).await?;

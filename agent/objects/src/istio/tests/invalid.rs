@@ -1,4 +1,4 @@
-//! Mistakes, with their fields.
+//! Errors, with their fields.
 
 use agent_policy::DestinationRule;
 use serde_json::{Value, json};
@@ -6,14 +6,14 @@ use serde_json::{Value, json};
 use super::decode;
 use crate::VirtualService;
 
-fn assert_mistake<T: std::fmt::Debug>(found: Result<T, String>, expected: &str) {
-    let mistake = found.unwrap_err();
-    assert!(mistake.starts_with(expected), "{mistake}\nexpected: {expected}");
+fn assert_error<T: std::fmt::Debug>(found: Result<T, String>, expected: &str) {
+    let error = found.unwrap_err();
+    assert!(error.starts_with(expected), "{error}\nexpected: {expected}");
 }
 
 /// Each case replaces fields of a valid `spec`.
 #[test]
-fn mistakes_in_virtual_services_name_the_field() {
+fn errors_in_virtual_services_name_the_field() {
     let ignored = "ignored: spec.http: applies only to gateways that spec.gateways does not name";
     let tls = |name: &str| json!([{ "match": [{ "sniHosts": [name] }], "route": [{ "destination": { "host": "a" } }] }]);
     for (fields, expected) in [
@@ -51,13 +51,13 @@ fn mistakes_in_virtual_services_name_the_field() {
         let mut spec =
             json!({ "hosts": ["web"], "http": [{ "route": [{ "destination": { "host": "web" } }] }] });
         spec.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
-        assert_mistake(decode::<VirtualService>(&spec), expected);
+        assert_error(decode::<VirtualService>(&spec), expected);
     }
 }
 
 /// The fields are below `spec.http[0]`.
 #[test]
-fn mistakes_in_rules_name_the_field() {
+fn errors_in_rules_name_the_field() {
     let to = |host: &str, weight: i64| json!({ "destination": { "host": host }, "weight": weight });
     let exclusive = ": requires exactly one of route, redirect, directResponse and delegate";
     for (fields, expected) in [
@@ -123,13 +123,13 @@ fn mistakes_in_rules_name_the_field() {
         let mut rule = json!({ "route": [{ "destination": { "host": "web" } }] });
         rule.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
         let spec = json!({ "hosts": ["web"], "http": [rule] });
-        assert_mistake(decode::<VirtualService>(&spec), &format!("spec.http[0]{expected}"));
+        assert_error(decode::<VirtualService>(&spec), &format!("spec.http[0]{expected}"));
     }
 }
 
 /// The fields are below `spec`.
 #[test]
-fn mistakes_in_destination_rules_name_the_field() {
+fn errors_in_destination_rules_name_the_field() {
     let policy = |fields: Value| json!({ "trafficPolicy": fields });
     let port = json!({ "port": { "number": 80 } });
     for (fields, expected) in [
@@ -173,6 +173,6 @@ fn mistakes_in_destination_rules_name_the_field() {
     ] {
         let mut spec = json!({ "host": "web" });
         spec.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
-        assert_mistake(decode::<DestinationRule>(&spec), &format!("spec.{expected}"));
+        assert_error(decode::<DestinationRule>(&spec), &format!("spec.{expected}"));
     }
 }

@@ -8,8 +8,8 @@ use federation_model::data_plane::AppProtocol;
 
 use crate::FieldPath;
 
-/// The first mistake: a field below `spec`, and what is wrong with it.
-pub(super) fn first(entry: &ServiceEntry) -> Option<(FieldPath, &'static str)> {
+/// The first error: a field below `spec`, and what is wrong with it.
+pub(super) fn first_error(entry: &ServiceEntry) -> Option<(FieldPath, &'static str)> {
     let field = |name| FieldPath::of(&[name]);
     let (endpoints, resolution) = (&entry.endpoints, entry.resolution);
     let has_names = |endpoint: &WorkloadEntry| endpoint.address.parse::<IpAddr>().is_err();

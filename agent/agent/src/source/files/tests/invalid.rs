@@ -66,7 +66,7 @@ async fn last_valid_version_survives_a_restart() {
     let mut lab = Lab::new(&[("a.yaml", &service("a")), ("b.yaml", &service("b"))]);
     lab.services(&["a", "b"]).await;
     lab.restart("kind: [");
-    assert!(!lab.services(&["a", "b"]).await.ok(), "the mistake is reported");
+    assert!(!lab.services(&["a", "b"]).await.ok(), "the error is reported");
     fs::remove_file(lab.path("a.yaml")).unwrap();
     lab.services(&["b"]).await;
     lab.restart("kind: [");
@@ -118,7 +118,7 @@ async fn policy_without_a_valid_version_fails_closed() {
         )
     };
     let denies_all = |state: &SourceState| {
-        state.objects.access_policies.values().next().unwrap().rules == [Default::default()]
+        state.objects.authorization_policies.values().next().unwrap().rules == [Default::default()]
     };
     let mut lab = Lab::new(&[("a.yaml", &policy("path"))]);
     let state = lab.until("the error", |state| state.loaded && !state.ok()).await;
