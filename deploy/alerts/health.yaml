@@ -11,7 +11,7 @@ groups:
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: Calls or changes fail{{ if $labels.cluster }} because of cluster {{ $labels.cluster }}{{ end }}
+          summary: Traffic or catalog changes fail{{ if $labels.cluster }} because of cluster {{ $labels.cluster }}{{ end }}
           description: >-
             The federation servers report the problem {{ $labels.problem }}. Run `isthmus check` to see the affected services and the
             next step.

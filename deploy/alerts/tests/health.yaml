@@ -16,7 +16,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, problem: no_gateway, cluster: west}
             exp_annotations:
-              summary: Calls or changes fail because of cluster west
+              summary: Traffic or catalog changes fail because of cluster west
               description: >-
                 The federation servers report the problem no_gateway. Run `isthmus check` to see the affected services and the next
                 step.

@@ -189,13 +189,13 @@ pub enum Verb {
         #[arg(long)]
         critical_only: bool,
     },
-    /// Show the calls between clusters within the last seconds: rates, failures and latencies.
+    /// Show current traffic between clusters: rates, failures and latencies.
     #[command(after_help = TRAFFIC_EXAMPLES)]
     Traffic {
         /// Service: echo.demo, demo/echo or echo.demo.svc.clusterset.local. All services if absent.
         #[arg(value_parser = parse_service)]
         service: Option<ServiceId>,
-        /// Calling cluster. All clusters if absent.
+        /// Client cluster. All clusters if absent.
         #[arg(long, value_name = "CLUSTER")]
         from: Option<ClusterId>,
     },
@@ -301,7 +301,7 @@ pub enum Verb {
         #[arg(long, conflicts_with = "last")]
         follow: bool,
     },
-    /// Save, inspect or restore backups of the catalogue.
+    /// Save, inspect or restore backups of the catalog.
     #[command(subcommand)]
     Snapshot(SnapshotCommand),
     /// Show and manage trust domains: CA rotation, revocation and SPIFFE federation.

@@ -64,7 +64,7 @@ impl Metrics {
         );
         raft.register_with_unit(
             "apply",
-            "Time to apply committed entries to the catalogue",
+            "Time to apply committed entries to the catalog",
             Unit::Seconds,
             this.apply.clone(),
         );

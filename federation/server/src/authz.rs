@@ -37,7 +37,7 @@ pub fn require_agent(context: &Context, extensions: &Extensions) -> Result<(Clus
     let caller = authenticate(context, extensions)?;
     match &caller.role {
         Role::Agent(cluster) => Ok((cluster.clone(), caller)),
-        _ => Err(context.refuse(Code::PermissionDenied, "not_an_agent", "only agents may call this")),
+        _ => Err(context.refuse(Code::PermissionDenied, "not_an_agent", "only agents may use this RPC")),
     }
 }
 
@@ -46,7 +46,7 @@ pub fn require_operator(context: &Context, extensions: &Extensions) -> Result<(S
     let caller = authenticate(context, extensions)?;
     match &caller.role {
         Role::Admin(name) => Ok((name.clone(), caller)),
-        _ => Err(context.refuse(Code::PermissionDenied, "not_an_admin", "only operators may call this")),
+        _ => Err(context.refuse(Code::PermissionDenied, "not_an_admin", "only operators may use this RPC")),
     }
 }
 

@@ -156,7 +156,7 @@ impl Collector for NodeCollector {
             ("isthmus_clusters", "Registered clusters", count(clusters)),
             ("isthmus_clusters_alive", "Registered clusters with a valid lease", count(alive)),
             ("isthmus_leases_ending", "Valid leases whose renewal is late", count(expiring)),
-            ("isthmus_exports", "Exports in the catalogue", count(exports)),
+            ("isthmus_exports", "Exports in the catalog", count(exports)),
         ];
         for (name, help, value) in metrics {
             let metric = gauge(value);

@@ -46,7 +46,7 @@ const TARGET_BYTES: f64 = 1024.0;
 /// Target for the first synchronisation, in seconds.
 const TARGET_SYNC: f64 = 30.0;
 
-/// Target for the disk usage of a server: a multiple of the catalogue size, plus a constant in MB.
+/// Target for the disk usage of a server: a multiple of the catalog size, plus a constant in MB.
 const TARGET_DISK: (f64, f64) = (3.0, 64.0);
 /// Target for the growth of the memory usage, and the minimum duration of a run to check it, in seconds.
 const TARGET_GROWTH: (f64, u64) = (1.05, 600);
@@ -110,7 +110,7 @@ async fn run(lab: &Arc<Lab>, options: &Options) -> anyhow::Result<Vec<BenchResul
     let own_kib = resident_kib(std::process::id()).unwrap_or_default();
 
     let mut fleet = Fleet::join(lab, options).await?;
-    eprintln!("filling the catalogue with {} services", options.clusters * options.services);
+    eprintln!("filling the catalog with {} services", options.clusters * options.services);
     let fill_start = Instant::now();
     fleet.start()?;
     fleet.wait_synced().await?;
@@ -193,7 +193,7 @@ fn megabytes(bytes: u64) -> f64 {
     bytes as f64 / 1e6
 }
 
-/// Size of the catalogue in bytes.
+/// Size of the catalog in bytes.
 async fn catalogue_size(lab: &Lab) -> anyhow::Result<u64> {
     let mut bytes = 0;
     let add = |chunk: &[u8]| {

@@ -45,7 +45,7 @@ impl CallReporter {
         let request = wire::CalledRequest { calls: calls.iter().map(calls_to_wire).collect() };
         if let Ok(Err(status)) = timeout(CALL_TIMEOUT, agent.called(request)).await {
             self.unsupported = status.code() == Code::Unimplemented;
-            tracing::debug!(%status, "the agent did not accept the call statistics");
+            tracing::debug!(%status, "the agent did not accept the traffic statistics");
         }
     }
 }

@@ -121,7 +121,7 @@ async fn run(
         Err(reason) => {
             proxy.metrics.connection_refused(reason);
             proxy.calls.failed(&port.service);
-            tracing::debug!(service = %port.service, port = port.port, reason = reason.label(), "datagrams refused");
+            tracing::debug!(service = %port.service, port = port.port, reason = reason.label(), "datagrams rejected");
         }
     }
 }

@@ -37,7 +37,7 @@ pub(super) async fn handle(proxy: Arc<ProxyState>, accepted: Accepted, port: Ser
             if matches!(reason, RefusalReason::Unreachable | RefusalReason::NoEndpoint) {
                 proxy.calls.failed(&port.service);
             }
-            tracing::debug!(service = %port.service, port = port.port, reason = reason.label(), "call refused");
+            tracing::debug!(service = %port.service, port = port.port, reason = reason.label(), "outbound connection refused");
             // A reset shows the client that the connection failed, instead of an empty response.
             relay::reset(&client);
         }

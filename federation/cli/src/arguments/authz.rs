@@ -34,10 +34,10 @@ Examples:
 pub enum AuthzCommand {
     /// Show whether a client is authorized for a service, which rule decides, and where.
     ///
-    /// Asks the agent of the called cluster, with kubectl.
+    /// Asks the agent of the destination cluster, with kubectl.
     #[command(after_help = CHECK_EXAMPLES)]
     Check {
-        /// The client: [CLUSTER/]NAMESPACE/SERVICE-ACCOUNT, a SPIFFE id, none, or CLUSTER/none for a pod without a sidecar that calls
+        /// The client: [CLUSTER/]NAMESPACE/SERVICE-ACCOUNT, a SPIFFE id, none, or CLUSTER/none for a pod without a sidecar that uses
         /// the clusterset name.
         #[arg(long, value_name = "CLIENT")]
         from: String,
@@ -47,7 +47,7 @@ pub enum AuthzCommand {
         /// The client sends another protocol than HTTP.
         #[arg(long)]
         tcp: bool,
-        /// The called service: payments.shop or shop/payments.
+        /// The destination service: payments.shop or shop/payments.
         #[arg(long, value_name = "SERVICE", value_parser = parse_service)]
         to: ServiceId,
         /// Port of the service. Default: all.
@@ -56,7 +56,7 @@ pub enum AuthzCommand {
         /// A request of the client. Without it, the result is for all requests.
         #[command(flatten)]
         request: RequestArgs,
-        /// The called cluster.
+        /// The destination cluster.
         #[command(flatten)]
         cluster: KubectlArgs,
     },
@@ -66,7 +66,7 @@ pub enum AuthzCommand {
         /// A client, as in `authz check`. Can be repeated. Default: those of the cluster with a sidecar, and none.
         #[arg(long, value_name = "CLIENT")]
         from: Vec<String>,
-        /// The called cluster.
+        /// The destination cluster.
         #[command(flatten)]
         cluster: KubectlArgs,
     },
@@ -75,7 +75,7 @@ pub enum AuthzCommand {
     /// They would be denied if a PeerAuthentication required mTLS.
     #[command(after_help = PLAIN_TEXT_EXAMPLES)]
     PlainText {
-        /// The called cluster.
+        /// The destination cluster.
         #[command(flatten)]
         cluster: KubectlArgs,
     },

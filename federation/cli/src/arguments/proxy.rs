@@ -59,7 +59,7 @@ pub struct PodArgs {
 /// A part of Envoy's configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Section {
-    /// Services that the pod has called, and fixed destinations.
+    /// Services that the pod has connected to, and fixed destinations.
     Clusters,
     /// How connections are accepted.
     Listeners,

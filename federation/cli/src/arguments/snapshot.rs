@@ -6,29 +6,29 @@ use clap::Subcommand;
 
 const SNAPSHOT_EXAMPLES: &str = "\
 Examples:
-  isthmus snapshot save catalogue.backup
-  isthmus snapshot inspect catalogue.backup -o json
+  isthmus snapshot save catalog.backup
+  isthmus snapshot inspect catalog.backup -o json
 
 To restore, put the same file on each new server of the same clusterset and CA, then start them all:
-  isthmus snapshot restore catalogue.backup --data-dir /var/lib/isthmus";
+  isthmus snapshot restore catalog.backup --data-dir /var/lib/isthmus";
 
 const SAVE_EXAMPLE: &str = "\
 Example:
-  isthmus snapshot save catalogue.backup";
+  isthmus snapshot save catalog.backup";
 
 const INSPECT_EXAMPLE: &str = "\
 Example:
-  isthmus snapshot inspect catalogue.backup -o json";
+  isthmus snapshot inspect catalog.backup -o json";
 
 const RESTORE_EXAMPLE: &str = "\
 Example, on each new server:
-  isthmus snapshot restore catalogue.backup --data-dir /var/lib/isthmus";
+  isthmus snapshot restore catalog.backup --data-dir /var/lib/isthmus";
 
 /// Subcommands of `snapshot`.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 #[command(after_help = SNAPSHOT_EXAMPLES)]
 pub enum SnapshotCommand {
-    /// Save a backup of the catalogue to a file and verify it.
+    /// Save a backup of the catalog to a file and verify it.
     #[command(after_help = SAVE_EXAMPLE)]
     Save {
         /// File to create. Existing files are not overwritten.

@@ -148,7 +148,7 @@ impl Report for Check {
             }
         }
         let client = self.client.as_deref().unwrap_or("a client without mTLS");
-        format!("Calls of {client} to {}:\n\n{}", self.host, table.to_text())
+        format!("Traffic from {client} to {}:\n\n{}", self.host, table.to_text())
     }
 }
 

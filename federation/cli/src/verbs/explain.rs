@@ -264,7 +264,7 @@ impl Explanation {
                     .hint("check the Service's EndpointSlices in the exporting clusters"))
             }
             Outcome::CallsFail => {
-                Err(Failure::new(Kind::Refused, format!("calls from cluster {from} to {host} fail"))
+                Err(Failure::new(Kind::Refused, format!("traffic from cluster {from} to {host} fails"))
                     .hint("list all problems: isthmus check"))
             }
             Outcome::NoUsableExporter => {
@@ -288,7 +288,7 @@ impl Report for Explanation {
             Outcome::NoUsableExporter => {
                 format!("{host} is exported to cluster {from} but not reachable from there")
             }
-            Outcome::CallsFail => format!("calls from cluster {from} to {host} fail"),
+            Outcome::CallsFail => format!("traffic from cluster {from} to {host} fails"),
         };
         let mut text = format!("{summary} (revision {})\n", self.revision);
         if let (Some(health), Some(reason)) = (self.health, &self.health_reason) {

@@ -100,7 +100,7 @@ fn row(
 impl Report for Traffic {
     fn to_text(&self) -> String {
         if self.calls.is_empty() {
-            return "No calls within the last seconds\n".to_owned();
+            return "No traffic in the last few seconds\n".to_owned();
         }
         let headings = [
             "FROM",

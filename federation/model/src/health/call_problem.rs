@@ -201,11 +201,13 @@ impl fmt::Display for CallProblem {
         let [clusters, callers] =
             [&self.clusters, &self.callers].map(|clusters| names(clusters, clusters.len()));
         let have = if count == 1 { "has" } else { "have" };
-        let effect = if down { "calls fail" } else { "other clusters answer" };
+        let effect = if down { "traffic fails" } else { "other clusters answer" };
         match self.cause {
             Cause::NoGateway => {
-                let effect = if down { "calls fail" } else { "calls are degraded" };
-                write!(f, "no east-west gateway runs in {clusters}: {effect} to {services}")
+                let clusters_have = if self.clusters.len() > 1 { "have" } else { "has" };
+                let are = if count == 1 { "is" } else { "are" };
+                let state = if down { "unreachable" } else { "degraded" };
+                write!(f, "{clusters} {clusters_have} no running east-west gateway: {services} {are} {state}")
             }
             Cause::GatewaysUnreachable => {
                 write!(
@@ -237,7 +239,7 @@ impl fmt::Display for CallProblem {
             Cause::ExporterDisconnected => write!(f, "the agent of {clusters} is disconnected"),
             Cause::CallerDisconnected => write!(f, "the agent of {callers} is disconnected"),
             Cause::Other => {
-                write!(f, "calls from {callers} to {services} are not healthy; a newer release explains why")
+                write!(f, "traffic from {callers} to {services} is not healthy; a newer release explains why")
             }
         }
     }

@@ -149,6 +149,6 @@ enum ConnectError {
     #[error("server {0} has no known address")]
     UnknownAddress(ServerId),
     /// The TLS configuration is invalid.
-    #[error("tls cannot be configured for calls to other servers")]
+    #[error("tls cannot be configured for connections to other servers")]
     Tls(#[source] TrustError),
 }

@@ -51,7 +51,7 @@ pub enum TransportError {
     #[error("no answer within {0:?}")]
     Timeout(Duration),
     /// The server runs an earlier version without this call.
-    #[error("the server does not support this call; upgrade it")]
+    #[error("the server does not support this RPC; upgrade it")]
     Unimplemented,
     /// The server cannot be reached, or refuses the call.
     #[error(transparent)]

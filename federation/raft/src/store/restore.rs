@@ -76,6 +76,6 @@ pub(super) fn restore(
         doing: "renamed",
         source,
     })?;
-    tracing::info!(revision = last.index, "restored the catalogue from a backup");
+    tracing::info!(revision = last.index, "restored the catalog from a backup");
     Ok(())
 }

@@ -39,7 +39,7 @@ impl Collector for HealthCollector {
         states.for_each(|state| *calls.entry(state).or_default() += 1);
         let unhealthy: usize = calls.values().sum();
         calls.insert(HealthState::Healthy, report.calls.total.saturating_sub(unhealthy));
-        let help = "Pairs of a calling cluster and a service, by the health of the calls";
+        let help = "Pairs of a client cluster and a service, by the health of their traffic";
         let mut family = encoder.encode_descriptor("isthmus_call_health", help, None, MetricType::Gauge)?;
         for state in HealthState::ALL {
             let count = calls.get(&state).copied().unwrap_or_default();

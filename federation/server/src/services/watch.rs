@@ -1,6 +1,6 @@
 //! `Watch`: streams to an agent what its cluster may import, from this server's applied state.
 //!
-//! The stream reads the catalogue only after the transport has taken the previous messages. A slow watcher therefore
+//! The stream reads the catalog only after the transport has taken the previous messages. A slow watcher therefore
 //! costs one page of entries, and several changes of one entry reach it as one. The protocol is in
 //! docs/design/watch.md.
 //!
@@ -50,7 +50,7 @@ pub struct SharedWatchState {
     pub lags: Arc<WatchLags>,
 }
 
-/// Where the watcher's last stream ended. Revisions are comparable only within one incarnation of the catalogue.
+/// Where the watcher's last stream ended. Revisions are comparable only within one incarnation of the catalog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ResumePoint {
     pub(super) incarnation: Incarnation,
@@ -60,7 +60,7 @@ pub(super) struct ResumePoint {
 
 struct Watch {
     context: Arc<Context>,
-    /// The last revision that changed the catalogue.
+    /// The last revision that changed the catalog.
     changes: watch::Receiver<Revision>,
     feed: Feed,
     pending: VecDeque<Event>,
@@ -113,7 +113,7 @@ async fn resume_after(context: &Context, resume_from: ResumePoint) -> Result<Opt
                 let (own, theirs) = (present.revision, resume_from.revision);
                 format!("this server is at revision {own}, behind the watcher's {theirs}")
             } else {
-                "this server has not received the catalogue yet".to_owned()
+                "this server has not received the catalog yet".to_owned()
             };
             return Err(context.refuse(Code::Unavailable, "behind", message));
         }

@@ -46,7 +46,7 @@ pub async fn revoke(
         let view = client.catalogue(None).await?.view;
         if !id.path().starts_with("/isthmus/") && !is_used(&view, id) {
             note(format_args!(
-                "warning: no exported service uses {id}. Calls through a gateway carry the identity of the gateway, \
+                "warning: no exported service uses {id}. Connections through a gateway carry the identity of the gateway, \
                  which stands for all workloads of its cluster: spiffe://{}/isthmus/gateway",
                 id.trust_domain()
             ));

@@ -38,8 +38,8 @@ fn calls_with_the_same_cause_are_one_problem() {
     assert_eq!(
         texts(&calls),
         [
-            "the east-west gateways of west do not respond to east and south: calls fail for demo/a and demo/b",
-            "demo/c has no ready endpoints in west: calls fail",
+            "the east-west gateways of west do not respond to east and south: traffic fails for demo/a and demo/b",
+            "demo/c has no ready endpoints in west: traffic fails",
         ]
     );
 }
@@ -67,7 +67,8 @@ fn long_lists_are_shortened() {
     let services: Vec<String> = (10..40).map(|number| format!("demo/s{number}")).collect();
     let unhealthy: Vec<_> =
         services.iter().map(|name| (name.as_str(), "east", down(Cause::NoGateway, &["west"]))).collect();
-    let expected = ["no east-west gateway runs in west: calls fail to demo/s10, demo/s11 and 28 others"];
+    let expected =
+        ["west has no running east-west gateway: demo/s10, demo/s11 and 28 others are unreachable"];
     assert_eq!(texts(&calls(&unhealthy)), expected);
 }
 

@@ -43,7 +43,7 @@ const main = document.getElementById("page");
 let shown = { path: null, event: null, refreshOn: null };
 let request = new AbortController();
 let lastEvent = { revision: 0, news: 0, audit: 0 };
-/** The catalogue change that the cluster bar was rendered for. */
+/** The catalog change that the cluster bar was rendered for. */
 let clustersVersion = -1;
 
 function currentPage() {
@@ -108,7 +108,7 @@ function errorView(error) {
     case 401:
       return [h("h1", null, "Sign in"), emptyState(`Not signed in: ${error.message}. Create a sign-in link:`, "isthmus dashboard")];
     case 404:
-      return [h("h1", null, "Not found"), emptyState("The catalogue does not contain this service or cluster. To see why:", "isthmus explain SERVICE --from CLUSTER")];
+      return [h("h1", null, "Not found"), emptyState("The catalog does not contain this service or cluster. To see why:", "isthmus explain SERVICE --from CLUSTER")];
     case 400:
       return [h("h1", null, "Invalid URL"), emptyState("The parameters in this URL are invalid. Choose a page above.")];
     case 503:

@@ -160,7 +160,7 @@ mod tests {
         assert_eq!(texts(&clusterset.snapshot()), []);
         clusterset.export("east", "demo/b", 0, 2).disconnect("west");
         let expected = [
-            (true, "demo/b has no ready endpoints in east: calls fail"),
+            (true, "demo/b has no ready endpoints in east: traffic fails"),
             (
                 true,
                 "cluster west is disconnected: last heartbeat 0 ms ago; its 1 export is used as last resort",
@@ -183,7 +183,8 @@ mod tests {
             let (cluster, instance) = (from.parse().unwrap(), "0".repeat(32).parse().unwrap());
             clusterset.apply(Command::PutFailoverInputs { cluster, instance, inputs: Arc::new(inputs) });
         }
-        let text = "the east-west gateways of west do not respond to east and south: calls fail for demo/a";
+        let text =
+            "the east-west gateways of west do not respond to east and south: traffic fails for demo/a";
         assert_eq!(texts(&clusterset.snapshot()), [(true, text.to_owned())]);
     }
 }

@@ -15,7 +15,7 @@ const SAMPLE: SampleClusterset = SampleClusterset { clusters: 6, services: 130 }
 /// Every page, and texts that it must show.
 const PAGES: [(&str, &[&str]); 12] = [
     ("", &["lab needs attention", "no ready endpoints", "isthmus explain", "Runbook", "dublin", "server"]),
-    ("map", &["No calls at present", "eu-west", "dublin", "boston"]),
+    ("map", &["No traffic at present", "eu-west", "dublin", "boston"]),
     ("map?cluster=oslo", &["Outbound", "Inbound", "oslo.lab", "198.51.100.2:15443"]),
     ("clusters/oslo", &["Agent", "Gateways", "Preview a drain", "Links to other clusters"]),
     ("clusters/oslo?drain=true", &["Its clients would use", "no other cluster serves it"]),
@@ -23,12 +23,12 @@ const PAGES: [(&str, &[&str]); 12] = [
     ("services?q=cart", &["shop/cart", "fleet/cart", "Down"]),
     (
         "services/shop/cart",
-        &["Who can call it", "cart.shop.svc.clusterset.local", "If a cluster failed", "100 %"],
+        &["Client clusters", "cart.shop.svc.clusterset.local", "If a cluster failed", "100 %"],
     ),
     ("timeline", &["ongoing", "no ready endpoints", "UTC"]),
     ("trust", &["Clusterset CA", "recife.lab", "expires in"]),
     ("servers", &["is the leader", "server 2", "server 3", "Raft log", "takes part in Raft"]),
-    ("runbooks/problems", &["Calls fail or are degraded", "isthmus check", "no_gateway"]),
+    ("runbooks/problems", &["Traffic fails or is degraded", "isthmus check", "no_gateway"]),
 ];
 
 /// Three servers with sample data, whose leases are renewed until the end of the test.
@@ -224,9 +224,9 @@ async fn operator_drains_a_cluster_from_its_page() -> anyhow::Result<()> {
 async fn page_keeps_its_data_when_the_server_stops() -> anyhow::Result<()> {
     let Some(mut browser) = Browser::start().await? else { return Ok(()) };
     let dashboard = TestDashboard::new().await;
-    browser.open(&dashboard.url("map"), &["No calls at present", "live"]).await?;
+    browser.open(&dashboard.url("map"), &["No traffic at present", "live"]).await?;
     dashboard.end().await;
-    browser.wait_for_texts(&["This page shows old data", "No calls at present", "dublin"]).await?;
+    browser.wait_for_texts(&["This page shows old data", "No traffic at present", "dublin"]).await?;
     let announced = browser.evaluate("document.getElementById('announcement').textContent").await?;
     assert!(
         announced.as_str().is_some_and(|text| text.starts_with("This page shows old data")),

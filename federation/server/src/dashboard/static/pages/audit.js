@@ -13,7 +13,7 @@ export function view(data, params) {
   const { q = "", endpoints = "", before } = params;
   return [
     h("h1", null, "Audit"),
-    h("p", { class: "lead" }, "Every change of the catalogue, with the operator or agent that made it."),
+    h("p", { class: "lead" }, "Every change of the catalog, with the operator or agent that made it."),
     h(
       "form",
       { class: "toolbar", "data-search": "audit", role: "search" },

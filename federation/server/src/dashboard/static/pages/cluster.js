@@ -23,8 +23,8 @@ export function view(data, params) {
     h("div", { class: "columns" }, agent(data), gateways(data)),
     h("section", { class: "panel" }, h("h2", null, "Traffic"), h("p", null, `Receives ${data.traffic} % of its normal traffic.`), drainPreview(data, params, path)),
     imports(data),
-    calls("Calls of its clients", data.outgoing),
-    calls("Calls from other clusters", data.incoming),
+    calls("Outbound traffic", data.outgoing),
+    calls("Inbound traffic", data.incoming),
     exports(data),
     proxies(data),
     links(data),
@@ -92,7 +92,7 @@ const imports = ({ imported, unhealthy: rows }) =>
   h(
     "section",
     null,
-    h("h2", null, `Can call ${count(imported, "service")}`),
+    h("h2", null, `Imports ${count(imported, "service")}`),
     rows.length === 0 && h("p", { class: "none" }, imported === 0 ? "No cluster exports a service to it." : "No problem is known."),
     rows.length > 0 && table({
       name: "unhealthy",
@@ -148,7 +148,7 @@ const exports = ({ id, exports: rows, exported }) =>
         columns: [
           { title: "Service", head: true, sort: ({ service }) => service, cell: ({ service, condition }) => h("a", { href: servicePage(service), "data-row": true }, icon(condition), service) },
           { title: "Ready", sort: ({ ready }) => ready, cell: ({ ready, total }) => readyBar(ready, total) },
-          { title: "Calls", sort: ({ condition }) => condition, cell: ({ condition }) => stateLabel(condition) },
+          { title: "Health", sort: ({ condition }) => condition, cell: ({ condition }) => stateLabel(condition) },
         ],
       }),
     exported > rows.length && h("p", { class: "none" }, `The first ${number(rows.length)} are shown.`),

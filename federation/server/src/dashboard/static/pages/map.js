@@ -19,7 +19,7 @@ export function view(data) {
   }
   const { chosen: selected, between, flows: routes } = data;
   const calls = routes.reduce((sum, route) => sum + route.calls, 0);
-  const traffic = calls > 0 ? `${rate(calls)} calls per minute between clusters. Thin lines are planned routes without calls.` : "No calls at present. Lines are planned routes.";
+  const traffic = calls > 0 ? `${rate(calls)} requests or connections per minute between clusters. Thin lines are planned routes without traffic.` : "No traffic at present. Lines are planned routes.";
   const description = `${traffic}${between === "regions" ? " Select a cluster to see its own routes." : ""}`;
   return [
     h("h1", null, selected && icon(clusterState(data.clusters.find(({ id }) => id === selected.id))), selected ? h("a", { href: page(`clusters/${encodeURIComponent(selected.id)}`) }, selected.id) : "Map"),
@@ -42,7 +42,7 @@ function map({ clusters, between, flows: routes, chosen: selected }) {
     const inbound = selected && from !== selected.id;
     const latency = !reachable ? "; gateways unreachable" : micros === null ? "" : `; ${millis(micros)} ms round trip`;
     const failures = failed > 0 ? `, ${rate(failed)} of them fail` : "";
-    const text = `${from || "no region"} to ${to || "no region"}: ${rate(calls)} calls per minute${failures}; ${count(services, "planned service")}${latency}`;
+    const text = `${from || "no region"} to ${to || "no region"}: ${rate(calls)} requests or connections per minute${failures}; ${count(services, "planned service")}${latency}`;
     return s(
       "g",
       { class: `route${inbound ? " inbound" : ""}${reachable ? "" : " unreachable"}${calls > 0 ? "" : " planned"}${failed * 20 > calls ? " failing" : ""}`, "data-key": `${from} ${to}` },
@@ -133,7 +133,7 @@ function table(routes, between) {
     h(
       "table",
       { class: "list" },
-      h("thead", null, h("tr", null, h("th", { scope: "col" }, `Client ${level}`), h("th", { scope: "col" }, `Serving ${level}`), h("th", { scope: "col" }, "Calls per minute"), h("th", { scope: "col" }, "Planned services"))),
+      h("thead", null, h("tr", null, h("th", { scope: "col" }, `Client ${level}`), h("th", { scope: "col" }, `Serving ${level}`), h("th", { scope: "col" }, "Requests or connections per minute"), h("th", { scope: "col" }, "Planned services"))),
       h("tbody", null, routes.map(({ from, to, services, calls }) => h("tr", { "data-key": `${from} ${to}` }, h("td", null, from || "–"), h("td", null, to || "–"), h("td", { class: "number" }, rate(calls)), h("td", { class: "number" }, number(services))))),
     ),
   );

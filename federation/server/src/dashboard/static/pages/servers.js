@@ -17,7 +17,7 @@ export function view(data) {
   const newest = Math.max(log.applied, ...members.map(({ applied }) => applied ?? 0));
   return [
     h("h1", null, leader === null ? "No leader" : `Server ${leader} is the leader`),
-    h("p", { class: "lead" }, leader === null ? "The catalogue is read-only until a majority of the servers can communicate." : `Term ${term}. This page is served by server ${me}.`),
+    h("p", { class: "lead" }, leader === null ? "The catalog is read-only until a majority of the servers can communicate." : `Term ${term}. This page is served by server ${me}.`),
     members.length === 0 ? emptyState(`This server is not a member: ${here.standing_means}`) : table(members, newest, me),
     h("div", { class: "columns" }, raftLog(log), server(here, me)),
   ];

@@ -23,7 +23,7 @@ export function view(data) {
     h("p", { class: "lead" }, h("code", null, data.host), data.vip && [" at ", h("code", null, data.vip)], data.headless && " (headless: clients choose an endpoint)"),
     data.conflicts.length > 0 && h("ol", { class: "problems" }, data.conflicts.map(conflict)),
     callers(data.callers),
-    calls("Live calls", data.calls),
+    calls("Live traffic", data.calls),
     history(data.history),
     h("section", null, h("h2", null, "Planned routing"), ports(data), h("div", { class: "routings" }, data.ways.map(routing))),
     data.rules.length > 0 && h("section", null, h("h2", null, "HTTP routes"), data.rules.map(rules)),
@@ -38,7 +38,7 @@ const callers = (states) =>
   h(
     "section",
     null,
-    h("h2", null, "Who can call it"),
+    h("h2", null, "Client clusters"),
     h(
       "ul",
       { class: "callers" },
@@ -68,9 +68,9 @@ function history(all) {
     h(
       "div",
       { class: "columns" },
-      h("div", null, h("h3", null, "Calls per minute, by client cluster"), chart({ key: "calls", label: "Calls per minute within the last day", times, series, format: rate })),
+      h("div", null, h("h3", null, "Requests or connections per minute, by client cluster"), chart({ key: "calls", label: "Requests or connections per minute within the last day", times, series, format: rate })),
       h("div", null, h("h3", null, "Latency of the slowest client cluster"), chart({ key: "latency", label: "Latency within the last day", times, series: latency, format: (micros) => `${millis(micros)} ms` })),
-      Math.max(...failed) > 0 && h("div", null, h("h3", null, "Failed calls, highest share of a client cluster"), chart({ key: "failed", label: "Share of failed calls within the last day", times, series: [{ label: "failed", colour: "--bad", fill: true, values: failed }], least: 10, format: (share) => percent(Math.round(share)) })),
+      Math.max(...failed) > 0 && h("div", null, h("h3", null, "Highest failure rate of a client cluster"), chart({ key: "failed", label: "Failure rate within the last day", times, series: [{ label: "failed", colour: "--bad", fill: true, values: failed }], least: 10, format: (share) => percent(Math.round(share)) })),
     ),
   );
 }
@@ -87,7 +87,7 @@ const failures = (rows) =>
       columns: [
         { title: "Without", head: true, sort: ({ without }) => without, cell: ({ without }) => without },
         {
-          title: "Calls would go to",
+          title: "Traffic would go to",
           cell: ({ to }) => Object.entries(to).map(([cluster, clients], index) => [index > 0 && ", ", cluster === "" ? h("span", { class: "problem" }, `no cluster (${count(clients, "client cluster")})`) : `${cluster} (${count(clients, "client cluster")})`]),
         },
       ],

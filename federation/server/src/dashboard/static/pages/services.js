@@ -41,10 +41,10 @@ function toolbar({ total, down, weak, disagreeing, found }, params) {
 }
 
 /** Headings whose link sorts the whole list on the server. */
-const SORTS = { Service: "name", Ready: "ready", "Calls/min": "calls", Failed: "failed" };
+const SORTS = { Service: "name", Ready: "ready", "Traffic/min": "calls", Failed: "failed" };
 
 function table(rows, params) {
-  const columns = [["Service"], ["Exported by"], ["Ready", "secondary"], ["Calls/min"], ["Failed"], ["Ports", "secondary"], ["VIP", "secondary"]];
+  const columns = [["Service"], ["Exported by"], ["Ready", "secondary"], ["Traffic/min"], ["Failed"], ["Ports", "secondary"], ["VIP", "secondary"]];
   const heading = ([text, kind]) => {
     const sort = SORTS[text];
     const current = sort && params.sort === sort;

@@ -59,7 +59,7 @@ impl TimelineBuilder {
         for record in state.audit().after(0) {
             builder.read(record);
         }
-        // Periods that started before the oldest audit record are taken from the catalogue.
+        // Periods that started before the oldest audit record are taken from the catalog.
         for cluster in state.clusters() {
             if let Lease::Expired { at } = cluster.lease {
                 builder.open_spans.entry((cluster.id.clone(), SpanKind::Disconnected)).or_insert(at.0);
@@ -133,7 +133,7 @@ impl TimelineBuilder {
 fn describe_operation(operation: &Operation) -> Option<String> {
     match operation {
         Operation::BackupSaved => None,
-        Operation::Restored { taken_at } => Some(format!("restored the catalogue of revision {taken_at}")),
+        Operation::Restored { taken_at } => Some(format!("restored the catalog of revision {taken_at}")),
         Operation::MemberAdded(server) => Some(format!("added server {server}")),
         Operation::MemberPromoted(server) => Some(format!("promoted server {server} to voter")),
         Operation::MemberRemoved(server) => Some(format!("removed server {server}")),
