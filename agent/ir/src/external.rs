@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use agent_policy::{Client, Clients, EntryPort, ExternalHost, Hostname, Sidecar};
+use agent_policy::{Client, EntryPort, ExternalHost, Hostname, Sidecar};
 use federation_model::Namespace;
 use federation_model::data_plane::ServicePortId;
 use federation_model::sidecars::OutboundTrafficPolicy;
@@ -33,10 +33,7 @@ impl ExternalPort {
 
     /// A client prefers the ServiceEntry of its namespace, which has the lower rank. `None` if it is not exported to the client.
     fn rank(&self, client: Option<&Namespace>) -> Option<bool> {
-        let is_exported = match &self.host.entry.clients {
-            Clients::All => true,
-            Clients::In(namespaces) => client.is_some_and(|client| namespaces.contains(client)),
-        };
+        let is_exported = self.host.entry.clients.includes(client.map(Namespace::as_str));
         is_exported.then_some(client != Some(&self.host.namespace))
     }
 }

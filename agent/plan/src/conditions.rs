@@ -32,7 +32,7 @@ impl Cause {
 
 impl Condition {
     /// False if there is a cause. The reason of a true condition is its type.
-    pub(crate) fn of(kind: &'static str, result: &Result<(), Cause>) -> Self {
+    pub(crate) fn new(kind: &'static str, result: &Result<(), Cause>) -> Self {
         match result {
             Ok(()) => Self { kind, is_true: true, reason: kind, message: String::new() },
             Err(Cause { reason, message }) => Self { kind, is_true: false, reason, message: message.clone() },

@@ -180,8 +180,7 @@ pub fn plan(input: Input<'_>) -> Ingresses {
                 if !owners.contains(&(kind, &owner)) {
                     continue;
                 }
-                let of_owner = &mut attachment::of_owner(&mut listeners, (kind, &owner));
-                let result = planner.attach(route, parent, of_owner);
+                let result = planner.attach(route, parent, &mut listeners);
                 if let Some(found) = planned.routes.get_mut(&route.key) {
                     found.accepted.push((parent.clone(), result));
                 }

@@ -55,7 +55,7 @@ pub struct LocalExport {
     pub sidecars: BTreeMap<SocketAddr, SpiffeId>,
     /// Ready endpoints by subset, which clients of other clusters can select.
     pub subsets: BTreeMap<String, BTreeSet<SocketAddr>>,
-    /// Which clients of other clusters may call each port through the gateways. Without an entry, all of them.
+    /// Which clients of other clusters may connect to each port through the gateways. Without an entry, all of them.
     pub clients: BTreeMap<NonZeroU16, ClientRules>,
     /// Whether the gateways name the client to the endpoints with a PROXY protocol header.
     pub proxy_protocol: bool,

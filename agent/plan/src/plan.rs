@@ -96,7 +96,7 @@ fn peers(view: &FederationView, config: &PlanConfig) -> BTreeMap<ClusterId, BTre
 }
 
 /// The bundles of the clusters' trust domains and of federated domains. Other CAs are not trusted in the data plane.
-/// Peers of a federated domain are authenticated but may call nothing, because exports are open to clusters.
+/// Peers of a federated domain are authenticated but may connect to nothing, because exports are open to clusters.
 fn bundles(
     view: &FederationView,
     config: &PlanConfig,

@@ -102,11 +102,11 @@ pub enum Reason {
     Unreachable,
     /// The objects are from a snapshot of an earlier run.
     Stale,
-    /// A routing document names a Service that does not exist.
+    /// A routing resource names a Service that does not exist.
     UnknownService,
-    /// A routing document names a port that the Service does not have.
+    /// A routing resource names a port that the Service does not have.
     UnknownPort,
-    /// A routing document names a subset that no DestinationRule defines.
+    /// A routing resource names a subset that no DestinationRule defines.
     UnknownSubset,
     /// A route refers to a backend that is neither a Service nor a ServiceImport.
     UnsupportedBackend,
@@ -116,7 +116,7 @@ pub enum Reason {
     EmptySubset,
     /// A rule never applies, because earlier ones match all of its requests.
     HiddenRule,
-    /// Rules for HTTP requests belong to a TCP port.
+    /// HTTP routes belong to a TCP port.
     NotHttp,
     /// The weights of a VirtualService do not add up to 100.
     Weights,
@@ -124,7 +124,7 @@ pub enum Reason {
     SameHost,
     /// A DestinationRule is ignored, because it is for a Service in another namespace.
     OtherNamespace,
-    /// A VirtualService names a Gateway of Istio that does not exist.
+    /// A VirtualService names an Istio Gateway that does not exist.
     UnknownGateway,
     /// No server of its Gateways has a host of a VirtualService.
     UnusedHost,
@@ -136,11 +136,11 @@ pub enum Reason {
     SelectsNothing,
     /// A policy names a client that does not exist.
     UnknownClient,
-    /// A rule allows only what another policy refuses.
+    /// A rule allows only what another policy denies.
     ContradictingRules,
-    /// A policy refuses an identity, but pods accept clients without one.
+    /// A policy denies an identity, but pods accept clients without one.
     PlainText,
-    /// A client sends plain text, which a PeerAuthentication would refuse.
+    /// A client sends plaintext, which a PeerAuthentication would deny.
     RefusedClient,
     /// Tokens are checked, but none is required.
     TokenNotRequired,
@@ -231,17 +231,9 @@ impl Reason {
         Self::UnknownProvider,
     ];
 
-    /// The code as the API server expects the reason of Events and conditions: `UnknownService`.
+    /// The name of the variant, as the reason of Events and conditions: `UnknownService`.
     pub fn camel_case(self) -> String {
-        let mut after_separator = true;
-        let mut code = String::new();
-        for c in self.as_str().chars() {
-            if c != '_' {
-                code.push(if after_separator { c.to_ascii_uppercase() } else { c });
-            }
-            after_separator = c == '_';
-        }
-        code
+        format!("{self:?}")
     }
 
     /// The value of metric labels and JSON fields.

@@ -153,13 +153,8 @@ impl Translator {
         let context =
             Context { mesh, federation, workloads: &workloads, routing: &routing, catalog: &catalog };
 
-        let key = (
-            services,
-            workloads.clone(),
-            catalog.clone(),
-            routing.destination_rules.clone(),
-            routing.tcp.clone(),
-        );
+        let rules = routing.destination_rules.clone();
+        let key = (services, workloads.clone(), catalog.clone(), rules, routing.tcp.clone());
         let backends = self.backends.get(key, |_| context.backends());
         let key = (catalog.clone(), routing.clone(), workloads.pods.clone());
         let external = self.external.get(key, |_| context.external_ports());
@@ -204,16 +199,8 @@ impl Translator {
                 let policy = backends::traffic_policy(backends::destination_rule(routing, &id), &id);
                 // In Envoy, the key for consistent hashing is part of a route.
                 let needs_routes = resources.is_some() || policy.hash_key(false).is_some();
-                needs_routes.then(|| {
-                    (
-                        id,
-                        (
-                            resources.cloned().unwrap_or_default(),
-                            policy.hash_key(entry.sticky),
-                            catalog.clone(),
-                        ),
-                    )
-                })
+                let hash = policy.hash_key(entry.sticky);
+                needs_routes.then(|| (id, (resources.cloned().unwrap_or_default(), hash, catalog.clone())))
             });
             let routes = self.port_routes.update(ports, |id, (resources, hash, catalog)| {
                 Routes::new(id, resources, hash.clone(), catalog)
@@ -250,15 +237,11 @@ impl Translator {
         let resolve = |ServicePortId { service, port }: &ServicePortId| {
             [Domain::Cluster, Domain::Clusterset].into_iter().find_map(|domain| {
                 let service = ServiceRef { id: service.clone(), domain: Some(domain) };
-                catalog
-                    .resolve(&Destination { service, port: Some(*port), subset: None }, Origin::Ingress)
-                    .ok()
+                let to = Destination { service, port: Some(*port), subset: None };
+                catalog.resolve(&to, Origin::Ingress).ok()
             })
         };
-        self.settings
-            .authorizers
-            .iter()
-            .filter_map(|(name, provider)| Some((name.clone(), resolve(&provider.service)?)))
-            .collect()
+        let providers = self.settings.authorizers.iter();
+        providers.filter_map(|(name, provider)| Some((name.clone(), resolve(&provider.service)?))).collect()
     }
 }

@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_are_refused() {
+    fn other_texts_are_rejected() {
         for text in
             ["", ".", "a..b", "*a.com", "a.*.com", "-a.com", "a b", "a:80", "ä.com", &"a.".repeat(130)]
         {

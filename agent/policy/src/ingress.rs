@@ -125,7 +125,7 @@ pub struct BackendTls {
     pub authorities: Option<String>,
     /// If not empty, the certificate must have one of these names.
     pub names: Vec<SubjectName>,
-    /// The name of the own certificate in [`Ingress::certificates`], for endpoints that ask for one.
+    /// The name of the client certificate in [`Ingress::certificates`], for endpoints that ask for one.
     pub certificate: Option<String>,
 }
 

@@ -44,7 +44,7 @@ pub use ingress::{
     BackendTls, Certificate, ClientCertificateMode, ClientCertificates, Decrypted, ENVOY_PORTS, HttpHosts,
     Ingress, SubjectName, Targets, TcpPort, TlsHost, TlsVersion,
 };
-pub use matching::{HttpMatch, Request, ValueMatch};
+pub use matching::{HttpMatch, Request, ValueMatch, matches_labels};
 pub use port_routes::{Client, PortRoute, PortRoutes, RouteKind, ServiceRoutes};
 pub use root::RootNamespaces;
 pub use routes::{Clients, HttpRoutes, HttpRule, Order, Parent, Precedence};

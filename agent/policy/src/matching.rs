@@ -76,11 +76,16 @@ impl ValueMatch {
     }
 }
 
+/// Whether `labels` has all labels of `selector`. An empty selector matches everything.
+pub fn matches_labels(selector: &BTreeMap<String, String>, labels: &BTreeMap<String, String>) -> bool {
+    selector.iter().all(|(key, value)| labels.get(key) == Some(value))
+}
+
 impl HttpMatch {
     /// Whether the client fulfils the conditions.
     pub fn selects(&self, client: Client<'_>) -> bool {
         self.client_namespace.as_ref().is_none_or(|expected| Some(expected) == client.namespace)
-            && self.client_labels.iter().all(|(name, value)| client.labels.get(name) == Some(value))
+            && matches_labels(&self.client_labels, client.labels)
     }
 
     /// Whether the request fulfils all conditions, except those on the client.

@@ -1,6 +1,7 @@
 //! The rules of all resources for one port of a service.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
@@ -23,6 +24,14 @@ pub struct ServiceRoutes {
     pub replaces_others: bool,
     /// The kind of the resource.
     pub kind: RouteKind,
+}
+
+impl ServiceRoutes {
+    /// The routes of the resource `key`, for all clients and ports.
+    pub fn new(kind: RouteKind, key: impl Display, routes: Arc<HttpRoutes>) -> Self {
+        let name = format!("{} {key}", kind.as_str()).into();
+        Self { name, routes, clients: Clients::All, ports: None, replaces_others: false, kind }
+    }
 }
 
 /// Kinds of resources with different precedence.
@@ -80,19 +89,19 @@ pub struct Client<'a> {
 impl PortRoutes {
     /// Merges resources. The order within a resource remains if it says so. Otherwise more specific conditions come first, so that
     /// a rule for all requests in one resource hides no rule of another; then older resources.
-    pub fn merge(documents: &[ServiceRoutes], port: NonZeroU16) -> Self {
+    pub fn merge(resources: &[ServiceRoutes], port: NonZeroU16) -> Self {
         let is_for_port = |ports: &BTreeSet<NonZeroU16>| ports.contains(&port);
-        let mut documents: Vec<_> =
-            documents.iter().filter(|document| document.ports.as_ref().is_none_or(is_for_port)).collect();
-        let grpc = documents.iter().filter(|document| document.kind == RouteKind::Grpc);
-        let grpc: Vec<&Clients> = grpc.map(|document| &document.clients).collect();
-        documents.retain(|document| document.kind != RouteKind::Http || !grpc.contains(&&document.clients));
-        documents.sort_by_key(|document| (&document.routes.created, &document.name));
-        let entries = |document: &ServiceRoutes| entries(document, port).into_iter().peekable();
-        let mut documents: Vec<_> = documents.into_iter().map(entries).collect();
+        let mut resources: Vec<_> =
+            resources.iter().filter(|resource| resource.ports.as_ref().is_none_or(is_for_port)).collect();
+        let grpc = resources.iter().filter(|resource| resource.kind == RouteKind::Grpc);
+        let grpc: Vec<&Clients> = grpc.map(|resource| &resource.clients).collect();
+        resources.retain(|resource| resource.kind != RouteKind::Http || !grpc.contains(&&resource.clients));
+        resources.sort_by_key(|resource| (&resource.routes.created, &resource.name));
+        let entries = |resource: &ServiceRoutes| entries(resource, port).into_iter().peekable();
+        let mut resources: Vec<_> = resources.into_iter().map(entries).collect();
         let mut merged = Vec::new();
         loop {
-            let heads = documents.iter_mut().filter_map(|entries| {
+            let heads = resources.iter_mut().filter_map(|entries| {
                 let precedence = entries.peek()?.matching.precedence();
                 Some((precedence, entries))
             });
@@ -127,17 +136,14 @@ impl PortRoutes {
 
 impl PortRoute {
     fn applies_to(&self, client: Client<'_>) -> bool {
-        let in_scope = match &self.clients {
-            Clients::All => true,
-            Clients::In(namespaces) => client.namespace.is_some_and(|own| namespaces.contains(own)),
-        };
+        let in_scope = self.clients.includes(client.namespace.map(Namespace::as_str));
         in_scope && self.matching.selects(client)
     }
 }
 
 /// The conditions of one resource for a port, in its order.
-fn entries(document: &ServiceRoutes, port: NonZeroU16) -> Vec<PortRoute> {
-    let ServiceRoutes { name, routes, clients, replaces_others, kind, .. } = document;
+fn entries(resource: &ServiceRoutes, port: NonZeroU16) -> Vec<PortRoute> {
+    let ServiceRoutes { name, routes, clients, replaces_others, kind, .. } = resource;
     let mut entries = Vec::new();
     for (number, rule) in (1..).zip(&routes.rules) {
         let of_rule =
@@ -179,11 +185,11 @@ mod tests {
         }
     }
 
-    fn document(order: Order, rules: Vec<HttpRule>, clients: Clients) -> ServiceRoutes {
+    fn resource(order: Order, rules: Vec<HttpRule>, clients: Clients) -> ServiceRoutes {
         let routes =
             HttpRoutes { parents: Vec::new(), clients: Clients::All, rules, order, created: String::new() };
         ServiceRoutes {
-            name: "document".into(),
+            name: "resource".into(),
             routes: routes.into(),
             clients,
             ports: None,
@@ -207,13 +213,13 @@ mod tests {
     }
 
     #[test]
-    fn order_within_a_document_remains_and_rules_of_others_are_not_hidden() {
-        let written = document(
+    fn order_within_a_resource_remains_and_rules_of_others_are_not_hidden() {
+        let written = resource(
             Order::AsWritten,
             vec![rule(prefix("/a"), 201), rule(prefix("/a/b"), 202), rule(prefix("/"), 203)],
             Clients::All,
         );
-        let sorted = document(
+        let sorted = resource(
             Order::MostSpecific,
             vec![
                 rule(Path::Segments(String::new()), 204),
@@ -233,8 +239,8 @@ mod tests {
         let mut of_port = rule(prefix("/"), 201);
         of_port.matches.first_mut().unwrap().port = Some(80);
         let clients = Clients::In(["shop".parse().unwrap()].into());
-        let documents = [document(Order::AsWritten, vec![of_port, rule(prefix("/"), 202)], clients)];
-        let merged = |port: u16| PortRoutes::merge(&documents, port.try_into().unwrap());
+        let resources = [resource(Order::AsWritten, vec![of_port, rule(prefix("/"), 202)], clients)];
+        let merged = |port: u16| PortRoutes::merge(&resources, port.try_into().unwrap());
         assert_eq!(status(&merged(80), "shop", "/"), Some(201));
         assert_eq!(status(&merged(81), "shop", "/"), Some(202));
         assert_eq!(status(&merged(80), "other", "/"), None);
@@ -243,14 +249,14 @@ mod tests {
 
     #[test]
     fn grpc_route_has_precedence_on_its_ports() {
-        let http = document(Order::MostSpecific, vec![rule(prefix("/a"), 201)], Clients::All);
-        let grpc = document(Order::MostSpecific, vec![rule(prefix("/"), 202)], Clients::All);
-        let documents = [
+        let http = resource(Order::MostSpecific, vec![rule(prefix("/a"), 201)], Clients::All);
+        let grpc = resource(Order::MostSpecific, vec![rule(prefix("/"), 202)], Clients::All);
+        let resources = [
             ServiceRoutes { kind: RouteKind::Http, ..http },
             ServiceRoutes { kind: RouteKind::Grpc, ports: Some([NonZeroU16::MIN].into()), ..grpc },
         ];
         for (port, expected) in [(1, 202), (2, 201)] {
-            let routes = PortRoutes::merge(&documents, port.try_into().unwrap());
+            let routes = PortRoutes::merge(&resources, port.try_into().unwrap());
             assert_eq!(status(&routes, "shop", "/a"), Some(expected), "port {port}");
         }
     }

@@ -42,6 +42,16 @@ pub enum Clients {
     In(BTreeSet<Namespace>),
 }
 
+impl Clients {
+    /// Whether it includes a client in `namespace`. A client without a namespace is only in [`Self::All`].
+    pub fn includes(&self, namespace: Option<&str>) -> bool {
+        match self {
+            Self::All => true,
+            Self::In(namespaces) => namespaces.iter().any(|one| Some(one.as_str()) == namespace),
+        }
+    }
+}
+
 /// Which rule of a resource applies if several match.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Order {

@@ -39,59 +39,48 @@ pub(super) struct Attached<'a> {
 
 /// The routes for Gateways, the oldest first.
 pub(super) fn routes(objects: &LocalObjects) -> Vec<Arc<Route<'_>>> {
-    let mut routes = Vec::new();
-    for (key, HttpRoute { routes: rules, gateways, hostnames }) in
-        objects.http_routes.iter().map(|(k, r)| (k, &**r))
-    {
-        let key = (&HttpRoute::RESOURCE, key.clone());
-        let created = rules.created.as_str();
-        routes.push(Route {
-            key,
-            parents: gateways,
-            hostnames,
-            created,
-            rules: Rules::Http(RouteKind::Http, rules),
-        });
-    }
-    for (key, GrpcRoute { routes: rules, gateways, hostnames }) in
-        objects.grpc_routes.iter().map(|(k, r)| (k, &**r))
-    {
-        let key = (&GrpcRoute::RESOURCE, key.clone());
-        let created = rules.created.as_str();
-        routes.push(Route {
-            key,
-            parents: gateways,
-            hostnames,
-            created,
-            rules: Rules::Http(RouteKind::Grpc, rules),
-        });
-    }
+    let http = objects.http_routes.iter().map(|(key, route)| Route {
+        key: (&HttpRoute::RESOURCE, key.clone()),
+        parents: &route.gateways,
+        hostnames: &route.hostnames,
+        created: &route.routes.created,
+        rules: Rules::Http(RouteKind::Http, &route.routes),
+    });
+    let grpc = objects.grpc_routes.iter().map(|(key, route)| Route {
+        key: (&GrpcRoute::RESOURCE, key.clone()),
+        parents: &route.gateways,
+        hostnames: &route.hostnames,
+        created: &route.routes.created,
+        rules: Rules::Http(RouteKind::Grpc, &route.routes),
+    });
     let tls = objects.tls_routes.iter().map(|(key, route)| (&TlsRoute::RESOURCE, key, &route.0));
     let tcp = objects.tcp_routes.iter().map(|(key, route)| (&TcpRoute::RESOURCE, key, &route.0));
     let udp = objects.udp_routes.iter().map(|(key, route)| (&UdpRoute::RESOURCE, key, &route.0));
-    routes.extend(tls.chain(tcp).chain(udp).map(|(kind, key, route)| Route {
+    let streams = tls.chain(tcp).chain(udp).map(|(kind, key, route)| Route {
         key: (kind, key.clone()),
         parents: &route.parents,
         hostnames: &route.hostnames,
         created: &route.created,
         rules: Rules::Stream(route),
-    }));
-    routes.retain(|route| !route.parents.is_empty());
+    });
+    let mut routes: Vec<_> =
+        http.chain(grpc).chain(streams).filter(|route| !route.parents.is_empty()).collect();
     routes.sort_by(|a, b| (a.created, &a.key.1).cmp(&(b.created, &b.key.1)));
     routes.into_iter().map(Arc::new).collect()
 }
 
 impl<'a> Planner<'a> {
-    /// Adds the route to the listeners that `parent` selects. `listeners` are those of the parent.
+    /// Adds the route to the listeners that `parent` selects.
     pub(super) fn attach(
         &self,
         route: &Arc<Route<'a>>,
         parent: &ParentRef,
-        listeners: &mut [&mut PlannedListener<'a>],
+        listeners: &mut [PlannedListener<'a>],
     ) -> Result<(), Cause> {
         let mut failure = Cause::new("NoMatchingParent", "the parent has no such listener");
         let mut is_attached = false;
-        for planned in listeners {
+        let (kind, key) = owner(parent, &route.key.1.namespace);
+        for planned in listeners.iter_mut().filter(|planned| planned.owner == (kind, &key)) {
             let listener = planned.listener;
             if parent.section_name.as_ref().is_some_and(|name| *name != listener.name)
                 || parent.port.is_some_and(|port| port != listener.port)
@@ -156,15 +145,4 @@ fn common(listener: &Hostname, of_route: &[Hostname]) -> Vec<Hostname> {
 pub(super) fn owner<'p>(parent: &'p ParentRef, own: &Arc<str>) -> (&'p str, ObjectKey) {
     let namespace = parent.namespace.as_ref().map_or_else(|| Arc::clone(own), |other| other.as_str().into());
     (parent.kind.as_deref().unwrap_or("Gateway"), ObjectKey { namespace, name: parent.name.as_str().into() })
-}
-
-/// Finds the listeners of an object.
-pub(super) fn of_owner<'l, 'a>(
-    listeners: &'l mut [PlannedListener<'a>],
-    owner: (&str, &ObjectKey),
-) -> Vec<&'l mut PlannedListener<'a>> {
-    listeners
-        .iter_mut()
-        .filter(|listener| listener.owner.0 == owner.0 && listener.owner.1 == owner.1)
-        .collect()
 }

@@ -121,10 +121,10 @@ impl<'a> Planner<'a> {
 
     /// Why the route must not use one of its destinations.
     pub(super) fn check_destinations(&self, route: &Route<'_>) -> Option<Cause> {
-        let refused = destinations(&route.rules)
+        let denied = destinations(&route.rules)
             .into_iter()
             .find(|to| !self.grants.allow_destination(referrer(route), to))?;
-        let message = format!("no ReferenceGrant allows the reference to {refused}");
+        let message = format!("no ReferenceGrant allows the reference to {denied}");
         Some(Cause::new("RefNotPermitted", message))
     }
 }

@@ -5,8 +5,8 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use agent_policy::{
-    Action, Clients, Hostname, HttpHosts, HttpMatch, HttpRoutes, HttpRule, PortRoutes, RouteKind,
-    ServiceRoutes, Text, ValueMatch,
+    Action, Hostname, HttpHosts, HttpMatch, HttpRoutes, HttpRule, PortRoutes, RouteKind, ServiceRoutes, Text,
+    ValueMatch,
 };
 
 use super::Planner;
@@ -15,7 +15,7 @@ use super::build::referrer;
 use super::listeners::PlannedListener;
 
 /// Resources with rules, by the host that they are for.
-type Documents = BTreeMap<Hostname, Vec<ServiceRoutes>>;
+type RoutesByHost = BTreeMap<Hostname, Vec<ServiceRoutes>>;
 
 impl<'a> Planner<'a> {
     /// The hosts of a listener. Those for which another one of the `listeners` on the port is more specific are left out, so that a
@@ -25,25 +25,24 @@ impl<'a> Planner<'a> {
         listener: &PlannedListener<'a>,
         listeners: &[&PlannedListener<'a>],
     ) -> HttpHosts {
-        let mut documents = Documents::new();
+        let mut resources = RoutesByHost::new();
         for Attached { route, hostnames } in &listener.routes {
             let Rules::Http(kind, rules) = &route.rules else { continue };
-            let document = self.document(route, *kind, rules);
+            let resource = self.permitted_routes(route, *kind, rules);
             for host in
                 hostnames.iter().filter(|host| is_own(listener, listeners, host)).collect::<BTreeSet<_>>()
             {
-                documents.entry(host.clone()).or_default().push(document.clone());
+                resources.entry(host.clone()).or_default().push(resource.clone());
             }
         }
-        let hosts = documents.keys().chain([&listener.hostname]).cloned().collect::<BTreeSet<_>>();
+        let hosts = resources.keys().chain([&listener.hostname]).cloned().collect::<BTreeSet<_>>();
         let port = listener.listener.port;
-        hosts.into_iter().map(|host| (host.clone(), Arc::new(rules_of(&host, &documents, port)))).collect()
+        hosts.into_iter().map(|host| (host.clone(), Arc::new(rules_of(&host, &resources, port)))).collect()
     }
 
     /// The rules without destinations that the route must not use.
-    fn document(&self, route: &Route<'_>, kind: RouteKind, rules: &HttpRoutes) -> ServiceRoutes {
+    fn permitted_routes(&self, route: &Route<'_>, kind: RouteKind, rules: &HttpRoutes) -> ServiceRoutes {
         let mut rules = rules.clone();
-        let (resource, key) = &route.key;
         let from = referrer(route);
         for rule in &mut rules.rules {
             if let Action::Forward(forward) = &mut rule.action {
@@ -56,14 +55,7 @@ impl<'a> Planner<'a> {
                 only_grpc(rule);
             }
         }
-        ServiceRoutes {
-            name: format!("{} {key}", resource.kind).into(),
-            routes: Arc::new(rules),
-            clients: Clients::All,
-            ports: None,
-            replaces_others: false,
-            kind,
-        }
+        ServiceRoutes::new(kind, &route.key.1, Arc::new(rules))
     }
 }
 
@@ -85,12 +77,12 @@ fn only_grpc(rule: &mut HttpRule) {
 }
 
 /// The HTTP routes for `host`: first those of resources that name it, then those with wildcards, the longest first.
-fn rules_of(host: &Hostname, documents: &Documents, port: NonZeroU16) -> PortRoutes {
+fn rules_of(host: &Hostname, resources: &RoutesByHost, port: NonZeroU16) -> PortRoutes {
     let mut rules = Vec::new();
-    for documents in host.covering().filter_map(|host| documents.get(&host)) {
+    for resources in host.covering().filter_map(|host| resources.get(&host)) {
         for kind in [RouteKind::Grpc, RouteKind::Http] {
             let of_kind: Vec<_> =
-                documents.iter().filter(|document| document.kind == kind).cloned().collect();
+                resources.iter().filter(|resource| resource.kind == kind).cloned().collect();
             rules.extend(PortRoutes::merge(&of_kind, port).0);
         }
     }

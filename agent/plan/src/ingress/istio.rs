@@ -1,7 +1,7 @@
 //! Istio Gateways: what their Envoys accept.
 //!
-//! In Istio, a Gateway selects pods that a user has installed. Here, the agent runs the Envoys for each selector, in the namespace of
-//! Isthmus.
+//! In Istio, a Gateway selects pods that a user has installed. Here, the agent runs the Envoys for each selector, in the system
+//! namespace.
 //!
 //! Reading order: [`servers`] → `bindings` (VirtualServices at a Gateway) → `hosts` → `streams`; `certificates`.
 
@@ -20,8 +20,6 @@ use agent_policy::{Decrypted, Hostname, Ingress, TcpPort, TlsHost};
 use federation_model::Namespace;
 
 pub use self::certificates::references;
-
-pub(crate) use self::bindings::allows;
 
 use self::bindings::Binding;
 use self::certificates::Certificates;

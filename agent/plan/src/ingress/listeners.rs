@@ -49,7 +49,7 @@ pub(super) struct PlannedListener<'a> {
 }
 
 impl Protocol {
-    fn of(listener: &Listener) -> Option<Self> {
+    fn parse(listener: &Listener) -> Option<Self> {
         let mode = listener.tls.as_ref().map(|tls| tls.mode).unwrap_or_default();
         match listener.protocol.as_str() {
             "HTTP" => Some(Self::Http),
@@ -121,7 +121,7 @@ impl<'a> Planner<'a> {
         owner: Owner<'a>,
         listener: &'a Listener,
     ) -> PlannedListener<'a> {
-        let protocol = Protocol::of(listener);
+        let protocol = Protocol::parse(listener);
         let mut accepted = match protocol {
             None => Err(Cause::new(
                 "UnsupportedProtocol",

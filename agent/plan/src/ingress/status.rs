@@ -77,7 +77,7 @@ pub(super) fn of_class(class: &GatewayClass) -> PlannedStatus {
         Ok(())
     };
     let status = json!({
-        "conditions": [Condition::of("Accepted", &accepted).render(class.state.generation)],
+        "conditions": [Condition::new("Accepted", &accepted).render(class.state.generation)],
         "supportedFeatures": FEATURES.iter().map(|name| json!({ "name": name })).collect::<Vec<_>>(),
     });
     PlannedStatus::new(&class.state, status)
@@ -107,8 +107,8 @@ pub(super) fn of_gateway(
             Ok(())
         };
         let conditions = [
-            Condition::of("Accepted", &accepted),
-            Condition::of("Programmed", &accepted.clone().and_then(|()| is_programmed.clone())),
+            Condition::new("Accepted", &accepted),
+            Condition::new("Programmed", &accepted.clone().and_then(|()| is_programmed.clone())),
         ];
         let listeners = own.iter().map(|listener| of_listener(listener, &is_programmed, generation));
         let status = json!({
@@ -125,7 +125,7 @@ pub(super) fn of_gateway(
         _ => is_programmed.clone(),
     };
     let mut conditions =
-        vec![accepted, Condition::of("Programmed", &programmed), Condition::of("ResolvedRefs", refs)];
+        vec![accepted, Condition::new("Programmed", &programmed), Condition::new("ResolvedRefs", refs)];
     conditions.extend(unverified_clients(gateway));
     let own = listeners.iter().filter(|listener| listener.owner == ("Gateway", key));
     let status = json!({
@@ -145,7 +145,7 @@ pub(super) fn of_policy(
     gateways: &BTreeMap<ObjectKey, PlannedGateway>,
 ) -> PlannedStatus {
     let conditions =
-        [Condition::of("Accepted", &result.accepted), Condition::of("ResolvedRefs", &result.refs)];
+        [Condition::new("Accepted", &result.accepted), Condition::new("ResolvedRefs", &result.refs)];
     let uses = |gateway: &PlannedGateway| !gateway.services.is_disjoint(&result.services);
     let entry = |key: &ObjectKey| {
         let ancestor = json!({
@@ -197,19 +197,19 @@ fn unverified_clients(gateway: &Gateway) -> Option<Condition> {
 }
 
 fn accept(gateway: &Gateway, listeners: &[PlannedListener<'_>]) -> Condition {
-    let refused = |reason, message: &str| Condition::of("Accepted", &Err(Cause::new(reason, message)));
+    let rejected = |reason, message: &str| Condition::new("Accepted", &Err(Cause::new(reason, message)));
     let spec = &gateway.spec;
     if spec.infrastructure.parameters_ref.is_some() {
-        return refused("InvalidParameters", "infrastructure.parametersRef is not supported");
+        return rejected("InvalidParameters", "infrastructure.parametersRef is not supported");
     }
     if spec.addresses.iter().any(|address| address.kind != "IPAddress" || address.value.is_some()) {
-        return refused(
+        return rejected(
             "UnsupportedAddress",
             "only an IPAddress without a value is supported; set the address in its Service",
         );
     }
     let mut invalid = listeners.iter().filter(|listener| listener.accepted.is_err()).peekable();
-    let accepted = Condition::of("Accepted", &Ok(()));
+    let accepted = Condition::new("Accepted", &Ok(()));
     let Some(first) = invalid.peek() else { return accepted };
     let message = format!("listener {} is not valid", first.listener.name);
     let is_true = invalid.count() < listeners.len();
@@ -226,12 +226,12 @@ fn of_listener(listener: &PlannedListener<'_>, is_programmed: &Result<(), Cause>
         Err(Cause { reason, message }) if listener.has_conflict => {
             Condition { kind: "Conflicted", is_true: true, reason, message: message.clone() }
         }
-        _ => Condition::of("Conflicted", &Err(Cause::new("NoConflicts", ""))),
+        _ => Condition::new("Conflicted", &Err(Cause::new("NoConflicts", ""))),
     };
     let conditions = [
-        Condition::of("Accepted", &listener.accepted),
-        Condition::of("Programmed", &programmed),
-        Condition::of("ResolvedRefs", &listener.refs),
+        Condition::new("Accepted", &listener.accepted),
+        Condition::new("Programmed", &programmed),
+        Condition::new("ResolvedRefs", &listener.refs),
         conflicted,
     ];
     let kinds =

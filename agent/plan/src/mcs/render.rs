@@ -15,7 +15,7 @@ use serde_json::{Map, Value, json};
 use super::action::{Action, Object, Owner};
 use super::crd;
 use super::names::CONTENT_HASH;
-use super::observed::{McsVersion, ObservedObjects};
+use super::observed::{McsVersion, ObjectName, ObservedObjects};
 
 pub use derived::derived_hash;
 pub use import::import_hash;
@@ -67,15 +67,18 @@ fn mcs_version(version: McsVersion) -> String {
     format!("{}/{}", crd::MCS_GROUP, version.as_str())
 }
 
-/// `controller` is false, because a ServiceImport does not control the objects that it owns (KEP-1645).
-fn owner_references(version: McsVersion, owner: &Owner) -> Value {
-    json!([{
+/// The metadata of an object that a ServiceImport owns. `controller` is false, because a ServiceImport does not control it (KEP-1645).
+fn owned_metadata(version: McsVersion, name: &ObjectName, owner: &Owner) -> Map<String, Value> {
+    let owners = json!([{
         "apiVersion": mcs_version(version),
         "kind": "ServiceImport",
         "name": owner.name,
         "uid": owner.uid,
         "controller": false,
-    }])
+    }]);
+    let mut metadata = name_metadata(&name.name, Some(name.namespace.as_str()));
+    metadata.insert("ownerReferences".to_owned(), owners);
+    metadata
 }
 
 /// Inserts `value` into `object`, if there is one.

@@ -1,5 +1,5 @@
 //! Exports whose endpoints all have a sidecar. Clients of other clusters then connect to the sidecars end to end, so that these
-//! see who calls.
+//! see the identity of the client.
 //!
 //! The east-west gateways of such a service terminate mTLS before, and forward it afterwards. Clients accept both identities, and
 //! learn that before the gateways change. So no connection fails while sidecars are rolled out.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use agent_objects::{LocalObjects, ObjectKey, Table, VirtualService};
 use agent_policy::{
     Clients, DestinationRule, Domain, ExternalHost, Hostname, RootNamespaces, RouteKind, ServiceEntry,
-    ServiceRef, ServiceRoutes, Sidecars,
+    ServiceRef, ServiceRoutes, Sidecars, matches_labels,
 };
 use federation_model::ServiceId;
 
@@ -17,9 +17,9 @@ pub(super) type Entries<'a> = BTreeMap<ServiceId, Vec<(&'a ObjectKey, &'a Hostna
 
 pub(super) fn entries(objects: &LocalObjects) -> Entries<'_> {
     let mut entries = Entries::new();
-    let mut documents: Vec<_> = objects.service_entries.iter().collect();
-    documents.sort_by_key(|(key, entry)| (&entry.created, *key));
-    for (key, entry) in documents {
+    let mut resources: Vec<_> = objects.service_entries.iter().collect();
+    resources.sort_by_key(|(key, entry)| (&entry.created, *key));
+    for (key, entry) in resources {
         for host in &entry.hosts {
             if let Some(id) = host.id() {
                 entries.entry(id).or_default().push((key, host, entry));
@@ -39,15 +39,14 @@ pub(super) fn hosts(
     let routes = routes(&objects.virtual_services, &entries);
     let host = |id: &ServiceId, (key, host, entry): &(&ObjectKey, &Hostname, &Arc<ServiceEntry>)| {
         let selects = |labels: &BTreeMap<String, String>| {
-            !entry.selector.is_empty()
-                && entry.selector.iter().all(|(name, value)| labels.get(name) == Some(value))
+            !entry.selector.is_empty() && matches_labels(&entry.selector, labels)
         };
         let workloads = objects.workload_entries.iter();
         let workloads = workloads
             .filter(|(other, workload)| other.namespace == key.namespace && selects(&workload.labels));
-        let scoped = |(document, routes): &(&ObjectKey, ServiceRoutes)| {
-            let is_for_all = document.namespace == key.namespace || root.contains(&document.namespace);
-            let own = || Clients::In(document.namespace.parse().into_iter().collect());
+        let scoped = |(resource, routes): &(&ObjectKey, ServiceRoutes)| {
+            let is_for_all = resource.namespace == key.namespace || root.contains(&resource.namespace);
+            let own = || Clients::In(resource.namespace.parse().into_iter().collect());
             let clients = if is_for_all { routes.clients.clone() } else { own() };
             ServiceRoutes { clients, ..routes.clone() }
         };
@@ -80,16 +79,13 @@ fn routes<'a>(
         if parents.peek().is_none() {
             continue;
         }
-        let of_document = ServiceRoutes {
-            name: format!("{} {key}", RouteKind::VirtualService.as_str()).into(),
-            routes: Arc::new(with_delegates(key, service, all).into_owned()),
+        let rules = Arc::new(with_delegates(key, service, all).into_owned());
+        let of_resource = ServiceRoutes {
             clients: service.routes.clients.clone(),
-            ports: None,
-            replaces_others: false,
-            kind: RouteKind::VirtualService,
+            ..ServiceRoutes::new(RouteKind::VirtualService, key, rules)
         };
         for parent in parents {
-            routes.entry(parent.id.clone()).or_default().push((key, of_document.clone()));
+            routes.entry(parent.id.clone()).or_default().push((key, of_resource.clone()));
         }
     }
     routes
@@ -118,9 +114,9 @@ pub(super) fn can_be_external(service: &ServiceRef) -> bool {
 /// What sidecars may connect to.
 pub(super) fn sidecars(objects: &LocalObjects, root: &RootNamespaces) -> Sidecars {
     let mut sidecars = Sidecars { root: root.clone(), ..Sidecars::default() };
-    let mut documents: Vec<_> = objects.sidecars.iter().collect();
-    documents.sort_by_key(|(key, sidecar)| (&sidecar.created, *key));
-    for (key, sidecar) in documents {
+    let mut resources: Vec<_> = objects.sidecars.iter().collect();
+    resources.sort_by_key(|(key, sidecar)| (&sidecar.created, *key));
+    for (key, sidecar) in resources {
         if let Ok(namespace) = key.namespace.parse() {
             sidecars.by_namespace.entry(namespace).or_default().push(sidecar.as_ref().clone());
         }

@@ -10,12 +10,12 @@ use std::sync::Arc;
 
 use agent_objects::LocalObjects;
 use agent_policy::{
-    Attribute, AuthorizationPolicy, AuthorizationRule, ByNamespace, Condition, PolicyAction, PolicyTarget,
-    RootNamespaces, SecurityPolicies, Selection, selects_gateways,
+    Attribute, AuthorizationPolicy, AuthorizationRule, Condition, PolicyAction, SecurityPolicies, Selection,
+    matches_labels, selects_gateways,
 };
+use federation_model::ServicePort;
 use federation_model::client_rules::{ClientCondition, ClientRule, ClientRules};
 use federation_model::export::Protocol;
-use federation_model::{ServiceId, ServicePort};
 
 use super::shared_policies::selector;
 use crate::local::{LocalExport, LocalView};
@@ -31,8 +31,8 @@ pub fn add_gateway_access(view: &mut LocalView, objects: &LocalObjects, policies
         let is_deciding =
             !own.gateways_forward || own.export.ports.iter().any(|port| port.protocol == Protocol::Udp);
         let selector = selector(objects, id);
-        let [local, shared] =
-            [&policies.rules, &policies.shared].map(|rules| candidates(rules, &policies.root, id, selector));
+        let [local, shared] = [&policies.rules, &policies.shared]
+            .map(|rules| candidates(policies.in_scope(rules, &id.namespace), selector));
         if local.is_empty() && shared.is_empty() {
             continue;
         }
@@ -72,18 +72,14 @@ struct Candidate<'a> {
 
 /// The policies that can apply to pods with these labels, and possibly more.
 fn candidates<'a>(
-    policies: &'a ByNamespace<AuthorizationPolicy>,
-    root: &'a RootNamespaces,
-    id: &'a ServiceId,
+    policies: impl Iterator<Item = (&'a str, &'a str, &'a AuthorizationPolicy)>,
     known: &BTreeMap<String, String>,
 ) -> Vec<Candidate<'a>> {
-    let of = |namespace| policies.get(namespace).into_iter().flatten().map(move |named| (namespace, named));
-    let all = root.with(&id.namespace).flat_map(of);
-    let candidates = all.filter_map(|(namespace, (name, policy))| {
+    let candidates = policies.filter_map(|(namespace, name, policy)| {
         let Selection::Pods(selector) = &policy.selection else { return None };
         let contradicts = |(key, value): (&String, &String)| known.get(key).is_some_and(|own| own != value);
         let is_relevant = policy.can_deny();
-        let is_certain = policy.selection.includes(PolicyTarget::Pod(Some(known))) == Some(true);
+        let is_certain = matches_labels(selector, known);
         // A policy for an ingress gateway in a root namespace would otherwise close the exports of all namespaces.
         let is_for_ingress = !is_certain && selects_gateways(selector);
         (is_relevant && !is_for_ingress && !selector.iter().any(contradicts)).then(|| Candidate {

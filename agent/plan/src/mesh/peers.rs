@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use agent_objects::{ObjectKey, PeerAuthentication, PeerMode, Table};
-use agent_policy::RootNamespaces;
+use agent_policy::{RootNamespaces, matches_labels};
 use federation_model::sidecars::{MeshPeer, PortSet};
 use federation_model::{Namespace, SpiffeId, TrustDomain};
 
@@ -92,8 +92,7 @@ impl<'a> PeerPolicies<'a> {
     /// The policy that selects the pod.
     fn workload(&self, pod: &MeshPod) -> Option<&'a PeerAuthentication> {
         let selects = |policy: &PeerAuthentication| {
-            !policy.selector.is_empty()
-                && policy.selector.iter().all(|(key, value)| pod.labels.get(key) == Some(value))
+            !policy.selector.is_empty() && matches_labels(&policy.selector, &pod.labels)
         };
         self.find(&pod.namespace, selects)
     }

@@ -1,16 +1,17 @@
 //! Validation errors in routing resources that only other objects or other rules show. The resources apply nevertheless.
 //!
-//! Reading order: [`inventory`] → [`document`] (VirtualServices, HTTPRoutes and GRPCRoutes) → [`hidden_rules`] →
+//! Reading order: [`inventory`] → [`route_resource`] (VirtualServices, HTTPRoutes and GRPCRoutes) → [`parents`] → [`hidden_rules`] →
 //! [`destination_rule`] → [`external_hosts`] → [`gateways`]; [`access`].
 
 mod access;
 mod destination_rule;
-mod document;
 mod external_hosts;
 mod gateways;
 mod hidden_rules;
 mod inventory;
+mod parents;
 mod root_namespace;
+mod route_resource;
 #[cfg(test)]
 mod tests;
 
@@ -28,8 +29,6 @@ use federation_model::ServiceId;
 pub use inventory::Inventory;
 
 pub(super) use self::hidden_rules::{includes_path, includes_text};
-
-use self::document::{ROUTE, VIRTUAL_SERVICE};
 use super::external;
 use super::routing::{applied_destination_rules, domains, routing_resources};
 use crate::ingress::istio::servers;
@@ -69,23 +68,23 @@ impl RouteChecks {
 
     /// The findings; `None` if nothing changed that they depend on.
     pub fn update(&mut self, objects: &LocalObjects, inventory: Inventory) -> Option<Vec<RouteFinding>> {
-        let mut documents = LocalObjects {
+        let mut resources = LocalObjects {
             istio_gateways: objects.istio_gateways.clone(),
             authorization_policies: objects.authorization_policies.clone(),
             request_authentications: objects.request_authentications.clone(),
             peer_authentications: objects.peer_authentications.clone(),
             ..routing_resources(objects)
         };
-        if !documents.authorization_policies.is_empty() {
-            documents.services = objects.services.clone();
+        if !resources.authorization_policies.is_empty() {
+            resources.services = objects.services.clone();
         }
         // Other controllers support more. The status of a route has the validation errors for the agent's own Gateways.
-        documents.http_routes.retain(|_, route| !route.routes.parents.is_empty());
-        documents.grpc_routes.retain(|_, route| !route.routes.parents.is_empty());
-        if self.inventory == inventory && self.objects == documents {
+        resources.http_routes.retain(|_, route| !route.routes.parents.is_empty());
+        resources.grpc_routes.retain(|_, route| !route.routes.parents.is_empty());
+        if self.inventory == inventory && self.objects == resources {
             return None;
         }
-        (self.objects, self.inventory) = (documents, inventory);
+        (self.objects, self.inventory) = (resources, inventory);
         Some(check(&self.objects, &self.inventory, &self.root))
     }
 }
@@ -101,34 +100,27 @@ pub fn check(objects: &LocalObjects, inventory: &Inventory, root: &RootNamespace
     }));
     let mut findings = Vec::new();
     let mut check = |kind, key: &ObjectKey, check: &dyn Fn(&mut Checker<'_>)| {
-        let mut checker = Checker { kind, key, inventory, rules: &rules, findings: Vec::new() };
+        let mut checker =
+            Checker { kind, key, objects, root, inventory, rules: &rules, findings: Vec::new() };
         check(&mut checker);
         findings.append(&mut checker.findings);
     };
     for (key, service) in &objects.virtual_services {
-        let field = |rule: usize| service.positions.get(rule).copied().unwrap_or(rule);
         check(&VirtualService::RESOURCE, key, &|checker| {
-            checker.document(&VIRTUAL_SERVICE, &service.routes, field, false);
-            checker.delegations(service, &objects.virtual_services);
-            checker.for_gateways(service, objects);
+            checker.virtual_service(service, false);
+            checker.for_gateways(service);
         });
     }
     for (key, route) in &objects.http_routes {
-        check(&HttpRoute::RESOURCE, key, &|checker| {
-            checker.document(&ROUTE, &route.routes, |rule| rule, false)
-        });
+        check(&HttpRoute::RESOURCE, key, &|checker| checker.route(&route.routes));
     }
     for (key, route) in &objects.grpc_routes {
-        check(&GrpcRoute::RESOURCE, key, &|checker| {
-            checker.document(&ROUTE, &route.routes, |rule| rule, false)
-        });
+        check(&GrpcRoute::RESOURCE, key, &|checker| checker.route(&route.routes));
     }
     for (key, rule) in &objects.destination_rules {
         check(&DestinationRule::RESOURCE, key, &|checker| match entries.get(&rule.service.id) {
-            Some(entries) if external::can_be_external(&rule.service) => {
-                checker.external_rule(rule, &objects.destination_rules, entries, root);
-            }
-            _ => checker.destination_rule(rule, root),
+            Some(entries) if external::can_be_external(&rule.service) => checker.external_rule(rule, entries),
+            _ => checker.destination_rule(rule),
         });
     }
     for (key, entry) in &objects.service_entries {
@@ -137,7 +129,7 @@ pub fn check(objects: &LocalObjects, inventory: &Inventory, root: &RootNamespace
     for server in servers::by_selector(&objects.istio_gateways).values().flatten() {
         check(&IstioGateway::RESOURCE, server.gateway, &|checker| checker.server(server));
     }
-    access::check(&access::AccessDocuments { objects, root }, check);
+    access::check(objects, check);
     findings.extend(root_namespace::check(objects, root));
     findings
 }
@@ -154,6 +146,8 @@ type AppliedRules<'a> = BTreeMap<(Domain, &'a ServiceId), (&'a ObjectKey, &'a Ar
 struct Checker<'a> {
     kind: &'static Resource,
     key: &'a ObjectKey,
+    objects: &'a LocalObjects,
+    root: &'a RootNamespaces,
     inventory: &'a Inventory,
     rules: &'a AppliedRules<'a>,
     findings: Vec<RouteFinding>,
@@ -169,6 +163,10 @@ impl<'a> Checker<'a> {
         }
     }
 
+    fn warn(&mut self, reason: Reason, field: FieldPath, message: impl Into<String>) {
+        self.add(Severity::Warning, reason, field, message.into());
+    }
+
     /// The services that the resource can mean: one in each domain. `None` if those of the domain are unknown.
     fn find(&self, service: &ServiceRef) -> Option<Vec<&'a CatalogEntry>> {
         let is_known = self.inventory.is_complete() || service.domain != Some(Domain::Clusterset);
@@ -176,9 +174,7 @@ impl<'a> Checker<'a> {
     }
 
     fn entries(&self, service: &ServiceRef) -> impl Iterator<Item = (Domain, &'a CatalogEntry)> {
-        let external = external::can_be_external(service).then_some(Domain::External);
-        domains(service)
-            .chain(external)
+        all_domains(service)
             .filter_map(|domain| Some((domain, self.inventory.catalog.get(domain, &service.id)?)))
     }
 
@@ -206,12 +202,13 @@ impl<'a> Checker<'a> {
 
     /// The DestinationRules that apply to the service: at most one in each domain.
     fn rules_of(&self, service: &ServiceRef) -> Vec<(&'a ObjectKey, &'a Arc<DestinationRule>)> {
-        let external = external::can_be_external(service).then_some(Domain::External);
-        domains(service)
-            .chain(external)
-            .filter_map(|domain| self.rules.get(&(domain, &service.id)).copied())
-            .collect()
+        all_domains(service).filter_map(|domain| self.rules.get(&(domain, &service.id)).copied()).collect()
     }
+}
+
+/// The domains in which a resource can mean the service, including that of external services.
+fn all_domains(service: &ServiceRef) -> impl Iterator<Item = Domain> {
+    domains(service).chain(external::can_be_external(service).then_some(Domain::External))
 }
 
 /// For messages: `Service shop/web`, or `host api.example.com`.

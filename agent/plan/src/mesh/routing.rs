@@ -32,11 +32,8 @@ pub(crate) fn routing_resources(objects: &LocalObjects) -> LocalObjects {
 pub(crate) fn routing(objects: &LocalObjects, root: &RootNamespaces) -> Routing {
     let mut routing = Routing::default();
     for (key, service) in &objects.virtual_services {
-        let routes = &with_delegates(key, service, &objects.virtual_services);
-        let clients = &service.routes.clients;
-        let document =
-            Document { kind: RouteKind::VirtualService, key, routes, clients, replaces_others: false };
-        document.add_to(&mut routing, root);
+        let routes = with_delegates(key, service, &objects.virtual_services).into_owned();
+        attach(&mut routing, RouteKind::VirtualService, key, routes, &service.routes.clients, root);
     }
     let mut services: Vec<_> = objects.virtual_services.iter().collect();
     services.sort_by_key(|(key, service)| (&service.routes.created, *key));
@@ -53,8 +50,7 @@ pub(crate) fn routing(objects: &LocalObjects, root: &RootNamespaces) -> Routing 
     let http = objects.http_routes.iter().map(|(key, route)| (RouteKind::Http, key, &route.routes));
     let grpc = objects.grpc_routes.iter().map(|(key, route)| (RouteKind::Grpc, key, &route.routes));
     for (kind, key, routes) in http.chain(grpc) {
-        Document { kind, key, routes, clients: &Clients::All, replaces_others: true }
-            .add_to(&mut routing, root);
+        attach(&mut routing, kind, key, routes.clone(), &Clients::All, root);
     }
     routing.destination_rules = destination_rules(&objects.destination_rules, root);
     routing.external = external::hosts(objects, root);
@@ -88,51 +84,42 @@ pub(super) fn applied_destination_rules<'a>(
     applied
 }
 
-/// A resource with HTTP routes.
-struct Document<'a> {
+/// Adds a resource to each service that it has HTTP routes for. `clients` are those to which it wants to apply.
+fn attach(
+    routing: &mut Routing,
     kind: RouteKind,
-    key: &'a ObjectKey,
-    routes: &'a HttpRoutes,
-    /// The clients to which the resource wants to apply.
-    clients: &'a Clients,
-    /// Whether the clients of a namespace follow its own rules for a service of another one instead of those of the service.
-    replaces_others: bool,
-}
-
-impl Document<'_> {
-    /// Adds the resource to each service that it has rules for.
-    fn add_to(&self, routing: &mut Routing, root: &RootNamespaces) {
-        let name: Arc<str> =
-            format!("{} {}/{}", self.kind.as_str(), self.key.namespace, self.key.name).into();
-        let routes = Arc::new(self.routes.clone());
-        for parent in &routes.parents {
-            let is_for_all = is_for_all(self.key, &parent.service, root);
-            let own = || self.key.namespace.parse().into_iter().collect();
-            let clients = if is_for_all { self.clients.clone() } else { Clients::In(own()) };
-            for domain in domains(&parent.service) {
-                let of_service = routing.http.entry((domain, parent.service.id.clone())).or_default();
-                let port = parent.port.map(|port| BTreeSet::from([port]));
-                match of_service.last_mut().filter(|last| Arc::ptr_eq(&last.routes, &routes)) {
-                    // The resource names several ports of the service.
-                    Some(ServiceRoutes { ports, .. }) => {
-                        *ports = ports.take().zip(port).map(|(ports, port)| &ports | &port);
-                    }
-                    None => of_service.push(ServiceRoutes {
-                        name: Arc::clone(&name),
-                        routes: Arc::clone(&routes),
-                        clients: clients.clone(),
-                        ports: port,
-                        replaces_others: self.replaces_others && !is_for_all,
-                        kind: self.kind,
-                    }),
+    key: &ObjectKey,
+    routes: HttpRoutes,
+    clients: &Clients,
+    root: &RootNamespaces,
+) {
+    let routes = Arc::new(routes);
+    for parent in &routes.parents {
+        let is_for_all = is_for_all(key, &parent.service, root);
+        let own = || key.namespace.parse().into_iter().collect();
+        let clients = if is_for_all { clients.clone() } else { Clients::In(own()) };
+        for domain in domains(&parent.service) {
+            let of_service = routing.http.entry((domain, parent.service.id.clone())).or_default();
+            let port = parent.port.map(|port| BTreeSet::from([port]));
+            match of_service.last_mut().filter(|last| Arc::ptr_eq(&last.routes, &routes)) {
+                // The resource names several ports of the service.
+                Some(ServiceRoutes { ports, .. }) => {
+                    *ports = ports.take().zip(port).map(|(ports, port)| &ports | &port);
                 }
+                None => of_service.push(ServiceRoutes {
+                    clients: clients.clone(),
+                    ports: port,
+                    // In the Gateway API, the routes in the namespace of a client replace those of the service.
+                    replaces_others: kind != RouteKind::VirtualService && !is_for_all,
+                    ..ServiceRoutes::new(kind, key, Arc::clone(&routes))
+                }),
             }
         }
     }
 }
 
-pub(super) fn is_for_all(document: &ObjectKey, service: &ServiceRef, root: &RootNamespaces) -> bool {
-    *document.namespace == *service.id.namespace.as_str() || root.contains(&document.namespace)
+pub(super) fn is_for_all(resource: &ObjectKey, service: &ServiceRef, root: &RootNamespaces) -> bool {
+    *resource.namespace == *service.id.namespace.as_str() || root.contains(&resource.namespace)
 }
 
 /// The domains of the clusterset in which a resource means the service.

@@ -67,7 +67,7 @@ pub fn shared_policies(
         for SharedPolicy { name, spec } in &export.policies {
             let (policy, selector) = match decode(id, name, spec, trust_domain) {
                 Some(policy) => (policy.clone(), policy.selection.labels().cloned().unwrap_or_default()),
-                None => (refuse_all(), BTreeMap::new()),
+                None => (deny_all(), BTreeMap::new()),
             };
             if let Some(selector) = merge(&selector, labels) {
                 let policy = AuthorizationPolicy { selection: Selection::Pods(selector), ..policy };
@@ -113,7 +113,7 @@ fn decode(id: &ServiceId, name: &str, spec: &str, origin: &TrustDomain) -> Optio
     Some(policy)
 }
 
-fn refuse_all() -> AuthorizationPolicy {
+fn deny_all() -> AuthorizationPolicy {
     AuthorizationPolicy {
         selection: Selection::Pods(BTreeMap::new()),
         action: PolicyAction::Deny,

@@ -23,7 +23,7 @@ pub(super) fn records(service: &VisibleService<'_>, context: &PlanContext) -> Op
     Some(DnsService { kind, ports: ports.collect() })
 }
 
-/// Ready endpoints of the exporters that this cluster may call, in IP families that it uses. Exporters whose service
+/// Ready endpoints of the exporters that this cluster may connect to, in IP families that it uses. Exporters whose service
 /// type lost the conflict are left out.
 fn endpoints(service: &VisibleService<'_>, context: &PlanContext) -> Option<BTreeSet<DnsEndpoint>> {
     // `may_call` does not depend on the time.

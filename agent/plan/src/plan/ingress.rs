@@ -1,4 +1,4 @@
-//! Routes for other clusters that call services here through this cluster's gateways.
+//! Routes for other clusters that connect to services here through this cluster's gateways.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use super::context::PlanContext;
 use super::service::VisibleService;
 use super::targets;
 
-/// The ports of this cluster's own export with `protocol`, if other clusters may call it. Ports that lose a conflict in this
+/// The ports of this cluster's own export with `protocol`, if other clusters may connect to it. Ports that lose a conflict in this
 /// cluster's merge are included: an importer that sees fewer exporters may merge differently.
 pub(super) fn routes(
     service: &VisibleService<'_>,

@@ -21,7 +21,7 @@ pub(super) fn ready_addresses(own: &LocalExport, port: &ServicePort) -> impl Ite
 }
 
 /// Ready endpoints of this cluster, with equal weights. In `EndToEnd` mode the pods' own proxies terminate mTLS, also
-/// for local clients, and refuse plain connections.
+/// for local clients, and reject plaintext connections.
 pub(super) fn local(own: &LocalExport, port: &ServicePort, context: &PlanContext) -> Vec<Target> {
     let ready: BTreeSet<SocketAddr> = ready_addresses(own, port).collect();
     let via = match &own.export.mtls {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_ir::{Backend, BackendId, Discovery, ExternalPort, Routes};
-use agent_policy::{Domain, EntryPort, ExternalHost, Resolution, TlsMode, WorkloadEntry};
+use agent_policy::{Domain, EntryPort, ExternalHost, Resolution, TlsMode, WorkloadEntry, matches_labels};
 use federation_model::data_plane::{AppProtocol, EgressListener, ServicePortId, Target, Via};
 use federation_model::{ServiceId, SpiffeId};
 
@@ -68,8 +68,7 @@ impl Context<'_> {
         let mut endpoints: Vec<_> = entry.endpoints.iter().chain(workloads).cloned().collect();
         if !entry.selector.is_empty() {
             let pods = self.workloads.pods.iter().filter(|(_, pod)| {
-                pod.id.namespace() == Some(namespace.as_str())
-                    && entry.selector.iter().all(|(name, value)| pod.labels.get(name) == Some(value))
+                pod.id.namespace() == Some(namespace.as_str()) && matches_labels(&entry.selector, &pod.labels)
             });
             endpoints.extend(
                 pods.map(|(address, pod)| endpoint(address.to_string(), pod.labels.as_ref().clone())),

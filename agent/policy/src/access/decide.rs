@@ -1,4 +1,4 @@
-//! What policies decide about a call, without an Envoy.
+//! What policies decide about a request or connection, without an Envoy.
 
 use std::net::IpAddr;
 use std::num::NonZeroU16;
@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{Pattern, Request, Text};
 
-/// A call, as far as policies look at it.
+/// A request or connection, as far as policies look at it.
 #[derive(Debug, Clone, Copy)]
 pub struct Call<'a> {
     /// The SPIFFE id of the client. `None`: it does not use mTLS.
@@ -68,7 +68,7 @@ pub enum Verdict {
 /// What policies decide.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Decision {
-    /// Whether the call is allowed.
+    /// Whether the request or connection is allowed.
     pub verdict: Verdict,
     /// The reason, with the rule if there is one.
     pub reason: String,

@@ -1,4 +1,4 @@
-//! Whether a rule matches a call.
+//! Whether a rule matches a request or connection.
 
 use std::net::IpAddr;
 

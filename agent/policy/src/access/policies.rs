@@ -7,7 +7,7 @@ use federation_model::Namespace;
 use serde::{Deserialize, Serialize};
 
 use super::{AuthorizationPolicy, Authorizer, RateLimitPolicy, RequestAuthentication};
-use crate::RootNamespaces;
+use crate::{RootNamespaces, matches_labels};
 
 /// Policies by their namespace and name.
 pub type ByNamespace<T> = BTreeMap<Arc<str>, BTreeMap<Arc<str>, Arc<T>>>;
@@ -118,7 +118,7 @@ impl Selection {
         match (self, workload) {
             (Self::Pods(selector), PolicyTarget::Pod(_)) if selector.is_empty() => Some(true),
             (Self::Pods(selector), PolicyTarget::Pod(labels)) => {
-                labels.map(|labels| selector.iter().all(|(key, value)| labels.get(key) == Some(value)))
+                labels.map(|labels| matches_labels(selector, labels))
             }
             (Self::Pods(_), PolicyTarget::Gateway(gateway)) => {
                 self.includes(PolicyTarget::Pod(Some(&gateway.labels)))
@@ -130,6 +130,18 @@ impl Selection {
 }
 
 impl SecurityPolicies {
+    /// Those of `policies` in the root namespaces and in `namespace`, with their namespaces and names.
+    pub fn in_scope<'a, T>(
+        &'a self,
+        policies: &'a ByNamespace<T>,
+        namespace: &'a Namespace,
+    ) -> impl Iterator<Item = (&'a str, &'a str, &'a T)> {
+        self.root.with(namespace).flat_map(|namespace| {
+            let policies = policies.get(namespace).into_iter().flatten();
+            policies.map(move |(name, policy)| (namespace, name.as_ref(), policy.as_ref()))
+        })
+    }
+
     /// Those of `policies` that apply to a workload, with their namespaces and names. `None`: its labels are not known yet, and they
     /// matter.
     pub fn select<'a, T: Selective>(
@@ -139,12 +151,8 @@ impl SecurityPolicies {
         workload: PolicyTarget<'_>,
     ) -> Option<Vec<(&'a str, &'a str, &'a T)>> {
         let needs_selector = !T::COVERS_GATEWAYS && matches!(workload, PolicyTarget::Gateway(_));
-        let all = self.root.with(namespace).flat_map(|namespace| {
-            let policies = policies.get(namespace).into_iter().flatten();
-            policies.map(move |(name, policy)| (namespace, name.as_ref(), policy.as_ref()))
-        });
         let mut applying = Vec::new();
-        for policy in all {
+        for policy in self.in_scope(policies, namespace) {
             let selection = policy.2.selection();
             if selection.includes(workload)?
                 && !(needs_selector && selection.labels().is_some_and(BTreeMap::is_empty))

@@ -26,11 +26,8 @@ pub(super) fn of_gateway<'a>(
     root: &Namespace,
 ) -> Vec<Binding<'a>> {
     let all = &objects.virtual_services;
-    let is_exported = |clients: &Clients| match clients {
-        Clients::All => true,
-        Clients::In(namespaces) => {
-            namespaces.iter().any(|one| one == root || *one.as_str() == *gateway.namespace)
-        }
+    let is_exported = |clients: &Clients| {
+        clients.includes(Some(root.as_str())) || clients.includes(Some(&gateway.namespace))
     };
     let bind = |(key, service): (&'a ObjectKey, &'a Arc<VirtualService>)| {
         let hosts = service.for_gateways.as_ref()?.hosts.as_slice();
@@ -56,18 +53,10 @@ impl Binding<'_> {
         &'s self,
         server: &'s Server,
     ) -> impl Iterator<Item = (&'s Hostname, &'s Hostname)> {
-        let can_use = |host: &&ServerHost| allows(host, self.key);
+        let can_use = |host: &&ServerHost| host.namespaces.includes(Some(&self.key.namespace));
         let of_server = server.hosts.iter().filter(can_use);
         of_server.flat_map(|of_server| {
             self.hosts.iter().filter_map(|own| Some((own, of_server.name.common(own)?)))
         })
-    }
-}
-
-/// Whether VirtualServices of a namespace can use the host of a server.
-pub(crate) fn allows(host: &ServerHost, service: &ObjectKey) -> bool {
-    match &host.namespaces {
-        Clients::All => true,
-        Clients::In(namespaces) => namespaces.iter().any(|one| *one.as_str() == *service.namespace),
     }
 }

@@ -11,16 +11,16 @@ use agent_policy::{
 };
 
 use super::Bound;
-use super::bindings::Binding;
 
 /// VirtualServices by the host that clients request, then by their own host, which can be wider.
-type Documents<'a> = BTreeMap<&'a Hostname, BTreeMap<&'a Hostname, BTreeMap<&'a ObjectKey, ServiceRoutes>>>;
+type RoutesByHost<'a> =
+    BTreeMap<&'a Hostname, BTreeMap<&'a Hostname, BTreeMap<&'a ObjectKey, ServiceRoutes>>>;
 
 /// The HTTP routes for servers on the same port.
 ///
 /// As in Istio, all VirtualServices with the same host apply together, and those with a wider host do not.
 pub(super) fn of_servers(servers: &[Bound<'_>], port: NonZeroU16) -> HttpHosts {
-    let (mut documents, mut redirected) = (Documents::new(), HttpHosts::new());
+    let (mut resources, mut redirected) = (RoutesByHost::new(), HttpHosts::new());
     for Bound { server, bindings } in servers {
         let is_redirected = server.server.kind == ServerKind::Http { redirect: true };
         if is_redirected {
@@ -33,35 +33,26 @@ pub(super) fn of_servers(servers: &[Bound<'_>], port: NonZeroU16) -> HttpHosts {
         }
         for binding in *bindings {
             for (own, host) in binding.common(server.server) {
-                let of_host = documents.entry(host).or_default().entry(own).or_default();
-                of_host.entry(binding.key).or_insert_with(|| document(binding));
+                let of_host = resources.entry(host).or_default().entry(own).or_default();
+                of_host.entry(binding.key).or_insert_with(|| {
+                    ServiceRoutes::new(RouteKind::VirtualService, binding.key, Arc::clone(&binding.routes))
+                });
             }
         }
     }
     let rules = |(host, by_own): (&Hostname, BTreeMap<_, BTreeMap<_, ServiceRoutes>>)| {
-        let documents = host.covering().find_map(|own| by_own.get(&own));
-        let documents: Vec<_> = documents.into_iter().flat_map(BTreeMap::values).cloned().collect();
-        (host.clone(), Arc::new(merge(&documents, port)))
+        let resources = host.covering().find_map(|own| by_own.get(&own));
+        let resources: Vec<_> = resources.into_iter().flat_map(BTreeMap::values).cloned().collect();
+        (host.clone(), Arc::new(merge(&resources, port)))
     };
-    let mut hosts: HttpHosts = documents.into_iter().map(rules).collect();
+    let mut hosts: HttpHosts = resources.into_iter().map(rules).collect();
     hosts.extend(redirected);
     hosts
 }
 
-fn document(binding: &Binding<'_>) -> ServiceRoutes {
-    ServiceRoutes {
-        name: format!("VirtualService {}", binding.key).into(),
-        routes: Arc::clone(&binding.routes),
-        clients: Clients::All,
-        ports: None,
-        replaces_others: false,
-        kind: RouteKind::VirtualService,
-    }
-}
-
 /// Clients of a gateway have no pod in the mesh, so that conditions on pods exclude them.
-fn merge(documents: &[ServiceRoutes], port: NonZeroU16) -> PortRoutes {
-    let mut rules = PortRoutes::merge(documents, port);
+fn merge(resources: &[ServiceRoutes], port: NonZeroU16) -> PortRoutes {
+    let mut rules = PortRoutes::merge(resources, port);
     let no_labels = BTreeMap::new();
     let applies = rules.applicable(Client { namespace: None, labels: &no_labels });
     rules.0.retain(applies);

@@ -26,7 +26,7 @@ enum Family {
 }
 
 impl Family {
-    fn of(server: &Server) -> Self {
+    fn classify(server: &Server) -> Self {
         match server.kind {
             ServerKind::Http { .. } => Self::Http,
             ServerKind::Https(_) | ServerKind::Tls(_) | ServerKind::Passthrough => Self::Tls,
@@ -47,7 +47,7 @@ pub(crate) fn by_selector(gateways: &Table<IstioGateway>) -> BTreeMap<String, Ve
     for (key, gateway) in sorted {
         let selector = gateway_labels(&gateway.selector);
         for (position, server) in gateway.servers.iter().enumerate() {
-            let family = Family::of(server);
+            let family = Family::classify(server);
             let (first, hosts) =
                 used.entry((selector.clone(), server.port)).or_insert_with(|| (family, BTreeMap::new()));
             let names = server.hosts.iter().map(|host| &host.name);

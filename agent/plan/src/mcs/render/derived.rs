@@ -3,7 +3,7 @@
 use federation_model::export::SessionAffinity;
 use serde_json::{Value, json};
 
-use super::{hash, import, name_metadata, object, owner_references, put};
+use super::{hash, import, name_metadata, object, owned_metadata, put};
 use crate::mcs::action::Owner;
 use crate::mcs::content::DerivedContent;
 use crate::mcs::names::{MANAGED_BY, MANAGED_BY_VALUE, MCS_SERVICE_NAME, VIP_CLASS};
@@ -15,12 +15,7 @@ pub fn derived_hash(content: &DerivedContent) -> String {
 }
 
 pub(super) fn body(version: McsVersion, name: &ObjectName, owner: &Owner, content: &DerivedContent) -> Value {
-    let metadata = name_metadata(&name.name, Some(name.namespace.as_str()));
-    let mut body = object("v1", "Service", spec(content), metadata);
-    if let Some(metadata) = body.get_mut("metadata") {
-        put(metadata, "ownerReferences", Some(owner_references(version, owner)));
-    }
-    body
+    object("v1", "Service", spec(content), owned_metadata(version, name, owner))
 }
 
 /// `ipFamilies` is left to Kubernetes: a single-stack cluster would reject both families. kube-proxy forwards each VIP

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{name_metadata, object, owner_references, put};
+use super::{object, owned_metadata, put};
 use crate::mcs::action::Owner;
 use crate::mcs::content::{SliceContent, SliceEndpoint, SlicePort, SliceRole};
 use crate::mcs::names::{
@@ -12,12 +12,8 @@ use crate::mcs::names::{
 use crate::mcs::observed::{McsVersion, ObjectName};
 
 pub(super) fn body(version: McsVersion, name: &ObjectName, owner: &Owner, content: &SliceContent) -> Value {
-    let metadata = name_metadata(&name.name, Some(name.namespace.as_str()));
-    let mut body = object("discovery.k8s.io/v1", "EndpointSlice", labels_and_endpoints(content), metadata);
-    if let Some(metadata) = body.get_mut("metadata") {
-        put(metadata, "ownerReferences", Some(owner_references(version, owner)));
-    }
-    body
+    let metadata = owned_metadata(version, name, owner);
+    object("discovery.k8s.io/v1", "EndpointSlice", labels_and_endpoints(content), metadata)
 }
 
 fn labels_and_endpoints(content: &SliceContent) -> Value {

@@ -28,7 +28,7 @@ fn answer(status: u16, conditions: &Value) -> Value {
 }
 
 #[test]
-fn request_must_match_both_documents() {
+fn request_must_match_both_resources() {
     let delegate = |conditions: Value| json!({ "match": conditions, "delegate": { "name": "api" } });
     let table = table(&[
         (
@@ -70,7 +70,7 @@ fn request_must_match_both_documents() {
 }
 
 #[test]
-fn delegate_without_settings_has_those_of_the_other_document() {
+fn delegate_without_settings_has_those_of_the_other_resource() {
     let headers = |name: &str| json!({ "request": { "set": { name: "1" } } });
     let to = json!([{ "destination": { "host": "db" } }]);
     let table = table(&[

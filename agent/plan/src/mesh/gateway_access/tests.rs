@@ -1,5 +1,5 @@
 use agent_objects::Document;
-use federation_model::{SpiffeId, TrustDomain, testing};
+use federation_model::{ServiceId, SpiffeId, TrustDomain, testing};
 use serde_json::{Value, json};
 
 use super::*;
@@ -55,7 +55,7 @@ fn access(specs: &[Value], protocol: Protocol) -> ([bool; 3], Option<String>) {
 }
 
 #[test]
-fn gateways_check_identities_and_ports_and_refuse_what_only_sidecars_can_check() {
+fn gateways_check_identities_and_ports_and_deny_what_only_sidecars_can_check() {
     let from = |principal: &str| json!([{ "source": { "principals": [principal] } }]);
     let to = |operation: Value| json!([{ "operation": operation }]);
     let web = from("west.lab/ns/shop/sa/web");

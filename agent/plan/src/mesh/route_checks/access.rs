@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use agent_objects::{FieldPath, Kind, LocalObjects, ObjectKey};
 use agent_policy::{
     Attribute, AuthorizationPolicy, AuthorizationRule, ClientIdentity, Condition, Domain, Glob, PolicyAction,
-    PolicyTarget, RequestAuthentication, RootNamespaces, Selection,
+    RequestAuthentication, Selection, matches_labels,
 };
 use federation_model::data_plane::AppProtocol;
 use k8s_openapi::api::core::v1::Service;
@@ -16,17 +16,11 @@ use super::{Checker, list};
 use crate::mesh::PeerPolicies;
 use crate::source_state::{Reason, Severity};
 
-/// All security policies.
-pub(super) struct AccessDocuments<'a> {
-    pub(super) objects: &'a LocalObjects,
-    pub(super) root: &'a RootNamespaces,
-}
-
 fn conditions(rule: &AuthorizationRule) -> impl Iterator<Item = &Condition> {
     rule.from.iter().chain(&rule.to).flatten().chain(&rule.when)
 }
 
-/// Whether every call that matches `narrow` also matches `wide`.
+/// Whether every request that matches `narrow` also matches `wide`.
 fn covers(wide: &AuthorizationRule, narrow: &AuthorizationRule) -> bool {
     let has_entries = |wide: &[Vec<Condition>], narrow: &[Vec<Condition>]| {
         wide.is_empty() || (!narrow.is_empty() && narrow.iter().all(|entry| wide.contains(entry)))
@@ -36,28 +30,13 @@ fn covers(wide: &AuthorizationRule, narrow: &AuthorizationRule) -> bool {
         && wide.when.iter().all(|condition| narrow.when.contains(condition))
 }
 
-impl AccessDocuments<'_> {
-    /// Whether a policy applies to everything in `namespace` that has `labels`.
-    fn applies(
-        &self,
-        key: &ObjectKey,
-        selection: &Selection,
-        namespace: &str,
-        labels: &BTreeMap<String, String>,
-    ) -> bool {
-        (self.root.contains(&key.namespace) || *key.namespace == *namespace)
-            && selection.includes(PolicyTarget::Pod(Some(labels))) == Some(true)
-    }
-
-    /// Whether pods with these labels accept only mTLS.
-    fn is_strict(&self, namespace: &str, labels: &BTreeMap<String, String>) -> bool {
-        let policies = PeerPolicies::new(&self.objects.peer_authentications, self.root);
-        policies.required_by_labels(namespace, labels).by_default
-    }
-}
-
 impl Checker<'_> {
-    pub(super) fn access_policy(&mut self, policy: &AuthorizationPolicy, documents: &AccessDocuments<'_>) {
+    /// Whether the policy `key` can apply to the workloads of `namespace`.
+    fn reaches(&self, key: &ObjectKey, namespace: &str) -> bool {
+        self.root.contains(&key.namespace) || *key.namespace == *namespace
+    }
+
+    pub(super) fn authorization_policy(&mut self, policy: &AuthorizationPolicy) {
         if let (PolicyAction::Custom(name), Some(known)) = (&policy.action, &self.inventory.providers)
             && !known.contains(name)
             && !policy.is_dry_run
@@ -66,38 +45,32 @@ impl Checker<'_> {
                 "matching requests are denied, because sidecars.authorizers has no provider {name:?}; it has {}",
                 list(known)
             );
-            self.add(
-                Severity::Error,
-                Reason::UnknownProvider,
-                FieldPath::of(&["spec", "provider", "name"]),
-                message,
-            );
+            let field = FieldPath::of(&["spec", "provider", "name"]);
+            self.add(Severity::Error, Reason::UnknownProvider, field, message);
         }
         let Selection::Pods(selector) = &policy.selection else { return };
-        self.selection(selector, documents);
+        self.selection(selector);
         for (index, rule) in policy.rules.iter().enumerate() {
             let field = FieldPath::of(&["spec", "rules"]).index(index);
             self.clients(&field, rule);
-            self.plain_text(&field, rule, policy, selector, documents);
-            self.protocol(&field, rule, policy, selector, documents);
-            self.contradiction(&field, rule, policy, selector, documents);
+            self.plaintext(&field, rule, policy, selector);
+            self.protocol(&field, rule, policy, selector);
+            self.contradiction(&field, rule, policy, selector);
         }
     }
 
     /// Labels that no pod has.
-    fn selection(&mut self, selector: &BTreeMap<String, String>, documents: &AccessDocuments<'_>) {
+    fn selection(&mut self, selector: &BTreeMap<String, String>) {
         let Some(pods) = self.inventory.pods.as_ref() else { return };
-        let is_root = documents.root.contains(&self.key.namespace);
         let selects = |pod: &KnownPod| {
-            (is_root || *self.key.namespace == *pod.namespace.as_str())
-                && selector.iter().all(|(key, value)| pod.labels.get(key) == Some(value))
+            self.reaches(self.key, pod.namespace.as_str()) && matches_labels(selector, &pod.labels)
         };
         let is_for_gateway = selector.keys().any(|key| key.ends_with("/gateway-name"))
-            || selects_istio_gateway(documents.objects, &Selection::Pods(selector.clone()));
+            || selects_istio_gateway(self.objects, &Selection::Pods(selector.clone()));
         if !selector.is_empty() && !pods.iter().any(selects) && !is_for_gateway {
             let message = "no pod with a sidecar has these labels; correct them, or remove the resource";
             let field = FieldPath::of(&["spec", "selector"]);
-            self.add(Severity::Warning, Reason::SelectsNothing, field, message.to_owned());
+            self.warn(Reason::SelectsNothing, field, message);
         }
     }
 
@@ -107,8 +80,7 @@ impl Checker<'_> {
             Attribute::Identity(identities) => Some(identities),
             _ => None,
         });
-        let identities: Vec<_> = identities.flatten().collect();
-        for identity in identities {
+        for identity in identities.flatten() {
             let account = |namespace: &str, name: &str| {
                 let pods = self.inventory.pods.as_ref()?;
                 let is_used =
@@ -138,29 +110,27 @@ impl Checker<'_> {
             if let Some(problem) = problem {
                 let message =
                     format!("{problem}; correct the name: isthmus trust status lists trust domains");
-                self.add(Severity::Warning, Reason::UnknownClient, field.clone(), message);
+                self.warn(Reason::UnknownClient, field.clone(), message);
             }
         }
     }
 
     /// Clients without mTLS have no identity that a rule could deny.
-    fn plain_text(
+    fn plaintext(
         &mut self,
         field: &FieldPath,
         rule: &AuthorizationRule,
         policy: &AuthorizationPolicy,
         selector: &BTreeMap<String, String>,
-        documents: &AccessDocuments<'_>,
     ) {
         let has_identity = conditions(rule)
             .any(|condition| !condition.is_negated && matches!(condition.attribute, Attribute::Identity(_)));
-        if policy.action == PolicyAction::Deny
-            && has_identity
-            && !documents.is_strict(&self.key.namespace, selector)
-        {
+        let peers = || PeerPolicies::new(&self.objects.peer_authentications, self.root);
+        let is_strict = || peers().required_by_labels(&self.key.namespace, selector).by_default;
+        if policy.action == PolicyAction::Deny && has_identity && !is_strict() {
             let message = "does not deny these clients if they send plaintext, because they have no identity then; require \
                            mTLS with a PeerAuthentication";
-            self.add(Severity::Warning, Reason::PlainText, field.clone(), message.to_owned());
+            self.warn(Reason::PlainText, field.clone(), message);
         }
     }
 
@@ -171,29 +141,18 @@ impl Checker<'_> {
         rule: &AuthorizationRule,
         policy: &AuthorizationPolicy,
         selector: &BTreeMap<String, String>,
-        documents: &AccessDocuments<'_>,
     ) {
         let names_ports = conditions(rule).any(|condition| matches!(condition.attribute, Attribute::Port(_)));
         if names_ports || !conditions(rule).any(|condition| condition.attribute.is_about_requests()) {
             return;
         }
-        let is_root = documents.root.contains(&self.key.namespace);
-        let mut services = self
-            .inventory
-            .endpoints
-            .iter()
-            .filter(|(id, _)| is_root || *id.namespace.as_str() == *self.key.namespace);
+        let mut services =
+            self.inventory.endpoints.iter().filter(|(id, _)| self.reaches(self.key, id.namespace.as_str()));
         let is_tcp = services.find_map(|(id, endpoints)| {
-            let is_selected = endpoints.iter().any(|labels| {
-                !labels.is_empty() && selector.iter().all(|(key, value)| labels.get(key) == Some(value))
-            });
-            let port = self
-                .inventory
-                .catalog
-                .get(Domain::Cluster, id)?
-                .tcp
-                .iter()
-                .find(|(_, app)| **app == AppProtocol::Tcp)?;
+            let is_selected =
+                endpoints.iter().any(|labels| !labels.is_empty() && matches_labels(selector, labels));
+            let service = self.inventory.catalog.get(Domain::Cluster, id)?;
+            let port = service.tcp.iter().find(|(_, app)| **app == AppProtocol::Tcp)?;
             is_selected.then(|| format!("port {} of Service {id} is TCP", port.0))
         });
         if let Some(port) = is_tcp {
@@ -204,7 +163,7 @@ impl Checker<'_> {
             let message = format!(
                 "has conditions on HTTP requests, but {port}: it {effect}; add the ports of the pods that it is for"
             );
-            self.add(Severity::Warning, Reason::NotHttp, field.clone(), message);
+            self.warn(Reason::NotHttp, field.clone(), message);
         }
     }
 
@@ -215,24 +174,24 @@ impl Checker<'_> {
         rule: &AuthorizationRule,
         policy: &AuthorizationPolicy,
         selector: &BTreeMap<String, String>,
-        documents: &AccessDocuments<'_>,
     ) {
         if policy.action != PolicyAction::Allow || policy.is_dry_run {
             return;
         }
-        let refused = documents.objects.authorization_policies.iter().find(|(key, other)| {
+        let denying = self.objects.authorization_policies.iter().find(|(key, other)| {
             other.action == PolicyAction::Deny
                 && !other.is_dry_run
-                && documents.applies(key, &other.selection, &self.key.namespace, selector)
+                && self.reaches(key, &self.key.namespace)
+                && other.selection.labels().is_some_and(|other| matches_labels(other, selector))
                 && other.rules.iter().any(|other| covers(other, rule))
         });
-        if let Some((key, _)) = refused {
+        if let Some((key, _)) = denying {
             let message = format!("has no effect, because AuthorizationPolicy {key} denies all of this");
-            self.add(Severity::Warning, Reason::ContradictingRules, field.clone(), message);
+            self.warn(Reason::ContradictingRules, field.clone(), message);
         }
     }
 
-    pub(super) fn token_policy(&mut self, policy: &RequestAuthentication, documents: &AccessDocuments<'_>) {
+    pub(super) fn request_authentication(&mut self, policy: &RequestAuthentication) {
         let requires_token = |policy: &AuthorizationPolicy| {
             let is_about_tokens = |condition: &Condition| {
                 matches!(condition.attribute, Attribute::TokenSubject(_) | Attribute::Claim(..))
@@ -240,61 +199,52 @@ impl Checker<'_> {
             policy.rules.iter().flat_map(conditions).any(is_about_tokens)
         };
         let is_in_scope = |key: &ObjectKey| {
-            key.namespace == self.key.namespace
-                || [&key.namespace, &self.key.namespace].iter().any(|name| documents.root.contains(name))
+            self.reaches(key, &self.key.namespace) || self.reaches(self.key, &key.namespace)
         };
-        let mut policies = documents.objects.authorization_policies.iter();
+        let mut policies = self.objects.authorization_policies.iter();
         if !policy.issuers.is_empty()
             && !policies.any(|(key, policy)| is_in_scope(key) && requires_token(policy))
         {
             let message = "requests without a token are allowed; require one with an AuthorizationPolicy that has requestPrincipals: \
                            [\"*\"]";
             let field = FieldPath::of(&["spec", "jwtRules"]);
-            self.add(Severity::Warning, Reason::TokenNotRequired, field, message.to_owned());
+            self.warn(Reason::TokenNotRequired, field, message);
         }
     }
 
     /// Where other Services of the namespace have policies, one without them was probably forgotten.
-    pub(super) fn open_service(&mut self, service: &Service, documents: &AccessDocuments<'_>) {
+    pub(super) fn open_service(&mut self, service: &Service) {
         let Some(labels) = service.spec.as_ref().and_then(|spec| spec.selector.as_ref()) else { return };
-        let enforced = || {
-            documents
-                .objects
-                .authorization_policies
-                .iter()
-                .filter(|(_, policy)| policy.can_deny() && matches!(policy.selection, Selection::Pods(_)))
-        };
-        let has_others = enforced().any(|(key, _)| key.namespace == self.key.namespace);
-        let could_apply = |(key, policy): (&ObjectKey, &std::sync::Arc<AuthorizationPolicy>)| {
-            let Selection::Pods(selector) = &policy.selection else { return false };
-            let in_scope = key.namespace == self.key.namespace || documents.root.contains(&key.namespace);
-            in_scope && selector.iter().all(|(key, value)| labels.get(key).is_none_or(|own| own == value))
-        };
-        if has_others && !enforced().any(could_apply) {
+        let enforced = self.objects.authorization_policies.iter().filter(|(_, policy)| policy.can_deny());
+        let mut selectors = enforced.filter_map(|(key, policy)| Some((key, policy.selection.labels()?)));
+        let has_others = selectors.clone().any(|(key, _)| key.namespace == self.key.namespace);
+        let could_apply = selectors.any(|(key, selector)| {
+            self.reaches(key, &self.key.namespace)
+                && selector.iter().all(|(key, value)| labels.get(key).is_none_or(|own| own == value))
+        });
+        if has_others && !could_apply {
             let message = "its pods allow all clients, because no AuthorizationPolicy applies to them, although the namespace has \
                            some";
             let field = FieldPath::of(&["spec", "selector"]);
-            self.add(Severity::Warning, Reason::OpenService, field, message.to_owned());
+            self.warn(Reason::OpenService, field, message);
         }
     }
 }
 
 /// Checks all security policies.
 pub(super) fn check(
-    documents: &AccessDocuments<'_>,
+    objects: &LocalObjects,
     mut check: impl FnMut(&'static agent_objects::Resource, &ObjectKey, &dyn Fn(&mut Checker<'_>)),
 ) {
-    let objects = documents.objects;
     for (key, policy) in &objects.authorization_policies {
-        check(&AuthorizationPolicy::RESOURCE, key, &|checker| checker.access_policy(policy, documents));
+        check(&AuthorizationPolicy::RESOURCE, key, &|checker| checker.authorization_policy(policy));
     }
     for (key, policy) in &objects.request_authentications {
-        check(&RequestAuthentication::RESOURCE, key, &|checker| checker.token_policy(policy, documents));
+        check(&RequestAuthentication::RESOURCE, key, &|checker| checker.request_authentication(policy));
     }
-    let namespaces: BTreeSet<&str> =
-        objects.authorization_policies.keys().map(|key| &*key.namespace).collect();
+    let namespaces: BTreeSet<_> = objects.authorization_policies.keys().map(|key| &*key.namespace).collect();
     for (id, service) in objects.services.iter().filter(|(id, _)| namespaces.contains(id.namespace.as_str()))
     {
-        check(&Service::RESOURCE, &ObjectKey::from(id), &|checker| checker.open_service(service, documents));
+        check(&Service::RESOURCE, &ObjectKey::from(id), &|checker| checker.open_service(service));
     }
 }

@@ -2,25 +2,23 @@
 
 use std::sync::Arc;
 
-use agent_objects::{FieldPath, ObjectKey, Table};
-use agent_policy::{DestinationRule, Hostname, RootNamespaces, ServiceEntry};
+use agent_objects::{FieldPath, ObjectKey};
+use agent_policy::{DestinationRule, Hostname, ServiceEntry};
 
 use super::{Checker, list};
 use crate::mesh::external::{self, Entries};
-use crate::source_state::{Reason, Severity};
+use crate::source_state::Reason;
 
 impl Checker<'_> {
     /// `entries` are those of the host.
     pub(super) fn external_rule(
         &mut self,
         rule: &Arc<DestinationRule>,
-        all: &Table<DestinationRule>,
         entries: &[(&ObjectKey, &Hostname, &Arc<ServiceEntry>)],
-        root: &RootNamespaces,
     ) {
         let field = FieldPath::of(&["spec", "host"]);
         let mut owners = entries.iter().map(|(key, ..)| &*key.namespace);
-        let owner = if root.contains(&self.key.namespace) {
+        let owner = if self.root.contains(&self.key.namespace) {
             owners.next()
         } else {
             owners.find(|own| **own == *self.key.namespace)
@@ -30,14 +28,11 @@ impl Checker<'_> {
             let message = format!(
                 "is ignored, because the DestinationRules of a host must be in the namespace of its ServiceEntry or the root namespace: move it to {namespaces}"
             );
-            return self.add(Severity::Warning, Reason::OtherNamespace, field, message);
+            return self.warn(Reason::OtherNamespace, field, message);
         };
-        let applied = external::rule(all, &rule.service.id, owner, root);
+        let applied = external::rule(&self.objects.destination_rules, &rule.service.id, owner, self.root);
         if let Some((other, _)) = applied.filter(|(key, _)| *key != self.key) {
-            let message = format!(
-                "is ignored, because DestinationRule {other} has the same host: only the oldest one applies, so merge them"
-            );
-            self.add(Severity::Warning, Reason::SameHost, field, message);
+            self.warn_same_host(other);
         }
     }
 
@@ -58,12 +53,7 @@ impl Checker<'_> {
                 let message = format!(
                     "is ignored for port {port}, because ServiceEntry {other} has the same host and port, and is older: merge them"
                 );
-                self.add(
-                    Severity::Warning,
-                    Reason::SameHost,
-                    FieldPath::of(&["spec", "hosts"]).index(index),
-                    message,
-                );
+                self.warn(Reason::SameHost, FieldPath::of(&["spec", "hosts"]).index(index), message);
             }
         }
     }

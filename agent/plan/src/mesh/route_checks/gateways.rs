@@ -1,43 +1,35 @@
-//! Checks of Istio's Gateways, and of VirtualServices for them.
+//! Checks of Istio Gateways, and of VirtualServices for them.
 
-use agent_objects::{FieldPath, IstioGateway, LocalObjects, ServerHost, VirtualService};
+use agent_objects::{FieldPath, IstioGateway, ServerHost, VirtualService};
 
 use super::Checker;
-use super::document::VIRTUAL_SERVICE;
-use crate::ingress::istio::allows;
 use crate::ingress::istio::servers::PlannedServer;
 use crate::source_state::{Reason, Severity};
 
 impl Checker<'_> {
     /// What a VirtualService says to gateways.
-    pub(super) fn for_gateways(&mut self, service: &VirtualService, objects: &LocalObjects) {
+    pub(super) fn for_gateways(&mut self, service: &VirtualService) {
         let Some(own) = &service.for_gateways else { return };
         for name in &own.names {
-            let Some(gateway) = objects.istio_gateways.get(name) else {
+            let Some(gateway) = self.objects.istio_gateways.get(name) else {
                 let message =
                     format!("there is no valid Istio Gateway {name}; create it or correct the name");
-                self.add(
-                    Severity::Warning,
-                    Reason::UnknownGateway,
-                    FieldPath::of(&["spec", "gateways"]),
-                    message,
-                );
+                self.warn(Reason::UnknownGateway, FieldPath::of(&["spec", "gateways"]), message);
                 continue;
             };
             let is_common = |host: &ServerHost| {
-                allows(host, self.key) && own.hosts.iter().any(|own| host.name.common(own).is_some())
+                host.namespaces.includes(Some(&self.key.namespace))
+                    && own.hosts.iter().any(|own| host.name.common(own).is_some())
             };
             let IstioGateway { servers, .. } = gateway.as_ref();
             if !servers.iter().flat_map(|server| &server.hosts).any(is_common) {
                 let message = format!(
                     "no server of Gateway {name} has such a host for this namespace; correct one of them"
                 );
-                self.add(Severity::Warning, Reason::UnusedHost, FieldPath::of(&["spec", "hosts"]), message);
+                self.warn(Reason::UnusedHost, FieldPath::of(&["spec", "hosts"]), message);
             }
             if let Some(service) = service.at(name) {
-                let position = |rule: usize| service.positions.get(rule).copied().unwrap_or(rule);
-                self.document(&VIRTUAL_SERVICE, &service.routes, position, true);
-                self.delegations(&service, &objects.virtual_services);
+                self.virtual_service(&service, true);
             }
         }
     }

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use agent_policy::{HttpMatch, HttpRoutes, HttpRule, Order, Path, Text, ValueMatch};
+use agent_policy::{HttpMatch, HttpRoutes, HttpRule, Order, Path, Text, ValueMatch, matches_labels};
 
 /// Each condition is compared with this many others at most.
 const MAX_COMPARED: usize = 100;
@@ -53,7 +53,7 @@ fn includes(a: &HttpMatch, b: &HttpMatch) -> bool {
         && a.query.iter().all(parameter)
         && (a.port.is_none() || a.port == b.port)
         && (a.client_namespace.is_none() || a.client_namespace == b.client_namespace)
-        && a.client_labels.iter().all(|(name, value)| b.client_labels.get(name) == Some(value))
+        && matches_labels(&a.client_labels, &b.client_labels)
 }
 
 pub(in crate::mesh) fn includes_path(a: &HttpMatch, b: &HttpMatch) -> bool {

@@ -26,14 +26,14 @@ pub(super) fn check(objects: &LocalObjects, root: &RootNamespaces) -> Vec<RouteF
         .map(|(key, policy)| (&RequestAuthentication::RESOURCE, key, &policy.selection));
     let finding = |(kind, key, selection): (&'static Resource, &ObjectKey, &Selection)| {
         let message = match selection {
-Selection::Pods(_) if *key.namespace == *ISTIO_ROOT => {
-format!("applies only to {ISTIO_ROOT}, which is not a root namespace; add it to the chart value sidecars.rootNamespaces")
-}
-_ if selects_istio_gateway(objects, selection) => {
-"selects an Istio Gateway, which runs in the system namespace; move the policy to a root namespace".to_owned()
-}
-_ => return None,
-};
+            Selection::Pods(_) if *key.namespace == *ISTIO_ROOT => format!(
+                "applies only to {ISTIO_ROOT}, which is not a root namespace; add it to the chart value sidecars.rootNamespaces"
+            ),
+            _ if selects_istio_gateway(objects, selection) => {
+                "selects an Istio Gateway, which runs in the system namespace; move the policy to a root namespace".to_owned()
+            }
+            _ => return None,
+        };
         let field = FieldPath::of(&["metadata", "namespace"]);
         Some(RouteFinding {
             kind,

@@ -51,7 +51,7 @@ fn mesh(name: &str) -> MeshObjects {
 }
 
 #[test]
-fn documents_are_checked_after_a_change_of_what_they_depend_on() {
+fn resources_are_checked_after_a_change_of_what_they_depend_on() {
     let subsets = ["v1", "v2"].map(|version| json!({ "name": version, "labels": { "version": version } }));
     let routes = ["web", "web.shop.svc.clusterset.local"]
         .map(|host| json!({ "destination": { "host": host }, "weight": 50 }));

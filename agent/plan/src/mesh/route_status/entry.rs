@@ -12,7 +12,7 @@ pub(super) fn entry(
     (accepted, resolved): (&Result<(), Cause>, &Result<(), Cause>),
     generation: i64,
 ) -> Value {
-    let conditions = [Condition::of("Accepted", accepted), Condition::of("ResolvedRefs", resolved)];
+    let conditions = [Condition::new("Accepted", accepted), Condition::new("ResolvedRefs", resolved)];
     let conditions: Vec<Value> = conditions.iter().map(|condition| condition.render(generation)).collect();
     json!({ "parentRef": parent, "controllerName": controller, "conditions": conditions })
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
-use agent_ir::{CatalogEntry, Origin, Unresolved};
-use agent_objects::{FieldPath, Kind, Table, VirtualService};
+use agent_ir::{Origin, Unresolved};
+use agent_objects::{FieldPath, Kind, VirtualService};
 use agent_policy::{
     Action, Destination, DestinationRule, Domain, Forward, HttpRoutes, HttpRule, Order, Parent,
 };
@@ -17,7 +17,7 @@ use crate::mesh::delegates::delegates;
 use crate::source_state::{Reason, Severity};
 
 /// The names of fields in a kind of resource.
-pub(super) struct Fields {
+struct Fields {
     parents: &'static str,
     rules: &'static str,
     destinations: &'static str,
@@ -31,7 +31,7 @@ struct DestinationFields {
     subset: &'static [&'static str],
 }
 
-pub(super) const VIRTUAL_SERVICE: Fields = Fields {
+const VIRTUAL_SERVICE: Fields = Fields {
     parents: "hosts",
     rules: "http",
     destinations: "route",
@@ -43,7 +43,7 @@ pub(super) const VIRTUAL_SERVICE: Fields = Fields {
 };
 
 /// HTTPRoutes and GRPCRoutes.
-pub(super) const ROUTE: Fields = Fields {
+const ROUTE: Fields = Fields {
     parents: "parentRefs",
     rules: "rules",
     destinations: "backendRefs",
@@ -54,8 +54,19 @@ pub(super) const ROUTE: Fields = Fields {
 const MIRROR: DestinationFields = DestinationFields { service: &[], port: &[], subset: &[] };
 
 impl Checker<'_> {
+    pub(super) fn virtual_service(&mut self, service: &VirtualService, is_at_ingress: bool) {
+        let position = |rule: usize| service.positions.get(rule).copied().unwrap_or(rule);
+        self.http_routes(&VIRTUAL_SERVICE, &service.routes, position, is_at_ingress);
+        self.delegations(service);
+    }
+
+    /// An HTTPRoute or a GRPCRoute.
+    pub(super) fn route(&mut self, routes: &HttpRoutes) {
+        self.http_routes(&ROUTE, routes, |rule| rule, false);
+    }
+
     /// `position` returns the position of a rule in the resource.
-    pub(super) fn document(
+    fn http_routes(
         &mut self,
         fields: &Fields,
         routes: &HttpRoutes,
@@ -83,7 +94,7 @@ impl Checker<'_> {
             };
             let message =
                 format!("never applies, because {} matches all of its requests: {next_step}", field(by));
-            self.add(Severity::Warning, Reason::HiddenRule, field(rule), message);
+            self.warn(Reason::HiddenRule, field(rule), message);
         }
         let parents = FieldPath::of(&["spec", fields.parents]);
         for parent in &routes.parents {
@@ -126,11 +137,12 @@ impl Checker<'_> {
             let message = format!(
                 "the weights add up to {sum} instead of 100, and each destination gets its weight divided by {sum}: correct them"
             );
-            self.add(Severity::Warning, Reason::Weights, destinations, message);
+            self.warn(Reason::Weights, destinations, message);
         }
     }
 
-    pub(super) fn delegations(&mut self, service: &VirtualService, all: &Table<VirtualService>) {
+    fn delegations(&mut self, service: &VirtualService) {
+        let all = &self.objects.virtual_services;
         // In files, the delegate can be in the cluster already.
         let severity = if self.inventory.is_complete() { Severity::Error } else { Severity::Warning };
         for (delegation, delegate) in service.delegations.iter().zip(delegates(self.key, service, all)) {
@@ -218,53 +230,4 @@ impl Checker<'_> {
         };
         self.add(severity, Reason::UnknownSubset, field(fields.subset), message);
     }
-
-    /// A service whose requests follow the rules.
-    fn parent(&mut self, field: &FieldPath, Parent { service, port }: &Parent) {
-        let Some(found) = self.find(service) else { return };
-        if found.is_empty() {
-            return self.add_unknown_service(Severity::Warning, field.clone(), service);
-        }
-        if let Some(port) = port.filter(|port| !has_port(&found, *port)) {
-            let message = format!("{} has no TCP port {port}; it has {}", name_of(service), ports(&found));
-            return self.add(Severity::Warning, Reason::UnknownPort, field.clone(), message);
-        }
-        let all = found.iter().flat_map(|service| &service.tcp);
-        let mut concerned = all.filter(|(number, _)| port.is_none_or(|port| port == **number)).peekable();
-        if concerned.peek().is_some() && concerned.all(|(_, app)| *app == AppProtocol::Tcp) {
-            let message = format!(
-                "the rules have no effect, because {} declares its port as TCP: set {} to http, http2 or grpc",
-                name_of(service),
-                if service.domain == Some(Domain::External) { "protocol" } else { "appProtocol" },
-            );
-            self.add(Severity::Warning, Reason::NotHttp, field.clone(), message);
-        }
-    }
-
-    /// A common error is the port of the pod instead of that of the Service.
-    fn ports_of_matches(&mut self, routes: &HttpRoutes, field: impl Fn(usize) -> FieldPath) {
-        let services: Option<Vec<_>> =
-            routes.parents.iter().map(|parent| self.find(&parent.service)).collect();
-        let is_known =
-            |services: &Vec<Vec<_>>| !services.is_empty() && services.iter().all(|found| !found.is_empty());
-        let Some(services) = services.filter(is_known) else { return };
-        let services = services.concat();
-        for (index, rule) in routes.rules.iter().enumerate() {
-            let named = rule.matches.iter().filter_map(|condition| NonZeroU16::new(condition.port?));
-            for port in named.collect::<BTreeSet<_>>().into_iter().filter(|port| !has_port(&services, *port))
-            {
-                let message =
-                    format!("no host has the TCP port {port}; their Services have {}", ports(&services));
-                self.add(Severity::Warning, Reason::UnknownPort, field(index).key("match"), message);
-            }
-        }
-    }
-}
-
-fn has_port(services: &[&CatalogEntry], port: NonZeroU16) -> bool {
-    services.iter().any(|service| service.tcp.is_empty() || service.tcp.contains_key(&port))
-}
-
-fn ports(services: &[&CatalogEntry]) -> String {
-    list(services.iter().flat_map(|service| service.tcp.keys()).collect::<BTreeSet<_>>())
 }
