@@ -24,7 +24,7 @@ type Done = BTreeMap<String, Result<NetworkId, String>>;
 /// Runs until the sender has ended.
 ///
 /// # Errors
-/// If the program has no access to the processes of the node.
+/// If this process has no access to the processes of the node.
 pub async fn run(mut waiting: watch::Receiver<WaitingPods>) -> io::Result<()> {
     let node = network::of_node()?;
     let mut done = Done::new();

@@ -10,7 +10,7 @@ use hickory_proto::rr::{Name, Record, RecordType};
 use super::name::{self, ZoneName};
 use super::record;
 
-/// Most records in the additional section. They are optional, and must not make the response too large for UDP.
+/// Maximum number of records in the additional section. They are optional, and must not make the response too large for UDP.
 const MAX_ADDITIONALS: usize = 16;
 
 /// The answer to a question about a name of the zone.

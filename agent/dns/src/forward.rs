@@ -16,7 +16,7 @@ use moka::sync::Cache;
 
 use super::wire::Sections;
 
-/// Most cached responses. Each expires by its TTL.
+/// Maximum number of cached responses. Each expires by its TTL.
 const CACHE_ENTRIES: u64 = 4_096;
 /// Attempts per query. Each gets an equal part of the timeout.
 const ATTEMPTS: usize = 2;

@@ -11,7 +11,7 @@ use prometheus_client::metrics::counter::Counter;
 use super::metrics::Zone;
 use super::wire::{Action, Responder, Transport};
 
-/// Most responses that are kept. Each needs about 250 bytes.
+/// Maximum number of responses that are kept. Each needs about 250 bytes.
 const MAX_RESPONSES: usize = 16_384;
 /// Size of a DNS header.
 const HEADER: usize = 12;

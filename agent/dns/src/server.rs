@@ -19,7 +19,7 @@ use super::table::SharedTable;
 use super::wire::{Question, Responder, Sections};
 use super::{tcp, threads};
 
-/// Most queries that wait for upstream servers. Further ones are answered with SERVFAIL.
+/// Maximum number of queries that wait for upstream servers. Further ones are answered with SERVFAIL.
 pub(super) const MAX_FORWARDS: usize = 1_024;
 /// Attempts to find a port that is free for both UDP and TCP, if the system chooses it.
 const PORT_ATTEMPTS: usize = 16;

@@ -15,9 +15,9 @@ use tokio_util::codec::{Framed, LengthDelimitedCodec};
 use super::server::Shared;
 use super::wire::{Action, Transport};
 
-/// Most open connections. Further ones wait in the kernel's queue.
+/// Maximum number of open connections. Further ones wait in the kernel's queue.
 const MAX_CONNECTIONS: usize = 256;
-/// Most queries of one connection that wait for upstream servers. Further ones are not read yet.
+/// Maximum number of queries of one connection that wait for upstream servers. Further ones are not read yet.
 const MAX_PIPELINED: usize = 32;
 /// Time limit for a query, including the wait for it, and for a response.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -14,7 +14,7 @@ use super::table::SharedTable;
 pub const MAX_UDP_BYTES: u16 = 1_232;
 /// Response size that every client accepts over UDP (RFC 1035, section 4.2.1).
 const MIN_UDP_BYTES: u16 = 512;
-/// Most additional records in a query: OPT, and a signature, which is ignored.
+/// Maximum number of additional records in a query: OPT, and a signature, which is ignored.
 const MAX_ADDITIONALS: u16 = 2;
 
 /// The transport of a query. It limits the size of the response.

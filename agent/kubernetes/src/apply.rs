@@ -21,13 +21,12 @@
 //!
 //! Reading order: `controller` → `observed_cache` (with `overlay`) → `work_queue` (with `target`, `retry`,
 //! `write_conflicts`) → `request` → `outcome` → `event_queue` and `event_recorder`, `metrics`, `status`. [`gateway_api_status`],
-//! [`document_problems`] and [`gateway_pods`] are writers of their own.
+//! [`validation_errors`] and [`gateway_pods`] are writers of their own.
 //!
 //! Tests: tables beside each file; `tests/` runs the controller against `fake`, an API server in memory that can
 //! reject, fail and hang. Tests with a real API server are in `multi-cluster-e2e`.
 
 mod controller;
-pub mod document_problems;
 mod event_queue;
 mod event_recorder;
 pub mod gateway_api_status;
@@ -38,8 +37,10 @@ mod outcome;
 mod overlay;
 mod request;
 mod retry;
+mod shared_status;
 mod status;
 mod target;
+pub mod validation_errors;
 mod work_queue;
 mod write_conflicts;
 

@@ -11,6 +11,7 @@ use http_body_util::{BodyExt, LengthLimitError, Limited};
 use kube::Client;
 use kube::client::Body;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 use crate::error_status::{ErrorStatus, retry_after_header};
 
@@ -51,6 +52,28 @@ pub(crate) enum CallError {
     Unreadable(#[source] serde_json::Error),
 }
 
+/// Why a request failed.
+#[derive(Debug, thiserror::Error)]
+pub enum RequestError {
+    /// The API server rejected the request.
+    #[error("the API server rejected the request ({status}): {message}")]
+    Rejected {
+        /// HTTP status.
+        status: u16,
+        /// The message of the API server.
+        message: String,
+    },
+    /// There is no usable response.
+    #[error("cannot access the API server")]
+    Unreachable(#[source] Box<dyn std::error::Error + Send + Sync>),
+}
+
+impl From<CallError> for RequestError {
+    fn from(error: CallError) -> Self {
+        Self::Unreachable(Box::new(error))
+    }
+}
+
 /// A response of the API server.
 #[derive(Debug)]
 pub(crate) struct Response {
@@ -63,6 +86,14 @@ pub(crate) struct Response {
 }
 
 impl Response {
+    /// Fails unless the status is 2xx.
+    pub(crate) fn require_success(self) -> Result<Self, RequestError> {
+        if self.status.is_success() {
+            return Ok(self);
+        }
+        Err(RequestError::Rejected { status: self.status.as_u16(), message: self.error_status().message })
+    }
+
     /// The error in the body. If there is none, its message is that of the HTTP status.
     pub(crate) fn error_status(&self) -> ErrorStatus {
         let mut error = ErrorStatus::parse(&self.body);
@@ -108,6 +139,16 @@ pub(crate) async fn get(client: &Client, path: &str) -> Result<Response, CallErr
     call(client, Method::GET, path, JSON, JSON, Body::empty()).await
 }
 
+/// Sends a PATCH request.
+pub(crate) async fn patch(
+    client: &Client,
+    path: &str,
+    content_type: &'static str,
+    body: &Value,
+) -> Result<Response, CallError> {
+    call(client, Method::PATCH, path, content_type, JSON, body.to_string().into_bytes()).await
+}
+
 async fn send(client: &Client, request: Request<Body>) -> Result<Response, CallError> {
     let response = client.send(request).await.map_err(|error| CallError::Transport(Box::new(error)))?;
     let status = response.status();
@@ -122,10 +163,7 @@ async fn send(client: &Client, request: Request<Body>) -> Result<Response, CallE
 
 /// Shortens `text` to at most `max` bytes, at a character boundary.
 pub(crate) fn truncate(text: &mut String, max: usize) {
-    if text.len() > max {
-        let end = (0..=max).rev().find(|end| text.is_char_boundary(*end)).unwrap_or(0);
-        text.truncate(end);
-    }
+    text.truncate(text.floor_char_boundary(max));
 }
 
 #[cfg(test)]

@@ -5,13 +5,13 @@
 
 use std::collections::BTreeMap;
 
-use http::{Method, StatusCode};
+use http::StatusCode;
 use kube::Client;
 use serde::Deserialize;
 use serde_json::json;
 
 use crate::apply::FIELD_MANAGER;
-use crate::call::{self, Response};
+use crate::call::{self, RequestError};
 
 /// Maximum size of the text in bytes. etcd allows 1.5 MiB for the whole object.
 pub const MAX_TEXT: usize = 512 << 10;
@@ -25,17 +25,9 @@ pub enum ConfigMapError {
         /// Its size in bytes.
         size: usize,
     },
-    /// The API server rejected the request.
-    #[error("the API server rejected the request ({status}): {message}")]
-    Refused {
-        /// HTTP status.
-        status: u16,
-        /// The message of the API server.
-        message: String,
-    },
-    /// There is no usable response.
-    #[error("cannot access the API server")]
-    Unreachable(#[source] Box<dyn std::error::Error + Send + Sync>),
+    /// A request failed.
+    #[error(transparent)]
+    Request(#[from] RequestError),
 }
 
 #[derive(Deserialize)]
@@ -60,16 +52,12 @@ pub async fn publish(
         return Err(ConfigMapError::TooLarge { size: text.len() });
     }
     let path = format!("/api/v1/namespaces/{namespace}/configmaps/{name}");
-    let current = call::get(client, &path).await.map_err(unreachable)?;
-    match current.status {
-        StatusCode::NOT_FOUND => {}
-        status if status.is_success() => {
-            let current: ConfigMap = current.object().map_err(unreachable)?;
-            if current.data.get(key).is_some_and(|current| current == text) {
-                return Ok(false);
-            }
+    let current = call::get(client, &path).await.map_err(RequestError::from)?;
+    if current.status != StatusCode::NOT_FOUND {
+        let current: ConfigMap = current.require_success()?.object().map_err(RequestError::from)?;
+        if current.data.get(key).is_some_and(|current| current == text) {
+            return Ok(false);
         }
-        _ => return Err(rejected(&current)),
     }
     // Each key has its own field manager, because an apply removes keys that the same manager applied before.
     let manager = format!("{FIELD_MANAGER}-{key}");
@@ -80,18 +68,8 @@ pub async fn publish(
         "metadata": {"name": name, "namespace": namespace},
         "data": {key: text},
     });
-    let response =
-        call::call(client, Method::PATCH, &path, call::APPLY, call::JSON, body.to_string().into_bytes());
-    let response = response.await.map_err(unreachable)?;
-    if response.status.is_success() { Ok(true) } else { Err(rejected(&response)) }
-}
-
-fn rejected(response: &Response) -> ConfigMapError {
-    ConfigMapError::Refused { status: response.status.as_u16(), message: response.error_status().message }
-}
-
-fn unreachable(error: call::CallError) -> ConfigMapError {
-    ConfigMapError::Unreachable(Box::new(error))
+    call::patch(client, &path, call::APPLY, &body).await.map_err(RequestError::from)?.require_success()?;
+    Ok(true)
 }
 
 #[cfg(test)]

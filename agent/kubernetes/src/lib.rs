@@ -20,6 +20,7 @@ mod error_status;
 mod events;
 
 pub mod apply;
+pub mod channel;
 pub mod config_map;
 pub mod connect;
 pub mod coredns;
@@ -33,4 +34,5 @@ pub mod source;
 pub mod tokens;
 pub mod webhook_ca;
 
+pub use call::RequestError;
 pub use kube::Client;

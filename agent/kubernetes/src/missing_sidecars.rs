@@ -1,4 +1,4 @@
-//! Finds running pods that should have a sidecar but have none, because they started before they were labelled.
+//! Finds running pods that should have a sidecar but have none, because they started before they were labeled.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,13 +11,14 @@ use kube::Client;
 use kube::api::{Api, ListParams};
 use tokio::sync::watch;
 
+use crate::channel::send_if_changed;
 use crate::connect::ApiServerError;
 
 /// Time between two searches.
 const INTERVAL: Duration = Duration::from_secs(10);
-/// Most pods of a namespace that are examined.
+/// Maximum number of pods of a namespace that are examined.
 const MAX_PODS: u32 = 100;
-/// The webhooks ignore these namespaces, and that of Isthmus.
+/// The webhooks ignore these namespaces, and the system namespace.
 const EXCLUDED: [&str; 3] = ["kube-system", "kube-public", "kube-node-lease"];
 
 /// The labels that ask for sidecars, as in the chart's MutatingWebhookConfiguration.
@@ -52,7 +53,7 @@ pub async fn run(
     loop {
         match search(&client, &settings, &system).await {
             Ok(pods) => {
-                found.send_if_modified(|last| std::mem::replace(last, pods) != *last);
+                send_if_changed(&found, pods);
             }
             Err(error) => tracing::debug!(%error, "cannot search for pods without a sidecar"),
         }
@@ -71,8 +72,8 @@ async fn search(
     let mut found = BTreeSet::new();
     for selectors in std::iter::once(OWN).chain(settings.istio_annotations.then_some(ISTIO)) {
         // Any version, so that the API server answers from its cache.
-        let labelled = ListParams::default().match_any().labels(selectors.namespaces);
-        let namespaces = Api::<v1::Namespace>::all(client.clone()).list_metadata(&labelled).await;
+        let labeled = ListParams::default().match_any().labels(selectors.namespaces);
+        let namespaces = Api::<v1::Namespace>::all(client.clone()).list_metadata(&labeled).await;
         let namespaces = namespaces.map_err(|error| ApiServerError::from_kube(&error))?.items;
         let names = namespaces.iter().filter_map(|namespace| namespace.metadata.name.as_deref());
         let of_namespaces =

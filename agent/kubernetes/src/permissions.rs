@@ -9,6 +9,7 @@ use k8s_openapi::api::authorization::v1::{
 use kube::api::PostParams;
 use kube::{Api, Client};
 
+use self::Scope::{Cluster, Ingress, KubeSystem, OwnNamespace, Sidecars};
 use crate::connect::ApiServerError;
 
 /// Maximum number of concurrent access reviews.
@@ -58,198 +59,164 @@ const READ: &[&str] = &["get", "list", "watch"];
 const WRITE: &[&str] = &["get", "list", "watch", "create", "patch", "delete"];
 
 const GATEWAY_API: &str = "gateway.networking.k8s.io";
+const MCS: &str = "multicluster.x-k8s.io";
+const NETWORKING: &str = "networking.istio.io";
+const SECURITY: &str = "security.istio.io";
+const ADMISSION: &str = "admissionregistration.k8s.io";
+
+const WEBHOOK_CA: &str = "publishes the certificate of the webhook";
+const GATEWAY_CA: &str = "publishes the CA certificates for gateways";
+const SIDECAR_CA: &str = "publishes the CA certificates for sidecars";
 const ROUTE_STATUS: &str = "reports whether sidecars and Gateways follow a route";
-const DOCUMENT_STATUS: &str = "reports validation errors in the resource";
+const VALIDATION_STATUS: &str = "reports validation errors in the resource";
 const GATEWAY_STATUS: &str = "reports the state of Gateways";
 
 /// All rules.
 pub const RULES: &[Rule] = &[
-    cluster("", "namespaces", READ, "imports are created only in existing namespaces"),
-    cluster("", "nodes", READ, "addresses of the gateways if their Service has the type NodePort"),
-    cluster("", "services", WRITE, "reads exported Services; writes the derived Services of imports"),
-    cluster("", "services/status", &["patch"], "sets the VIPs of derived Services"),
-    cluster(
+    rule(Cluster, "", "namespaces", READ, "imports are created only in existing namespaces"),
+    rule(Cluster, "", "nodes", READ, "addresses of the gateways if their Service has the type NodePort"),
+    rule(Cluster, "", "services", WRITE, "reads exported Services; writes the derived Services of imports"),
+    rule(Cluster, "", "services/status", &["patch"], "sets the VIPs of derived Services"),
+    rule(
+        Cluster,
         "discovery.k8s.io",
         "endpointslices",
         WRITE,
         "reads the endpoints of exported Services; writes the EndpointSlices of imports",
     ),
-    cluster("multicluster.x-k8s.io", "serviceexports", READ, "reads which Services are exported"),
-    cluster("multicluster.x-k8s.io", "serviceexports/status", &["patch"], "sets the conditions of exports"),
-    cluster("multicluster.x-k8s.io", "serviceimports", WRITE, "writes the imported services"),
-    cluster("multicluster.x-k8s.io", "serviceimports/status", &["patch"], "sets the exporters of imports"),
-    cluster("about.k8s.io", "clusterproperties", WRITE, "writes the names of the cluster and the clusterset"),
-    cluster("isthmus.dev", "failoverpolicies", READ, "reads how traffic fails over to other clusters"),
-    cluster(
-        "security.istio.io",
+    rule(Cluster, MCS, "serviceexports", READ, "reads which Services are exported"),
+    rule(Cluster, MCS, "serviceexports/status", &["patch"], "sets the conditions of exports"),
+    rule(Cluster, MCS, "serviceimports", WRITE, "writes the imported services"),
+    rule(Cluster, MCS, "serviceimports/status", &["patch"], "sets the exporters of imports"),
+    rule(
+        Cluster,
+        "about.k8s.io",
+        "clusterproperties",
+        WRITE,
+        "writes the names of the cluster and the clusterset",
+    ),
+    rule(Cluster, "isthmus.dev", "failoverpolicies", READ, "reads how traffic fails over to other clusters"),
+    rule(
+        Cluster,
+        SECURITY,
         "peerauthentications",
         READ,
         "reads which workloads accept connections without mTLS",
     ),
-    cluster(
-        "networking.istio.io",
-        "virtualservices",
+    rule(Cluster, NETWORKING, "virtualservices", READ, "reads where requests of sidecars and gateways go"),
+    rule(Cluster, NETWORKING, "gateways", READ, "reads what gateways accept"),
+    rule(Cluster, NETWORKING, "destinationrules", READ, "reads how sidecars use services"),
+    rule(Cluster, NETWORKING, "serviceentries", READ, "reads external services"),
+    rule(Cluster, NETWORKING, "workloadentries", READ, "reads the endpoints of external services"),
+    rule(Cluster, NETWORKING, "sidecars", READ, "reads what sidecars may connect to"),
+    rule(Cluster, NETWORKING, "virtualservices/status", &["patch"], VALIDATION_STATUS),
+    rule(Cluster, NETWORKING, "gateways/status", &["patch"], VALIDATION_STATUS),
+    rule(Cluster, NETWORKING, "destinationrules/status", &["patch"], VALIDATION_STATUS),
+    rule(Cluster, NETWORKING, "serviceentries/status", &["patch"], VALIDATION_STATUS),
+    rule(Cluster, NETWORKING, "workloadentries/status", &["patch"], VALIDATION_STATUS),
+    rule(Cluster, NETWORKING, "sidecars/status", &["patch"], VALIDATION_STATUS),
+    rule(Cluster, SECURITY, "authorizationpolicies", READ, "reads authorization policies"),
+    rule(Cluster, SECURITY, "requestauthentications", READ, "reads which tokens workloads accept"),
+    rule(Cluster, "isthmus.dev", "ratelimitpolicies", READ, "reads how many requests workloads accept"),
+    rule(Cluster, SECURITY, "peerauthentications/status", &["patch"], VALIDATION_STATUS),
+    rule(Cluster, SECURITY, "requestauthentications/status", &["patch"], VALIDATION_STATUS),
+    rule(Cluster, SECURITY, "authorizationpolicies/status", &["patch"], VALIDATION_STATUS),
+    rule(Cluster, GATEWAY_API, "httproutes", READ, "reads where requests of sidecars and Gateways go"),
+    rule(Cluster, GATEWAY_API, "grpcroutes", READ, "reads where requests of sidecars and Gateways go"),
+    rule(Cluster, GATEWAY_API, "tlsroutes", READ, "reads where connections of Gateways go"),
+    rule(Cluster, GATEWAY_API, "tcproutes", READ, "reads where connections of Gateways go"),
+    rule(Cluster, GATEWAY_API, "udproutes", READ, "reads where datagrams of Gateways go"),
+    rule(Cluster, GATEWAY_API, "gatewayclasses", READ, "reads which Gateways it manages"),
+    rule(Cluster, GATEWAY_API, "gateways", READ, "reads what Gateways accept"),
+    rule(Cluster, GATEWAY_API, "listenersets", READ, "reads what Gateways accept"),
+    rule(
+        Cluster,
+        GATEWAY_API,
+        "referencegrants",
         READ,
-        "reads where requests of sidecars and gateways go",
+        "reads which references between namespaces are allowed",
     ),
-    cluster("networking.istio.io", "gateways", READ, "reads what gateways accept"),
-    cluster("networking.istio.io", "destinationrules", READ, "reads how sidecars use services"),
-    cluster("networking.istio.io", "serviceentries", READ, "reads external services"),
-    cluster("networking.istio.io", "workloadentries", READ, "reads the endpoints of external services"),
-    cluster("networking.istio.io", "sidecars", READ, "reads what sidecars may connect to"),
-    cluster("networking.istio.io", "virtualservices/status", &["patch"], DOCUMENT_STATUS),
-    cluster("networking.istio.io", "gateways/status", &["patch"], DOCUMENT_STATUS),
-    cluster("networking.istio.io", "destinationrules/status", &["patch"], DOCUMENT_STATUS),
-    cluster("networking.istio.io", "serviceentries/status", &["patch"], DOCUMENT_STATUS),
-    cluster("networking.istio.io", "workloadentries/status", &["patch"], DOCUMENT_STATUS),
-    cluster("networking.istio.io", "sidecars/status", &["patch"], DOCUMENT_STATUS),
-    cluster("security.istio.io", "authorizationpolicies", READ, "reads authorization policies"),
-    cluster("security.istio.io", "requestauthentications", READ, "reads which tokens workloads accept"),
-    cluster("isthmus.dev", "ratelimitpolicies", READ, "reads how many requests workloads accept"),
-    cluster("security.istio.io", "peerauthentications/status", &["patch"], DOCUMENT_STATUS),
-    cluster("security.istio.io", "requestauthentications/status", &["patch"], DOCUMENT_STATUS),
-    cluster("security.istio.io", "authorizationpolicies/status", &["patch"], DOCUMENT_STATUS),
-    cluster(GATEWAY_API, "httproutes", READ, "reads where requests of sidecars and Gateways go"),
-    cluster(GATEWAY_API, "grpcroutes", READ, "reads where requests of sidecars and Gateways go"),
-    cluster(GATEWAY_API, "tlsroutes", READ, "reads where connections of Gateways go"),
-    cluster(GATEWAY_API, "tcproutes", READ, "reads where connections of Gateways go"),
-    cluster(GATEWAY_API, "udproutes", READ, "reads where datagrams of Gateways go"),
-    cluster(GATEWAY_API, "gatewayclasses", READ, "reads which Gateways it manages"),
-    cluster(GATEWAY_API, "gateways", READ, "reads what Gateways accept"),
-    cluster(GATEWAY_API, "listenersets", READ, "reads what Gateways accept"),
-    cluster(GATEWAY_API, "referencegrants", READ, "reads which references between namespaces are allowed"),
-    cluster(GATEWAY_API, "backendtlspolicies", READ, "reads which services expect TLS from Gateways"),
-    cluster("events.k8s.io", "events", &["create", "patch"], "reports changes and problems of objects"),
-    cluster("authentication.k8s.io", "tokenreviews", &["create"], "authenticates gateways"),
-    own("secrets", &["create"], None, "stores the agent's identity"),
-    own("secrets", &["get", "update", "patch"], Some(IDENTITY_SECRET), "stores the agent's identity"),
-    own("secrets", &["get"], Some(JOIN_SECRET), "reads the join token"),
-    own("configmaps", &["create"], None, "publishes the CA certificates for gateways"),
-    own(
-        "configmaps",
-        &["get", "update", "patch"],
-        Some(CA_CONFIG_MAP),
-        "publishes the CA certificates for gateways",
-    ),
-    own("services", &["get"], None, "reads the address of the agent's DNS, for CoreDNS"),
-    sidecars("", "pods", READ, None, "reads which pods have a sidecar"),
-    sidecars(GATEWAY_API, "httproutes/status", &["patch"], None, ROUTE_STATUS),
-    sidecars(GATEWAY_API, "grpcroutes/status", &["patch"], None, ROUTE_STATUS),
-    sidecars("", "configmaps", &["create"], None, "publishes the CA certificates for sidecars"),
-    sidecars(
-        "",
-        "configmaps",
-        &["get", "update", "patch"],
-        Some(CA_CONFIG_MAP),
-        "publishes the CA certificates for sidecars",
-    ),
-    sidecars(
-        "admissionregistration.k8s.io",
-        "mutatingwebhookconfigurations",
-        &["get", "patch"],
-        Some("isthmus-sidecars"),
-        "publishes the certificate of the webhook",
-    ),
-    sidecars(
-        "admissionregistration.k8s.io",
-        "validatingwebhookconfigurations",
-        &["get", "patch"],
-        Some("isthmus-validation"),
-        "publishes the certificate of the webhook",
-    ),
-    sidecars(
-        "admissionregistration.k8s.io",
+    rule(Cluster, GATEWAY_API, "backendtlspolicies", READ, "reads which services expect TLS from Gateways"),
+    rule(Cluster, "events.k8s.io", "events", &["create", "patch"], "reports changes and problems of objects"),
+    rule(Cluster, "authentication.k8s.io", "tokenreviews", &["create"], "authenticates gateways"),
+    rule(OwnNamespace, "", "secrets", &["create"], "stores the agent's identity"),
+    rule(OwnNamespace, "", "secrets", &["get", "update", "patch"], "stores the agent's identity")
+        .named(IDENTITY_SECRET),
+    rule(OwnNamespace, "", "secrets", &["get"], "reads the join token").named(JOIN_SECRET),
+    rule(OwnNamespace, "", "configmaps", &["create"], GATEWAY_CA),
+    rule(OwnNamespace, "", "configmaps", &["get", "update", "patch"], GATEWAY_CA).named(CA_CONFIG_MAP),
+    rule(OwnNamespace, "", "services", &["get"], "reads the address of the agent's DNS, for CoreDNS"),
+    rule(Sidecars, "", "pods", READ, "reads which pods have a sidecar"),
+    rule(Sidecars, GATEWAY_API, "httproutes/status", &["patch"], ROUTE_STATUS),
+    rule(Sidecars, GATEWAY_API, "grpcroutes/status", &["patch"], ROUTE_STATUS),
+    rule(Sidecars, "", "configmaps", &["create"], SIDECAR_CA),
+    rule(Sidecars, "", "configmaps", &["get", "update", "patch"], SIDECAR_CA).named(CA_CONFIG_MAP),
+    rule(Sidecars, ADMISSION, "mutatingwebhookconfigurations", &["get", "patch"], WEBHOOK_CA)
+        .named("isthmus-sidecars"),
+    rule(Sidecars, ADMISSION, "validatingwebhookconfigurations", &["get", "patch"], WEBHOOK_CA)
+        .named("isthmus-validation"),
+    rule(
+        Sidecars,
+        ADMISSION,
         "validatingwebhookconfigurations",
         &["list"],
-        None,
         "finds an Istio that validates its resources itself",
     ),
-    ingress(GATEWAY_API, "gatewayclasses", &["create", "patch"], "creates the GatewayClass isthmus"),
-    ingress(GATEWAY_API, "gatewayclasses/status", &["patch"], GATEWAY_STATUS),
-    ingress(GATEWAY_API, "gateways/status", &["patch"], GATEWAY_STATUS),
-    ingress(GATEWAY_API, "listenersets/status", &["patch"], GATEWAY_STATUS),
-    ingress(GATEWAY_API, "backendtlspolicies/status", &["patch"], GATEWAY_STATUS),
-    ingress(GATEWAY_API, "tlsroutes/status", &["patch"], ROUTE_STATUS),
-    ingress(GATEWAY_API, "tcproutes/status", &["patch"], ROUTE_STATUS),
-    ingress(GATEWAY_API, "udproutes/status", &["patch"], ROUTE_STATUS),
-    ingress(
+    rule(Ingress, GATEWAY_API, "gatewayclasses", &["create", "patch"], "creates the GatewayClass isthmus"),
+    rule(Ingress, GATEWAY_API, "gatewayclasses/status", &["patch"], GATEWAY_STATUS),
+    rule(Ingress, GATEWAY_API, "gateways/status", &["patch"], GATEWAY_STATUS),
+    rule(Ingress, GATEWAY_API, "listenersets/status", &["patch"], GATEWAY_STATUS),
+    rule(Ingress, GATEWAY_API, "backendtlspolicies/status", &["patch"], GATEWAY_STATUS),
+    rule(Ingress, GATEWAY_API, "tlsroutes/status", &["patch"], ROUTE_STATUS),
+    rule(Ingress, GATEWAY_API, "tcproutes/status", &["patch"], ROUTE_STATUS),
+    rule(Ingress, GATEWAY_API, "udproutes/status", &["patch"], ROUTE_STATUS),
+    rule(
+        Ingress,
         "apps",
         "deployments",
         &["get", "list", "create", "patch", "delete"],
         "runs the Envoys of Gateways",
     ),
-    ingress(
+    rule(
+        Ingress,
         "",
         "serviceaccounts",
         &["get", "create", "patch", "delete"],
         "gives the Envoys of Gateways an identity",
     ),
-    ingress("", "secrets", &["get"], "reads the certificates that Gateways refer to"),
-    ingress("", "configmaps", &["get"], "reads the CA certificates that Gateways refer to"),
-    core_dns("", "configmaps", &["create"], None, "creates coredns-custom if the Corefile imports it"),
-    core_dns("", "configmaps", &["get", "patch"], Some("coredns"), "adds the stub zone to the Corefile"),
-    core_dns("", "configmaps", &["get", "patch"], Some("coredns-custom"), "adds it to a managed Corefile"),
-    core_dns(
-        "",
-        "configmaps",
-        &["get", "patch"],
-        Some("node-local-dns"),
-        "adds it to the DNS cache of the nodes",
-    ),
-    core_dns(
+    rule(Ingress, "", "secrets", &["get"], "reads the certificates that Gateways refer to"),
+    rule(Ingress, "", "configmaps", &["get"], "reads the CA certificates that Gateways refer to"),
+    rule(KubeSystem, "", "configmaps", &["create"], "creates coredns-custom if the Corefile imports it"),
+    rule(KubeSystem, "", "configmaps", &["get", "patch"], "adds the stub zone to the Corefile")
+        .named("coredns"),
+    rule(KubeSystem, "", "configmaps", &["get", "patch"], "adds it to a managed Corefile")
+        .named("coredns-custom"),
+    rule(KubeSystem, "", "configmaps", &["get", "patch"], "adds it to the DNS cache of the nodes")
+        .named("node-local-dns"),
+    rule(
+        KubeSystem,
         "apps",
         "deployments",
         &["get", "patch"],
-        Some("coredns"),
         "restarts CoreDNS if it does not reload its Corefile",
-    ),
+    )
+    .named("coredns"),
 ];
 
-const fn cluster(
+const fn rule(
+    scope: Scope,
     group: &'static str,
     resource: &'static str,
     verbs: &'static [&'static str],
     purpose: &'static str,
 ) -> Rule {
-    Rule { group, resource, verbs, scope: Scope::Cluster, name: None, purpose }
+    Rule { group, resource, verbs, scope, name: None, purpose }
 }
 
-const fn own(
-    resource: &'static str,
-    verbs: &'static [&'static str],
-    name: Option<&'static str>,
-    purpose: &'static str,
-) -> Rule {
-    Rule { group: "", resource, verbs, scope: Scope::OwnNamespace, name, purpose }
-}
-
-const fn sidecars(
-    group: &'static str,
-    resource: &'static str,
-    verbs: &'static [&'static str],
-    name: Option<&'static str>,
-    purpose: &'static str,
-) -> Rule {
-    Rule { group, resource, verbs, scope: Scope::Sidecars, name, purpose }
-}
-
-const fn ingress(
-    group: &'static str,
-    resource: &'static str,
-    verbs: &'static [&'static str],
-    purpose: &'static str,
-) -> Rule {
-    Rule { group, resource, verbs, scope: Scope::Ingress, name: None, purpose }
-}
-
-const fn core_dns(
-    group: &'static str,
-    resource: &'static str,
-    verbs: &'static [&'static str],
-    name: Option<&'static str>,
-    purpose: &'static str,
-) -> Rule {
-    Rule { group, resource, verbs, scope: Scope::KubeSystem, name, purpose }
+impl Rule {
+    const fn named(self, name: &'static str) -> Self {
+        Self { name: Some(name), ..self }
+    }
 }
 
 /// Verbs of a rule that the agent lacks.
@@ -278,9 +245,9 @@ impl std::fmt::Display for Rule {
             write!(f, " {name}")?;
         }
         let place = match self.scope {
-            Scope::Cluster | Scope::Sidecars | Scope::Ingress => "the whole cluster",
-            Scope::OwnNamespace => "the agent's namespace",
-            Scope::KubeSystem => "kube-system",
+            Cluster | Sidecars | Ingress => "the whole cluster",
+            OwnNamespace => "the agent's namespace",
+            KubeSystem => "kube-system",
         };
         write!(f, " in {place}: {}", self.purpose)
     }
@@ -288,7 +255,7 @@ impl std::fmt::Display for Rule {
 
 /// The cluster-wide rule for a resource.
 pub fn read_rule(group: &str, resource: &str) -> Option<&'static Rule> {
-    RULES.iter().find(|rule| rule.scope == Scope::Cluster && rule.group == group && rule.resource == resource)
+    RULES.iter().find(|rule| rule.scope == Cluster && rule.group == group && rule.resource == resource)
 }
 
 /// Checks all cluster-wide rules and those for `own`, the agent's namespace, by SelfSubjectAccessReviews, which every
@@ -302,8 +269,8 @@ pub async fn missing_permissions(
     optional: &[Scope],
 ) -> Result<Vec<MissingPermission>, ApiServerError> {
     let applies = |scope: Scope| match scope {
-        Scope::Cluster | Scope::OwnNamespace => true,
-        Scope::KubeSystem | Scope::Sidecars | Scope::Ingress => optional.contains(&scope),
+        Cluster | OwnNamespace => true,
+        KubeSystem | Sidecars | Ingress => optional.contains(&scope),
     };
     let rules = RULES.iter().filter(|rule| applies(rule.scope));
     let reviews = futures::stream::iter(rules.map(|rule| missing_verbs(client, own, rule)));
@@ -336,9 +303,9 @@ async fn is_allowed(
         None => (rule.resource, None),
     };
     let namespace = match rule.scope {
-        Scope::Cluster | Scope::Sidecars | Scope::Ingress => None,
-        Scope::OwnNamespace => Some(own.to_string()),
-        Scope::KubeSystem => Some("kube-system".to_owned()),
+        Cluster | Sidecars | Ingress => None,
+        OwnNamespace => Some(own.to_string()),
+        KubeSystem => Some("kube-system".to_owned()),
     };
     let review = SelfSubjectAccessReview {
         spec: SelfSubjectAccessReviewSpec {

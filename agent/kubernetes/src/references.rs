@@ -22,6 +22,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::call;
+use crate::channel::send_if_changed;
 
 /// Time between two reads of an object, at least.
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -47,6 +48,7 @@ pub async fn run(
     contents: watch::Sender<Arc<Contents>>,
     drain: DrainWatcher,
 ) {
+    let client = &client;
     let mut known = BTreeSet::new();
     let mut refresh_at = Instant::now();
     loop {
@@ -59,7 +61,7 @@ pub async fn run(
         let mut reads = Vec::new();
         for reference in &wanted {
             if is_due || !known.contains(reference) {
-                reads.push(read(&client, reference));
+                reads.push(async move { (reference, read(client, reference).await) });
             }
         }
         let reads = futures::stream::iter(reads).buffer_unordered(MAX_IN_FLIGHT).collect::<Vec<_>>();
@@ -97,13 +99,7 @@ pub async fn run(
                 }
             }
         }
-        contents.send_if_modified(|last| {
-            let changed = **last != next;
-            if changed {
-                *last = Arc::new(next);
-            }
-            changed
-        });
+        send_if_changed(&contents, Arc::new(next));
         tokio::select! {
             Ok(()) = references.changed() => {}
             () = tokio::time::sleep_until(missing_until.unwrap_or(refresh_at).min(refresh_at)), if !wanted.is_empty() => {}
@@ -113,11 +109,7 @@ pub async fn run(
 }
 
 /// The texts in an object, or why there are none. `None` without an answer.
-async fn read<'a>(client: &Client, reference: &'a Reference) -> (&'a Reference, Option<Texts>) {
-    (reference, read_texts(client, reference).await)
-}
-
-async fn read_texts(client: &Client, reference: &Reference) -> Option<Texts> {
+async fn read(client: &Client, reference: &Reference) -> Option<Texts> {
     let (resource, ObjectKey { namespace, name }) = match reference {
         Reference::Certificate(key) | Reference::SecretAuthorities(key) => ("secrets", key),
         Reference::Authorities(key) => ("configmaps", key),

@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use agent_dns::{DnsServer, SharedTable};
-use agent_kubernetes::apply::document_problems::ProblemFeeds;
+use agent_kubernetes::apply::validation_errors::ProblemFeeds;
 use agent_plan::{ClusterFacts, LocalView, PlanConfig};
 use agent_xds::{ConfigSender, MeshReceiver};
 use federation_client::last_known_good::Store;

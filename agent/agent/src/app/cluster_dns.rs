@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use agent_dns::probe;
 use agent_kubernetes::Client;
+use agent_kubernetes::channel::send_if_changed;
 use agent_kubernetes::coredns::{self, CoreDnsError, CorefileChange, RestartPolicy};
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::chain;
@@ -84,16 +85,11 @@ impl ClusterDns {
     }
 
     fn report(&self, found: Option<String>) {
-        self.problem.send_if_modified(|problem| {
-            if *problem == found {
-                return false;
-            }
-            match &found {
+        if send_if_changed(&self.problem, found.clone()) {
+            match found {
                 Some(problem) => tracing::warn!(problem, "names under clusterset.local do not resolve"),
                 None => tracing::info!("names under clusterset.local resolve"),
             }
-            *problem = found;
-            true
-        });
+        }
     }
 }

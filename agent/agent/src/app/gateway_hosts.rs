@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_kubernetes::channel::send_if_changed;
 use agent_plan::NamedGateway;
 use federation_kit::drain::DrainWatcher;
 use federation_model::Gateway;
@@ -40,11 +41,7 @@ impl GatewayHosts {
     /// The gateways at the present addresses of their hosts; `None` until all hosts were resolved once.
     pub(super) fn resolve(&mut self, named: &[NamedGateway]) -> Option<Vec<Gateway>> {
         let hosts: BTreeSet<String> = named.iter().map(|gateway| gateway.host.clone()).collect();
-        self.wanted.send_if_modified(|wanted| {
-            let changed = *wanted != hosts;
-            *wanted = hosts;
-            changed
-        });
+        send_if_changed(&self.wanted, hosts);
         let resolved = self.resolved.borrow_and_update();
         let mut gateways = Vec::new();
         for gateway in named {
@@ -77,13 +74,7 @@ impl HostResolver {
                 let current = Some(found).filter(|found| !found.is_empty()).or(last);
                 addresses.extend(current.map(|current| (host, current)));
             }
-            self.resolved.send_if_modified(|resolved| {
-                let changed = **resolved != addresses;
-                if changed {
-                    *resolved = Arc::new(addresses);
-                }
-                changed
-            });
+            send_if_changed(&self.resolved, Arc::new(addresses));
             tokio::select! {
                 () = tokio::time::sleep(INTERVAL) => {}
                 Ok(()) = self.wanted.changed() => {}

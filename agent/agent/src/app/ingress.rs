@@ -6,6 +6,7 @@ use std::sync::Arc;
 use agent_inject::Settings;
 use agent_inject::gateway::{Exposure, GatewayPods, ServiceType};
 use agent_kubernetes::apply::gateway_pods::{self, GatewayObjects};
+use agent_kubernetes::channel::send_if_changed;
 use agent_kubernetes::{Client, references};
 use agent_objects::ObjectKey;
 use agent_plan::SourceState;
@@ -60,8 +61,7 @@ impl IngressTask {
     ) {
         let mut deployed: Option<Arc<Ingresses>> = None;
         while let Some(translation) = next(&mut self.translations, &drain).await {
-            references
-                .send_if_modified(|last| std::mem::replace(last, translation.references.clone()) != *last);
+            send_if_changed(&references, translation.references.clone());
             let planned = &translation.ingresses;
             if translation.ir.ingresses.is_some()
                 && deployed.replace(Arc::clone(planned)).is_none_or(|last| !Arc::ptr_eq(&last, planned))

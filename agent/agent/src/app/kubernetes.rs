@@ -5,13 +5,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use agent_kubernetes::apply::Controller;
-use agent_kubernetes::apply::document_problems::{self, ProblemFeeds};
 use agent_kubernetes::apply::gateway_api_status;
+use agent_kubernetes::apply::validation_errors::{self, ProblemFeeds};
 use agent_kubernetes::tokens::TokenReviewer;
 use agent_plan::PlanConfig;
 use agent_plan::egress_ports::{EgressPorts, SavedPorts};
 use agent_plan::mcs::input::PublishState;
 use agent_plan::mcs::{CatalogueBuilder, Input};
+use agent_xds::MeshReceiver;
 use federation_kit::daemon::Process;
 use federation_kit::exit::{Exit, Failure, OrExit, chain};
 use federation_model::FederationView;
@@ -91,18 +92,7 @@ pub(super) struct Parts<'a> {
 
 impl KubernetesTasks {
     pub(super) fn new(parts: Parts<'_>, registry: &mut Registry) -> Self {
-        let Parts {
-            config,
-            kubernetes,
-            api,
-            stored_identity,
-            data,
-            feeds,
-            plan,
-            view,
-            translations,
-            problems,
-        } = parts;
+        let Parts { config, kubernetes, api, stored_identity, data, feeds, plan, view, .. } = parts;
         let mirror = IdentityMirror::new(Arc::clone(data), api.identity_store(), stored_identity, registry);
         let loaded = egress_ports::load(data, kubernetes.egress_ports);
         let ports_known = loaded.is_some();
@@ -115,7 +105,6 @@ impl KubernetesTasks {
         let controller = kubernetes
             .write
             .then(|| Controller::new(api.client(), feeds.observed.clone(), controller_input_seen, registry));
-        let gateway_api_status = translations.filter(|_| kubernetes.write);
         let (dns_problem, dns_problem_seen) = watch::channel(None);
         let cluster_dns = ClusterDns {
             client: ApiClient(api.client()),
@@ -151,21 +140,19 @@ impl KubernetesTasks {
             outputs: KubernetesOutputs { controller_input, save_ports, ports_problem },
             metrics: KubernetesMetrics::register(registry),
         };
-        let updates = FederationUpdates { publish_states, view_confirmed };
-        let data = Arc::clone(data);
         Self {
             api,
-            data,
+            data: Arc::clone(data),
             mirror,
             tls: None,
             sidecars: None,
             pods_without_sidecar,
             controller,
-            gateway_api_status,
-            problems: kubernetes.write.then_some(problems),
+            gateway_api_status: parts.translations.filter(|_| kubernetes.write),
+            problems: kubernetes.write.then_some(parts.problems),
             planner,
             saved_ports,
-            updates,
+            updates: FederationUpdates { publish_states, view_confirmed },
             status,
             cluster_dns,
         }
@@ -180,7 +167,8 @@ impl KubernetesTasks {
         control: &ControlConfig,
         issuer: Arc<dyn CertificateIssuer>,
         trust: watch::Receiver<Arc<ClusterTrust>>,
-        sidecars: Option<(SidecarTasks, RequestLimits)>,
+        sidecars: Option<SidecarTasks>,
+        mesh: Option<(MeshReceiver, RequestLimits)>,
     ) -> Result<TlsListener, Failure> {
         let certificate = AgentCertificate::issue(issuer).or_exit(Exit::Io)?;
         let listener = TlsListener {
@@ -188,9 +176,9 @@ impl KubernetesTasks {
             identity: certificate.identity(),
             reviewer: Arc::new(ApiServerReviewer(TokenReviewer::new(self.api.client()))),
             accounts: control.accounts.clone(),
-            mesh: sidecars.as_ref().map(|(sidecars, limits)| (sidecars.config(), limits.clone())),
+            mesh,
         };
-        self.sidecars = sidecars.map(|(sidecars, _)| sidecars);
+        self.sidecars = sidecars;
         self.tls = Some(TlsTasks { certificate, ca_config_map: control.ca_config_map.clone(), trust });
         Ok(listener)
     }
@@ -211,30 +199,15 @@ impl KubernetesTasks {
         config: &Config,
         process: &Process,
     ) -> Result<(KubernetesPlanner, FederationUpdates), Failure> {
-        let Self {
-            api,
-            data,
-            mut mirror,
-            tls,
-            sidecars,
-            pods_without_sidecar,
-            controller,
-            gateway_api_status,
-            problems,
-            planner,
-            saved_ports,
-            updates,
-            cluster_dns,
-            ..
-        } = self;
+        let Self { api, data, mut mirror, sidecars, .. } = self;
         let (tasks, drain) = (&process.tasks, &process.drain);
-        if let Some(feeds) = gateway_api_status {
+        if let Some(feeds) = self.gateway_api_status {
             tasks.spawn("status of Gateways", gateway_api_status::run(api.client(), feeds, drain.clone()));
         }
-        if let Some(feeds) = problems {
-            tasks.spawn("validation errors", document_problems::run(api.client(), feeds, drain.clone()));
+        if let Some(feeds) = self.problems {
+            tasks.spawn("validation errors", validation_errors::run(api.client(), feeds, drain.clone()));
         }
-        if let Some(TlsTasks { certificate, ca_config_map, trust }) = tls {
+        if let Some(TlsTasks { certificate, ca_config_map, trust }) = self.tls {
             tasks.spawn("agent certificate", certificate.run(trust.clone(), drain.clone()));
             let namespaces = sidecars.as_ref().map(SidecarTasks::namespaces);
             let namespaces = namespaces.unwrap_or_else(|| watch::channel(BTreeSet::new()).1);
@@ -243,7 +216,7 @@ impl KubernetesTasks {
             let publish = api.publish_ca(ca_config_map, trust, (namespaces, settings), drain.clone());
             tasks.spawn("CA for gateways", publish);
             if let Some(sidecars) = sidecars {
-                sidecars.start(client, pods_without_sidecar, process);
+                sidecars.start(client, self.pods_without_sidecar, process);
             }
         }
         if joining::prepare(&data, config)?
@@ -251,13 +224,13 @@ impl KubernetesTasks {
         {
             tracing::warn!(error = %chain(&error), "joining the federation without a copy of the key");
         }
-        tasks.spawn("cluster DNS", cluster_dns.run(drain.clone()));
+        tasks.spawn("cluster DNS", self.cluster_dns.run(drain.clone()));
         tasks.spawn_fallible("identity mirror", mirror.run(drain.clone()));
-        if let Some(controller) = controller {
+        if let Some(controller) = self.controller {
             tasks.spawn("MCS controller", controller.run(drain.clone()));
         }
-        tasks.spawn("egress ports", egress_ports::save_changes(data, saved_ports, drain.clone()));
-        Ok((planner, updates))
+        tasks.spawn("egress ports", egress_ports::save_changes(data, self.saved_ports, drain.clone()));
+        Ok((self.planner, self.updates))
     }
 }
 

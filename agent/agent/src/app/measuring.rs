@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_kubernetes::apply::document_problems::ProblemFeeds;
+use agent_kubernetes::apply::validation_errors::ProblemFeeds;
 use agent_xds::status::Nodes;
 use agent_xds::{CallCollector, MeshReceiver, NodeStatus, XdsStatus};
 use federation_kit::build_info;

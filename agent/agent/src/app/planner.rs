@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use agent_dns::SharedTable;
+use agent_kubernetes::channel::send_if_changed;
 use agent_plan::{DesiredState, FailoverContext, LocalView, PlanConfig};
 use agent_xds::ConfigSender;
 use federation_client::Publication;
@@ -191,13 +192,7 @@ impl Planner {
             *last = Arc::clone(local);
             changed
         });
-        self.publication.send_if_modified(|last| {
-            let changed = **last != publication;
-            if changed {
-                *last = Arc::new(publication);
-            }
-            changed
-        })
+        send_if_changed(&self.publication, Arc::new(publication))
     }
 
     /// Computes and applies a plan. Returns when to re-plan without new input.

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use agent_kubernetes::channel::send_if_changed;
 use agent_plan::mcs::input::PublishState;
 use federation_client::{ItemState, PublishStatus};
 use federation_kit::drain::DrainWatcher;
@@ -26,13 +27,7 @@ pub(super) async fn forward(
             let started = status.synced.is_some() || !status.exports.is_empty();
             if started { next_states(&states.borrow(), &status.exports) } else { (**states.borrow()).clone() }
         };
-        states.send_if_modified(|last| {
-            let changed = **last != next;
-            if changed {
-                *last = Arc::new(next);
-            }
-            changed
-        });
+        send_if_changed(&states, Arc::new(next));
         tokio::select! {
             changed = published.changed() => if changed.is_err() { return },
             () = drain.wait() => return,

@@ -30,7 +30,7 @@ impl RouteCheckTask {
     /// Checks after each change until the drain.
     pub(super) async fn run(mut self, drain: DrainWatcher) {
         let mut checks = RouteChecks::new(self.root.clone());
-        let (mut in_documents, mut reported) = (Vec::new(), None);
+        let (mut in_resources, mut reported) = (Vec::new(), None);
         loop {
             let source = Arc::clone(&self.source.borrow_and_update());
             let translation = self.translations.borrow_and_update().clone();
@@ -45,8 +45,8 @@ impl RouteCheckTask {
                 });
                 let Ok((again, findings)) = checking.await else { return };
                 checks = again;
-                in_documents = findings.unwrap_or(in_documents);
-                let all = Some([in_documents.as_slice(), &in_gateways].concat());
+                in_resources = findings.unwrap_or(in_resources);
+                let all = Some([in_resources.as_slice(), &in_gateways].concat());
                 if all != reported {
                     self.report(all.iter().flatten().cloned().map(Problem::from).collect());
                     reported = all;
@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn errors_are_reported_until_the_document_is_correct() {
+    async fn errors_are_reported_until_the_resource_is_correct() {
         let object = json!({
             "metadata": { "name": "web", "namespace": "shop" },
             "spec": { "hosts": ["web"], "http": [{ "route": [{ "destination": { "host": "web" } }] }] },

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_inject::{SETTINGS_FILE, Settings, bootstrap};
+use agent_kubernetes::channel::send_if_changed;
 use agent_kubernetes::pod_events::{self, PodWithoutSidecar};
 use agent_kubernetes::{Client, missing_sidecars, webhook_ca};
 use agent_plan::SourceState;
-use agent_xds::MeshReceiver;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use federation_kit::backoff::Backoff;
@@ -40,7 +40,6 @@ const MAX_EVENTS: usize = 64;
 /// The tasks, not started yet.
 #[derive(Debug)]
 pub(super) struct SidecarTasks {
-    ir: MeshReceiver,
     translations: Translations,
     /// Namespaces with sidecars or ingress gateways.
     namespaces: watch::Sender<BTreeSet<Namespace>>,
@@ -91,7 +90,6 @@ impl SidecarTasks {
         });
         Ok(Self {
             system: kubernetes.namespace.clone(),
-            ir: mesh.ir.clone(),
             translations: mesh.translations.clone(),
             namespaces: watch::Sender::default(),
             webhook,
@@ -100,11 +98,6 @@ impl SidecarTasks {
             without_sidecar,
             ingress,
         })
-    }
-
-    /// What the xDS server sends to sidecars.
-    pub(super) fn config(&self) -> MeshReceiver {
-        self.ir.clone()
     }
 
     /// The namespaces that need the CA certificates.
@@ -144,7 +137,7 @@ async fn follow_namespaces(
         let of_gateways = translation.ingresses.gateways.keys().filter_map(|key| key.namespace.parse().ok());
         let all =
             translation.mesh.pods.values().map(|pod| pod.namespace.clone()).chain(of_gateways).collect();
-        namespaces.send_if_modified(|last| std::mem::replace(last, all) != *last);
+        send_if_changed(&namespaces, all);
     }
 }
 

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use agent_kubernetes::channel::send_if_changed;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::chain;
 use federation_model::rotation::{RotationTarget, Step};
@@ -167,14 +168,11 @@ impl CaManager {
     /// Logs and publishes a problem when it changes.
     fn publish_problem(&self) {
         let problem = self.action_problem.as_ref().or(self.files_problem.as_ref()).cloned();
-        self.problem.send_if_modified(|last| {
-            let changed = *last != problem;
-            if changed && let Some(problem) = &problem {
-                tracing::error!(problem, "cannot rotate the CA of this cluster");
-            }
-            *last = problem;
-            changed
-        });
+        if send_if_changed(&self.problem, problem.clone())
+            && let Some(problem) = problem
+        {
+            tracing::error!(problem, "cannot rotate the CA of this cluster");
+        }
     }
 
     /// Whether to start a rotation without an operator request: the configured files contain another CA, or two

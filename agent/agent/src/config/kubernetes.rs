@@ -17,7 +17,7 @@ use super::environment::Environment;
 use super::problems::Problems;
 use super::sidecars::SidecarConfig;
 
-/// The default namespace of Isthmus.
+/// The default system namespace.
 const NAMESPACE: &str = "isthmus-system";
 /// The Service of the agent's DNS server, in the namespace of the agent.
 const DNS_SERVICE: &str = "isthmus-dns";

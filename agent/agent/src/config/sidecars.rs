@@ -18,7 +18,7 @@ use super::problems::Problems;
 pub struct SidecarConfig {
     /// The image with Envoy.
     pub proxy_image: String,
-    /// The image with `nft`. `None`: a program on each node redirects the connections of pods.
+    /// The image with `nft`. `None`: a DaemonSet pod on each node redirects the connections of pods.
     pub capture_image: Option<String>,
     /// Whether Istio's annotations of pods mean the same as ours.
     pub istio_annotations: bool,

@@ -62,7 +62,7 @@ pub struct LocalApi {
     probes: Probes,
     status: XdsStatus,
     calls: CallCollector,
-    plain_text: PlainTextClients,
+    plaintext: PlainTextClients,
     config: ConfigReceiver,
 }
 
@@ -87,7 +87,7 @@ impl LocalApi {
         let reports =
             GatewayReports { gateways: gateways.clone(), probes: probes.clone(), calls: calls.clone() };
         let control = GatewayControlService::new(config.clone(), issuer, reports, stop.child_token());
-        let plain_text = PlainTextClients::default();
+        let plaintext = PlainTextClients::default();
         Ok(Self {
             incoming,
             tls: None,
@@ -99,7 +99,7 @@ impl LocalApi {
             probes,
             status,
             calls,
-            plain_text,
+            plaintext,
             config,
         })
     }
@@ -150,7 +150,7 @@ impl LocalApi {
 
     /// Clients that send plaintext to sidecars.
     pub fn plain_text_clients(&self) -> PlainTextClients {
-        self.plain_text.clone()
+        self.plaintext.clone()
     }
 
     /// The state of the Envoys.
@@ -163,7 +163,7 @@ impl LocalApi {
     /// # Errors
     /// If a listener fails.
     pub async fn run(self, stop: impl Future<Output = ()> + Send) -> Result<(), LocalApiError> {
-        let Self { incoming, tls, limits, xds, control, stop: streams, calls, plain_text, config, .. } = self;
+        let Self { incoming, tls, limits, xds, control, stop: streams, calls, plaintext, config, .. } = self;
         let envoy_stats = EnvoyStats::new(calls, xds.open_connections(), config, streams.child_token());
         let stopping = async {
             stop.await;
@@ -171,15 +171,15 @@ impl LocalApi {
             streams.cancel();
             futures::future::pending::<()>().await;
         };
-        let plain_text = PlainTextLog::new(plain_text, streams.child_token());
-        let (xds_for_pods, stats_of_pods) = (xds.clone(), (envoy_stats.clone(), plain_text.clone()));
+        let plaintext = PlainTextLog::new(plaintext, streams.child_token());
+        let (xds_for_pods, stats_of_pods) = (xds.clone(), (envoy_stats.clone(), plaintext.clone()));
         let local = Server::builder()
             .add_service(AdsService::new(xds, MAX_LOCAL_MESSAGE_BYTES))
             .add_optional_service(limits.map(RateLimitServiceServer::new))
             .add_service(
                 MetricsServiceServer::new(envoy_stats).max_decoding_message_size(MAX_LOCAL_MESSAGE_BYTES),
             )
-            .add_service(AccessLogServiceServer::new(plain_text))
+            .add_service(AccessLogServiceServer::new(plaintext))
             .add_service(
                 GatewayControlServer::new(control.clone())
                     .max_decoding_message_size(MAX_LOCAL_MESSAGE_BYTES)
@@ -203,7 +203,7 @@ impl LocalApi {
 async fn serve_tls(
     tls: Tls,
     control: GatewayControlService,
-    (xds, (stats, plain_text)): (XdsServer, (EnvoyStats, PlainTextLog)),
+    (xds, (stats, plaintext)): (XdsServer, (EnvoyStats, PlainTextLog)),
     stop: CancellationToken,
 ) -> Result<(), tonic::transport::Error> {
     let Tls { incoming, authorizer, mesh, .. } = tls;
@@ -211,8 +211,8 @@ async fn serve_tls(
         // The default limit of 4 MiB is enough for the statistics of thousands of destinations.
         AuthorizedService::new(MetricsServiceServer::new(stats), authorizer.for_all_accounts())
     });
-    let plain_text = mesh.is_some().then(|| {
-        AuthorizedService::new(AccessLogServiceServer::new(plain_text), authorizer.for_all_accounts())
+    let plaintext = mesh.is_some().then(|| {
+        AuthorizedService::new(AccessLogServiceServer::new(plaintext), authorizer.for_all_accounts())
     });
     let (mesh, limits) = mesh.unzip();
     let limits = limits.map(|limits| {
@@ -234,7 +234,7 @@ async fn serve_tls(
         .add_service(AuthorizedService::new(control, authorizer))
         .add_optional_service(sidecars)
         .add_optional_service(stats)
-        .add_optional_service(plain_text)
+        .add_optional_service(plaintext)
         .add_optional_service(limits)
         .serve_with_incoming_shutdown(incoming, stop.cancelled_owned())
         .await

@@ -53,9 +53,9 @@ impl ServedFrom {
     }
 
     /// Looks at the first group only: it receives all traffic as long as one of its targets is reachable.
-    fn of(port: &EgressListener, own_cluster: &ClusterId) -> Self {
+    fn classify(port: &EgressListener, local_cluster: &ClusterId) -> Self {
         let targets = port.groups.first().map(|group| group.targets.as_slice()).unwrap_or_default();
-        let local = targets.iter().filter(|target| &target.cluster == own_cluster).count();
+        let local = targets.iter().filter(|target| &target.cluster == local_cluster).count();
         match (local, targets.len()) {
             (_, 0) => Self::None,
             (0, _) => Self::Remote,
@@ -66,14 +66,14 @@ impl ServedFrom {
 }
 
 /// Whether a policy assigns a weight to this cluster, so that its own endpoints are not preferred.
-fn is_weighted(inputs: &FailoverInputs, id: &ServicePortId, own_cluster: &ClusterId) -> bool {
+fn is_weighted(inputs: &FailoverInputs, id: &ServicePortId, local_cluster: &ClusterId) -> bool {
     let policy = inputs.policy(&id.service).map(|(_, policy)| &policy.order);
-    matches!(policy, Some(Order::Weights(weights)) if weights.contains_key(own_cluster))
+    matches!(policy, Some(Order::Weights(weights)) if weights.contains_key(local_cluster))
 }
 
 fn classify_exports(config: &GatewayConfig, inputs: &FailoverInputs) -> Vec<ServedFrom> {
     let exported = config.egress.iter().filter(|(id, _)| config.ingress.contains_key(id));
-    let classified = exported.map(|(id, port)| match ServedFrom::of(port, &config.cluster) {
+    let classified = exported.map(|(id, port)| match ServedFrom::classify(port, &config.cluster) {
         ServedFrom::Shared | ServedFrom::Remote if is_weighted(inputs, id, &config.cluster) => {
             ServedFrom::Weighted
         }
@@ -153,7 +153,7 @@ mod tests {
             (&[&["west", "south"], &["east"]], ServedFrom::Remote),
             (&[], ServedFrom::None),
         ] {
-            assert_eq!(ServedFrom::of(&port(groups), &east), expected, "{groups:?}");
+            assert_eq!(ServedFrom::classify(&port(groups), &east), expected, "{groups:?}");
         }
     }
 }

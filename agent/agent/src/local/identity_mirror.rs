@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_kubernetes::channel::send_if_changed;
 use federation_kit::backoff::Backoff;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::chain;
@@ -82,7 +83,7 @@ impl IdentityMirror {
         let result = attempt.unwrap_or(Err(MirrorError::TimedOut));
         let problem = result.as_ref().err().map(|error| chain(error).to_string());
         self.in_sync.set(i64::from(result.is_ok()));
-        self.problem.send_if_modified(|last| std::mem::replace(last, problem.clone()) != problem);
+        send_if_changed(&self.problem, problem.clone());
         result
     }
 

@@ -84,7 +84,7 @@ impl Metrics {
         self.count_problems(&Reason::OF_SOURCES, &state.problems);
     }
 
-    /// Updates the number of problems in routing documents.
+    /// Updates the number of problems in routing resources.
     pub fn routes_checked(&self, problems: &[Problem]) {
         self.count_problems(&Reason::OF_ROUTES, problems);
     }

@@ -1,12 +1,12 @@
 //! `/routes/NAMESPACE/SERVICE`: the HTTP routes for a service, and where the sidecars of the cluster connect to.
-//! With [parameters](request) for a request: what happens to it. [`gateway`] answers this for Gateways, and [`access`] says who may
-//! call.
+//! With [parameters](request) for a request: what happens to it. [`gateway`] answers this for Gateways, and [`access`] evaluates
+//! authorization policies.
 
 mod access;
 mod enforcement;
 mod evaluation;
 mod gateway;
-mod plain_text;
+mod plaintext;
 mod request;
 
 use std::collections::BTreeMap;
@@ -41,13 +41,13 @@ type Parameters = Query<Vec<(String, String)>>;
 
 /// The pages.
 pub fn pages(mesh: MeshReceiver, clients: PlainTextClients) -> Router {
-    let plain_text = async move |mesh| current(&mesh).map(|ir| Json(plain_text::render(&ir, &clients)));
+    let plaintext = async move |mesh| current(&mesh).map(|ir| Json(plaintext::render(&ir, &clients)));
     Router::new()
         .route("/routes/{namespace}/{name}", get(service_page))
         .route("/gateways/{namespace}/{name}", get(gateway_page))
         .route("/access/{namespace}/{name}", get(access_page))
         .route("/access", get(matrix_page))
-        .route("/plain-text", get(plain_text))
+        .route("/plain-text", get(plaintext))
         .with_state(mesh)
 }
 

@@ -29,7 +29,7 @@ pub struct StatusPage {
     pub join_problem: watch::Receiver<Option<String>>,
     /// The objects of the cluster and their problems.
     pub source: watch::Receiver<Arc<SourceState>>,
-    /// Errors in routing documents that only other objects show.
+    /// Errors in routing resources that only other objects show.
     pub route_problems: watch::Receiver<Arc<Vec<Problem>>>,
     /// The exports of this cluster.
     pub local: watch::Receiver<Arc<LocalView>>,

@@ -22,7 +22,7 @@ pub(super) struct Network {
 /// Reads the number of the node's own network namespace. Its connections must never be redirected.
 ///
 /// # Errors
-/// If the program has no access to the processes of the node.
+/// If this process has no access to the processes of the node.
 pub(super) fn of_node() -> io::Result<NetworkId> {
     Network::open(Path::new("/proc/1")).map(|network| network.id)
 }

@@ -27,6 +27,7 @@ use super::status::ApplyStatus;
 use super::target::Target;
 use super::work_queue::{MAX_IN_FLIGHT, WorkQueue, WriteProblem};
 use crate::call;
+use crate::channel::send_if_changed;
 
 /// While more writes than this are ready, changes from the watches do not trigger a reconcile: most of them result from
 /// the controller's own writes. Changes of the input always do.
@@ -245,13 +246,7 @@ impl Controller {
         } else if self.unsettled_since.is_none() {
             self.unsettled_since = Some(Instant::now());
         }
-        self.status.send_if_modified(|last| {
-            let changed = **last != status;
-            if changed {
-                *last = Arc::new(status);
-            }
-            changed
-        });
+        send_if_changed(&self.status, Arc::new(status));
     }
 }
 

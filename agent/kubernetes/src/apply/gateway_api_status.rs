@@ -19,16 +19,14 @@ use agent_plan::with_times;
 use federation_kit::backoff::Backoff;
 use federation_kit::drain::DrainWatcher;
 use futures::StreamExt;
-use http::Method;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::Client;
-use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::FIELD_MANAGER;
 use super::outcome::{Outcome, classify};
+use super::shared_status::Current;
 use super::target::Part;
 use crate::call;
 
@@ -59,21 +57,6 @@ struct Pause {
     /// When the next write counts as the first one again.
     forgotten_at: Instant,
     backoff: Backoff,
-}
-
-#[derive(Deserialize)]
-struct Current {
-    metadata: Metadata,
-    #[serde(default)]
-    status: Value,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Metadata {
-    #[serde(default)]
-    generation: i64,
-    resource_version: String,
 }
 
 /// Writes each status that is missing or outdated, until the drain.
@@ -217,13 +200,7 @@ async fn write(client: &Client, target: &Target<'_>) -> Result<(), String> {
     // Otherwise, the watch is about to deliver a new version.
     let is_same = current.metadata.generation == target.generation;
     let Some(status) = (target.update)(&current.status).filter(|_| is_same) else { return Ok(()) };
-    let body = json!({
-        "metadata": { "resourceVersion": current.metadata.resource_version },
-        "status": status,
-    });
-    let path = format!("{path}/status?fieldManager={FIELD_MANAGER}");
-    let body = body.to_string().into_bytes();
-    let response = call::call(client, Method::PATCH, &path, call::MERGE, call::JSON, body).await;
+    let response = current.patch_status(client, &path, status).await;
     check(classify(Part::status, response)).map_err(describe)
 }
 
@@ -234,7 +211,7 @@ fn check(outcome: Outcome) -> Result<(), String> {
         Outcome::Forbidden { verb } => Err(format!("the agent's ClusterRole lacks the verb {verb:?}")),
         Outcome::NoSuchKind => Err("the API server does not serve version v1".to_owned()),
         Outcome::Overloaded(_) => Err("the API server is overloaded".to_owned()),
-        Outcome::Refused { message, .. } | Outcome::Failed(message) => Err(message),
+        Outcome::Rejected { message, .. } | Outcome::Failed(message) => Err(message),
     }
 }
 

@@ -22,6 +22,7 @@ use super::FIELD_MANAGER;
 use super::outcome::{Outcome, classify};
 use super::target::Part;
 use crate::call;
+use crate::channel::send_if_changed;
 
 /// The GatewayClass that users choose.
 const CLASS: &str = "isthmus";
@@ -90,13 +91,7 @@ pub async fn run<T>(
                     );
                     next.insert(key.clone(), state);
                 }
-                states.send_if_modified(|last| {
-                    let changed = **last != next;
-                    if changed {
-                        *last = Arc::new(next);
-                    }
-                    changed
-                });
+                send_if_changed(&states, Arc::new(next));
                 if search_at <= Instant::now() {
                     search_at = Instant::now() + INTERVAL;
                     if let Err(message) = apply_class(&client).await {
@@ -139,11 +134,7 @@ async fn apply_class(client: &Client) -> Result<(), String> {
     let path = format!(
         "/apis/gateway.networking.k8s.io/v1/gatewayclasses/{CLASS}?fieldManager={FIELD_MANAGER}&force=true"
     );
-    let body = class.to_string().into_bytes();
-    match classify(
-        Part::object,
-        call::call(client, Method::PATCH, &path, call::APPLY, call::JSON, body).await,
-    ) {
+    match classify(Part::object, call::patch(client, &path, call::APPLY, &class).await) {
         Outcome::Done(_) | Outcome::NoSuchKind | Outcome::Gone => Ok(()),
         other => Err(message(other)),
     }
@@ -170,9 +161,7 @@ async fn apply(client: &Client, objects: &[Value]) -> Result<EnvoyState, String>
             }
         }
         let path = format!("{path}?fieldManager={FIELD_MANAGER}&force=true");
-        let body = object.to_string().into_bytes();
-        let response = call::call(client, Method::PATCH, &path, call::APPLY, call::JSON, body).await;
-        match response {
+        match call::patch(client, &path, call::APPLY, object).await {
             Ok(response) if response.status.is_success() => {
                 let current: Value = response.object().map_err(|error| describe(error.to_string()))?;
                 match kind {
@@ -272,7 +261,7 @@ fn addresses(service: &Value) -> Vec<GatewayAddress> {
 fn message(outcome: Outcome) -> String {
     match outcome {
         Outcome::Forbidden { verb } => format!("the agent's ClusterRole lacks the verb {verb:?}"),
-        Outcome::Refused { message, .. } | Outcome::Failed(message) => message,
+        Outcome::Rejected { message, .. } | Outcome::Failed(message) => message,
         other => format!("{other:?}"),
     }
 }

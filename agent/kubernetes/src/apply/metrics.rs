@@ -32,7 +32,7 @@ impl From<&Outcome> for OutcomeLabel {
             Outcome::Done(_) => Self::done,
             Outcome::Conflict => Self::conflict,
             Outcome::Forbidden { .. } => Self::forbidden,
-            Outcome::Refused { .. } => Self::refused,
+            Outcome::Rejected { .. } => Self::refused,
             Outcome::Gone => Self::gone,
             Outcome::NoSuchKind => Self::missing,
             Outcome::Overloaded(_) => Self::overloaded,

@@ -22,7 +22,7 @@ pub(super) enum Outcome {
         verb: String,
     },
     /// The content is rejected: by the schema (422), an admission webhook or a quota.
-    Refused {
+    Rejected {
         /// The message of the API server.
         message: String,
         /// Whether the same content may be accepted later.
@@ -56,7 +56,7 @@ struct Object {
 pub(super) fn classify(part: Part, response: Result<Response, CallError>) -> Outcome {
     let response = match response {
         Ok(response) => response,
-        Err(error @ CallError::Path(_)) => return Outcome::Refused { message: chain(&error), later: false },
+        Err(error @ CallError::Path(_)) => return Outcome::Rejected { message: chain(&error), later: false },
         Err(error) => return Outcome::Failed(chain(&error)),
     };
     match response.status {
@@ -77,7 +77,7 @@ pub(super) fn classify(part: Part, response: Result<Response, CallError>) -> Out
             Outcome::Failed(response.error_status().message)
         }
         status if status.is_client_error() => {
-            Outcome::Refused { message: response.error_status().message, later: false }
+            Outcome::Rejected { message: response.error_status().message, later: false }
         }
         _ => Outcome::Failed(response.error_status().message),
     }
@@ -108,7 +108,7 @@ fn forbidden(response: &Response) -> Outcome {
             truncate(&mut verb, 32);
             Outcome::Forbidden { verb }
         }
-        None => Outcome::Refused { message: error.message, later: true },
+        None => Outcome::Rejected { message: error.message, later: true },
     }
 }
 
@@ -142,13 +142,13 @@ mod tests {
         let terminating = r#"{"message":"forbidden: unable to create new content in namespace n because it is being terminated","details":{"causes":[{"reason":"NamespaceTerminating"}]}}"#;
         assert_eq!(outcome(Part::object, 403, terminating), Outcome::Gone);
         let quota = r#"{"message":"services \"x\" is forbidden: exceeded quota: q"}"#;
-        assert!(matches!(outcome(Part::object, 403, quota), Outcome::Refused { later: true, .. }));
+        assert!(matches!(outcome(Part::object, 403, quota), Outcome::Rejected { later: true, .. }));
         assert_eq!(outcome(Part::object, 404, "404 page not found\n"), Outcome::NoSuchKind);
         let gone = r#"{"message":"serviceimports.multicluster.x-k8s.io \"x\" not found","details":{"name":"x","kind":"serviceimports"}}"#;
         assert_eq!(outcome(Part::status, 404, gone), Outcome::Gone);
         assert_eq!(outcome(Part::deletion, 404, gone), Outcome::Done(Written::default()));
         let invalid = r#"{"message":"ServiceImport is invalid: spec.ports: Required","reason":"Invalid"}"#;
-        assert!(matches!(outcome(Part::object, 422, invalid), Outcome::Refused { later: false, .. }));
+        assert!(matches!(outcome(Part::object, 422, invalid), Outcome::Rejected { later: false, .. }));
         let slow = r#"{"details":{"retryAfterSeconds":3}}"#;
         assert_eq!(outcome(Part::object, 429, slow), Outcome::Overloaded(Some(Duration::from_secs(3))));
         assert!(matches!(outcome(Part::object, 500, "oops"), Outcome::Failed(_)));

@@ -71,8 +71,8 @@ impl RetryState {
         let (reason, message, (min, max)) = match outcome {
             Outcome::Done(_) | Outcome::Forbidden { .. } | Outcome::NoSuchKind => return None,
             Outcome::Conflict => (FailureReason::Conflict, "the object keeps changing", CONFLICT),
-            Outcome::Refused { message, later: true } => (FailureReason::Denied, message.as_str(), DENIED),
-            Outcome::Refused { message, later: false } => (FailureReason::Refused, message.as_str(), DENIED),
+            Outcome::Rejected { message, later: true } => (FailureReason::Denied, message.as_str(), DENIED),
+            Outcome::Rejected { message, later: false } => (FailureReason::Refused, message.as_str(), DENIED),
             Outcome::Gone => (FailureReason::Gone, "the object or its namespace is being deleted", GONE),
             Outcome::Overloaded(_) => (FailureReason::Overloaded, "the API server is overloaded", FAILED),
             Outcome::Failed(message) => (FailureReason::Failed, message.as_str(), FAILED),
@@ -84,7 +84,7 @@ impl RetryState {
             _ => (Backoff::new(min, max), 1),
         };
         let retry = match outcome {
-            Outcome::Refused { later: false, .. } => RetryWhen::ActionChanges(Arc::clone(action)),
+            Outcome::Rejected { later: false, .. } => RetryWhen::ActionChanges(Arc::clone(action)),
             // The action was based on an old version of the object. The new one is known by now, or will be soon.
             Outcome::Conflict if failures == 1 => RetryWhen::Time(now),
             // Jitter on top of the server's delay, so that not all clients return at once.

@@ -160,7 +160,7 @@ impl WorkQueue {
                 self.pause(&target, NO_SUCH_KIND_PAUSE, FailureReason::Missing, message, now);
                 None
             }
-            Outcome::Refused { message, .. } => {
+            Outcome::Rejected { message, .. } => {
                 let known = matches!(previous_reason, Some(FailureReason::Refused | FailureReason::Denied));
                 (!known).then(|| WriteProblem::Rejected(target.object, message.clone()))
             }

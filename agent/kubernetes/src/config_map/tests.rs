@@ -1,3 +1,5 @@
+use http::Method;
+
 use super::*;
 use crate::apply::fake::{FakeApiServer, Fault, key};
 

@@ -9,7 +9,7 @@ use std::fmt;
 use std::net::IpAddr;
 
 use federation_model::ServiceId;
-use http::{Method, StatusCode};
+use http::StatusCode;
 use k8s_openapi::api::core::v1::Service;
 use kube::Client;
 use serde::Deserialize;
@@ -204,7 +204,8 @@ async fn edit(
                 "metadata": {"resourceVersion": version},
                 "data": {KEY: after},
             });
-            let response = patch(client, config_map.0, &body).await?;
+            let response =
+                call::patch(client, config_map.0, call::MERGE, &body).await.map_err(unreachable)?;
             if response.status == StatusCode::CONFLICT {
                 continue;
             }
@@ -227,15 +228,6 @@ fn compare(before: &str, after: &str) -> Result<CorefileChange, CorefileError> {
         (true, true) => CorefileChange::Replaced,
         (true, false) => CorefileChange::Removed,
     })
-}
-
-pub(super) async fn patch(
-    client: &Client,
-    path: &str,
-    body: &serde_json::Value,
-) -> Result<Response, CoreDnsError> {
-    let body = body.to_string().into_bytes();
-    call::call(client, Method::PATCH, path, call::MERGE, call::JSON, body).await.map_err(unreachable)
 }
 
 pub(super) fn check_success(

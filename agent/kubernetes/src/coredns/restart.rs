@@ -1,15 +1,10 @@
 //! Restarts the Deployment `coredns` if CoreDNS does not reload its configuration.
 
-use std::collections::BTreeMap;
-
 use kube::Client;
-use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-use super::cluster::{
-    CoreDnsError, CorefileChange, Restart, RestartPolicy, check_success, patch, unreachable,
-};
+use super::cluster::{CoreDnsError, CorefileChange, Restart, RestartPolicy, check_success, unreachable};
 use crate::call;
 
 const DEPLOYMENT: &str = "/apis/apps/v1/namespaces/kube-system/deployments/coredns";
@@ -47,39 +42,18 @@ impl Configuration<'_> {
         let what = "Deployment kube-system/coredns";
         let response = call::get(client, DEPLOYMENT).await.map_err(unreachable)?;
         check_success(&response, "read", what)?;
-        let deployment: Deployment = response.object().map_err(unreachable)?;
+        let deployment: Value = response.object().map_err(unreachable)?;
         let hash: String =
             Sha256::digest(self.text).iter().take(8).map(|byte| format!("{byte:02x}")).collect();
-        let started_with =
-            deployment.spec.template.metadata.annotations.unwrap_or_default().remove(ANNOTATION);
+        let annotations = deployment.pointer("/spec/template/metadata/annotations");
+        let started_with = annotations.and_then(|annotations| annotations.get(ANNOTATION)?.as_str());
         let never_had_zone = !self.has_stub_zone && started_with.is_none() && change == CorefileChange::None;
         if never_had_zone || started_with.is_some_and(|started_with| started_with == hash) {
             return Ok(Restart::None);
         }
         let body = json!({"spec": {"template": {"metadata": {"annotations": {ANNOTATION: hash}}}}});
-        check_success(&patch(client, DEPLOYMENT, &body).await?, "change", what)?;
+        let response = call::patch(client, DEPLOYMENT, call::MERGE, &body).await.map_err(unreachable)?;
+        check_success(&response, "change", what)?;
         Ok(Restart::Rollout)
     }
-}
-
-#[derive(Deserialize)]
-struct Deployment {
-    spec: DeploymentSpec,
-}
-
-#[derive(Deserialize)]
-struct DeploymentSpec {
-    template: Template,
-}
-
-#[derive(Deserialize)]
-struct Template {
-    #[serde(default)]
-    metadata: TemplateMetadata,
-}
-
-#[derive(Default, Deserialize)]
-struct TemplateMetadata {
-    #[serde(default)]
-    annotations: Option<BTreeMap<String, String>>,
 }

@@ -24,6 +24,7 @@ use self::served::{Served, custom_kinds, discover};
 use super::kinds::{ClusterProperties, ServiceImports};
 use super::message::{Message, OffReason};
 use super::watch::Route;
+use crate::channel::send_if_changed;
 use crate::connect::ApiServerError;
 
 /// Interval of the discovery.
@@ -43,11 +44,7 @@ impl Routes {
     /// Starts, moves or stops the watch of a kind.
     pub(super) fn set(&self, resource: &Resource, route: Route) {
         if let Some(sender) = self.0.get(resource) {
-            sender.send_if_modified(|last| {
-                let changed = *last != route;
-                *last = route;
-                changed
-            });
+            send_if_changed(sender, route);
         }
     }
 }

@@ -28,7 +28,7 @@ use crate::connect::ApiServerError;
 const SNAPSHOT_DELAY: Duration = Duration::from_secs(5);
 /// If the API server does not fail but is slow, the snapshot is used after this many times [`SNAPSHOT_DELAY`].
 const SLOW_TICKS: u32 = 6;
-/// Most messages that go into one publication.
+/// Maximum number of messages that go into one publication.
 const MAX_BATCH: usize = 4096;
 
 /// The state of the source. Nothing is published elsewhere.

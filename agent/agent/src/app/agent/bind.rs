@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use agent_dns::{DnsOptions, DnsServer, SharedTable};
-use agent_kubernetes::apply::document_problems::ProblemFeeds;
+use agent_kubernetes::apply::validation_errors::ProblemFeeds;
 use agent_plan::PlanConfig;
 use agent_xds::config as data_plane_config;
 use federation_client::RequestCounts;
@@ -156,7 +156,8 @@ impl Agent {
         if let Some(kubernetes) = &mut kubernetes
             && let Some(control) = config.kubernetes().and_then(|kubernetes| kubernetes.control.as_ref())
         {
-            let listener = kubernetes.tls_listener(control, issuer, trust.clone(), sidecars.zip(limits))?;
+            let mesh = ir.clone().zip(limits);
+            let listener = kubernetes.tls_listener(control, issuer, trust.clone(), sidecars, mesh)?;
             local_api = local_api.with_tls(listener, &mut registry).await?;
         }
 
@@ -232,7 +233,7 @@ fn local_api_failure(error: LocalApiError) -> Failure {
     }
 }
 
-/// Loads the view of the last run. A damaged file is renamed, so that it can be analysed.
+/// Loads the view of the last run. A damaged file is renamed, so that it can be analyzed.
 fn load_last_view(store: &Store) -> Result<FederationView, Failure> {
     match store.load() {
         Ok(found) => Ok(found.unwrap_or_default()),

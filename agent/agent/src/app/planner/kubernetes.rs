@@ -6,6 +6,7 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_kubernetes::channel::send_if_changed;
 use agent_kubernetes::source::LocalGateways;
 use agent_plan::egress_ports::{self, EgressPorts, SavedPorts};
 use agent_plan::mcs::{CatalogueBuilder, Input, ObservedObjects};
@@ -109,16 +110,11 @@ impl KubernetesPlanner {
         let exhausted = self.ports.exhausted();
         self.metrics.set_ports(ports.len(), exhausted.as_ref().map_or(0, |problem| problem.missing));
         let problem = exhausted.map(|problem| problem.to_string());
-        self.outputs.ports_problem.send_if_modified(|last| {
-            let changed = *last != problem;
-            if changed {
-                if let Some(problem) = &problem {
-                    tracing::error!(problem, "some imported ports have no gateway port");
-                }
-                *last = problem;
-            }
-            changed
-        });
+        if send_if_changed(&self.outputs.ports_problem, problem.clone())
+            && let Some(problem) = problem
+        {
+            tracing::error!(problem, "some imported ports have no gateway port");
+        }
         // True also for ports restored from the EndpointSlices.
         if !self.last_saved.as_ref().is_some_and(|saved| Arc::ptr_eq(saved, &ports)) {
             self.outputs.save_ports.send_replace(Some(self.ports.save()));

@@ -4,6 +4,7 @@ use agent_objects::{Document, HttpRoute, Kind, ObjectKey};
 use agent_plan::translate::translate;
 use federation_kit::drain::{self, DrainTrigger};
 use federation_kit::testing::eventually;
+use http::Method;
 
 use super::*;
 use crate::apply::fake::{FakeApiServer, Fault, key};

@@ -89,9 +89,9 @@ fn slice_follows_its_service_label() {
     assert!(index.put(&EndpointSlices, &slice("s", "b", 1)).local);
     let owners: Vec<String> = index.local.objects().slices.keys().map(ToString::to_string).collect();
     assert_eq!(owners, ["demo/b"]);
-    let mut unlabelled = slice("s", "b", 1);
-    unlabelled["metadata"]["labels"] = json!({});
-    assert!(index.put(&EndpointSlices, &unlabelled).local);
+    let mut unlabeled = slice("s", "b", 1);
+    unlabeled["metadata"]["labels"] = json!({});
+    assert!(index.put(&EndpointSlices, &unlabeled).local);
     assert!(index.local.objects().slices.is_empty());
 }
 

@@ -8,7 +8,7 @@ pub(super) const MAX_LINE: usize = 8 * 1024 * 1024;
 pub(super) const MAX_BODY: usize = 256 * 1024 * 1024;
 /// Objects in a page of a list.
 pub(super) const PAGE: u32 = 500;
-/// Most objects of a kind.
+/// Maximum number of objects of a kind.
 pub(super) const MAX_OBJECTS: usize = 1_000_000;
 /// Timeout for the head of a response.
 pub(super) const HEAD: Duration = Duration::from_secs(30);

@@ -1,7 +1,7 @@
-//! Reports errors in documents where their authors look: in an Event about the document and, for Istio's kinds, in a condition of
+//! Reports errors in resources where their authors look: in an Event about the resource and, for Istio's kinds, in a condition of
 //! its status. [`gateway_api_status`](super::gateway_api_status) writes the status of the Gateway API's objects.
 //!
-//! Only documents with an error get the condition. It becomes true when the last error is corrected, also if that happened
+//! Only resources with an error get the condition. It becomes true when the last error is corrected, also if that happened
 //! while no agent was running.
 
 use std::collections::BTreeMap;
@@ -13,7 +13,7 @@ use agent_plan::source_state::{Problem, Severity, SourceState, Subject};
 use agent_plan::with_times;
 use federation_kit::backoff::Backoff;
 use federation_kit::drain::DrainWatcher;
-use http::{Method, StatusCode};
+use http::StatusCode;
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::Client;
@@ -21,7 +21,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use super::FIELD_MANAGER;
+use super::shared_status::Current;
 use crate::call::{self, CallError, Response};
 use crate::events::Events;
 
@@ -31,59 +31,38 @@ const CONDITION: &str = "isthmus.dev/Valid";
 const MAX_MESSAGE: usize = 4_096;
 /// Shortest and longest pause before a failed report is tried again.
 const RETRY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
-/// Number of documents in one answer of the API server.
+/// Number of resources in one response of the API server.
 const PAGE: usize = 500;
 
-type DocumentKey = (&'static Resource, ObjectKey);
-type Problems = BTreeMap<DocumentKey, Vec<Problem>>;
+type ResourceKey = (&'static Resource, ObjectKey);
+type Problems = BTreeMap<ResourceKey, Vec<Problem>>;
 
 /// Where errors are found.
 #[derive(Debug)]
 pub struct ProblemFeeds {
-    /// Documents that cannot be read.
+    /// Resources that cannot be read.
     pub source: watch::Receiver<Arc<SourceState>>,
-    /// Errors that only other objects show. The first change means that all documents were checked.
+    /// Errors that only other objects show. The first change means that all resources were checked.
     pub routes: watch::Receiver<Arc<Vec<Problem>>>,
 }
 
 struct Reporter {
     client: Client,
     events: Events,
-    /// What the documents say about themselves.
+    /// The errors that are already reported.
     reported: Problems,
 }
 
 #[derive(Deserialize)]
 struct List {
     metadata: ListMetadata,
-    items: Vec<Document>,
+    items: Vec<Current>,
 }
 
 #[derive(Deserialize)]
 struct ListMetadata {
     #[serde(default)]
     r#continue: String,
-}
-
-#[derive(Deserialize)]
-struct Document {
-    metadata: Metadata,
-    #[serde(default)]
-    status: Value,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Metadata {
-    name: String,
-    #[serde(default)]
-    namespace: String,
-    #[serde(default)]
-    uid: String,
-    #[serde(default)]
-    resource_version: String,
-    #[serde(default)]
-    generation: i64,
 }
 
 /// Reports each error once, until the drain.
@@ -95,7 +74,7 @@ pub async fn run(client: Client, mut feeds: ProblemFeeds, drain: DrainWatcher) {
     loop {
         were_checked |= feeds.routes.has_changed().unwrap_or(false);
         let problems =
-            by_document(&feeds.source.borrow_and_update().problems, &feeds.routes.borrow_and_update());
+            by_resource(&feeds.source.borrow_and_update().problems, &feeds.routes.borrow_and_update());
         let report = async {
             if were_checked && !knows_former {
                 reporter.find_former().await?;
@@ -120,7 +99,7 @@ pub async fn run(client: Client, mut feeds: ProblemFeeds, drain: DrainWatcher) {
     }
 }
 
-fn by_document(source: &[Problem], routes: &[Problem]) -> Problems {
+fn by_resource(source: &[Problem], routes: &[Problem]) -> Problems {
     let mut problems = Problems::new();
     for problem in source.iter().chain(routes) {
         if let Some(Subject::Object(kind, key)) = &problem.object {
@@ -140,10 +119,10 @@ impl Reporter {
                 let response = self.get(kind, &|version| format!("{}?{query}", kind.path(version))).await?;
                 let Some((_, response)) = response else { break };
                 let list: List = response.object().map_err(|error| error.to_string())?;
-                let has_error = |document: &Document| {
-                    conditions(&document.status).0.iter().any(|own| own["status"] != "True")
+                let has_error = |resource: &Current| {
+                    conditions(&resource.status).0.iter().any(|own| own["status"] != "True")
                 };
-                for Document { metadata, .. } in list.items.into_iter().filter(has_error) {
+                for Current { metadata, .. } in list.items.into_iter().filter(has_error) {
                     let key = ObjectKey { namespace: metadata.namespace.into(), name: metadata.name.into() };
                     self.reported.entry((kind, key)).or_default();
                 }
@@ -156,19 +135,19 @@ impl Reporter {
         Ok(())
     }
 
-    /// Reports what has changed. Returns the first error after it has tried all documents.
+    /// Reports what has changed. Returns the first error after it has tried all resources.
     async fn update(&mut self, problems: &Problems) -> Result<(), String> {
         let is_new =
-            |(key, problems): &(&DocumentKey, &Vec<Problem>)| self.reported.get(*key) != Some(problems);
+            |(key, problems): &(&ResourceKey, &Vec<Problem>)| self.reported.get(*key) != Some(problems);
         let changed = problems.iter().filter(is_new).map(|(key, _)| key);
         let corrected = self.reported.keys().filter(|key| !problems.contains_key(*key));
-        let due: Vec<DocumentKey> = changed.chain(corrected).cloned().collect();
+        let due: Vec<ResourceKey> = changed.chain(corrected).cloned().collect();
         let mut result = Ok(());
         for key in due {
-            let of_document = problems.get(&key).map(Vec::as_slice).unwrap_or_default();
-            match self.report(&key, of_document).await {
-                Ok(()) if of_document.is_empty() => drop(self.reported.remove(&key)),
-                Ok(()) => drop(self.reported.insert(key, of_document.to_vec())),
+            let of_resource = problems.get(&key).map(Vec::as_slice).unwrap_or_default();
+            match self.report(&key, of_resource).await {
+                Ok(()) if of_resource.is_empty() => drop(self.reported.remove(&key)),
+                Ok(()) => drop(self.reported.insert(key, of_resource.to_vec())),
                 Err(message) => {
                     result = result.and_then(|()| Err(format!("{} {}: {message}", key.0.title(), key.1)));
                 }
@@ -177,17 +156,18 @@ impl Reporter {
         result
     }
 
-    async fn report(&mut self, key: &DocumentKey, problems: &[Problem]) -> Result<(), String> {
+    async fn report(&mut self, key: &ResourceKey, problems: &[Problem]) -> Result<(), String> {
         let (kind, name) = key;
         let Some((version, response)) = self.get(kind, &|version| kind.object_path(version, name)).await?
         else {
             return Ok(());
         };
-        let Document { metadata, status } = response.object().map_err(|error| error.to_string())?;
+        let current: Current = response.object().map_err(|error| error.to_string())?;
         if kind.is_of_istio() {
-            self.write_status(&kind.object_path(version, name), &metadata, &status, problems).await?;
+            self.write_status(&kind.object_path(version, name), &current, problems).await?;
         }
-        let document = ObjectReference {
+        let metadata = current.metadata;
+        let resource = ObjectReference {
             api_version: Some(kind.api_version(version)),
             kind: Some(kind.kind.to_owned()),
             name: Some(metadata.name),
@@ -197,36 +177,25 @@ impl Reporter {
         };
         let reported = self.reported.get(key).map(Vec::as_slice).unwrap_or_default();
         for problem in problems.iter().filter(|problem| !reported.contains(problem)) {
-            self.events.warn(&document, problem.reason.camel_case(), "Check", text(problem)).await;
+            self.events.warn(&resource, problem.reason.camel_case(), "Check", text(problem)).await;
         }
         Ok(())
     }
 
-    async fn write_status(
-        &self,
-        path: &str,
-        metadata: &Metadata,
-        status: &Value,
-        problems: &[Problem],
-    ) -> Result<(), String> {
-        let (own, mut next) = conditions(status);
+    async fn write_status(&self, path: &str, current: &Current, problems: &[Problem]) -> Result<(), String> {
+        let (own, mut next) = conditions(&current.status);
         let now = Time(k8s_openapi::jiff::Timestamp::now());
-        let wanted = with_times(json!([condition(problems, metadata.generation)]), &own.clone().into(), &now);
+        let wanted = json!([condition(problems, current.metadata.generation)]);
+        let wanted = with_times(wanted, &own.clone().into(), &now);
         let wanted = wanted.as_array().cloned().unwrap_or_default();
         if wanted == own {
             return Ok(());
         }
         next.extend(wanted);
-        let body = json!({
-            "metadata": { "resourceVersion": metadata.resource_version },
-            "status": { "conditions": next },
-        });
-        let path = format!("{path}/status?fieldManager={FIELD_MANAGER}");
-        let body = body.to_string().into_bytes();
-        let response = call::call(&self.client, Method::PATCH, &path, call::MERGE, call::JSON, body).await;
+        let response = current.patch_status(&self.client, path, json!({ "conditions": next })).await;
         match response.map_err(|error| error.to_string())? {
             response if response.status.is_success() => Ok(()),
-            // The kind has no status, or the document was deleted.
+            // The kind has no status, or the resource was deleted.
             response if response.status == StatusCode::NOT_FOUND => Ok(()),
             response => Err(response.error_status().message),
         }
@@ -256,7 +225,7 @@ fn conditions(status: &Value) -> (Vec<Value>, Vec<Value>) {
     all.into_iter().partition(|condition| condition.get("type") == Some(&json!(CONDITION)))
 }
 
-/// The condition of a document. With warnings only, it is true.
+/// The condition of a resource. With warnings only, it is true.
 fn condition(problems: &[Problem], generation: i64) -> Value {
     let is_valid = problems.iter().all(|problem| problem.severity == Severity::Warning);
     let worst = problems.iter().find(|problem| is_valid || problem.severity == Severity::Error);
