@@ -17,11 +17,11 @@ fn rules_are_unique_and_specific() {
 #[test]
 fn secrets_are_never_listed() {
     for rule in RULES.iter().filter(|rule| rule.resource == "secrets") {
-        if rule.scope == Scope::Ingress {
+        if rule.scope == Ingress {
             assert_eq!(rule.verbs, ["get"], "{rule}");
             continue;
         }
-        assert_eq!(rule.scope, Scope::OwnNamespace, "{rule}");
+        assert_eq!(rule.scope, OwnNamespace, "{rule}");
         assert!(rule.name.is_some() || rule.verbs == ["create"], "{rule}");
     }
 }
