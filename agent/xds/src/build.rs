@@ -36,6 +36,7 @@ use agent_policy::Client;
 use federation_model::data_plane::GatewayConfig;
 
 use self::access::AccessFilters;
+pub(crate) use self::access::deny_all;
 use self::inbound_capture::InboundBuilder;
 use self::ingress::IngressBuilder;
 use self::outbound::OutboundBuilder;
@@ -100,7 +101,10 @@ impl Encoder {
             }
             Role::Standalone => self.standalone.build(ir, &node.meta),
         };
-        snapshot.share(ResourceType::Extension, &self.access.get(ir, role.class(node)));
+        snapshot.share(
+            ResourceType::Extension,
+            &self.access.get(ir, role.class(node), matches!(role, Role::Standalone)),
+        );
         self.with_trust_bundles(snapshot, &ir.federation)
     }
 

@@ -27,6 +27,7 @@ use crate::credential::Credential;
 use crate::metrics::XdsMetrics;
 use crate::node::NodeInfo;
 use crate::open_connections::OpenConnections;
+use crate::resource::ResourceType;
 use crate::session::{Acknowledgement, Outcome, Session};
 use crate::status::{StreamStatus, XdsStatus};
 use crate::workload::Workload;
@@ -237,7 +238,14 @@ impl XdsServer {
         tracing::info!(node = node.id, "Envoy connected");
         let credential = Credential::issue(&*self.issuer, &node, &current.config.config.trust_domain);
         let connections = self.connections.monitor(&node.id);
-        let mut proxy = Proxy { node, destinations: PodDestinations::default(), credential, connections };
+        let mut proxy = Proxy {
+            node,
+            destinations: PodDestinations::default(),
+            credential,
+            connections,
+            filters: String::new(),
+            is_fail_closed: false,
+        };
         proxy.observe::<S>(&request);
         let snapshot = self.build_snapshot(&current, &mut proxy);
         let mut session = S::new(Arc::new(snapshot));
@@ -263,12 +271,27 @@ impl XdsServer {
                 "Envoy rejected xDS resources"
             );
         }
-        let is_applied = open.queue.is_empty() && open.session.is_accepted();
+        let is_fail_closed = open.proxy.is_fail_closed;
+        let is_applied = open.queue.is_empty() && open.session.is_accepted() && !is_fail_closed;
         if is_applied && let Some(since) = open.pending_since.take() {
             self.metrics.record_applied(since.elapsed());
         }
         let applied_sequence = is_applied.then_some(open.sequence);
-        open.status.record(outcome.acknowledgement, applied_sequence);
+        // The status keeps the error while Envoy runs with the replacement.
+        let is_for_replacement = is_fail_closed
+            && matches!(
+                outcome.acknowledgement,
+                Some(Acknowledgement::Ack { kind: ResourceType::Extension, .. })
+            );
+        open.status.record(outcome.acknowledgement.filter(|_| !is_for_replacement), applied_sequence);
+        if !is_fail_closed && open.session.rejects_filters() {
+            tracing::error!(
+                node = open.proxy.node.id,
+                "Envoy rejected its security policies, and denies all clients until they change"
+            );
+            open.proxy.is_fail_closed = true;
+            self.update(open, false);
+        }
     }
 
     /// Updates the session to the current configuration. It also issues a new certificate if `renew` is set, or if the

@@ -95,6 +95,10 @@ pub trait Session: Send + 'static {
     fn on_snapshot(&mut self, snapshot: Arc<Snapshot>) -> Vec<Self::Response>;
     /// Whether Envoy accepted all responses for the current snapshot.
     fn is_accepted(&self) -> bool;
+
+    /// Whether Envoy rejected its current filters (ECDS). A change of filters repeats those that are not acknowledged yet, so only the
+    /// reaction to the last response counts.
+    fn rejects_filters(&self) -> bool;
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ mod gateway;
 mod greeting;
 mod limits;
 mod matrix;
+mod standalone;
 mod tokens;
 
 use std::collections::BTreeMap;

@@ -29,13 +29,13 @@ use agent_envoy_api::envoy::extensions::filters::network::set_filter_state::v3::
 use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
 use agent_ir::memo::Cache;
 use agent_ir::{BackendId, Ir, WorkloadClass};
-use agent_policy::{EffectivePolicies, SecurityPolicies};
+use agent_policy::{Authorization, EffectivePolicies, NamedRule, RuleSet, SecurityPolicies};
 use prost::Name;
 
 use self::gate::{Stage, gate};
 use super::listener::{after_gate, discovered, filter};
 use super::messages::extension;
-use super::{backend, http};
+use super::{backend, capture, filter_state, http};
 use crate::resource::{Resource, Resources};
 
 pub(super) use self::log::{plain_text_log, with_logs};
@@ -91,17 +91,43 @@ type Input = (Arc<SecurityPolicies>, Arc<BTreeMap<String, BackendId>>);
 
 /// The configurations of all filters, for each class of workloads.
 #[derive(Debug, Default)]
-pub(super) struct AccessFilters(Cache<Input, Option<WorkloadClass>, Resources>);
+pub(super) struct AccessFilters(Cache<Input, (Option<WorkloadClass>, bool), Resources>);
 
 impl AccessFilters {
-    pub(super) fn get(&mut self, ir: &Ir, class: Option<WorkloadClass>) -> Arc<Resources> {
-        self.0.get((Arc::clone(&ir.policies.all), Arc::clone(&ir.authorizers)), class, |class| {
-            filters(ir, &class.as_ref().map(|class| ir.policies.get(class)).unwrap_or_default())
+    pub(super) fn get(
+        &mut self,
+        ir: &Ir,
+        class: Option<WorkloadClass>,
+        is_standalone: bool,
+    ) -> Arc<Resources> {
+        let input = (Arc::clone(&ir.policies.all), Arc::clone(&ir.authorizers));
+        self.0.get(input, (class, is_standalone), |(class, _)| {
+            filters(
+                ir,
+                &class.as_ref().map(|class| ir.policies.get(class)).unwrap_or_default(),
+                is_standalone,
+            )
         })
     }
 }
 
-fn filters(ir: &Ir, policies: &EffectivePolicies) -> Resources {
+/// Filters that deny all clients. Each stage does so, because Envoy can apply a part of a response that it rejects.
+pub(crate) fn deny_all(ir: &Ir, is_standalone: bool) -> Resources {
+    let stage = |rules| RuleSet { enforced: Some(rules), dry_run: None };
+    let all = NamedRule {
+        id: "rejected policies".to_owned(),
+        description: String::new(),
+        rule: Default::default(),
+    };
+    let rules = Authorization {
+        deny: stage(vec![all]),
+        allow: [Vec::new(), Vec::new()].map(stage),
+        ..Default::default()
+    };
+    filters(ir, &EffectivePolicies { http: rules.clone(), tcp: rules, ..Default::default() }, is_standalone)
+}
+
+fn filters(ir: &Ir, policies: &EffectivePolicies, is_standalone: bool) -> Resources {
     let (http, tcp) = rules::filters(policies, &ir.federation.trust_domain);
     let ext_authz = policies.authorizer.as_ref().map(|(name, authorizer)| {
         // Without a cluster, each check fails.
@@ -119,7 +145,13 @@ fn filters(ir: &Ir, policies: &EffectivePolicies) -> Resources {
     ];
     let [_audit, enforced @ ..] = &tcp;
     let gates = [Stage::Accept, Stage::Handshake].map(|stage| {
-        extension(gate_name(stage), &gate(stage, enforced.iter().flat_map(|filter| &filter.rules)))
+        let mut gate = gate(stage, enforced.iter().flat_map(|filter| &filter.rules));
+        // Users write its bootstrap. Without `tcp_proxy_delay_route_selection` there, Envoy selects the cluster before the gate
+        // has decided. The listener restores the cluster after the handshake.
+        if is_standalone && !gate.on_downstream_tls_handshake.is_empty() {
+            gate.on_new_connection.push(filter_state::cluster_value(capture::REFUSED));
+        }
+        extension(gate_name(stage), &gate)
     });
     let http =
         [AUDIT, DENY, ALLOW, SHARED].into_iter().zip(&http).map(|(name, filter)| extension(name, filter));

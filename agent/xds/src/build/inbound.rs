@@ -19,7 +19,7 @@ use super::access::logic::{all_clients, not, one_client, principal};
 use super::cluster::{disabled_circuit_breakers, protocol};
 use super::filter_state;
 use super::inbound_capture::http_proxy;
-use super::listener::{filter, forward_to, tcp_proxy};
+use super::listener::{after_gate, filter, forward_to, tcp_proxy};
 use super::messages::{KEEPALIVE, address, exact, prefix};
 use super::tls;
 use crate::node::Inbound;
@@ -30,25 +30,34 @@ const CLIENT_SERIAL: &str = "isthmus.client_serial";
 /// The listener of a served port. It requires a client certificate from a cluster in the scope of the export, and
 /// forwards the connection to the workload. With the protocol of the port in `mesh`, it also enforces policies.
 pub fn listener(config: &GatewayConfig, inbound: &Inbound, mesh: Option<AppProtocol>) -> lds::Listener {
+    let clients = allowed_clients(config, &inbound.service_port());
     let rules = rbac::Rbac {
         action: rbac::rbac::Action::Allow.into(),
         // Without a policy, Envoy denies all clients: the port is not exported.
-        policies: policy(Rule::Any(true), &allowed_clients(config, &inbound.service_port()))
+        policies: policy(Rule::Any(true), &clients)
             .map(|policy| ("scope".to_owned(), policy))
             .into_iter()
             .collect(),
     };
-    let scope_gate = filter_state::set(&gate(Stage::Handshake, [&rules]));
-    let mut filters = authorize(rules, format!("inbound_{}.", inbound.port));
     let (name, cluster) = (format!("inbound_{}", inbound.listen), cluster_name(inbound));
+    let mut scope_gate = gate(Stage::Handshake, [&rules]);
+    scope_gate.on_downstream_tls_handshake.insert(0, filter_state::cluster_value(&cluster));
+    let scope_gate = filter_state::set(&scope_gate);
+    let mut filters = authorize(rules, format!("inbound_{}.", inbound.port));
     match mesh {
-        None => filters.push(tcp_proxy(&cluster, false)),
+        // Only revoked clients pass the handshake and are denied.
+        None if clients.iter().all(|clients| clients.revoked.is_empty()) => {
+            filters.push(tcp_proxy(&cluster, false))
+        }
+        None => {
+            let proxy = after_gate(Stage::Handshake, forward_to(&cluster, false));
+            filters.extend([scope_gate, filter("envoy.filters.network.tcp_proxy", &proxy)]);
+        }
         Some(AppProtocol::Http | AppProtocol::Http2) => filters.push(http_proxy(&cluster, true, None)),
-        Some(_) => filters.extend(
-            [scope_gate]
-                .into_iter()
-                .chain(authorized_tcp_proxy(Stage::Handshake, forward_to(&cluster, false))),
-        ),
+        Some(_) => {
+            filters.push(scope_gate);
+            filters.extend(authorized_tcp_proxy(Stage::Handshake, forward_to(&cluster, false)));
+        }
     }
     lds::Listener {
         name: name.clone(),
@@ -56,7 +65,7 @@ pub fn listener(config: &GatewayConfig, inbound: &Inbound, mesh: Option<AppProto
         filter_chains: vec![lds::FilterChain {
             name: mesh.map(|_| name).unwrap_or_default(),
             filters,
-            transport_socket: Some(tls::downstream()),
+            transport_socket: Some(tls::downstream(clients.iter().map(|clients| clients.domain))),
             ..lds::FilterChain::default()
         }],
         traffic_direction: TrafficDirection::Inbound.into(),

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use agent_envoy_api::envoy::config::core::v3::{TransportSocket, transport_socket::ConfigType};
 use agent_envoy_api::envoy::extensions::transport_sockets::raw_buffer::v3::RawBuffer;
 use agent_envoy_api::envoy::extensions::transport_sockets::tls::v3 as tls;
+use agent_envoy_api::envoy::r#type::matcher::v3::StringMatcher;
 use federation_model::TrustDomain;
 use federation_model::data_plane::{EgressListener, ExpectedPeer, Target, Via};
 use prost::{Message, Name};
@@ -68,11 +69,6 @@ pub fn plain() -> TransportSocket {
 /// mTLS to a target. Envoy accepts only the expected SPIFFE ids, and only from the trust domain of the target.
 pub fn upstream(mtls: &Mtls<'_>, alpn: &[&str]) -> TransportSocket {
     let domain = mtls.trust_domain;
-    let uri = |matcher| tls::SubjectAltNameMatcher {
-        san_type: tls::subject_alt_name_matcher::SanType::Uri.into(),
-        matcher: Some(matcher),
-        ..tls::SubjectAltNameMatcher::default()
-    };
     let mut expected: Vec<_> = match mtls.expect {
         ExpectedPeer::AnyOfNamespace(ns) => vec![uri(prefix(format!("spiffe://{domain}/ns/{ns}/sa/")))],
         ExpectedPeer::OneOf(ids) => {
@@ -99,20 +95,31 @@ pub fn upstream(mtls: &Mtls<'_>, alpn: &[&str]) -> TransportSocket {
     socket("envoy.transport_sockets.tls", &context)
 }
 
-/// mTLS from clients of all known trust domains. The RBAC filter authorizes them afterwards.
-pub fn downstream() -> TransportSocket {
-    server(&ALPN_DOWNSTREAM)
+fn uri(matcher: StringMatcher) -> tls::SubjectAltNameMatcher {
+    tls::SubjectAltNameMatcher {
+        san_type: tls::subject_alt_name_matcher::SanType::Uri.into(),
+        matcher: Some(matcher),
+        ..Default::default()
+    }
 }
 
-/// The same for connections to a pod that are redirected to its sidecar. It negotiates no ALPN protocol, so that Envoy detects the
-/// version of HTTP from the data.
+/// mTLS from clients of these trust domains. The RBAC filter alone would let others receive what a server sends first.
+pub fn downstream<'a>(domains: impl Iterator<Item = &'a TrustDomain>) -> TransportSocket {
+    // The last one matches no client. An empty list would match all.
+    let expected =
+        domains.map(|domain| prefix(format!("spiffe://{domain}/"))).chain([exact("spiffe://".to_owned())]);
+    server(&ALPN_DOWNSTREAM, expected.map(uri).collect())
+}
+
+/// mTLS from all known trust domains, for connections that are redirected to a sidecar. It negotiates no ALPN protocol, so that Envoy
+/// detects the version of HTTP from the data.
 pub(super) fn sidecar() -> TransportSocket {
-    server(&[])
+    server(&[], Vec::new())
 }
 
-fn server(alpn: &[&str]) -> TransportSocket {
+fn server(alpn: &[&str], expected: Vec<tls::SubjectAltNameMatcher>) -> TransportSocket {
     let context = tls::DownstreamTlsContext {
-        common_tls_context: Some(common(alpn, Vec::new())),
+        common_tls_context: Some(common(alpn, expected)),
         require_client_certificate: Some(true),
         // A resumed session does not check the client's certificate again.
         session_ticket_keys_type: Some(SessionTicketKeysType::DisableStatelessSessionResumption(true)),

@@ -7,7 +7,7 @@ use agent_policy::Verdict;
 
 use super::XdsServer;
 use super::feed::Current;
-use crate::build::PodDestinations;
+use crate::build::{PodDestinations, deny_all};
 use crate::credential::Credential;
 use crate::node::NodeInfo;
 use crate::open_connections::ConnectionMonitor;
@@ -21,6 +21,10 @@ pub(super) struct Proxy {
     pub(super) destinations: PodDestinations,
     pub(super) credential: Credential,
     pub(super) connections: ConnectionMonitor,
+    /// The version of the filters for its policies.
+    pub(super) filters: String,
+    /// Whether Envoy rejected them. It would keep older rules, so it denies all clients until the policies change.
+    pub(super) is_fail_closed: bool,
 }
 
 impl Proxy {
@@ -36,7 +40,7 @@ impl Proxy {
 impl XdsServer {
     /// Encodes the resources of one Envoy, and closes its connections that are now denied.
     pub(super) fn build_snapshot(&self, current: &Current, proxy: &mut Proxy) -> Snapshot {
-        let Proxy { node, destinations, credential, connections } = proxy;
+        let Proxy { node, destinations, credential, connections, .. } = proxy;
         let encoder = || self.encoder.lock().unwrap_or_else(PoisonError::into_inner);
         let mut snapshot = match &current.ir {
             Some(ir) => encoder().encode(ir, node, destinations),
@@ -58,6 +62,11 @@ impl XdsServer {
                 matches!(&role, Role::Sidecar { pod, .. } if open.is_peer_denied(&ir.federation, pod))
                     || policies.decide(&ir.federation.trust_domain, open.call()).verdict == Verdict::Denied
             });
+            proxy.is_fail_closed &= proxy.filters == filters.shared_version();
+            filters.shared_version().clone_into(&mut proxy.filters);
+            if proxy.is_fail_closed {
+                snapshot.share(ResourceType::Extension, &deny_all(ir, matches!(role, Role::Standalone)));
+            }
             connections.generations.apply(snapshot.resources_mut(ResourceType::Listener));
         }
         snapshot

@@ -218,11 +218,18 @@ impl Session for Delta {
             }
             _ => BTreeSet::new(),
         };
-        let none = BTreeSet::new();
         let mut responses = Vec::new();
         for kind in ResourceType::ALL {
-            let Some(TypeState { subscription, .. }) = self.types.get_mut(&kind) else { continue };
-            let resend = if kind == ResourceType::Endpoint { &modified_clusters } else { &none };
+            let Some(TypeState { subscription, unacknowledged }) = self.types.get_mut(&kind) else {
+                continue;
+            };
+            let resend = match kind {
+                ResourceType::Endpoint => &modified_clusters,
+                ResourceType::Extension if is_changed(kind) => {
+                    &unacknowledged.values().flat_map(|sent| sent.names.clone()).collect()
+                }
+                _ => &BTreeSet::new(),
+            };
             let names = subscription.take_changes(previous.resources(kind), snapshot.resources(kind), resend);
             if !names.is_empty() {
                 responses.push(self.respond(kind, names, BTreeSet::new()));
@@ -244,6 +251,12 @@ impl Session for Delta {
             state.unacknowledged.is_empty() && !state.subscription.has_rejected_resources()
         };
         self.types.values().all(is_accepted)
+    }
+
+    fn rejects_filters(&self) -> bool {
+        self.types.get(&ResourceType::Extension).is_some_and(|state| {
+            state.unacknowledged.is_empty() && state.subscription.has_rejected_resources()
+        })
     }
 }
 

@@ -146,13 +146,20 @@ impl Session for Sotw {
             self.types.get(&ResourceType::Cluster).map_or_else(BTreeSet::new, |clusters| {
                 clusters.subscription.modified(snapshot.resources(ResourceType::Cluster))
             });
-        let none = BTreeSet::new();
         let mut responses = Vec::new();
         let mut delete_clusters = false;
         for kind in ResourceType::ALL {
-            let Some(TypeState { subscription, .. }) = self.types.get_mut(&kind) else { continue };
+            let Some(TypeState { subscription, last_response, .. }) = self.types.get_mut(&kind) else {
+                continue;
+            };
             let current = snapshot.resources(kind);
-            let resend = if kind == ResourceType::Endpoint { &modified_clusters } else { &none };
+            let resend = match kind {
+                ResourceType::Endpoint => &modified_clusters,
+                ResourceType::Extension if previous.resources(kind).version() != current.version() => {
+                    &last_response.iter().flat_map(|sent| sent.names.clone()).collect()
+                }
+                _ => &BTreeSet::new(),
+            };
             let names = subscription.take_changes(previous.resources(kind), current, resend);
             let removed = subscription.removed(current);
             if !kind.is_full_state() {
@@ -183,6 +190,13 @@ impl Session for Sotw {
                 && !state.subscription.has_rejected_resources()
         };
         self.types.values().all(is_accepted)
+    }
+
+    fn rejects_filters(&self) -> bool {
+        // Reactions to earlier responses are ignored.
+        self.types
+            .get(&ResourceType::Extension)
+            .is_some_and(|state| state.subscription.has_rejected_resources())
     }
 }
 

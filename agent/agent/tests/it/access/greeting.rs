@@ -10,7 +10,7 @@ use crate::support::ingress::{Gateway, edge, route, to, unused_port};
 use crate::support::resources::resource;
 use crate::support::{unused_address, within_deadline};
 
-async fn greeting_server() -> SocketAddr {
+pub async fn greeting_server() -> SocketAddr {
     let listener = TcpListener::bind((unused_address(), 0)).await.unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {

@@ -43,6 +43,18 @@ impl Envoy {
         meta: NodeMeta,
         types: &[&str],
     ) -> Self {
+        Self::start_without(&[], agent, node, protocol, meta, types).await
+    }
+
+    /// The same without some sections of the bootstrap.
+    pub async fn start_without(
+        sections: &[&str],
+        agent: &LocalApiServer,
+        node: &str,
+        protocol: Protocol,
+        meta: NodeMeta,
+        types: &[&str],
+    ) -> Self {
         let file = |name: &str| agent.dir.path().join(format!("{node}.{name}").replace('/', "-"));
         let bootstrap = Bootstrap {
             node_id: node.to_owned(),
@@ -52,7 +64,9 @@ impl Envoy {
             agent: agent.address.clone(),
             protocol,
         };
-        std::fs::write(file("json"), render(&bootstrap)).unwrap();
+        let mut bootstrap: serde_json::Value = render(&bootstrap).parse().unwrap();
+        bootstrap.as_object_mut().unwrap().retain(|name, _| !sections.contains(&name.as_str()));
+        std::fs::write(file("json"), bootstrap.to_string()).unwrap();
         let child = Command::new(binary())
             .arg("-c")
             .arg(file("json"))

@@ -70,7 +70,7 @@ impl Mesh {
         let registry = &mut Registry::default();
         let limits = request_limits(&mesh_seen, registry);
         let xds = XdsServer::new(receiver, east.issuer(), status.clone(), stop.clone(), registry);
-        let service = AdsService::new(xds.with_mesh(mesh_seen), usize::MAX);
+        let service = AdsService::new(xds.with_standalone_mesh(mesh_seen), usize::MAX);
         let incoming = LocalIncoming::bind(&address).await.unwrap();
         let plain_text = PlainTextClients::default();
         let log = PlainTextLog::new(plain_text.clone(), stop.clone());

@@ -1,0 +1,126 @@
+//! Policies at a standalone Envoy, whose bootstrap can lack the runtime values that they need.
+
+use std::net::SocketAddr;
+
+use agent_xds::bootstrap::Protocol;
+use agent_xds::{Inbound, NodeMeta};
+use federation_kit::testing::eventually;
+use federation_model::ExportScope;
+use federation_model::data_plane::IngressRoute;
+use serde_json::{Value, json};
+use tokio::io::AsyncReadExt;
+use tokio::net::TcpStream;
+use tokio_rustls::client::TlsStream;
+
+use super::greeting::greeting_server;
+use crate::support::envoy::Envoy;
+use crate::support::mesh::{Mesh, PORT};
+use crate::support::peers::{get_on, mtls_connect, start_backend};
+use crate::support::resources::resource;
+use crate::support::{DEADLINE, bundles, port, unused_address, within_deadline, workload};
+
+struct Server {
+    mesh: Mesh,
+    envoy: Envoy,
+    listen: SocketAddr,
+}
+
+impl Server {
+    async fn start(port_name: &str, backend: SocketAddr, protocol: Protocol, omitted: &[&str]) -> Self {
+        let (mut mesh, id) = (Mesh::start().await, port("demo/shop", PORT));
+        let listen = SocketAddr::new(unused_address(), 15_006);
+        let route = IngressRoute {
+            scope: ExportScope::All,
+            end_to_end: true,
+            endpoints: Default::default(),
+            sticky: false,
+            subsets: Default::default(),
+            clients: Default::default(),
+            proxy_protocol: false,
+        };
+        mesh.gateways.ingress.insert(id.clone(), route);
+        mesh.add_endpoints("shop", port_name, &[listen]);
+        mesh.translate(&[]);
+        let inbound = Inbound {
+            service: id.service.name,
+            namespace: id.service.namespace,
+            port: id.port,
+            listen,
+            backend,
+        };
+        let meta = NodeMeta { inbound: vec![inbound], ..workload() };
+        let envoy =
+            Envoy::start_without(omitted, &mesh.agent, "shop", protocol, meta, &["lds", "ecds", "sds"]).await;
+        envoy.wait_ready(1).await;
+        Self { mesh, envoy, listen }
+    }
+
+    async fn connect(&self, account: &str) -> TlsStream<TcpStream> {
+        let identity = self.mesh.west.identity(&format!("spiffe://west.lab/ns/demo/sa/{account}"));
+        mtls_connect(self.listen, "shop", Some(identity), bundles([&self.mesh.east])).await.unwrap()
+    }
+
+    async fn wait_status(&self, expected: u16) {
+        let status =
+            async || get_on(self.connect("client").await, "shop", "/administration").await.unwrap().0;
+        eventually(DEADLINE, async || status().await == expected).await.unwrap();
+    }
+
+    async fn wait_greeted(&self, expected: [bool; 2]) {
+        let is_greeted = async |account| within_deadline(self.connect(account).await.read_u8()).await.is_ok();
+        eventually(DEADLINE, async || [is_greeted("client").await, is_greeted("denied").await] == expected)
+            .await
+            .unwrap();
+    }
+}
+
+fn deny(rule: Value) -> [Value; 1] {
+    [resource("AuthorizationPolicy", "deny", json!({"action": "DENY", "rules": [rule]}))]
+}
+
+#[tokio::test]
+async fn envoy_that_rejects_a_policy_denies_all_clients() {
+    for protocol in [Protocol::Delta, Protocol::Sotw] {
+        let mut server =
+            Server::start("http", start_backend("shop").await, protocol, &["layered_runtime"]).await;
+        server.wait_status(200).await;
+
+        server.mesh.translate(&deny(json!({"to": [{"operation": {"paths": ["/administration*"]}}]})));
+        server.wait_status(403).await;
+        let nodes = server.mesh.agent.status.wait_for(|_| true).await;
+        assert!(!nodes["shop"].synced && nodes["shop"].rejecting["ecds"].contains("RE2"), "{nodes:?}");
+
+        let (_, sequence) =
+            server.mesh.translate(&deny(json!({"to": [{"operation": {"methods": ["POST"]}}]})));
+        server.wait_status(200).await;
+        assert!(
+            within_deadline(server.mesh.agent.status.wait_applied("shop", sequence))
+                .await
+                .rejecting
+                .is_empty()
+        );
+    }
+}
+
+#[tokio::test]
+async fn standalone_envoy_sends_no_greeting_to_a_denied_client() {
+    for (omitted, serves_others) in [(&[][..], true), (&["layered_runtime"], false)] {
+        let mut server = Server::start("tcp", greeting_server().await, Protocol::Delta, omitted).await;
+        server.wait_greeted([true, true]).await;
+
+        let policy = deny(json!({"from": [{"source": {"principals": ["west.lab/ns/demo/sa/denied"]}}]}));
+        server.mesh.publish(&server.envoy, &policy).await;
+        server.wait_greeted([serves_others, false]).await;
+
+        server.mesh.publish(&server.envoy, &[]).await;
+        server.wait_greeted([true, true]).await;
+        server
+            .mesh
+            .gateways
+            .ingress
+            .values_mut()
+            .for_each(|route| route.scope = ExportScope::Clusters([].into()));
+        server.mesh.publish(&server.envoy, &[]).await;
+        server.wait_greeted([false, false]).await;
+    }
+}
