@@ -1,5 +1,7 @@
 //! From the documents of a file to objects, validated as the API server would.
 
+mod unreadable;
+
 use std::fmt;
 
 use agent_objects::{
@@ -9,7 +11,7 @@ use agent_objects::{
 use serde_json::Value;
 
 use crate::limits;
-use crate::yaml::{Diagnostic, Node, Position};
+use crate::yaml::{self, Diagnostic, Node, Position};
 use agent_plan::source_state::{Problem, Reason, Severity};
 
 /// One object of a file.
@@ -62,6 +64,18 @@ impl Contents {
         contents
     }
 
+    /// Reads a file.
+    pub fn parse(bytes: &[u8]) -> Self {
+        match yaml::documents(bytes) {
+            Ok(documents) => Self::of(&documents),
+            // Without its zero bytes, UTF-16 is readable enough.
+            Err(error) => Self {
+                replacements: unreadable::deny_all(&String::from_utf8_lossy(bytes).replace('\0', "")),
+                ..error.into()
+            },
+        }
+    }
+
     /// The objects and replacements.
     pub fn into_objects(self) -> Vec<Found> {
         [self.objects, self.replacements].concat()
@@ -95,7 +109,10 @@ impl Contents {
                 self.warnings.push(Diagnostic { reason, ..Diagnostic::at(document, &kind, message) });
                 return;
             }
-            Err(finding) => Err(finding),
+            Err(finding) => {
+                self.replacements.extend(unreadable::deny_all(&node.to_json().to_string()));
+                Err(finding)
+            }
         };
         match read {
             Ok(found) => self.objects.push(found),
@@ -190,7 +207,8 @@ enum Type<'a> {
 }
 
 /// APIs for service meshes. Objects of unsupported kinds are reported, because users expect an effect.
-const MESH_APIS: [&str; 3] = ["networking.istio.io", "security.istio.io", "gateway.networking.k8s.io"];
+const MESH_APIS: [&str; 2] = ["networking.istio.io", "gateway.networking.k8s.io"];
+const SECURITY_API: &str = "security.istio.io";
 
 fn type_of(node: &Node) -> Result<Type<'_>, Finding> {
     let text = |key: &str| match node.get(key) {
@@ -215,6 +233,10 @@ fn type_of(node: &Node) -> Result<Type<'_>, Finding> {
             let message = format!("{kind} is read in version {versions} of its group only");
             Err(Finding::new(FieldPath::of(&["apiVersion"]), message))
         }
+        None if group == SECURITY_API => Err(Finding::new(
+            FieldPath::of(&["kind"]),
+            "is not AuthorizationPolicy, PeerAuthentication or RequestAuthentication",
+        )),
         None => {
             let short = |text: &str| text.chars().take(64).collect::<String>();
             let (kind, api_version) = (short(kind), short(api_version));

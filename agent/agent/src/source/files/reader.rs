@@ -223,10 +223,7 @@ impl File {
 
     /// Returns whether the contents are valid.
     fn read(&mut self, bytes: &[u8], label: &str) -> bool {
-        let mut contents = match yaml::documents(bytes) {
-            Ok(documents) => Contents::of(&documents),
-            Err(error) => error.into(),
-        };
+        let mut contents = Contents::parse(bytes);
         let is_valid = contents.errors.is_empty();
         let replacements = std::mem::take(&mut contents.replacements);
         let (mut objects, problems) = contents.into_parts(label);

@@ -123,6 +123,12 @@ async fn policy_without_a_valid_version_fails_closed() {
     let mut lab = Lab::new(&[("a.yaml", &policy("path"))]);
     let state = lab.until("the error", |state| state.loaded && !state.ok()).await;
     assert!(denies_all(&state) && state.objects.services.is_empty());
+    lab.restart(&policy("["));
+    let state = lab
+        .until("the syntax error", |state| state.problems.iter().any(|it| it.reason == Reason::Syntax))
+        .await;
+    assert!(denies_all(&state));
+
     lab.write("a.yaml", policy("paths"));
     assert!(!denies_all(&*lab.services(&["a"]).await));
     lab.restart(&policy("path"));
