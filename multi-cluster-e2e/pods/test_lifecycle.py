@@ -70,13 +70,15 @@ def test_probes_have_the_same_results_with_a_sidecar() -> None:
             wait_for(partial(wrong, namespace), [], seconds=90)
 
 
-def test_pod_with_hung_sidecar_is_not_ready() -> None:
+def test_pod_is_ready_with_a_slow_sidecar_but_not_with_a_hung_one() -> None:
     pods = deployment("hung", MESHED, container(command=["sleep", "infinity"], securityContext={"runAsUser": 0}))
     pods["spec"]["template"]["spec"]["shareProcessNamespace"] = True
     ready = partial(pod_field, MESHED, "hung", 'status.conditions[?(@.type=="Ready")].status')
     with applied(pods):
         wait_for(ready, "True")
         kubectl("-n", MESHED, "exec", "deployment/hung", "-c", "app", "--", "pkill", "-STOP", "-x", "envoy")
+        time.sleep(18)
+        assert ready() == "True"
         wait_for(ready, "False")
 
 

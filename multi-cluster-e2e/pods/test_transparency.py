@@ -11,6 +11,8 @@ from resources import INGRESS
 BEHAVIORS = re.findall(r"^def ([a-z]\w+)", (HERE / "workload/behaviors.py").read_text(), re.MULTILINE)
 # These are in the table of exceptions of the specification.
 EXCEPTIONS = ["http_slow_client_without_keep_alive"]
+# Time between the starts of two behaviors. One with bulk data on all paths keeps two cores busy for longer than that.
+ROW_SECONDS = 3
 
 
 class Path(NamedTuple):
@@ -51,7 +53,8 @@ def results(request: pytest.FixtureRequest) -> Results:
 
     def call(caller: Caller) -> Results:
         cells = [(name, path) for name in selected for path in PATHS if path.caller == caller]
-        seen = caller.call_all([(f"behaviors.{name}", hosts[path]) for name, path in cells], 1.5 * len(selected) / len(cells))
+        calls = [(f"behaviors.{name}", hosts[path]) for name, path in cells]
+        seen = caller.call_all(calls, ROW_SECONDS * len(selected) / len(cells))
         return dict(zip(cells, seen, strict=True))
 
     return {cell: seen for of_caller in POOL.map(call, CALLERS) for cell, seen in of_caller.items()}

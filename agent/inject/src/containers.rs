@@ -16,6 +16,8 @@ pub(crate) const CAPTURE: &str = "isthmus-capture";
 const VOLUME: &str = "isthmus-identity";
 /// Threads of Envoy. The default is one per core of the node.
 const CONCURRENCY: &str = "2";
+/// On a saturated node, a working Envoy needs seconds to respond. That must not take its pod out of the Services.
+const PROBE_TIMEOUT_SECONDS: i32 = 10;
 
 /// Redirects the connections of the pod, and exits.
 pub(crate) fn capture(image: &str, options: &PodOptions) -> Container {
@@ -45,7 +47,7 @@ pub(crate) fn proxy(
     let probe = |port, period, failures| v1::Probe {
         http_get: Some(http_get("/ready", port)),
         period_seconds: Some(period),
-        timeout_seconds: Some(3),
+        timeout_seconds: Some(PROBE_TIMEOUT_SECONDS),
         failure_threshold: Some(failures),
         ..Default::default()
     };
@@ -79,7 +81,7 @@ pub(crate) fn proxy(
         // The other containers start when Envoy has its first configuration, and connections are redirected.
         startup_probe: Some(probe(started_port, 1, 600)),
         // A hung Envoy takes its pod out of the Services, and is restarted after a minute.
-        readiness_probe: Some(probe(bootstrap::READY_PORT, 2, 4)),
+        readiness_probe: Some(probe(bootstrap::READY_PORT, 2, 3)),
         liveness_probe: Some(probe(bootstrap::READY_PORT, 10, 6)),
         resources: Some(resources([("cpu", "10m", "2"), ("memory", "48Mi", "512Mi")], options)),
         security_context: Some(security_context(PROXY_USER, None)),
