@@ -69,8 +69,7 @@ pub async fn wait_answered_by(lab: &Lab, cluster: &str) -> anyhow::Result<()> {
             Err(error) => Condition::NotMet(format!("{error:#}")),
         })
     };
-    let answered =
-        wait_until(&format!("{cluster} to respond to a request from east"), 2 * TIMEOUT, check).await;
+    let answered = wait_until(&format!("{cluster} to respond to a request from east"), TIMEOUT, check).await;
     if answered.is_err() {
         let service = format!("{NAMESPACE}/{SERVICE}");
         println!("{}", run_isthmus(lab, &["explain", &service, "--from", "east"]).await?);

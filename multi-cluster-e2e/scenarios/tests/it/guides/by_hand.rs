@@ -154,10 +154,11 @@ async fn guide_without_kubernetes_ends_with_a_call_that_works() -> anyhow::Resul
         let answer = dns::query(dns_of_west, NAME, "A").await?;
         let vip = *answer.addresses().first().with_context(|| answer.brief())?;
         let mut connection = Connection::open(SocketAddr::new(vip, 8080)).await?;
-        anyhow::Ok((vip, connection.get(&format!("{NAME}:8080"), TIMEOUT).await?))
+        // One attempt must not use up the whole wait.
+        anyhow::Ok((vip, connection.get(&format!("{NAME}:8080"), TIMEOUT / 6).await?))
     };
     let called = || async { Ok(Condition::from_result(call().await)) };
-    let answered = wait_until("a call from west to east", 3 * TIMEOUT, called).await;
+    let answered = wait_until("a call from west to east", TIMEOUT, called).await;
     let ((vip, response), _) = answered.with_context(|| logs(directory))?;
     assert_eq!(vip, IpAddr::from([127, blocks[1].octet(), 0, 1]), "the address that the guide prints");
     assert!(String::from_utf8_lossy(&response).contains("\"cluster\":\"east\""), "{response:?}");
