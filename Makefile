@@ -6,7 +6,7 @@ TARGET := $(or $(CARGO_TARGET_DIR),target)
 ARGS ?=
 # Number of seeds for `make sim`.
 SEEDS ?= 1000
-# The programs that a lab runs.
+# The binaries that a lab runs.
 LAB := $(addprefix -p ,federation-server federation-cli agent-agent east-west-gateway-gateway multi-cluster-e2e-lab)
 
 .DEFAULT_GOAL := help
@@ -25,7 +25,7 @@ test: ## Run formatting checks, lints, all Rust tests, and end-to-end checks in 
 e2e: ## Run the longer suites: failover with the default policy; failures, transparency and policies on kind
 	@deploy/setup/stages.sh programs default-failover kind-e2e
 
-# The stages of `test` and `e2e`. The later ones start the programs in $(TARGET)/debug.
+# The stages of `test` and `e2e`. The later ones start the binaries in $(TARGET)/debug.
 programs:
 	$(CARGO) build --locked --workspace --bins
 
@@ -85,7 +85,7 @@ kubernetes: ## Build the pinned Kubernetes and etcd in the cache (4 minutes the 
 chromium: ## Find or install the browser for the dashboard tests
 	@deploy/setup/chromium.sh || [ "$${ISTHMUS_REQUIRE:-}" != all ]
 
-build: ## Build all programs for release
+build: ## Build all binaries for release
 	$(CARGO) build --locked --release --workspace --exclude multi-cluster-e2e-sim --bins
 
 images: ## Build the container images isthmus and isthmus-sample (without a registry: ARGS="--base scratch")
@@ -115,7 +115,7 @@ lint: ## Check formatting and lints
 	$(CARGO) clippy --locked --workspace --all-targets -- -D warnings
 	multi-cluster-e2e/pods/lint.sh
 
-deny: ## Check licences, advisories and sources of dependencies (requires cargo-deny)
+deny: ## Check licenses, advisories and sources of dependencies (requires cargo-deny)
 	@if $(CARGO) deny --version >/dev/null 2>&1; then \
 		$(CARGO) deny --locked check; \
 	else \

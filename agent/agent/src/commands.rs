@@ -13,6 +13,10 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use federation_kit::build_info;
+use federation_kit::daemon::Daemon;
+
+use crate::app;
+use crate::config::Config;
 
 /// Exit code: problems were found, or the command failed.
 const PROBLEMS: u8 = 1;
@@ -39,12 +43,18 @@ enum Command {
     Capture(capture::CaptureArgs),
 }
 
-/// Runs the subcommand on the command line; `None` if there is none.
-pub fn run_subcommand() -> Option<ExitCode> {
+const AGENT: Daemon = Daemon {
+    name: "isthmus-agent",
+    about: "Publishes the exports of a cluster, and configures gateways, proxies and DNS for its imports",
+    examples: app::EXAMPLES,
+};
+
+/// Runs the subcommand on the command line, or the agent.
+pub fn main() -> ExitCode {
     let args: Vec<OsString> = std::env::args_os().collect();
     let is_subcommand =
         args.get(1).is_some_and(|first| ["check", "coredns", "capture"].iter().any(|name| first == name));
-    is_subcommand.then(|| run(args))
+    if is_subcommand { run(args) } else { AGENT.run(Config::load, app::start) }
 }
 
 fn run(args: Vec<OsString>) -> ExitCode {

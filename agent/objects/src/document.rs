@@ -1,5 +1,6 @@
 //! One object as a source received it, and what can be wrong with it.
 
+use std::cell::OnceCell;
 use std::fmt;
 use std::str::FromStr;
 
@@ -21,10 +22,11 @@ pub struct Document<'a> {
     body: Body<'a>,
 }
 
-/// From the API server or from a file.
 #[derive(Debug)]
 enum Body<'a> {
-    Json(&'a str),
+    /// From the API server, with its tree once that is needed.
+    Json(&'a str, OnceCell<serde_json::Result<Value>>),
+    /// From a file.
     Value(&'a Value),
 }
 
@@ -63,10 +65,6 @@ impl Finding {
 
     fn of_serde(error: &serde_path_to_error::Error<serde_json::Error>) -> Self {
         let mut message = error.inner().to_string();
-        // serde_json appends the position in the JSON text, which no user sees.
-        if let Some(position) = message.find(" at line ") {
-            message.truncate(position);
-        }
         // serde writes: unknown field `a`, expected one of `b`, `c`.
         let quoted: Vec<&str> = message.split('`').skip(1).step_by(2).collect();
         if let Some((name, known)) = quoted.split_first().filter(|_| message.starts_with("unknown "))
@@ -109,7 +107,7 @@ struct WithSpec<T> {
 impl<'a> Document<'a> {
     /// An object of the API server, whose namespace and name are `key`.
     pub fn from_json(key: ObjectKey, json: &'a str) -> Self {
-        Self { key, body: Body::Json(json) }
+        Self { key, body: Body::Json(json, OnceCell::new()) }
     }
 
     /// An object of a file.
@@ -134,15 +132,25 @@ impl<'a> Document<'a> {
     /// # Errors
     /// With the field that does not fit the type.
     pub fn parse<T: DeserializeOwned>(&self) -> Result<T, Finding> {
-        let parsed = match self.body {
-            Body::Value(value) => serde_path_to_error::deserialize(value),
-            // Keeping track of the field costs time: only for objects that have an error.
-            Body::Json(json) => match serde_json::from_str(json) {
-                Ok(object) => return Ok(object),
-                Err(_) => serde_path_to_error::deserialize(&mut serde_json::Deserializer::from_str(json)),
-            },
+        let value = match &self.body {
+            Body::Value(value) => value,
+            Body::Json(json, tree) => {
+                let tree = tree.get_or_init(|| serde_json::from_str(json));
+                tree.as_ref().map_err(|error| Finding::new(FieldPath::default(), error.to_string()))?
+            }
         };
-        parsed.map_err(|error| Finding::of_serde(&error))
+        serde_path_to_error::deserialize(value).map_err(|error| Finding::of_serde(&error))
+    }
+
+    /// The same without a tree, for kinds that change often. It compiles a second deserializer for `T`.
+    ///
+    /// # Errors
+    /// As [`parse`](Self::parse).
+    pub fn parse_fast<T: DeserializeOwned>(&self) -> Result<T, Finding> {
+        match self.body {
+            Body::Json(json, _) => serde_json::from_str(json).or_else(|_| self.parse()),
+            Body::Value(_) => self.parse(),
+        }
     }
 
     /// Deserializes `spec`. If it is optional, `T` is an `Option`.

@@ -18,7 +18,7 @@ impl Kind for Service {
     };
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
-        let service: Self = document.parse()?;
+        let service: Self = document.parse_fast()?;
         document.service_id()?;
         let ports = service.spec.as_ref().and_then(|spec| spec.ports.as_deref()).unwrap_or_default();
         for (index, port) in ports.iter().enumerate() {

@@ -59,7 +59,7 @@ impl Kind for ServiceExport {
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         document.only_fields(&[], &["apiVersion", "kind", "metadata", "spec", "status"])?;
         document.only_fields(&["spec"], &["exportedAnnotations", "exportedLabels"])?;
-        let Manifest { metadata, spec } = document.parse()?;
+        let Manifest { metadata, spec } = document.parse_fast()?;
         document.service_id()?;
         let spec = spec.unwrap_or_default();
         let mut annotations = metadata.annotations.unwrap_or_default();

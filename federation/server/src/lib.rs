@@ -31,3 +31,12 @@ mod unused_vips;
 
 pub use app::{App, Listeners};
 pub use config::Config;
+
+/// Runs a server with the arguments of the process.
+pub fn run(daemon: federation_kit::daemon::Daemon) -> std::process::ExitCode {
+    daemon.run(Config::load, async |config, process| {
+        let listeners = Listeners::bind(&config, process).await?;
+        App::build(config, listeners, process).await?.run(process);
+        Ok(())
+    })
+}

@@ -2,8 +2,7 @@
 
 use std::process::ExitCode;
 
-use federation_kit::daemon::{Daemon, Process};
-use federation_server::{App, Config, Listeners};
+use federation_kit::daemon::Daemon;
 
 /// mimalloc, because memory is often freed on another thread than it was allocated on, and glibc locks for that.
 #[global_allocator]
@@ -11,7 +10,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const SERVER: Daemon = Daemon {
     name: "isthmus-server",
-    about: "A federation server: replicates the catalogue of a clusterset with its peers",
+    about: "A federation server: replicates the catalog of a clusterset with its peers",
     examples: "\
 Examples:
   isthmus-server --config server.toml
@@ -48,10 +47,5 @@ Limits per cluster, and the memory limit of this server (defaults shown; memory_
 };
 
 fn main() -> ExitCode {
-    SERVER.run(Config::load, async |config: Config, process: &Process| {
-        let listeners = Listeners::bind(&config, process).await?;
-        let app = App::build(config, listeners, process).await?;
-        app.run(process);
-        Ok(())
-    })
+    federation_server::run(SERVER)
 }

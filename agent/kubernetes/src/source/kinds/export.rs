@@ -18,7 +18,7 @@ impl WatchedKind for ServiceExports {
 
     fn decode(&self, document: &Document<'_>) -> Result<Insert, Finding> {
         let export = Arc::new(decode::<ServiceExport>(document)?);
-        let observed = parse::export(&document.parse::<crd::ServiceExport>()?);
+        let observed = parse::export(&document.parse_fast::<crd::ServiceExport>()?);
         Ok(Box::new(move |index| {
             let Some((id, object)) = observed else { return Touched::default() };
             // An export ends when its deletion is requested, whatever its finalizers wait for.

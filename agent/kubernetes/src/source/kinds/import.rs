@@ -32,7 +32,7 @@ impl WatchedKind for ServiceImports {
 
     fn decode(&self, document: &Document<'_>) -> Result<Insert, Finding> {
         document.service_id()?;
-        let import = parse::import(&document.parse::<crd::ServiceImport>()?);
+        let import = parse::import(&document.parse_fast::<crd::ServiceImport>()?);
         Ok(Box::new(move |index| {
             let imports = &mut index.observed.imports;
             Touched::observed(import.is_some_and(|(id, object)| put(imports, id, object)))

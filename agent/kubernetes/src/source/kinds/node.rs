@@ -87,7 +87,7 @@ impl WatchedKind for Nodes {
     }
 
     fn decode(&self, document: &Document<'_>) -> Result<Insert, Finding> {
-        let Manifest { metadata, status } = document.parse()?;
+        let Manifest { metadata, status } = document.parse_fast()?;
         let ready = status.conditions.iter().any(|c| c.kind == "Ready" && c.status == "True");
         let internal = status.addresses.iter().filter(|address| address.kind == "InternalIP");
         let node = Node {

@@ -75,7 +75,7 @@ impl WatchedKind for Pods {
     }
 
     fn decode(&self, document: &Document<'_>) -> Result<Insert, Finding> {
-        let Manifest { metadata, spec, status } = document.parse()?;
+        let Manifest { metadata, spec, status } = document.parse_fast()?;
         // The address of a finished pod can already belong to another one.
         let is_running = !matches!(status.phase.as_str(), "Succeeded" | "Failed");
         let addresses = status.pod_ips.iter().filter(|_| is_running).filter_map(|pod| pod.ip.parse().ok());

@@ -98,7 +98,7 @@ struct Metadata {
 
 impl SliceItem {
     pub(super) fn decode(document: &Document<'_>) -> Result<Self, Finding> {
-        let Manifest { metadata, address_type, endpoints, ports } = document.parse()?;
+        let Manifest { metadata, address_type, endpoints, ports } = document.parse_fast()?;
         let mut endpoints = endpoints.unwrap_or_default();
         for endpoint in &mut endpoints {
             endpoint.addresses.shrink_to_fit();
@@ -109,7 +109,7 @@ impl SliceItem {
         let managed = labels.get(SLICE_MANAGED_BY).is_some_and(|value| value == SLICE_MANAGED_BY_VALUE);
         let observed = if managed || managed::is_derived_slice_name(&document.key().name) {
             // Decoded again, completely: the controller must see fields that it did not write.
-            parse::slice(&document.parse::<EndpointSlice>()?)
+            parse::slice(&document.parse_fast::<EndpointSlice>()?)
         } else {
             None
         };
