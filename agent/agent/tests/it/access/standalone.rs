@@ -19,6 +19,9 @@ use crate::support::peers::{get_on, mtls_connect, start_backend};
 use crate::support::resources::resource;
 use crate::support::{DEADLINE, bundles, port, unused_address, within_deadline, workload};
 
+/// The regular expression for all its encodings exceeds the default limit of Envoy.
+const PATH: &str = "/administration/customers/accounts/permissions";
+
 struct Server {
     mesh: Mesh,
     envoy: Envoy,
@@ -61,8 +64,7 @@ impl Server {
     }
 
     async fn wait_status(&self, expected: u16) {
-        let status =
-            async || get_on(self.connect("client").await, "shop", "/administration").await.unwrap().0;
+        let status = async || get_on(self.connect("client").await, "shop", PATH).await.unwrap().0;
         eventually(DEADLINE, async || status().await == expected).await.unwrap();
     }
 
@@ -85,7 +87,7 @@ async fn envoy_that_rejects_a_policy_denies_all_clients() {
             Server::start("http", start_backend("shop").await, protocol, &["layered_runtime"]).await;
         server.wait_status(200).await;
 
-        server.mesh.translate(&deny(json!({"to": [{"operation": {"paths": ["/administration*"]}}]})));
+        server.mesh.translate(&deny(json!({"to": [{"operation": {"paths": [PATH]}}]})));
         server.wait_status(403).await;
         let nodes = server.mesh.agent.status.wait_for(|_| true).await;
         assert!(!nodes["shop"].synced && nodes["shop"].rejecting["ecds"].contains("RE2"), "{nodes:?}");
