@@ -18,7 +18,7 @@ const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 /// Timeout for a connection. The API server is in the same cluster, so a retry is better than a longer wait.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Where to find the API server. By default, the pod's own cluster.
+/// Where to find the API server. By default, the local cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ClientOptions {
     /// Path of a kubeconfig. Relative paths in it are relative to its directory.

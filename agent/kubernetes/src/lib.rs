@@ -20,7 +20,6 @@ mod error_status;
 mod events;
 
 pub mod apply;
-pub mod channel;
 pub mod config_map;
 pub mod connect;
 pub mod coredns;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use agent_inject::{SIDECAR_LABEL, Settings, inject};
+use federation_kit::channel::send_if_changed;
 use federation_kit::drain::DrainWatcher;
 use federation_model::Namespace;
 use k8s_openapi::api::core::v1;
@@ -11,7 +12,6 @@ use kube::Client;
 use kube::api::{Api, ListParams};
 use tokio::sync::watch;
 
-use crate::channel::send_if_changed;
 use crate::connect::ApiServerError;
 
 /// Time between two searches.

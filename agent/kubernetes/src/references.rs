@@ -10,6 +10,7 @@ use agent_objects::ObjectKey;
 use agent_plan::ingress::contents::{Certificate, Contents, Reference};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use federation_kit::channel::send_if_changed;
 use federation_kit::drain::DrainWatcher;
 use futures::StreamExt;
 use http::StatusCode;
@@ -22,7 +23,6 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::call;
-use crate::channel::send_if_changed;
 
 /// Time between two reads of an object, at least.
 const INTERVAL: Duration = Duration::from_secs(10);

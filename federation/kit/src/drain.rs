@@ -15,7 +15,7 @@ mod tests;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Phase {
     Running,
-    /// Work in progress continues, new work is refused.
+    /// Work in progress continues, new work is rejected.
     Draining,
     /// The deadline has passed: remaining work stops immediately.
     Forced,

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use agent_dns::probe;
 use agent_kubernetes::Client;
-use agent_kubernetes::channel::send_if_changed;
 use agent_kubernetes::coredns::{self, CoreDnsError, CorefileChange, RestartPolicy};
+use federation_kit::channel::send_if_changed;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::chain;
 use federation_model::ServiceId;

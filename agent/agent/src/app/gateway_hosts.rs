@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_kubernetes::channel::send_if_changed;
 use agent_plan::NamedGateway;
+use federation_kit::channel::send_if_changed;
 use federation_kit::drain::DrainWatcher;
 use federation_model::Gateway;
 use tokio::sync::watch;

@@ -1,4 +1,4 @@
-//! Reports the cluster's measurements to the federation servers: links, gateways, Envoys and calls.
+//! Reports the cluster's measurements to the federation servers: links, gateways, Envoys and requests.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -13,10 +13,10 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use agent_dns::SharedTable;
-use agent_kubernetes::channel::send_if_changed;
 use agent_plan::{DesiredState, FailoverContext, LocalView, PlanConfig};
 use agent_xds::ConfigSender;
 use federation_client::Publication;
+use federation_kit::channel::send_if_changed;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::readiness::ReadinessGate;
 use federation_model::{FailoverInputs, FederationView, Gateway, InstanceId, Revision, UnixMillis};

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use agent_kubernetes::channel::send_if_changed;
 use agent_plan::mcs::input::PublishState;
 use federation_client::{ItemState, PublishStatus};
+use federation_kit::channel::send_if_changed;
 use federation_kit::drain::DrainWatcher;
 use federation_model::ServiceId;
 use tokio::sync::watch;

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_inject::{SETTINGS_FILE, Settings, bootstrap};
-use agent_kubernetes::channel::send_if_changed;
 use agent_kubernetes::pod_events::{self, PodWithoutSidecar};
 use agent_kubernetes::{Client, missing_sidecars, webhook_ca};
 use agent_plan::SourceState;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use federation_kit::backoff::Backoff;
+use federation_kit::channel::send_if_changed;
 use federation_kit::daemon::Process;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::{Exit, Failure, OrExit, chain};

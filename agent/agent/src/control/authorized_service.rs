@@ -9,7 +9,7 @@ use tonic::server::NamedService;
 
 use super::authorizer::CallAuthorizer;
 
-/// Forwards authorized calls to `inner`, with their [`AuthorizedCall`](super::authorizer::AuthorizedCall) and
+/// Forwards authorized requests to `inner`, with their [`AuthorizedCall`](super::authorizer::AuthorizedCall) and
 /// [`Workload`](agent_xds::Workload) as extensions.
 #[derive(Debug, Clone)]
 pub struct AuthorizedService<S> {
@@ -18,7 +18,7 @@ pub struct AuthorizedService<S> {
 }
 
 impl<S> AuthorizedService<S> {
-    /// Requires authorization for all calls of `inner`.
+    /// Requires authorization for all requests of `inner`.
     pub fn new(inner: S, authorizer: CallAuthorizer) -> Self {
         Self { inner, authorizer }
     }

@@ -1,4 +1,4 @@
-//! Authorizes gateway calls over TLS by the service-account token in their headers.
+//! Authorizes gateway requests over TLS by the service-account token in their headers.
 //!
 //! A token is verified before the request body is read. Denials do not reveal which accounts have access.
 
@@ -27,7 +27,7 @@ pub const REVIEW_INTERVAL: Duration = Duration::from_secs(600);
 /// Why a request was denied. The metric label `reason`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum CallRefusal {
-    /// The call carries no well-formed token.
+    /// The request carries no well-formed token.
     NoToken,
     /// The token is invalid.
     InvalidToken,
@@ -65,7 +65,7 @@ impl CallRefusal {
     }
 }
 
-/// Authorizes calls. Clones share the metrics.
+/// Authorizes requests. Clones share the metrics.
 #[derive(Clone)]
 pub struct CallAuthorizer {
     reviewer: Arc<dyn ReviewToken>,
@@ -74,7 +74,7 @@ pub struct CallAuthorizer {
     refused: Family<[(&'static str, &'static str); 1], Counter>,
 }
 
-/// An authorized call. Keeps the token, to verify it again while a stream is open.
+/// An authorized request. Keeps the token, to verify it again while a stream is open.
 #[derive(Clone)]
 pub struct AuthorizedCall {
     authorizer: CallAuthorizer,
@@ -112,7 +112,7 @@ impl CallAuthorizer {
         self.refused.get_or_create(&[("reason", reason.label())]).get()
     }
 
-    /// Verifies the token in the headers of a call.
+    /// Verifies the token in the headers of a request.
     pub(super) async fn authorize(&self, headers: &HeaderMap) -> Result<AuthorizedCall, Status> {
         let token = bearer_token(headers).ok_or_else(|| self.refuse(CallRefusal::NoToken))?;
         let owner = self.verify(token).await.map_err(|reason| self.refuse(reason))?;

@@ -58,10 +58,8 @@ pub struct LocalApi {
     xds: XdsServer,
     control: GatewayControlService,
     stop: CancellationToken,
-    gateways: Gateways,
-    probes: Probes,
+    reports: GatewayReports,
     status: XdsStatus,
-    calls: CallCollector,
     plaintext: PlainTextClients,
     config: ConfigReceiver,
 }
@@ -80,28 +78,12 @@ impl LocalApi {
         let bound = LocalIncoming::bind(address).await;
         let incoming = bound.map_err(|source| LocalApiError::Bind { address: address.clone(), source })?;
         let stop = CancellationToken::new();
-        let (gateways, probes, status) = (Gateways::default(), Probes::default(), XdsStatus::default());
+        let (reports, status) = (GatewayReports::default(), XdsStatus::default());
         let xds =
             XdsServer::new(config.clone(), Arc::clone(&issuer), status.clone(), stop.child_token(), registry);
-        let calls = CallCollector::default();
-        let reports =
-            GatewayReports { gateways: gateways.clone(), probes: probes.clone(), calls: calls.clone() };
-        let control = GatewayControlService::new(config.clone(), issuer, reports, stop.child_token());
+        let control = GatewayControlService::new(config.clone(), issuer, reports.clone(), stop.child_token());
         let plaintext = PlainTextClients::default();
-        Ok(Self {
-            incoming,
-            tls: None,
-            limits: None,
-            xds,
-            control,
-            stop,
-            gateways,
-            probes,
-            status,
-            calls,
-            plaintext,
-            config,
-        })
+        Ok(Self { incoming, tls: None, limits: None, xds, control, stop, reports, status, plaintext, config })
     }
 
     /// Lets standalone Envoys follow routes and policies.
@@ -135,17 +117,17 @@ impl LocalApi {
 
     /// The state of the gateways.
     pub fn gateways(&self) -> Gateways {
-        self.gateways.clone()
+        self.reports.gateways.clone()
     }
 
     /// The measurements of the gateways.
     pub fn probes(&self) -> Probes {
-        self.probes.clone()
+        self.reports.probes.clone()
     }
 
-    /// The calls that gateways and Envoys report.
+    /// The request statistics that gateways and Envoys report.
     pub fn calls(&self) -> CallCollector {
-        self.calls.clone()
+        self.reports.calls.clone()
     }
 
     /// Clients that send plaintext to sidecars.
@@ -158,13 +140,15 @@ impl LocalApi {
         self.status.clone()
     }
 
-    /// Serves until `stop`. Then it ends all streams and completes pending calls.
+    /// Serves until `stop`. Then it ends all streams and completes pending requests.
     ///
     /// # Errors
     /// If a listener fails.
     pub async fn run(self, stop: impl Future<Output = ()> + Send) -> Result<(), LocalApiError> {
-        let Self { incoming, tls, limits, xds, control, stop: streams, calls, plaintext, config, .. } = self;
-        let envoy_stats = EnvoyStats::new(calls, xds.open_connections(), config, streams.child_token());
+        let Self { incoming, tls, limits, xds, control, stop: streams, reports, plaintext, config, .. } =
+            self;
+        let envoy_stats =
+            EnvoyStats::new(reports.calls, xds.open_connections(), config, streams.child_token());
         let stopping = async {
             stop.await;
             // Both servers watch this token. Their shutdown waits for the streams, which end with it.
@@ -207,23 +191,13 @@ async fn serve_tls(
     stop: CancellationToken,
 ) -> Result<(), tonic::transport::Error> {
     let Tls { incoming, authorizer, mesh, .. } = tls;
-    let stats = mesh.is_some().then(|| {
-        // The default limit of 4 MiB is enough for the statistics of thousands of destinations.
-        AuthorizedService::new(MetricsServiceServer::new(stats), authorizer.for_all_accounts())
-    });
-    let plaintext = mesh.is_some().then(|| {
-        AuthorizedService::new(AccessLogServiceServer::new(plaintext), authorizer.for_all_accounts())
-    });
+    let all_accounts = || authorizer.for_all_accounts();
     let (mesh, limits) = mesh.unzip();
-    let limits = limits.map(|limits| {
-        AuthorizedService::new(RateLimitServiceServer::new(limits), authorizer.for_all_accounts())
-    });
-    let sidecars = mesh.map(|mesh| {
-        AuthorizedService::new(
-            AdsService::new(xds.with_mesh(mesh), MAX_REQUEST_BYTES),
-            authorizer.for_all_accounts(),
-        )
-    });
+    // The default limit of 4 MiB is enough for the statistics of thousands of destinations.
+    let stats = mesh.is_some().then(|| MetricsServiceServer::new(stats));
+    let plaintext = mesh.is_some().then(|| AccessLogServiceServer::new(plaintext));
+    let limits = limits.map(RateLimitServiceServer::new);
+    let sidecars = mesh.map(|mesh| AdsService::new(xds.with_mesh(mesh), MAX_REQUEST_BYTES));
     let control = GatewayControlServer::new(control)
         .max_decoding_message_size(MAX_REQUEST_BYTES)
         .max_encoding_message_size(MAX_LOCAL_MESSAGE_BYTES);
@@ -231,11 +205,11 @@ async fn serve_tls(
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
         .max_concurrent_streams(Some(MAX_CALLS))
-        .add_service(AuthorizedService::new(control, authorizer))
-        .add_optional_service(sidecars)
-        .add_optional_service(stats)
-        .add_optional_service(plaintext)
-        .add_optional_service(limits)
+        .add_service(AuthorizedService::new(control, authorizer.clone()))
+        .add_optional_service(sidecars.map(|service| AuthorizedService::new(service, all_accounts())))
+        .add_optional_service(stats.map(|service| AuthorizedService::new(service, all_accounts())))
+        .add_optional_service(plaintext.map(|service| AuthorizedService::new(service, all_accounts())))
+        .add_optional_service(limits.map(|service| AuthorizedService::new(service, all_accounts())))
         .serve_with_incoming_shutdown(incoming, stop.cancelled_owned())
         .await
 }

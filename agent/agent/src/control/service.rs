@@ -40,7 +40,7 @@ pub struct GatewayReports {
     pub gateways: Gateways,
     /// Their measurements of links to other clusters.
     pub probes: Probes,
-    /// The calls of their clients.
+    /// The request statistics of their clients.
     pub calls: CallCollector,
 }
 

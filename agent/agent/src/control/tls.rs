@@ -21,7 +21,7 @@ use crate::config::AccountName;
 
 /// Maximum number of open connections. Further ones wait in the accept queue. A gateway or sidecar needs one.
 pub const MAX_CONNECTIONS: usize = 4_096;
-/// Maximum number of concurrent calls on a connection.
+/// Maximum number of concurrent requests on a connection.
 pub const MAX_CALLS: u32 = 16;
 /// Maximum size of a request, in bytes. Reports are the largest requests.
 pub const MAX_REQUEST_BYTES: usize = 1024 * 1024;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_kubernetes::channel::send_if_changed;
 use federation_kit::backoff::Backoff;
+use federation_kit::channel::send_if_changed;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::chain;
 use prometheus_client::metrics::gauge::Gauge;

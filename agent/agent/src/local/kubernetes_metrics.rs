@@ -1,20 +1,16 @@
 //! Metrics that exist only on Kubernetes. The source and the MCS controller register their own.
 
-use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
+
+use super::metrics::{StateLabel, to_gauge};
 
 /// The metrics. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct KubernetesMetrics {
     ports: Family<StateLabel, Gauge>,
     gateways: Family<StateLabel, Gauge>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct StateLabel {
-    state: &'static str,
 }
 
 impl KubernetesMetrics {
@@ -37,14 +33,14 @@ impl KubernetesMetrics {
     /// Sets the number of imported ports with and without a gateway port.
     pub fn set_ports(&self, assigned: usize, missing: usize) {
         for (state, count) in [("assigned", assigned), ("missing", missing)] {
-            self.ports.get_or_create(&StateLabel { state }).set(i64::try_from(count).unwrap_or(i64::MAX));
+            self.ports.get_or_create(&StateLabel { state }).set(to_gauge(count));
         }
     }
 
     /// Sets the number of ready gateways and of external addresses.
     pub fn set_gateways(&self, ready: usize, external: usize) {
         for (state, count) in [("ready", ready), ("external", external)] {
-            self.gateways.get_or_create(&StateLabel { state }).set(i64::try_from(count).unwrap_or(i64::MAX));
+            self.gateways.get_or_create(&StateLabel { state }).set(to_gauge(count));
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use agent_plan::LocalView;
+use federation_kit::metrics::register;
 use federation_model::Revision;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -31,52 +32,35 @@ struct ReasonLabel {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct StateLabel {
-    state: &'static str,
+pub(super) struct StateLabel {
+    pub(super) state: &'static str,
 }
 
 impl Metrics {
     /// Creates and registers the metrics.
     pub fn register(registry: &mut Registry) -> Self {
-        let metrics = Self {
-            problems: Family::default(),
-            plans: Counter::default(),
-            // 10 µs to 10 s.
-            plan_seconds: Histogram::new(exponential_buckets(0.000_01, 4.0, 11)),
-            exports: Family::default(),
-            names: Gauge::default(),
-            revision: Gauge::default(),
-            connected: Gauge::default(),
-        };
-        let problems = metrics.problems.clone();
-        registry.register(
-            "isthmus_agent_source_problems",
-            "Present problems in the cluster's objects, by reason",
-            problems,
-        );
-        registry.register("isthmus_agent_plans", "Plans computed", metrics.plans.clone());
-        registry.register(
-            "isthmus_agent_plan_seconds",
-            "Time from a change of the input until the new plan is applied in the agent",
-            metrics.plan_seconds.clone(),
-        );
-        registry.register("isthmus_agent_exports", "ServiceExports, by validity", metrics.exports.clone());
-        registry.register(
-            "isthmus_agent_names",
-            "Services that the agent's DNS server resolves",
-            metrics.names.clone(),
-        );
-        registry.register(
-            "isthmus_agent_applied_revision",
-            "Federation revision that the agent has applied",
-            metrics.revision.clone(),
-        );
-        registry.register(
-            "isthmus_agent_connected",
-            "1 if the agent is connected to a federation server",
-            metrics.connected.clone(),
-        );
-        metrics
+        let registry = registry.sub_registry_with_prefix("isthmus_agent");
+        // 10 µs to 10 s.
+        let plan_seconds = Histogram::new(exponential_buckets(0.000_01, 4.0, 11));
+        let help = "Time from a change of the input until the new plan is applied in the agent";
+        registry.register("plan_seconds", help, plan_seconds.clone());
+        Self {
+            problems: register(
+                registry,
+                "source_problems",
+                "Present problems in the cluster's objects, by reason",
+            ),
+            plans: register(registry, "plans", "Plans computed"),
+            plan_seconds,
+            exports: register(registry, "exports", "ServiceExports, by validity"),
+            names: register(registry, "names", "Services that the agent's DNS server resolves"),
+            revision: register(
+                registry,
+                "applied_revision",
+                "Federation revision that the agent has applied",
+            ),
+            connected: register(registry, "connected", "1 if the agent is connected to a federation server"),
+        }
     }
 
     /// Updates the number of problems in the source.
@@ -113,6 +97,6 @@ impl Metrics {
     }
 }
 
-fn to_gauge(count: usize) -> i64 {
+pub(super) fn to_gauge(count: usize) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }

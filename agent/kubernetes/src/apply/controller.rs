@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use agent_plan::mcs::observed::Capabilities;
 use agent_plan::mcs::{Action, Input, Object, ObservedObjects, desired_objects, diff, unmanaged_objects};
+use federation_kit::channel::send_if_changed;
 use federation_kit::drain::DrainWatcher;
 use futures::FutureExt;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -27,7 +28,6 @@ use super::status::ApplyStatus;
 use super::target::Target;
 use super::work_queue::{MAX_IN_FLIGHT, WorkQueue, WriteProblem};
 use crate::call;
-use crate::channel::send_if_changed;
 
 /// While more writes than this are ready, changes from the watches do not trigger a reconcile: most of them result from
 /// the controller's own writes. Changes of the input always do.

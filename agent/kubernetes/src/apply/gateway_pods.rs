@@ -11,6 +11,7 @@ use agent_inject::gateway::{GATEWAY_LABEL, MANAGED_LABEL, internal_name};
 use agent_objects::{GATEWAY_CONTROLLER, ObjectKey};
 use agent_plan::ingress::{EnvoyState, GatewayAddress};
 use federation_kit::backoff::Backoff;
+use federation_kit::channel::send_if_changed;
 use federation_kit::drain::DrainWatcher;
 use http::Method;
 use kube::Client;
@@ -22,7 +23,6 @@ use super::FIELD_MANAGER;
 use super::outcome::{Outcome, classify};
 use super::target::Part;
 use crate::call;
-use crate::channel::send_if_changed;
 
 /// The GatewayClass that users choose.
 const CLASS: &str = "isthmus";

@@ -16,6 +16,7 @@ use std::time::Duration;
 use agent_objects::{Kind, Resource, ServiceExport};
 use agent_plan::mcs::observed::{Capabilities, McsVersion};
 use federation_kit::backoff::Backoff;
+use federation_kit::channel::send_if_changed;
 use kube::Client;
 use tokio::sync::{Notify, mpsc, watch};
 
@@ -24,7 +25,6 @@ use self::served::{Served, custom_kinds, discover};
 use super::kinds::{ClusterProperties, ServiceImports};
 use super::message::{Message, OffReason};
 use super::watch::Route;
-use crate::channel::send_if_changed;
 use crate::connect::ApiServerError;
 
 /// Interval of the discovery.

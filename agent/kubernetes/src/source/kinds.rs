@@ -33,7 +33,7 @@ use super::index::{Index, Touched};
 
 /// A kind that is watched.
 pub(super) trait WatchedKind: Sync {
-    /// What Kubernetes calls it.
+    /// The API resource.
     fn resource(&self) -> &Resource;
 
     /// Whether exports depend on it: nothing is published before such a kind is listed.

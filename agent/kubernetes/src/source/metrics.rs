@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use agent_objects::Resource;
+use federation_kit::metrics::register;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -43,33 +44,19 @@ struct ByReason {
 
 impl Metrics {
     pub(super) fn register(registry: &mut Registry) -> Self {
-        let metrics = Self {
-            states: Family::default(),
-            objects: Family::default(),
-            events: Family::default(),
-            relists: Family::default(),
-            errors: Family::default(),
-            // 10 µs to 10 s.
-            latency: Histogram::new(exponential_buckets(0.000_01, 4.0, 11)),
-        };
-        let prefix = "isthmus_agent_kubernetes";
-        let mut add = |name: &str, help: &str, metric: Family<ByKind, Counter>| {
-            registry.register(format!("{prefix}_{name}"), help, metric);
-        };
-        add("events", "Events of watches, by kind", metrics.events.clone());
-        add("relists", "Repeated lists after an expired version (410), by kind", metrics.relists.clone());
-        let states = metrics.states.clone();
-        registry.register(format!("{prefix}_watch_state"), "1 for the current state of each watch", states);
-        let objects = metrics.objects.clone();
-        registry.register(format!("{prefix}_objects"), "Known objects, by kind", objects);
-        let errors = metrics.errors.clone();
-        registry.register(format!("{prefix}_errors"), "Failed requests, by kind and reason", errors);
-        registry.register(
-            format!("{prefix}_publish_seconds"),
-            "Time from the receipt of an event to its publication in this process",
-            metrics.latency.clone(),
-        );
-        metrics
+        let registry = registry.sub_registry_with_prefix("isthmus_agent_kubernetes");
+        // 10 µs to 10 s.
+        let latency = Histogram::new(exponential_buckets(0.000_01, 4.0, 11));
+        let help = "Time from the receipt of an event to its publication in this process";
+        registry.register("publish_seconds", help, latency.clone());
+        Self {
+            states: register(registry, "watch_state", "1 for the current state of each watch"),
+            objects: register(registry, "objects", "Known objects, by kind"),
+            events: register(registry, "events", "Events of watches, by kind"),
+            relists: register(registry, "relists", "Repeated lists after an expired version (410), by kind"),
+            errors: register(registry, "errors", "Failed requests, by kind and reason"),
+            latency,
+        }
     }
 
     pub(super) fn state(&self, kind: &Resource, now: WatchState) {

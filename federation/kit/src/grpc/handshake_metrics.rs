@@ -7,6 +7,8 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 use rustls::CertificateError;
 
+use crate::metrics::register;
+
 /// Why a TLS handshake failed on the server side.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum HandshakeFailure {
@@ -68,14 +70,10 @@ pub struct HandshakeMetrics {
 impl HandshakeMetrics {
     /// Registers `tls_handshakes` and `tls_handshake_failures{reason}` under the prefix of `registry`.
     pub fn register(registry: &mut Registry) -> Self {
-        let metrics = Self::default();
-        registry.register("tls_handshakes", "TLS handshakes that succeeded", metrics.done.clone());
-        registry.register(
-            "tls_handshake_failures",
-            "TLS handshakes that failed, by reason",
-            metrics.failed.clone(),
-        );
-        metrics
+        Self {
+            done: register(registry, "tls_handshakes", "TLS handshakes that succeeded"),
+            failed: register(registry, "tls_handshake_failures", "TLS handshakes that failed, by reason"),
+        }
     }
 
     /// Number of handshakes that failed for this reason.

@@ -6,11 +6,11 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_kubernetes::channel::send_if_changed;
 use agent_kubernetes::source::LocalGateways;
 use agent_plan::egress_ports::{self, EgressPorts, SavedPorts};
 use agent_plan::mcs::{CatalogueBuilder, Input, ObservedObjects};
 use agent_plan::{LocalView, PlanConfig};
+use federation_kit::channel::send_if_changed;
 use federation_kit::drain::DrainWatcher;
 use federation_model::data_plane::ServicePortId;
 use federation_model::{FederationView, Gateway, IpFamily, TrustDomain};

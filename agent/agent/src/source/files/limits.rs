@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Most files. Further ones, by name, are ignored with an error.
+/// Maximum number of files. Further ones, by name, are ignored with an error.
 pub const MAX_FILES: usize = 1_024;
 /// Interval of scans without an event, in case an event was lost.
 pub const POLL: Duration = Duration::from_secs(3);

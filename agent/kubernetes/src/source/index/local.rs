@@ -1,6 +1,5 @@
 //! The objects of the plan. All Services and EndpointSlices are kept in a compact form, exported ones also in full.
 
-use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
@@ -72,11 +71,10 @@ impl LocalIndex {
 
     pub(in crate::source) fn set_service(&mut self, id: ServiceId, service: Arc<Service>) -> bool {
         let exported = self.objects.exports.contains_key(&id);
-        match self.services.entry(id.clone()) {
-            Entry::Occupied(known) if **known.get() == *service => return false,
-            Entry::Occupied(mut known) => drop(known.insert(Arc::clone(&service))),
-            Entry::Vacant(free) => drop(free.insert(Arc::clone(&service))),
+        if self.services.get(&id) == Some(&service) {
+            return false;
         }
+        self.services.insert(id.clone(), Arc::clone(&service));
         if exported {
             self.objects.services.insert(id, service);
         }

@@ -111,12 +111,10 @@ impl MeshIndex {
     pub(in crate::source) fn update(&mut self, local: &LocalIndex) -> Option<MeshObjects> {
         let mut changed = std::mem::take(&mut self.objects_changed);
         for id in std::mem::take(&mut self.changed_services) {
-            let service = match self.cluster_ips.get(&id) {
-                Some(cluster_ips) => local
-                    .service_with_slices(&id)
-                    .map(|(service, slices)| MeshService::new(&service, cluster_ips.clone(), &slices)),
-                None => None,
-            };
+            let service = self.cluster_ips.get(&id).and_then(|cluster_ips| {
+                let (service, slices) = local.service_with_slices(&id)?;
+                Some(MeshService::new(&service, cluster_ips.clone(), &slices))
+            });
             let service = match service {
                 None | Some(Ok(None)) => None,
                 Some(Ok(Some(service))) => Some(Arc::new(service)),

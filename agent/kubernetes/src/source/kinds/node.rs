@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use agent_objects::{Document, Finding, ObjectKey, Resource};
 use federation_model::Zone;
 use serde::Deserialize;
-use serde::de::IgnoredAny;
 
+use super::namespace::Metadata;
 use super::{Insert, WatchedKind};
 use crate::source::index::{Index, Touched};
 
@@ -34,15 +34,6 @@ struct Manifest {
     metadata: Metadata,
     #[serde(default)]
     status: Status,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Metadata {
-    #[serde(default)]
-    labels: std::collections::BTreeMap<String, String>,
-    #[serde(default)]
-    deletion_timestamp: Option<IgnoredAny>,
 }
 
 #[derive(Default, Deserialize)]
