@@ -1,7 +1,7 @@
 //! The configuration with which the Envoy of a pod starts.
 //!
 //! Kubernetes replaces `$(NAME)` by the value of an environment variable, so one text fits all pods. Envoy sends the token
-//! of the pod's service account with each call to the agent, and reads it again when Kubernetes renews it.
+//! of the pod's service account with each request to the agent, and reads it again when Kubernetes renews it.
 
 mod probes;
 
@@ -20,9 +20,9 @@ pub const TOKEN_HEADER: &str = "isthmus-token";
 /// The directory with the token and the files of the ConfigMap.
 pub const DIRECTORY: &str = "/var/run/secrets/isthmus";
 
-/// How often the agent gets the statistics, for the health of calls to other clusters.
+/// How often the agent gets the statistics, for the health of traffic to other clusters.
 const STATS_INTERVAL: &str = "5s";
-/// Most open connections of an Envoy of a Gateway.
+/// Maximum number of open connections of an Envoy of a Gateway.
 const MAX_CONNECTIONS: u32 = 20_000;
 const AGENT: &str = "isthmus_agent";
 const ADMIN: &str = "admin";

@@ -24,7 +24,7 @@ const METADATA_SERVICE: &str = "169.254.169.254/32";
 
 /// The input of `nft`. It replaces the rules of an earlier run in one transaction.
 ///
-/// A Service can select the pod that calls it. Envoy then connects to its own pod with mTLS, so that connection is
+/// A Service can select the pod that connects to it. Envoy then connects to its own pod with mTLS, so that connection is
 /// redirected to the inbound listener. The priority tells it from Envoy's connections to the application.
 ///
 /// Envoy discards a connection with its data if the client's FIN arrives during protocol detection. So a FIN is dropped until Envoy

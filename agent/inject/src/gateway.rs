@@ -29,9 +29,9 @@ const MAX_NAME: usize = 63;
 pub struct GatewayPods {
     /// The namespace of the Gateway and of its Envoys.
     pub namespace: String,
-    /// Its name. For Gateways of Istio, which share Envoys, their selector as in `istio=ingressgateway`.
+    /// Its name. For Istio Gateways, which share Envoys, their selector as in `istio=ingressgateway`.
     pub name: String,
-    /// Its uid, so that its deletion deletes the Envoys. `None` for Gateways of Istio.
+    /// Its uid, so that its deletion deletes the Envoys. `None` for Istio Gateways.
     pub uid: Option<String>,
     /// Labels for all objects.
     pub labels: BTreeMap<String, String>,
@@ -76,7 +76,7 @@ impl GatewayPods {
         [json!(account), json!(deployment)].into_iter().chain(self.services()).collect()
     }
 
-    /// Labels are shorter than names. Those for Gateways of Istio differ from the names of other Gateways.
+    /// Labels are shorter than names. Those for Istio Gateways differ from the names of other Gateways.
     fn selector(&self) -> BTreeMap<String, String> {
         let label = self.name.replace('=', "_");
         let is_valid = label.len() <= MAX_NAME && !label.contains([',', '/']);

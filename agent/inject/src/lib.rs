@@ -42,7 +42,7 @@ pub struct Settings {
     pub ca_config_map: String,
     /// The image with Envoy.
     pub proxy_image: String,
-    /// The image with `nft` for the init container that redirects connections. `None`: a program on each node does it.
+    /// The image with `nft` for the init container that redirects connections. `None`: a component on each node does it.
     #[serde(default)]
     pub capture_image: Option<String>,
     /// Whether Istio's annotations mean the same as ours.

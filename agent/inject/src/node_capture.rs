@@ -1,4 +1,4 @@
-//! Pods whose connections a program on their node redirects, so that they need no privileges.
+//! Pods whose connections a component on their node redirects, so that they need no privileges.
 
 use serde_json::Value;
 

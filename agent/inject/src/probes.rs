@@ -10,7 +10,7 @@ use crate::{as_object, field};
 
 /// The listeners use this port and the following ones.
 pub const FIRST_PORT: u16 = 15_100;
-/// Most listeners. Further probes stay as they are.
+/// Maximum number of listeners. Further probes stay as they are.
 pub const MAX_PROBES: u16 = 100;
 
 /// What Envoy forwards for one or more probes.

@@ -3,15 +3,15 @@
 
 /// Largest file, in bytes.
 pub const MAX_FILE_BYTES: u64 = 128 * 1024 * 1024;
-/// Most documents in one file.
+/// Maximum number of documents in one file.
 pub const MAX_DOCUMENTS: usize = 50_000;
-/// Most scalars, sequences and mappings in one file, aliases expanded.
+/// Maximum number of scalars, sequences and mappings in one file, aliases expanded.
 pub const MAX_NODES: usize = 10_000_000;
 /// Deepest nesting in one document.
 pub const MAX_DEPTH: usize = 64;
-/// Most anchors, and most aliases, in one file.
+/// Maximum number of anchors, and of aliases, in one file.
 pub const MAX_ANCHORS: usize = 256;
-/// Most parser events that the aliases of one file may replay. Stops anchors that expand exponentially.
+/// Maximum number of parser events that the aliases of one file may replay. Stops anchors that expand exponentially.
 pub const MAX_REPLAYED: usize = 20_000;
-/// Most problems reported for one file.
+/// Maximum number of problems reported for one file.
 pub const MAX_PROBLEMS_PER_FILE: usize = 100;

@@ -16,14 +16,8 @@ pub const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
 pub type Slices = BTreeMap<String, Arc<EndpointSlice>>;
 
 impl Kind for EndpointSlice {
-    const RESOURCE: Resource = Resource {
-        kind: "EndpointSlice",
-        plural: "EndpointSlices",
-        group: "discovery.k8s.io",
-        versions: &["v1"],
-        namespaced: true,
-        without_crd: None,
-    };
+    const RESOURCE: Resource =
+        Resource::namespaced("discovery.k8s.io", &["v1"], "EndpointSlice", "EndpointSlices");
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         let slice: Self = document.parse()?;

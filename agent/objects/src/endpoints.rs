@@ -10,14 +10,7 @@ use crate::local_objects::put;
 use crate::{Document, FieldPath, Finding, Kind, LocalObjects, ObjectKey, Resource, Stored, checks};
 
 impl Kind for Endpoints {
-    const RESOURCE: Resource = Resource {
-        kind: "Endpoints",
-        plural: "Endpoints",
-        group: "",
-        versions: &["v1"],
-        namespaced: true,
-        without_crd: None,
-    };
+    const RESOURCE: Resource = Resource::namespaced("", &["v1"], "Endpoints", "Endpoints");
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         let endpoints: Self = document.parse()?;

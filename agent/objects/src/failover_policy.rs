@@ -1,4 +1,4 @@
-//! `FailoverPolicy` of `isthmus.dev/v1alpha1`: how the calls of a service are shared among clusters.
+//! `FailoverPolicy` of `isthmus.dev/v1alpha1`: how the traffic of a service is shared among clusters.
 //!
 //! A policy applies to the services of its namespace, or to those that it names. Policies in [`GLOBAL_NAMESPACE`] apply
 //! to all services.

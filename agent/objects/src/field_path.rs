@@ -1,10 +1,10 @@
-//! The path of a field inside a document.
+//! The path of a field inside a resource.
 
 use std::fmt;
 
 use serde_path_to_error::Segment;
 
-/// Steps from the root of a document to a field.
+/// Steps from the root of a resource to a field.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct FieldPath(Vec<Step>);
 

@@ -40,7 +40,8 @@ pub use reference_grant::ReferenceGrant;
 pub use route_object::{ROUTE_CONTROLLER, RouteObject};
 pub use stream_route::{StreamRoute, TcpRoute, TlsRoute, UdpRoute};
 
-/// Most matches of all rules together.
+const GROUP: &str = "gateway.networking.k8s.io";
+/// Maximum number of matches of all rules together.
 const MAX_MATCHES: usize = 128;
 
 /// A valid HTTPRoute.
@@ -144,15 +145,12 @@ fn decode_rules<R: Rule>(
     Ok((spec.hostnames.0, rules, metadata.creation_timestamp.unwrap_or_default()))
 }
 
+const fn resource(kind: &'static str, plural: &'static str, versions: &'static [&'static str]) -> Resource {
+    Resource::namespaced(GROUP, versions, kind, plural)
+}
+
 impl Kind for HttpRoute {
-    const RESOURCE: Resource = Resource {
-        kind: "HTTPRoute",
-        plural: "HTTPRoutes",
-        group: "gateway.networking.k8s.io",
-        versions: &["v1", "v1beta1"],
-        namespaced: true,
-        without_crd: None,
-    };
+    const RESOURCE: Resource = resource("HTTPRoute", "HTTPRoutes", &["v1", "v1beta1"]);
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         decode::<rules::HttpRouteRule>(document)
@@ -160,14 +158,7 @@ impl Kind for HttpRoute {
 }
 
 impl Kind for GrpcRoute {
-    const RESOURCE: Resource = Resource {
-        kind: "GRPCRoute",
-        plural: "GRPCRoutes",
-        group: "gateway.networking.k8s.io",
-        versions: &["v1"],
-        namespaced: true,
-        without_crd: None,
-    };
+    const RESOURCE: Resource = resource("GRPCRoute", "GRPCRoutes", &["v1"]);
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         let HttpRoute { routes, gateways, hostnames } = decode::<rules::GrpcRouteRule>(document)?;

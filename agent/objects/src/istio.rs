@@ -1,6 +1,6 @@
 //! Istio's API `networking.istio.io`, translated into the neutral rules of `agent-policy`.
 //!
-//! Every type of this module deserializes one part of a document and validates it at the same time, so that an error
+//! Every type of this module deserializes one part of a resource and validates it at the same time, so that an error
 //! has the path of its field. A field that Istio has and Isthmus does not support yet has the type `Unsupported`.
 //!
 //! Reading order: `values` → `host` → `text_match` → `headers` → `http_match` → `forward` → `http_route` → `places` → `rules` →
@@ -50,7 +50,7 @@ pub use request_authentication::is_key_set;
 pub(crate) use selection::{Selector, TargetRef, selection};
 pub use virtual_service::{Delegation, ForGateways, TlsRule, VirtualService};
 
-/// A document with its creation time, which decides between contradicting documents.
+/// A resource with its creation time, which decides between contradicting resources.
 #[derive(Deserialize)]
 struct Manifest<S> {
     metadata: Metadata,
@@ -69,14 +69,11 @@ struct Metadata {
 }
 
 const fn resource(kind: &'static str, plural: &'static str) -> Resource {
-    Resource {
-        kind,
-        plural,
-        group: "networking.istio.io",
-        versions: &["v1", "v1beta1", "v1alpha3"],
-        namespaced: true,
-        without_crd: None,
-    }
+    Resource::namespaced("networking.istio.io", &["v1", "v1beta1", "v1alpha3"], kind, plural)
+}
+
+pub(crate) const fn security_resource(kind: &'static str, plural: &'static str) -> Resource {
+    Resource::namespaced("security.istio.io", &["v1", "v1beta1"], kind, plural)
 }
 
 #[cfg(test)]

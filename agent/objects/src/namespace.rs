@@ -7,14 +7,8 @@ use federation_model::Namespace;
 use crate::{Document, Finding, Kind, LocalObjects, ObjectKey, Resource, Stored};
 
 impl Kind for Namespace {
-    const RESOURCE: Resource = Resource {
-        kind: "Namespace",
-        plural: "Namespaces",
-        group: "",
-        versions: &["v1"],
-        namespaced: false,
-        without_crd: None,
-    };
+    const RESOURCE: Resource =
+        Resource { namespaced: false, ..Resource::namespaced("", &["v1"], "Namespace", "Namespaces") };
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         document.name()

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::istio::{Selector, security_resource};
 use crate::{Document, FieldPath, Finding, Kind, Resource};
 
 /// Whether a workload accepts connections without mTLS.
@@ -37,12 +38,6 @@ struct Spec {
     selector: Option<Selector>,
     mtls: Option<Mtls>,
     port_level_mtls: BTreeMap<String, Mtls>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase", deny_unknown_fields)]
-struct Selector {
-    match_labels: BTreeMap<String, String>,
 }
 
 #[derive(Deserialize)]
@@ -88,14 +83,7 @@ impl From<Mtls> for Option<PeerMode> {
 }
 
 impl Kind for PeerAuthentication {
-    const RESOURCE: Resource = Resource {
-        kind: "PeerAuthentication",
-        plural: "PeerAuthentications",
-        group: "security.istio.io",
-        versions: &["v1", "v1beta1"],
-        namespaced: true,
-        without_crd: None,
-    };
+    const RESOURCE: Resource = security_resource("PeerAuthentication", "PeerAuthentications");
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         let Manifest { metadata, spec } = document.parse()?;

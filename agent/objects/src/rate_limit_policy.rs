@@ -10,7 +10,7 @@ use crate::istio::{PathText, Selector, TargetRef, selection};
 use crate::list::List;
 use crate::{Document, FieldPath, Finding, Kind, Resource};
 
-/// Most limits of a document.
+/// Maximum number of limits of a resource.
 const MAX: usize = 100;
 /// Longest interval, in seconds.
 const MAX_SECONDS: u32 = 86_400;
@@ -50,14 +50,8 @@ enum OnFailure {
 }
 
 impl Kind for RateLimitPolicy {
-    const RESOURCE: Resource = Resource {
-        kind: "RateLimitPolicy",
-        plural: "RateLimitPolicies",
-        group: "isthmus.dev",
-        versions: &["v1alpha1"],
-        namespaced: true,
-        without_crd: None,
-    };
+    const RESOURCE: Resource =
+        Resource::namespaced("isthmus.dev", &["v1alpha1"], "RateLimitPolicy", "RateLimitPolicies");
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         let Spec { selector, target_refs, limits } = document.spec()?;

@@ -21,6 +21,16 @@ pub struct Resource {
 }
 
 impl Resource {
+    /// A namespaced kind that is optional or part of Kubernetes.
+    pub(crate) const fn namespaced(
+        group: &'static str,
+        versions: &'static [&'static str],
+        kind: &'static str,
+        plural: &'static str,
+    ) -> Self {
+        Self { kind, plural, group, versions, namespaced: true, without_crd: None }
+    }
+
     /// The resource in URLs and roles: `endpointslices`.
     pub fn name(&self) -> String {
         self.plural.to_ascii_lowercase()

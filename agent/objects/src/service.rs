@@ -8,14 +8,7 @@ use crate::local_objects::put;
 use crate::{Document, FieldPath, Finding, Kind, LocalObjects, ObjectKey, Resource, Stored, checks};
 
 impl Kind for Service {
-    const RESOURCE: Resource = Resource {
-        kind: "Service",
-        plural: "Services",
-        group: "",
-        versions: &["v1"],
-        namespaced: true,
-        without_crd: None,
-    };
+    const RESOURCE: Resource = Resource::namespaced("", &["v1"], "Service", "Services");
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         let service: Self = document.parse_fast()?;

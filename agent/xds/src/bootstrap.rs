@@ -34,7 +34,7 @@ pub struct Bootstrap {
     pub protocol: Protocol,
 }
 
-/// Interval of the statistics for the agent. They are also the input of the health of calls.
+/// Interval of the statistics for the agent. They are also the input of the health of traffic.
 const STATS_INTERVAL: &str = "2s";
 /// The name of the agent's cluster in Envoy.
 pub(crate) const AGENT_CLUSTER: &str = "isthmus_agent";

@@ -1,89 +1,15 @@
 //! xDS resources by type and name. Versions are hashes of the content.
 
+mod resource_type;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use agent_envoy_api::envoy::config::{
-    cluster::v3::Cluster,
-    core::v3::TypedExtensionConfig,
-    endpoint::v3::ClusterLoadAssignment,
-    listener::v3::Listener,
-    route::v3::{RouteConfiguration, VirtualHost},
-};
-use agent_envoy_api::envoy::extensions::transport_sockets::tls::v3::Secret;
 use prost::{Message, Name};
 use prost_types::Any;
 use sha2::{Digest, Sha256};
 
-/// The served resource types, in the order of sending: a resource is sent before those that refer to it (xDS protocol,
-/// "eventual consistency considerations").
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum ResourceType {
-    /// CDS.
-    Cluster,
-    /// EDS.
-    Endpoint,
-    /// LDS.
-    Listener,
-    /// ECDS: filters that can change without replacing their listener.
-    Extension,
-    /// RDS.
-    Route,
-    /// VHDS: the routes of one service.
-    VirtualHost,
-    /// SDS.
-    Secret,
-}
-
-impl ResourceType {
-    /// All types, in the order of sending.
-    pub const ALL: [Self; 7] = [
-        Self::Cluster,
-        Self::Endpoint,
-        Self::Listener,
-        Self::Extension,
-        Self::Route,
-        Self::VirtualHost,
-        Self::Secret,
-    ];
-
-    /// The type URL.
-    pub fn type_url(self) -> String {
-        match self {
-            Self::Cluster => Cluster::type_url(),
-            Self::Endpoint => ClusterLoadAssignment::type_url(),
-            Self::Listener => Listener::type_url(),
-            Self::Extension => TypedExtensionConfig::type_url(),
-            Self::Route => RouteConfiguration::type_url(),
-            Self::VirtualHost => VirtualHost::type_url(),
-            Self::Secret => Secret::type_url(),
-        }
-    }
-
-    /// The type with this URL, if it is served.
-    pub fn from_type_url(url: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|kind| kind.type_url() == url)
-    }
-
-    /// The name for status, logs and metrics.
-    pub fn short_name(self) -> &'static str {
-        match self {
-            Self::Cluster => "cds",
-            Self::Endpoint => "eds",
-            Self::Listener => "lds",
-            Self::Extension => "ecds",
-            Self::Route => "rds",
-            Self::VirtualHost => "vhds",
-            Self::Secret => "sds",
-        }
-    }
-
-    /// Whether a state-of-the-world response must contain all subscribed resources, because Envoy deletes the missing
-    /// ones. For these types, a first request without names subscribes to all resources.
-    pub fn is_full_state(self) -> bool {
-        matches!(self, Self::Cluster | Self::Listener)
-    }
-}
+pub use self::resource_type::ResourceType;
 
 /// One resource. Clones share the content.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,36 +1,22 @@
 //! The gRPC service. It drives the protocol sessions, issues the Envoys' certificates, and tracks their status.
-//!
-//! A stream does its work only when gRPC polls it for the next response. So it needs no task, and a slow Envoy delays
-//! no other one and gets the newest state when it continues to read.
 
 mod feed;
 mod grpc;
 mod snapshot;
+mod stream;
 
-use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
-use std::time::Instant;
 
 use federation_trust::CertificateIssuer;
-use futures::future::OptionFuture;
-use futures::{Stream, stream};
 use prometheus_client::registry::Registry;
 use tokio_util::sync::CancellationToken;
-use tonic::{Status, Streaming};
 
-use self::feed::Feed;
 pub use self::grpc::AdsService;
-use self::snapshot::Proxy;
-use crate::build::{Encoder, PodDestinations};
+use crate::build::Encoder;
 use crate::config::{ConfigReceiver, MeshReceiver};
-use crate::credential::Credential;
 use crate::metrics::XdsMetrics;
-use crate::node::NodeInfo;
 use crate::open_connections::OpenConnections;
-use crate::resource::ResourceType;
-use crate::session::{Acknowledgement, Outcome, Session};
-use crate::status::{StreamStatus, XdsStatus};
-use crate::workload::Workload;
+use crate::status::XdsStatus;
 
 /// The aggregated discovery service (ADS), with both protocol variants.
 #[derive(Debug, Clone)]
@@ -85,231 +71,5 @@ impl XdsServer {
     #[must_use]
     pub fn with_standalone_mesh(self, mesh: MeshReceiver) -> Self {
         Self { includes_standalone: true, ..self.with_mesh(mesh) }
-    }
-
-    fn serve<S: Session>(
-        &self,
-        workload: Option<Workload>,
-        requests: Streaming<S::Request>,
-    ) -> impl Stream<Item = Result<S::Response, Status>> + use<S> {
-        stream::unfold(
-            AdsStream { server: self.clone(), workload, requests, state: StreamState::<S>::New },
-            AdsStream::next,
-        )
-    }
-}
-
-struct AdsStream<S: Session> {
-    server: XdsServer,
-    /// `None` on the local socket.
-    workload: Option<Workload>,
-    requests: Streaming<S::Request>,
-    state: StreamState<S>,
-}
-
-enum StreamState<S: Session> {
-    /// Waits for the first request, which contains the node.
-    New,
-    Open(Box<OpenStream<S>>),
-    /// An error was sent. The stream ends.
-    Failed,
-}
-
-struct OpenStream<S: Session> {
-    feed: Feed,
-    /// The version of the feed in the session, and the sequence number of its configuration.
-    version: u64,
-    sequence: u64,
-    proxy: Proxy,
-    session: S,
-    status: StreamStatus,
-    queue: VecDeque<S::Response>,
-    /// The publication time of the oldest configuration change that Envoy has not completely accepted yet.
-    pending_since: Option<Instant>,
-}
-
-impl<S: Session> AdsStream<S> {
-    /// The next response. `None` ends the stream.
-    async fn next(mut self) -> Option<(Result<S::Response, Status>, Self)> {
-        loop {
-            let stop = self.server.stop.clone();
-            let revoked = self.workload.as_ref().map(|workload| workload.revoked.clone());
-            let result = tokio::select! {
-                biased;
-                () = stop.cancelled() => None,
-                Some(()) = OptionFuture::from(revoked) => {
-                    Some(Err(Status::unauthenticated("the token is no longer valid")))
-                }
-                result = self.handle_event() => result,
-            };
-            match result? {
-                Ok(Some(response)) => return Some((Ok(response), self)),
-                Ok(None) => {}
-                Err(status) => {
-                    self.state = StreamState::Failed;
-                    return Some((Err(status), self));
-                }
-            }
-        }
-    }
-
-    /// Returns a queued response, or waits for one event and handles it. `None` ends the stream.
-    async fn handle_event(&mut self) -> Option<Result<Option<S::Response>, Status>> {
-        match &mut self.state {
-            StreamState::Failed => None,
-            StreamState::New => {
-                let request = receive(&mut self.requests).await?;
-                match self.server.open::<S>(request, self.workload.as_ref()).await? {
-                    Ok(open) => self.state = StreamState::Open(Box::new(open)),
-                    Err(status) => return Some(Err(status)),
-                }
-                Some(Ok(None))
-            }
-            StreamState::Open(open) => {
-                if let Some(response) = open.queue.pop_front() {
-                    return Some(Ok(Some(response)));
-                }
-                let renew_at = open.proxy.credential.renew_at;
-                let renewal = async {
-                    match renew_at {
-                        Some(at) => tokio::time::sleep_until(at).await,
-                        None => std::future::pending().await,
-                    }
-                };
-                tokio::select! {
-                    request = receive(&mut self.requests) => {
-                        let request = request?;
-                        if open.proxy.observe::<S>(&request) {
-                            self.server.update(open, false);
-                        }
-                        let outcome = open.session.on_request(request);
-                        self.server.handle_outcome(open, outcome);
-                    }
-                    changed = open.feed.changed() => {
-                        changed?;
-                        self.server.update(open, false);
-                    }
-                    () = open.proxy.connections.reported() => self.server.update(open, false),
-                    () = renewal => self.server.update(open, true),
-                }
-                Some(Ok(None))
-            }
-        }
-    }
-}
-
-/// Receives the next request; `None` if Envoy closed the stream or disconnected.
-async fn receive<R>(requests: &mut Streaming<R>) -> Option<R> {
-    requests.message().await.unwrap_or_else(|status| {
-        tracing::debug!(%status, "xDS stream closed by Envoy");
-        None
-    })
-}
-
-impl XdsServer {
-    /// Handles the first request of a stream. It waits for the first configuration.
-    async fn open<S: Session>(
-        &self,
-        request: S::Request,
-        workload: Option<&Workload>,
-    ) -> Option<Result<OpenStream<S>, Status>> {
-        let mut node = match NodeInfo::parse(S::node(&request)) {
-            Ok(node) => node,
-            Err(error) => {
-                let error = &error as &dyn std::error::Error;
-                tracing::warn!(error, "xDS stream rejected: invalid node");
-                let source = error.source().map(|source| format!(": {source}")).unwrap_or_default();
-                return Some(Err(Status::invalid_argument(format!("{error}{source}"))));
-            }
-        };
-        if let Some(workload @ Workload { namespace, service_account, .. }) = workload {
-            node.id = workload.node_id(&node.id);
-            node.meta.namespace = Some(namespace.clone());
-            node.meta.service_account = Some(service_account.clone());
-        }
-        let Some(status) = self.status.add_stream(&node.id, node.version.clone()) else {
-            return Some(Err(Status::resource_exhausted("too many Envoys are connected to this agent")));
-        };
-        let mut feed = match &self.mesh {
-            Some(mesh) if node.meta.pod_ips.is_some() || self.includes_standalone => Feed::Mesh(mesh.clone()),
-            _ => Feed::Imports(self.config.clone()),
-        };
-        let current = feed.first(node.meta.gateway).await?;
-        tracing::info!(node = node.id, "Envoy connected");
-        let credential = Credential::issue(&*self.issuer, &node, &current.config.config.trust_domain);
-        let connections = self.connections.monitor(&node.id);
-        let mut proxy = Proxy {
-            node,
-            destinations: PodDestinations::default(),
-            credential,
-            connections,
-            filters: String::new(),
-            is_fail_closed: false,
-        };
-        proxy.observe::<S>(&request);
-        let snapshot = self.build_snapshot(&current, &mut proxy);
-        let mut session = S::new(Arc::new(snapshot));
-        let outcome = session.on_request(request);
-        let (version, sequence, queue) = (current.version, current.config.sequence, VecDeque::new());
-        let mut open =
-            OpenStream { feed, version, sequence, proxy, session, status, queue, pending_since: None };
-        self.handle_outcome(&mut open, outcome);
-        Some(Ok(open))
-    }
-
-    /// Queues responses, and records what Envoy acknowledged.
-    fn handle_outcome<S: Session>(&self, open: &mut OpenStream<S>, outcome: Outcome<S::Response>) {
-        open.queue.extend(outcome.responses);
-        if let Some(acknowledgement) = &outcome.acknowledgement {
-            self.metrics.count(acknowledgement);
-        }
-        if let Some(Acknowledgement::Nack { kind, error }) = &outcome.acknowledgement {
-            tracing::warn!(
-                node = open.proxy.node.id,
-                kind = kind.short_name(),
-                error,
-                "Envoy rejected xDS resources"
-            );
-        }
-        let is_fail_closed = open.proxy.is_fail_closed;
-        let is_applied = open.queue.is_empty() && open.session.is_accepted() && !is_fail_closed;
-        if is_applied && let Some(since) = open.pending_since.take() {
-            self.metrics.record_applied(since.elapsed());
-        }
-        let applied_sequence = is_applied.then_some(open.sequence);
-        // The status keeps the error while Envoy runs with the replacement.
-        let is_for_replacement = is_fail_closed
-            && matches!(
-                outcome.acknowledgement,
-                Some(Acknowledgement::Ack { kind: ResourceType::Extension, .. })
-            );
-        open.status.record(outcome.acknowledgement.filter(|_| !is_for_replacement), applied_sequence);
-        if !is_fail_closed && open.session.rejects_filters() {
-            tracing::error!(
-                node = open.proxy.node.id,
-                "Envoy rejected its security policies, and denies all clients until they change"
-            );
-            open.proxy.is_fail_closed = true;
-            self.update(open, false);
-        }
-    }
-
-    /// Updates the session to the current configuration. It also issues a new certificate if `renew` is set, or if the
-    /// CA or the trust domain changed.
-    fn update<S: Session>(&self, open: &mut OpenStream<S>, renew: bool) {
-        let Some(current) = open.feed.current() else { return };
-        let trust_domain = &current.config.config.trust_domain;
-        if renew || !open.proxy.credential.is_current(&*self.issuer, trust_domain) {
-            open.proxy.credential.renew(&*self.issuer, &open.proxy.node, trust_domain);
-        }
-        let snapshot = Arc::new(self.build_snapshot(&current, &mut open.proxy));
-        // A renewed certificate alone is no configuration change.
-        let is_new_config = std::mem::replace(&mut open.version, current.version) != current.version;
-        open.sequence = current.config.sequence;
-        let responses = open.session.on_snapshot(snapshot);
-        if is_new_config && !responses.is_empty() {
-            open.pending_since.get_or_insert(current.config.published_at);
-        }
-        self.handle_outcome(open, Outcome { responses, acknowledgement: None });
     }
 }

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::fields::WithoutEffect;
 use super::listener::ObjectRef;
+use super::resource;
 use crate::list::vec;
 use crate::{Document, Finding, Kind, ObjectState, Resource};
 
@@ -89,14 +90,7 @@ impl From<&AltName> for SubjectName {
 }
 
 impl Kind for BackendTlsPolicy {
-    const RESOURCE: Resource = Resource {
-        kind: "BackendTLSPolicy",
-        plural: "BackendTLSPolicies",
-        group: "gateway.networking.k8s.io",
-        versions: &["v1", "v1alpha3"],
-        namespaced: true,
-        without_crd: None,
-    };
+    const RESOURCE: Resource = resource("BackendTLSPolicy", "BackendTLSPolicies", &["v1", "v1alpha3"]);
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         Ok(Self { spec: document.spec()?, state: ObjectState::read(document)? })

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::fields::WithoutEffect;
 use super::listener::{Listener, Namespaces, ObjectRef};
+use super::resource;
 use crate::list::vec;
 use crate::{Document, Finding, Kind, ObjectState, Resource};
 
@@ -183,14 +184,7 @@ pub enum FrontendValidationMode {
 }
 
 impl Kind for Gateway {
-    const RESOURCE: Resource = Resource {
-        kind: "Gateway",
-        plural: "Gateways",
-        group: "gateway.networking.k8s.io",
-        versions: &["v1", "v1beta1"],
-        namespaced: true,
-        without_crd: None,
-    };
+    const RESOURCE: Resource = resource("Gateway", "Gateways", &["v1", "v1beta1"]);
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         let annotations = document.parse::<Annotated>()?.metadata.annotations.unwrap_or_default();

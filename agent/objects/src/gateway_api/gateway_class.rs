@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::resource;
 use crate::{Document, FieldPath, Finding, Kind, ObjectState, Resource};
 
 /// `spec.controllerName` of the classes whose Gateways the agent manages.
@@ -24,14 +25,8 @@ struct Spec {
 }
 
 impl Kind for GatewayClass {
-    const RESOURCE: Resource = Resource {
-        kind: "GatewayClass",
-        plural: "GatewayClasses",
-        group: "gateway.networking.k8s.io",
-        versions: &["v1", "v1beta1"],
-        namespaced: false,
-        without_crd: None,
-    };
+    const RESOURCE: Resource =
+        Resource { namespaced: false, ..resource("GatewayClass", "GatewayClasses", &["v1", "v1beta1"]) };
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         document.only_fields(&["spec"], &["controllerName", "description", "parametersRef"])?;

@@ -7,10 +7,9 @@ use agent_policy::Hostname;
 use federation_model::Namespace;
 use serde::{Deserialize, Serialize};
 
+use super::GROUP;
 use crate::LabelSelector;
 use crate::list::vec;
-
-const GROUP: &str = "gateway.networking.k8s.io";
 
 /// A port on which a Gateway accepts connections.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::ParentRef;
 use super::listener::Listener;
+use super::resource;
 use crate::list::vec;
 use crate::{Document, Finding, Kind, ObjectState, Resource};
 
@@ -28,14 +29,7 @@ pub struct ListenerSetSpec {
 }
 
 impl Kind for ListenerSet {
-    const RESOURCE: Resource = Resource {
-        kind: "ListenerSet",
-        plural: "ListenerSets",
-        group: "gateway.networking.k8s.io",
-        versions: &["v1"],
-        namespaced: true,
-        without_crd: None,
-    };
+    const RESOURCE: Resource = resource("ListenerSet", "ListenerSets", &["v1"]);
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         Ok(Self { spec: document.spec()?, state: ObjectState::read(document)? })

@@ -6,9 +6,8 @@ use agent_policy::{Clients, Domain, Parent, ServiceRef};
 use federation_model::{Namespace, ServiceId};
 use serde::{Deserialize, Serialize};
 
+use super::GROUP;
 use crate::{FieldPath, Finding, checks};
-
-const GROUP: &str = "gateway.networking.k8s.io";
 
 /// An entry of `spec.parentRefs`, as written. The status repeats it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,6 +3,7 @@
 use federation_model::Namespace;
 use serde::{Deserialize, Serialize};
 
+use super::resource;
 use crate::list::vec;
 use crate::{Document, Finding, Kind, Resource};
 
@@ -47,14 +48,7 @@ impl ReferenceGrant {
 }
 
 impl Kind for ReferenceGrant {
-    const RESOURCE: Resource = Resource {
-        kind: "ReferenceGrant",
-        plural: "ReferenceGrants",
-        group: "gateway.networking.k8s.io",
-        versions: &["v1", "v1beta1"],
-        namespaced: true,
-        without_crd: None,
-    };
+    const RESOURCE: Resource = resource("ReferenceGrant", "ReferenceGrants", &["v1", "v1beta1"]);
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         document.spec()

@@ -3,9 +3,9 @@
 use agent_policy::{Hostname, Targets};
 use serde::{Deserialize, Serialize};
 
-use super::ParentRef;
 use super::backends::StreamBackend;
 use super::fields::WithoutEffect;
+use super::{Metadata, ParentRef, resource};
 use crate::list::List;
 use crate::{Document, FieldPath, Finding, Kind, Resource, Verdict};
 
@@ -38,12 +38,6 @@ pub struct UdpRoute(pub StreamRoute);
 struct Manifest {
     metadata: Metadata,
     spec: Spec,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct Metadata {
-    creation_timestamp: Option<String>,
 }
 
 #[derive(Default, Deserialize)]
@@ -85,17 +79,6 @@ fn read(document: &Document<'_>) -> Result<StreamRoute, Finding> {
         to: backends.into_iter().map(|backend| backend.resolve(&namespace)).collect(),
         created: metadata.creation_timestamp.unwrap_or_default(),
     })
-}
-
-const fn resource(kind: &'static str, plural: &'static str, versions: &'static [&'static str]) -> Resource {
-    Resource {
-        kind,
-        plural,
-        group: "gateway.networking.k8s.io",
-        versions,
-        namespaced: true,
-        without_crd: None,
-    }
 }
 
 impl Kind for TlsRoute {

@@ -61,7 +61,7 @@ pub(super) fn ports(ports: Vec<PortText>) -> Attribute {
 }
 
 impl When {
-    /// `namespace` is that of the document.
+    /// `namespace` is that of the resource.
     pub(super) fn conditions(self, namespace: &str) -> Result<Vec<Condition>, String> {
         fn parse<T: TryFrom<String, Error: ToString>>(
             values: [Vec<String>; 2],

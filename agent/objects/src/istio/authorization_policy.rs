@@ -1,4 +1,4 @@
-//! `AuthorizationPolicy`: who may call workloads.
+//! `AuthorizationPolicy`: authorization of the clients of workloads.
 
 use std::sync::Arc;
 
@@ -12,13 +12,13 @@ use serde_json::{Map, Value};
 use super::access_conditions::{When, accounts, add, identities, ports};
 use super::access_values::{PathText, PortText};
 use super::selection::{Selector, TargetRef, selection};
-use super::{Manifest, Metadata};
+use super::{Manifest, Metadata, security_resource};
 use crate::list::List;
 use crate::{Document, FieldPath, Finding, Kind, Resource};
 
-/// The label of documents that hold in all clusters.
+/// The label of resources that hold in all clusters.
 const SHARE: &str = "isthmus.dev/share";
-/// Most entries of each list.
+/// Maximum number of entries of each list.
 const MAX: usize = 1_000;
 
 #[derive(Default, Deserialize)]
@@ -141,14 +141,7 @@ impl Operation {
 }
 
 impl Kind for AuthorizationPolicy {
-    const RESOURCE: Resource = Resource {
-        kind: "AuthorizationPolicy",
-        plural: "AuthorizationPolicies",
-        group: "security.istio.io",
-        versions: &["v1", "v1beta1"],
-        namespaced: true,
-        without_crd: None,
-    };
+    const RESOURCE: Resource = security_resource("AuthorizationPolicy", "AuthorizationPolicies");
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         let Manifest::<Option<Spec>> { metadata, spec } = document.parse()?;
@@ -187,7 +180,7 @@ impl Kind for AuthorizationPolicy {
     }
 }
 
-/// Whether the document holds in all clusters.
+/// Whether the resource holds in all clusters.
 fn shared(metadata: &Metadata, selection: &Selection, action: &PolicyAction) -> Result<bool, Finding> {
     let Some(value) = metadata.labels.get(SHARE) else { return Ok(false) };
     let invalid = |message: &str| Err(Finding::new(FieldPath::of(&["metadata", "labels", SHARE]), message));

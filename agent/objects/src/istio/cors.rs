@@ -7,7 +7,7 @@ use super::text_match::TextMatch;
 use super::values::{Line, Time};
 use crate::list::List;
 
-/// Most entries of one list.
+/// Maximum number of entries of one list.
 const MAX_ENTRIES: usize = 100;
 
 /// What browsers may do on pages of other origins.

@@ -19,7 +19,7 @@ pub(super) struct Target {
 }
 
 impl Target {
-    /// The service that a document of this namespace means.
+    /// The service that a resource of this namespace means.
     pub(super) fn into_destination(self, namespace: &Namespace) -> Destination {
         Destination {
             service: self.host.into_service(namespace),

@@ -15,10 +15,10 @@ use crate::checks::short;
 use crate::list::List;
 use crate::{Document, FieldPath, Finding, Kind, Resource};
 
-/// Most servers of a Gateway, and most hosts of a server.
+/// Maximum number of servers of a Gateway, and of hosts of a server.
 const MAX: usize = 1_000;
 
-/// A valid Gateway of Istio.
+/// A valid Istio Gateway.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IstioGateway {
     /// The labels of the pods that run Envoy. Gateways with the same labels share these pods.

@@ -9,10 +9,10 @@ use crate::checks::{self, short};
 use crate::list::List;
 use crate::{FieldPath, Finding};
 
-/// Most certificates of a server.
+/// Maximum number of certificates of a server.
 const MAX_CERTIFICATES: usize = 10;
 
-/// How a server ends TLS, or that it forwards it.
+/// How a server terminates TLS, or that it forwards it.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct TlsFields {

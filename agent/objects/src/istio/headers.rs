@@ -9,7 +9,7 @@ use super::values::Line;
 use crate::checks::short;
 use crate::list::List;
 
-/// Most changes of the headers of one message.
+/// Maximum number of changes of the headers of one message.
 const MAX_CHANGES: usize = 100;
 /// The names of the header that holds the host, in HTTP/1 and HTTP/2.
 const HOST_NAMES: [&str; 2] = ["host", ":authority"];

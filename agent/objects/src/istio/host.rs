@@ -1,4 +1,4 @@
-//! Hosts of services, also outside of the clusterset, and the namespaces that a document is exported to.
+//! Hosts of services, also outside of the clusterset, and the namespaces that a resource is exported to.
 
 use agent_policy::{Clients, Domain, Hostname, ServiceRef};
 use federation_model::ids::check_label;
@@ -20,7 +20,7 @@ const SUFFIXES: [(&str, Option<Domain>); 3] = [
 #[serde(try_from = "String")]
 pub(super) struct Host {
     name: ServiceName,
-    /// `None`: that of the document.
+    /// `None`: that of the resource.
     namespace: Option<Namespace>,
     domain: Option<Domain>,
 }
@@ -66,7 +66,7 @@ pub(super) fn concerns_services(host: &Hostname) -> bool {
 }
 
 impl Host {
-    /// The service that a document of this namespace means.
+    /// The service that a resource of this namespace means.
     pub(super) fn into_service(self, namespace: &Namespace) -> ServiceRef {
         let namespace = self.namespace.unwrap_or_else(|| namespace.clone());
         ServiceRef { id: ServiceId { namespace, name: self.name }, domain: self.domain }
@@ -90,7 +90,7 @@ impl TryFrom<String> for SubsetName {
 /// `exportTo`.
 pub(super) type ExportTo = List<Export, 1_000>;
 
-/// The clients to which a document applies.
+/// The clients to which a resource applies.
 #[derive(Debug, Deserialize)]
 #[serde(try_from = "String")]
 pub(super) enum Export {
@@ -114,7 +114,7 @@ impl TryFrom<String> for Export {
 }
 
 impl ExportTo {
-    /// The clients to which a document of this namespace applies.
+    /// The clients to which a resource of this namespace applies.
     pub(super) fn into_clients(self, own: &Namespace) -> Clients {
         if self.0.is_empty() || self.0.iter().any(|export| matches!(export, Export::All)) {
             return Clients::All;

@@ -10,7 +10,7 @@ use super::headers::HeaderName;
 use super::text_match::{PathMatch, TextMatch};
 use super::values::{Name, Port, Unsupported};
 
-/// Most conditions on headers and query parameters in one match.
+/// Maximum number of conditions on headers and query parameters in one match.
 const MAX_CONDITIONS: usize = 100;
 
 /// Conditions on a request, and the gateways at which they apply.

@@ -16,7 +16,7 @@ use super::values::{Percent, Percentage, Status, Time, Unsupported};
 use crate::list::List;
 use crate::{FieldPath, Finding, ObjectKey};
 
-/// Most matches of one rule.
+/// Maximum number of matches of one rule.
 const MAX_MATCHES: usize = 100;
 /// Largest body of a response of the proxy, in bytes.
 const MAX_BODY: usize = 64 * 1024;
@@ -90,7 +90,7 @@ impl HttpRoute {
         Some(ObjectKey { namespace: namespace.into(), name: name.as_str().into() })
     }
 
-    /// The conditions, and the rule without them, in a document of this namespace. With a delegate, it forwards requests to no
+    /// The conditions, and the rule without them, in a resource of this namespace. With a delegate, it forwards requests to no
     /// destination.
     ///
     /// # Errors

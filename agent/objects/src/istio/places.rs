@@ -8,10 +8,10 @@ use crate::ObjectKey;
 /// The name that stands for all sidecars in a list of gateways.
 const SIDECARS: &str = "mesh";
 
-/// A Gateway of Istio; `None`: all sidecars.
+/// An Istio Gateway; `None`: all sidecars.
 pub(super) type GatewayRef = Option<ObjectKey>;
 
-/// The gateway that a document of the namespace `own` means.
+/// The gateway that a resource of the namespace `own` means.
 pub(super) fn place(name: &str, own: &Namespace) -> GatewayRef {
     if name == SIDECARS {
         return None;
@@ -32,7 +32,7 @@ pub(super) fn place(name: &str, own: &Namespace) -> GatewayRef {
 pub(super) struct Matches<M>(Vec<(Vec<GatewayRef>, M)>);
 
 impl<M: Clone> Matches<M> {
-    /// The names are those in a document of the namespace `own`.
+    /// The names are those in a resource of the namespace `own`.
     pub(super) fn new(matches: impl IntoIterator<Item = (Vec<String>, M)>, own: &Namespace) -> Self {
         let places = |names: Vec<String>| names.iter().map(|name| place(name, own)).collect();
         Self(matches.into_iter().map(|(names, condition)| (places(names), condition)).collect())

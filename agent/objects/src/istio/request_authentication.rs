@@ -4,14 +4,14 @@ use agent_policy::{ClaimHeader, RequestAuthentication, TokenHeader, TokenIssuer,
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::Manifest;
 use super::headers::HeaderName;
 use super::selection::{Selector, TargetRef, selection};
 use super::values::{Line, PositiveTime};
+use super::{Manifest, security_resource};
 use crate::list::List;
 use crate::{Document, FieldPath, Finding, Kind, Resource};
 
-/// Most issuers of a document.
+/// Maximum number of issuers of a resource.
 const MAX: usize = 100;
 
 #[derive(Default, Deserialize)]
@@ -112,14 +112,7 @@ pub fn is_key_set(text: &str) -> bool {
 }
 
 impl Kind for RequestAuthentication {
-    const RESOURCE: Resource = Resource {
-        kind: "RequestAuthentication",
-        plural: "RequestAuthentications",
-        group: "security.istio.io",
-        versions: &["v1", "v1beta1"],
-        namespaced: true,
-        without_crd: None,
-    };
+    const RESOURCE: Resource = security_resource("RequestAuthentication", "RequestAuthentications");
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         let Manifest::<Option<Spec>> { spec, .. } = document.parse()?;

@@ -13,7 +13,7 @@ use super::tls_route::{TlsMatch, TlsRoute};
 use super::virtual_service::{Delegation, TlsRule, VirtualService};
 use crate::{FieldPath, Finding, ObjectKey};
 
-/// Most matches of all rules for HTTP requests.
+/// Maximum number of matches of all rules for HTTP requests.
 const MAX_MATCHES: usize = 5_000;
 
 type Targets = Vec<(Destination, u32)>;
@@ -75,7 +75,7 @@ impl Rules {
         })
     }
 
-    /// What a document says at a place. `routes` has its other properties.
+    /// What a resource says at a place. `routes` has its other properties.
     pub(super) fn at(&self, place: &GatewayRef, mut routes: HttpRoutes) -> VirtualService {
         let (mut positions, mut delegations) = (Vec::new(), Vec::new());
         for (position, Http { matches, rule, delegate }) in self.http.iter().enumerate() {

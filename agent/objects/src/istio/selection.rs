@@ -11,7 +11,7 @@ use crate::{FieldPath, Finding};
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct Selector {
-    match_labels: BTreeMap<String, String>,
+    pub(crate) match_labels: BTreeMap<String, String>,
 }
 
 /// Istio's `PolicyTargetReference`.

@@ -1,4 +1,4 @@
-//! `ServiceEntry`: hosts outside of the clusterset.
+//! `ServiceEntry`: external services.
 
 mod validation;
 

@@ -48,20 +48,14 @@ impl TryFrom<List<WeightedTarget, 100>> for Targets {
 
     fn try_from(List(targets): List<WeightedTarget, 100>) -> Result<Self, Self::Error> {
         let is_only = targets.len() == 1;
-        let weight = |target: &WeightedTarget| match &target.weight {
-            _ if is_only => 1,
-            weight => weight.as_ref().map_or(0, |weight| weight.0),
+        let weighted = |WeightedTarget { destination, weight }| {
+            (destination, if is_only { 1 } else { weight.map_or(0, |weight| weight.0) })
         };
-        if !targets.iter().any(|target| weight(target) > 0) {
+        let targets: Vec<(Target, u32)> = targets.into_iter().map(weighted).collect();
+        if targets.iter().all(|(_, weight)| *weight == 0) {
             return Err("has no destination with a weight");
         }
-        Ok(Self(
-            targets
-                .into_iter()
-                .map(|target| (weight(&target), target))
-                .map(|(w, t)| (t.destination, w))
-                .collect(),
-        ))
+        Ok(Self(targets))
     }
 }
 
@@ -72,7 +66,7 @@ impl Targets {
 }
 
 impl TcpRoute {
-    /// The ports and destinations in a document of this namespace.
+    /// The ports and destinations in a resource of this namespace.
     pub(super) fn into_rule(
         self,
         namespace: &Namespace,

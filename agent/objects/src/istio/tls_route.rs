@@ -40,7 +40,7 @@ struct Match {
 }
 
 impl TlsRoute {
-    /// The conditions and destinations in a document of this namespace.
+    /// The conditions and destinations in a resource of this namespace.
     pub(super) fn into_rule(self, namespace: &Namespace) -> (Matches<TlsMatch>, Vec<(Destination, u32)>) {
         let matches = self
             .matches

@@ -16,11 +16,11 @@ use super::{Manifest, resource};
 use crate::list::List;
 use crate::{Document, FieldPath, Finding, Kind, ObjectKey, Resource};
 
-/// Most rules.
+/// Maximum number of rules.
 const MAX_RULES: usize = 1_000;
-/// Most hosts.
+/// Maximum number of hosts.
 const MAX_HOSTS: usize = 1_000;
-/// Most gateways.
+/// Maximum number of gateways.
 const MAX_GATEWAYS: usize = 100;
 
 /// What a valid VirtualService says to sidecars, or [at a gateway](Self::at). Without hosts, other ones can delegate to it.
@@ -54,7 +54,7 @@ pub struct ForGateways {
     rules: Rules,
 }
 
-/// Forwards TLS connections without ending TLS.
+/// Forwards TLS connections without terminating TLS.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TlsRule {
     /// The names that clients send (SNI).
@@ -154,7 +154,7 @@ impl VirtualService {
     }
 }
 
-/// The services that the rules apply to; none if other documents delegate to this one. If the document is also for gateways, its
+/// The services that the rules apply to; none if other resources delegate to this one. If the resource is also for gateways, its
 /// other hosts are for them.
 fn parents(hosts: &[String], has_gateways: bool, namespace: &Namespace) -> Result<Vec<Parent>, Finding> {
     let parent = |(index, host): (usize, &String)| match Host::try_from(host.clone()) {

@@ -8,9 +8,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use agent_envoy_api::envoy::config::cluster::v3 as cds;
-use agent_envoy_api::envoy::config::core::v3::{
-    Address, BindConfig, SocketOption, TrafficDirection, address::Address as Kind, socket_option,
-};
+use agent_envoy_api::envoy::config::core::v3::{Address, TrafficDirection, address::Address as Kind};
 use agent_envoy_api::envoy::config::listener::v3 as lds;
 use agent_envoy_api::envoy::config::route::v3 as rds;
 use agent_envoy_api::envoy::extensions::filters::http::on_demand::v3::{OnDemand, OnDemandCds};
@@ -28,9 +26,9 @@ use rds::route_action::ClusterSpecifier;
 
 use super::destination::{Protocol, Unknown};
 use super::http::mutation::{self, HeaderAppendAction};
-use super::listener::{filter, forward_to, tcp_proxy as forward};
+use super::listener::{chain, filter, forward_to, tcp_proxy as forward};
 use super::messages::{KEEPALIVE, address, ads, any, duration};
-use super::{destination, external, filter_state, http, http_rules, route, tls};
+use super::{cluster, destination, external, filter_state, http, http_rules, route, tls};
 
 /// The port to which outgoing connections of a pod are redirected.
 pub const OUTBOUND_PORT: u16 = 15_001;
@@ -100,10 +98,6 @@ pub(super) fn outbound(
     }
 }
 
-fn chain(name: &str, filters: Vec<lds::Filter>) -> lds::FilterChain {
-    lds::FilterChain { name: name.to_owned(), filters, ..lds::FilterChain::default() }
-}
-
 /// What happens to connections to unknown destinations.
 pub(super) fn to_others(policy: OutboundTrafficPolicy) -> lds::FilterChain {
     match policy {
@@ -116,30 +110,21 @@ pub(super) fn to_others(policy: OutboundTrafficPolicy) -> lds::FilterChain {
 pub(super) fn clusters() -> [cds::Cluster; 2] {
     /// `SOL_SOCKET` and `SO_PRIORITY` on Linux.
     const OPTION: (i64, i64) = (1, 12);
-    let priority = SocketOption {
-        description: "SO_PRIORITY".to_owned(),
-        level: OPTION.0,
-        name: OPTION.1,
-        value: Some(socket_option::Value::IntValue(TO_APPLICATION.into())),
-    };
-    let cluster = |name: &str, socket_options: Vec<SocketOption>| cds::Cluster {
-        name: name.to_owned(),
-        cluster_discovery_type: Some(cds::cluster::ClusterDiscoveryType::Type(
-            cds::cluster::DiscoveryType::OriginalDst.into(),
-        )),
+    let priority = cluster::bind_option("SO_PRIORITY", OPTION, TO_APPLICATION.into());
+    let cluster = |name: &str, upstream_bind_config| cds::Cluster {
         lb_policy: cds::cluster::LbPolicy::ClusterProvided.into(),
         connect_timeout: Some(duration(Duration::from_secs(10))),
-        circuit_breakers: Some(super::cluster::disabled_circuit_breakers()),
-        upstream_connection_options: Some(super::cluster::tcp_keepalive(false)),
-        upstream_bind_config: (!socket_options.is_empty()).then_some(BindConfig { socket_options }),
-        typed_extension_protocol_options: super::cluster::protocol(
+        circuit_breakers: Some(cluster::disabled_circuit_breakers()),
+        upstream_connection_options: Some(cluster::tcp_keepalive(false)),
+        upstream_bind_config,
+        typed_extension_protocol_options: cluster::protocol(
             AppProtocol::Undeclared,
             false,
             &ConnectionLimits::default(),
         ),
-        ..cds::Cluster::default()
+        ..cluster::base(name.to_owned(), cds::cluster::DiscoveryType::OriginalDst)
     };
-    [cluster(PASSTHROUGH, Vec::new()), cluster(APPLICATION, vec![priority])]
+    [cluster(PASSTHROUGH, None), cluster(APPLICATION, Some(priority))]
 }
 
 /// The routes of HTTP requests: a virtual host for each service with rules, and one for all others. The original destination
@@ -173,10 +158,7 @@ pub(super) fn host_name(name: &str) -> String {
 fn http_filters(selector: &str) -> Vec<lds::Filter> {
     let destination = mutation::set(DESTINATION_HEADER, selector, HeaderAppendAction::OverwriteIfExistsOrAdd);
     let manager = hcm::HttpConnectionManager {
-        route_specifier: Some(hcm::http_connection_manager::RouteSpecifier::Rds(hcm::Rds {
-            config_source: Some(ads()),
-            route_config_name: ROUTES.to_owned(),
-        })),
+        route_specifier: Some(http::rds(ROUTES)),
         ..http::manager(
             "outbound",
             vec![destination],

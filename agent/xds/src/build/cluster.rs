@@ -1,6 +1,7 @@
 //! CDS: one cluster per imported service port.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use agent_envoy_api::envoy::config::cluster::v3 as cds;
@@ -10,14 +11,14 @@ use agent_envoy_api::envoy::config::core::v3::{
 use agent_envoy_api::envoy::extensions::upstreams::http::v3::{HttpProtocolOptions, http_protocol_options};
 use agent_envoy_api::envoy::r#type::v3::Percent;
 use agent_policy::ConnectionLimits;
-use cds::cluster::LbPolicy;
+use cds::cluster::{ClusterDiscoveryType, DiscoveryType, LbPolicy};
 use federation_model::data_plane::{AppProtocol, EgressListener, ServicePortId};
 use http_protocol_options::UpstreamProtocolOptions::{ExplicitHttpConfig, UseDownstreamProtocolConfig};
 use http_protocol_options::explicit_http_config::ProtocolConfig;
 
 use super::http::{MAX_HEADERS, MAX_HEADERS_KB, http1_options, http2_options};
-use super::messages::{KEEPALIVE, ads, any, duration, struct_of};
-use super::tls;
+use super::messages::{KEEPALIVE, address, ads, any, duration, struct_of};
+use super::{endpoint, tls};
 
 /// Minimum connect timeout, except where a short one speeds up a failover. A busy server needs a retransmitted SYN, which takes 1 s,
 /// or some seconds for many TLS handshakes.
@@ -71,10 +72,6 @@ pub(super) fn service(
     let mut matches = vec![socket_match(tls::PLAIN, tls::plain())];
     matches.extend(modes.iter().map(|(name, mode)| socket_match(name, mtls(mode))));
     cds::Cluster {
-        name,
-        cluster_discovery_type: Some(cds::cluster::ClusterDiscoveryType::Type(
-            cds::cluster::DiscoveryType::Eds.into(),
-        )),
         eds_cluster_config: Some(cds::cluster::EdsClusterConfig {
             eds_config: Some(ads()),
             ..cds::cluster::EdsClusterConfig::default()
@@ -102,19 +99,38 @@ pub(super) fn service(
         }),
         // Removes endpoints at once, even if they are healthy.
         ignore_health_on_host_removal: true,
-        ..cds::Cluster::default()
+        ..base(name, DiscoveryType::Eds)
+    }
+}
+
+/// A cluster with Envoy's defaults.
+pub(super) fn base(name: String, discovery: DiscoveryType) -> cds::Cluster {
+    let cluster_discovery_type = Some(ClusterDiscoveryType::Type(discovery.into()));
+    cds::Cluster { name, cluster_discovery_type, ..cds::Cluster::default() }
+}
+
+/// A static cluster with one endpoint.
+pub(super) fn single_endpoint(name: String, to: SocketAddr) -> cds::Cluster {
+    cds::Cluster {
+        load_assignment: Some(endpoint::inline(name.clone(), vec![endpoint::at(address(to))])),
+        circuit_breakers: Some(disabled_circuit_breakers()),
+        ..base(name, DiscoveryType::Static)
     }
 }
 
 /// Removes Envoy's default limits of 3 parallel retries and 1,024 pending requests. When a gateway fails, all of its
 /// requests are retried at once; with the limits, some would fail although another target has capacity.
 pub(super) fn disabled_circuit_breakers() -> cds::CircuitBreakers {
-    let unlimited = || Some(u32::MAX);
+    circuit_breakers(&ConnectionLimits::default())
+}
+
+pub(super) fn circuit_breakers(limits: &ConnectionLimits) -> cds::CircuitBreakers {
+    let or_unlimited = |limit: Option<u32>| Some(limit.unwrap_or(u32::MAX));
     let thresholds = cds::circuit_breakers::Thresholds {
-        max_connections: unlimited(),
-        max_pending_requests: unlimited(),
-        max_requests: unlimited(),
-        max_retries: unlimited(),
+        max_connections: or_unlimited(limits.connections),
+        max_pending_requests: or_unlimited(limits.pending_requests),
+        max_requests: or_unlimited(limits.requests),
+        max_retries: or_unlimited(limits.retries),
         ..cds::circuit_breakers::Thresholds::default()
     };
     cds::CircuitBreakers { thresholds: vec![thresholds], ..cds::CircuitBreakers::default() }
@@ -151,12 +167,13 @@ pub(super) fn tcp_keepalive(can_fail_over: bool) -> cds::UpstreamConnectionOptio
 fn user_timeout() -> BindConfig {
     /// `IPPROTO_TCP` and `TCP_USER_TIMEOUT` on Linux.
     const OPTION: (i64, i64) = (6, 18);
-    let option = SocketOption {
-        description: "TCP_USER_TIMEOUT".to_owned(),
-        level: OPTION.0,
-        name: OPTION.1,
-        value: Some(socket_option::Value::IntValue(USER_TIMEOUT_MS)),
-    };
+    bind_option("TCP_USER_TIMEOUT", OPTION, USER_TIMEOUT_MS)
+}
+
+/// Sets one option on upstream sockets.
+pub(super) fn bind_option(description: &str, (level, name): (i64, i64), value: i64) -> BindConfig {
+    let value = Some(socket_option::Value::IntValue(value));
+    let option = SocketOption { description: description.to_owned(), level, name, value };
     BindConfig { socket_options: vec![option] }
 }
 

@@ -73,10 +73,6 @@ pub(super) fn matcher(
     for (address, protocols) in services {
         addresses.entry(protocols).or_default().insert(address);
     }
-    let range = |address: &IpAddr, length| CidrRange {
-        address_prefix: address.to_string(),
-        prefix_len: Some(length),
-    };
     let of_service = |address: &IpAddr| range(address, if address.is_ipv4() { 32 } else { 128 });
     let range_matchers = addresses.iter().map(|(protocols, addresses)| IpRangeMatcher {
         ranges: addresses.iter().map(of_service).collect(),
@@ -99,10 +95,7 @@ fn by_unknown_port(Unknown { http, tls, allowed }: &Unknown) -> Option<Matcher> 
         let otherwise = match allowed.get(&port) {
             None => by_sni,
             Some(ranges) => {
-                let range = |(address, length): &(IpAddr, u8)| CidrRange {
-                    address_prefix: address.to_string(),
-                    prefix_len: Some((*length).into()),
-                };
+                let range = |(address, length): &(IpAddr, u8)| range(address, (*length).into());
                 let ranges = IpRangeMatcher {
                     ranges: ranges.iter().map(range).collect(),
                     on_match: Some(chain(PASSTHROUGH)),
@@ -134,4 +127,8 @@ fn by_port(protocols: &Protocols) -> Matcher {
     let ports = protocols.iter().map(|(port, protocol)| (port.to_string(), of(protocol)));
     // A Service refuses connections to other ports. So does the agent, which has no cluster for them.
     tree(&DestinationPortInput {}, exact(ports), Some(chain(TCP)))
+}
+
+fn range(address: &IpAddr, length: u32) -> CidrRange {
+    CidrRange { address_prefix: address.to_string(), prefix_len: Some(length) }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use agent_envoy_api::envoy::config::core::v3::{Locality, Metadata};
+use agent_envoy_api::envoy::config::core::v3::{Address, Locality, Metadata};
 use agent_envoy_api::envoy::config::endpoint::v3 as eds;
 use federation_model::ClusterId;
 use federation_model::data_plane::{EgressListener, Target, TargetGroup};
@@ -60,14 +60,13 @@ fn locality(
 ) -> eds::LocalityLbEndpoints {
     let endpoint = |(socket_address, (target, weight)): (SocketAddr, (&Target, u32))| {
         let socket = struct_of(tls::MATCH_KEY, &tls::mode(modes, target));
-        let endpoint = eds::Endpoint { address: Some(address(socket_address)), ..eds::Endpoint::default() };
         eds::LbEndpoint {
-            host_identifier: Some(eds::lb_endpoint::HostIdentifier::Endpoint(endpoint)),
             load_balancing_weight: Some(weight),
             metadata: Some(Metadata {
                 filter_metadata: [("envoy.transport_socket_match".to_owned(), socket)].into(),
                 ..Metadata::default()
             }),
+            ..at(address(socket_address))
         }
     };
     eds::LocalityLbEndpoints {
@@ -76,4 +75,17 @@ fn locality(
         priority,
         ..eds::LocalityLbEndpoints::default()
     }
+}
+
+/// An endpoint without a weight and metadata.
+pub(super) fn at(address: Address) -> eds::LbEndpoint {
+    let endpoint = eds::Endpoint { address: Some(address), ..eds::Endpoint::default() };
+    let host_identifier = Some(eds::lb_endpoint::HostIdentifier::Endpoint(endpoint));
+    eds::LbEndpoint { host_identifier, ..eds::LbEndpoint::default() }
+}
+
+/// The load assignment of a cluster that does not use EDS.
+pub(super) fn inline(cluster_name: String, lb_endpoints: Vec<eds::LbEndpoint>) -> eds::ClusterLoadAssignment {
+    let endpoints = vec![eds::LocalityLbEndpoints { lb_endpoints, ..Default::default() }];
+    eds::ClusterLoadAssignment { cluster_name, endpoints, ..Default::default() }
 }

@@ -6,11 +6,10 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use agent_envoy_api::envoy::config::cluster::v3::{Cluster, cluster};
+use agent_envoy_api::envoy::config::cluster::v3::Cluster;
 use agent_envoy_api::envoy::config::core::v3::{
-    ProxyProtocolConfig, TrafficDirection, TransportSocket, proxy_protocol_config::Version,
+    ProxyProtocolConfig, TrafficDirection, proxy_protocol_config::Version,
 };
-use agent_envoy_api::envoy::config::endpoint::v3 as eds;
 use agent_envoy_api::envoy::config::listener::v3 as lds;
 use agent_envoy_api::envoy::config::route::v3 as rds;
 use agent_envoy_api::envoy::extensions::filters::listener::proxy_protocol::v3::ProxyProtocol;
@@ -24,7 +23,7 @@ use rds::route_action::ClusterSpecifier;
 use crate::build::capture::{self, PASSTHROUGH, await_tcp_cluster, listener_filter};
 use crate::build::listener::{filter, forward_to};
 use crate::build::messages::{address, duration};
-use crate::build::{filter_state, http_rules, route, tls};
+use crate::build::{cluster, filter_state, http_rules, route, tls};
 
 /// The filter chain for HTTP requests whose host says where they go.
 pub(super) const HTTP: &str = "external_http";
@@ -102,26 +101,6 @@ pub(super) fn tls_cluster() -> Cluster {
         config: Some(ProxyProtocolConfig { version: Version::V2.into() }),
         transport_socket: Some(tls::plain()),
     };
-    let endpoint = eds::Endpoint { address: Some(address(TLS_ADDRESS)), ..eds::Endpoint::default() };
-    let endpoint = eds::LbEndpoint {
-        host_identifier: Some(eds::lb_endpoint::HostIdentifier::Endpoint(endpoint)),
-        ..eds::LbEndpoint::default()
-    };
-    let locality =
-        eds::LocalityLbEndpoints { lb_endpoints: vec![endpoint], ..eds::LocalityLbEndpoints::default() };
-    let socket: TransportSocket = tls::socket("envoy.transport_sockets.upstream_proxy_protocol", &transport);
-    Cluster {
-        name: TLS.to_owned(),
-        cluster_discovery_type: Some(cluster::ClusterDiscoveryType::Type(
-            cluster::DiscoveryType::Static.into(),
-        )),
-        load_assignment: Some(eds::ClusterLoadAssignment {
-            cluster_name: TLS.to_owned(),
-            endpoints: vec![locality],
-            ..eds::ClusterLoadAssignment::default()
-        }),
-        circuit_breakers: Some(crate::build::cluster::disabled_circuit_breakers()),
-        transport_socket: Some(socket),
-        ..Cluster::default()
-    }
+    let socket = tls::socket("envoy.transport_sockets.upstream_proxy_protocol", &transport);
+    Cluster { transport_socket: Some(socket), ..cluster::single_endpoint(TLS.to_owned(), TLS_ADDRESS) }
 }

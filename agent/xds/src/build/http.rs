@@ -14,7 +14,7 @@ use agent_envoy_api::envoy::extensions::filters::http::router::v3::Router;
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3 as hcm;
 use agent_envoy_api::envoy::extensions::http::header_formatters::preserve_case::v3::PreserveCaseFormatterConfig;
 use hcm::HttpConnectionManager;
-use hcm::http_connection_manager::{CodecType, ServerHeaderTransformation};
+use hcm::http_connection_manager::{CodecType, RouteSpecifier, ServerHeaderTransformation};
 use http1_protocol_options::{HeaderKeyFormat, header_key_format::HeaderFormat};
 use prost::{Message, Name};
 
@@ -114,4 +114,9 @@ pub(super) fn discovered(name: &str, type_urls: Vec<String>) -> hcm::HttpFilter 
         config_type: Some(hcm::http_filter::ConfigType::ConfigDiscovery(source)),
         ..hcm::HttpFilter::default()
     }
+}
+
+/// Routes that Envoy requests by their name.
+pub(super) fn rds(name: &str) -> RouteSpecifier {
+    RouteSpecifier::Rds(hcm::Rds { config_source: Some(ads()), route_config_name: name.to_owned() })
 }

@@ -16,7 +16,7 @@ pub(super) use matching::text;
 
 use super::messages::inline;
 
-/// What clients call, as its rules see it: a service port, or the port of a Gateway.
+/// The destination of requests, as its rules see it: a service port, or the port of a Gateway.
 pub(super) struct RouteContext<'a> {
     /// The cluster with all endpoints of the service; `None` for a Gateway.
     pub(super) cluster: Option<&'a str>,

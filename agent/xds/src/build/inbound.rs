@@ -2,7 +2,6 @@
 
 use agent_envoy_api::envoy::config::cluster::v3 as cds;
 use agent_envoy_api::envoy::config::core::v3::TrafficDirection;
-use agent_envoy_api::envoy::config::endpoint::v3 as eds;
 use agent_envoy_api::envoy::config::listener::v3 as lds;
 use agent_envoy_api::envoy::config::rbac::v3 as rbac;
 use agent_envoy_api::envoy::extensions::filters::network::rbac::v3::Rbac as RbacFilter;
@@ -16,11 +15,11 @@ use super::access::authorized_tcp_proxy;
 use super::access::gate::{Stage, gate};
 use super::access::identity::authenticated;
 use super::access::logic::{all_clients, not, one_client, principal};
-use super::cluster::{disabled_circuit_breakers, protocol};
+use super::cluster::{protocol, single_endpoint};
 use super::filter_state;
 use super::inbound_capture::http_proxy;
-use super::listener::{after_gate, filter, forward_to, tcp_proxy};
-use super::messages::{KEEPALIVE, address, exact, prefix};
+use super::listener::{after_gate, chain, filter, forward_to, single_chain, tcp_proxy};
+use super::messages::{exact, prefix};
 use super::tls;
 use crate::node::Inbound;
 
@@ -59,19 +58,11 @@ pub fn listener(config: &GatewayConfig, inbound: &Inbound, mesh: Option<AppProto
             filters.extend(authorized_tcp_proxy(Stage::Handshake, forward_to(&cluster, false)));
         }
     }
-    lds::Listener {
-        name: name.clone(),
-        address: Some(address(inbound.listen)),
-        filter_chains: vec![lds::FilterChain {
-            name: mesh.map(|_| name).unwrap_or_default(),
-            filters,
-            transport_socket: Some(tls::downstream(clients.iter().map(|clients| clients.domain))),
-            ..lds::FilterChain::default()
-        }],
-        traffic_direction: TrafficDirection::Inbound.into(),
-        tcp_keepalive: Some(KEEPALIVE),
-        ..lds::Listener::default()
-    }
+    let chain = lds::FilterChain {
+        transport_socket: Some(tls::downstream(clients.iter().map(|clients| clients.domain))),
+        ..chain(if mesh.is_some() { &name } else { "" }, filters)
+    };
+    single_chain(name, inbound.listen, TrafficDirection::Inbound, chain)
 }
 
 /// Filters that close connections of clients that no rule allows.
@@ -87,31 +78,13 @@ pub(super) fn client_serial() -> lds::Filter {
 
 /// The cluster that contains the workload.
 pub fn cluster(inbound: &Inbound, mesh: Option<AppProtocol>) -> cds::Cluster {
-    let name = cluster_name(inbound);
-    let endpoint = eds::Endpoint { address: Some(address(inbound.backend)), ..eds::Endpoint::default() };
-    let endpoint = eds::LbEndpoint {
-        host_identifier: Some(eds::lb_endpoint::HostIdentifier::Endpoint(endpoint)),
-        ..eds::LbEndpoint::default()
-    };
-    let local =
-        eds::LocalityLbEndpoints { lb_endpoints: vec![endpoint], ..eds::LocalityLbEndpoints::default() };
     cds::Cluster {
-        cluster_discovery_type: Some(cds::cluster::ClusterDiscoveryType::Type(
-            cds::cluster::DiscoveryType::Static.into(),
-        )),
-        load_assignment: Some(eds::ClusterLoadAssignment {
-            cluster_name: name.clone(),
-            endpoints: vec![local],
-            ..eds::ClusterLoadAssignment::default()
-        }),
-        name,
         // Without dots, as in `cluster::outbound`.
         alt_stat_name: format!("inbound/{}", inbound.service_port()),
         typed_extension_protocol_options: mesh
             .map(|_| protocol(AppProtocol::Undeclared, false, &Default::default()))
             .unwrap_or_default(),
-        circuit_breakers: Some(disabled_circuit_breakers()),
-        ..cds::Cluster::default()
+        ..single_endpoint(cluster_name(inbound), inbound.backend)
     }
 }
 

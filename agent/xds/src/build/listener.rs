@@ -1,6 +1,6 @@
 //! LDS: the listeners for local clients.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use agent_envoy_api::envoy::config::core::v3::{ExtensionConfigSource, TrafficDirection};
@@ -11,7 +11,6 @@ use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::{
 };
 use agent_envoy_api::envoy::r#type::v3::{HashPolicy, hash_policy};
 use federation_model::data_plane::{AppProtocol, EgressListener, ServicePortId};
-use hcm::http_connection_manager::RouteSpecifier;
 use prost::{Message, Name};
 
 use super::access::gate::Stage;
@@ -28,51 +27,47 @@ const MAX_CONNECT_ATTEMPTS: u32 = 5;
 pub fn outbound_http(listen: SocketAddr, follows_routes: bool) -> lds::Listener {
     let filters = if follows_routes { http_rules::filters().into() } else { Vec::new() };
     let manager = hcm::HttpConnectionManager {
-        route_specifier: Some(RouteSpecifier::Rds(hcm::Rds {
-            config_source: Some(ads()),
-            route_config_name: OUTBOUND_HTTP.to_owned(),
-        })),
+        route_specifier: Some(http::rds(OUTBOUND_HTTP)),
         ..http::manager(OUTBOUND_HTTP, Vec::new(), filters)
     };
-    let chain = lds::FilterChain {
-        filters: vec![
-            filter_state::client(),
-            filter("envoy.filters.network.http_connection_manager", &manager),
-        ],
-        ..lds::FilterChain::default()
-    };
-    lds::Listener {
-        name: OUTBOUND_HTTP.to_owned(),
-        address: Some(address(listen)),
-        filter_chains: vec![chain],
-        traffic_direction: TrafficDirection::Outbound.into(),
-        tcp_keepalive: Some(KEEPALIVE),
-        ..lds::Listener::default()
-    }
+    let filters =
+        vec![filter_state::client(), filter("envoy.filters.network.http_connection_manager", &manager)];
+    single_chain(OUTBOUND_HTTP.to_owned(), listen, TrafficDirection::Outbound, chain("", filters))
 }
 
 /// The listeners `<vip>_<port>` of a service port that is not declared as HTTP. Without `bind` they have no socket, and
 /// serve connections that are redirected to another listener.
 pub fn tcp(id: &ServicePortId, port: &EgressListener, bind: bool) -> Vec<lds::Listener> {
     let vips = port.vip.iter().filter(|_| matches!(port.app, AppProtocol::Tcp | AppProtocol::Undeclared));
-    vips.map(|&vip| lds::Listener {
-        name: format!("{vip}_{}", id.port),
-        address: Some(address(SocketAddr::new(vip, id.port.get()))),
-        filter_chains: vec![lds::FilterChain {
-            filters: port
-                .sticky
-                .then(filter_state::client)
-                .into_iter()
-                .chain([tcp_proxy(&id.envoy_cluster(), port.sticky)])
-                .collect(),
-            ..lds::FilterChain::default()
-        }],
-        bind_to_port: Some(bind),
-        traffic_direction: TrafficDirection::Outbound.into(),
+    let listener = |&vip: &IpAddr| {
+        let client = port.sticky.then(filter_state::client);
+        let filters = client.into_iter().chain([tcp_proxy(&id.envoy_cluster(), port.sticky)]).collect();
+        let (name, listen) = (format!("{vip}_{}", id.port), SocketAddr::new(vip, id.port.get()));
+        let listener = single_chain(name, listen, TrafficDirection::Outbound, chain("", filters));
+        lds::Listener { bind_to_port: Some(bind), ..listener }
+    };
+    vips.map(listener).collect()
+}
+
+/// A listener with one filter chain.
+pub(super) fn single_chain(
+    name: String,
+    listen: SocketAddr,
+    direction: TrafficDirection,
+    chain: lds::FilterChain,
+) -> lds::Listener {
+    lds::Listener {
+        name,
+        address: Some(address(listen)),
+        filter_chains: vec![chain],
+        traffic_direction: direction.into(),
         tcp_keepalive: Some(KEEPALIVE),
         ..lds::Listener::default()
-    })
-    .collect()
+    }
+}
+
+pub(super) fn chain(name: &str, filters: Vec<lds::Filter>) -> lds::FilterChain {
+    lds::FilterChain { name: name.to_owned(), filters, ..lds::FilterChain::default() }
 }
 
 /// Forwards connections to a cluster; if `sticky`, those of one client to the same target.

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use agent_envoy_api::envoy::config::core::v3 as core;
+use agent_envoy_api::envoy::config::route::v3::{HeaderMatcher, header_matcher::HeaderMatchSpecifier};
 use agent_envoy_api::envoy::r#type::matcher::v3::{
     RegexMatcher, StringMatcher, string_matcher::MatchPattern,
 };
@@ -30,9 +31,14 @@ pub(super) fn agent() -> core::GrpcService {
 }
 
 pub(super) fn address(address: SocketAddr) -> core::Address {
+    host_address(address.ip().to_string(), address.port())
+}
+
+/// `host` is an IP address or a DNS name.
+pub(super) fn host_address(host: String, port: u16) -> core::Address {
     let address = core::SocketAddress {
-        address: address.ip().to_string(),
-        port_specifier: Some(core::socket_address::PortSpecifier::PortValue(address.port().into())),
+        address: host,
+        port_specifier: Some(core::socket_address::PortSpecifier::PortValue(port.into())),
         ..core::SocketAddress::default()
     };
     core::Address { address: Some(core::address::Address::SocketAddress(address)) }
@@ -98,4 +104,8 @@ pub(super) fn duration(duration: Duration) -> prost_types::Duration {
 pub(super) fn struct_of(key: &str, value: &str) -> Struct {
     let value = Value { kind: Some(Kind::StringValue(value.to_owned())) };
     Struct { fields: [(key.to_owned(), value)].into() }
+}
+
+pub(super) fn header(name: &str, matcher: HeaderMatchSpecifier) -> HeaderMatcher {
+    HeaderMatcher { name: name.to_owned(), header_match_specifier: Some(matcher), ..HeaderMatcher::default() }
 }

@@ -12,13 +12,14 @@ use federation_model::ServiceId;
 use federation_model::data_plane::{
     AppProtocol, EgressListener, GatewayConfig, ServicePortId, UNREACHED_HEADER,
 };
+use rds::header_matcher::HeaderMatchSpecifier;
 use rds::route_match::{ConnectMatcher, PathSpecifier};
 
 use rds::route_action::ClusterSpecifier;
 
 use super::filter_state;
 use super::listener::OUTBOUND_HTTP;
-use super::messages::{any, duration};
+use super::messages::{any, duration, header};
 
 /// Maximum size of a request body that a standalone Envoy keeps to retry the request, in bytes. Sidecars keep Envoy's default of 1 MiB,
 /// because parallel uploads would exceed their memory limit.
@@ -63,15 +64,6 @@ pub fn outbound_http(config: &GatewayConfig) -> rds::RouteConfiguration {
     }
 }
 
-/// Matches responses of a gateway that could not reach a workload.
-fn unreached_header() -> rds::HeaderMatcher {
-    rds::HeaderMatcher {
-        name: UNREACHED_HEADER.to_owned(),
-        header_match_specifier: Some(rds::header_matcher::HeaderMatchSpecifier::PresentMatch(true)),
-        ..rds::HeaderMatcher::default()
-    }
-}
-
 fn virtual_host(id: &ServicePortId, port: &EgressListener, domains: Vec<String>) -> rds::VirtualHost {
     let cluster = ClusterSpecifier::Cluster(id.envoy_cluster());
     let sticky = port.sticky.then_some(&HashKey::Client);
@@ -92,7 +84,7 @@ pub(super) fn forward(cluster: ClusterSpecifier, hash: Option<&HashKey>) -> rds:
         retry_policy: Some(rds::RetryPolicy {
             // In these cases the request has not reached a workload, so a retry is safe.
             retry_on: "connect-failure,refused-stream,reset-before-request,retriable-headers".to_owned(),
-            retriable_headers: vec![unreached_header()],
+            retriable_headers: vec![header(UNREACHED_HEADER, HeaderMatchSpecifier::PresentMatch(true))],
             num_retries: Some(2),
             retry_host_predicate: vec![rds::retry_policy::RetryHostPredicate {
                 name: "envoy.retry_host_predicates.previous_hosts".to_owned(),

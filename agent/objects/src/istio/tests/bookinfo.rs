@@ -1,4 +1,4 @@
-//! The shapes of the documents in Istio's Bookinfo example.
+//! The shapes of the resources in Istio's Bookinfo example.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Gateways of Istio, and VirtualServices for them.
+//! Istio Gateways, and VirtualServices for them.
 
 use agent_policy::{ClientCertificateMode, Clients, TlsVersion};
 use serde_json::{Value, json};

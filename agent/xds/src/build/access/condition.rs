@@ -2,7 +2,7 @@
 
 use agent_envoy_api::envoy::config::core::v3::CidrRange;
 use agent_envoy_api::envoy::config::rbac::v3 as rbac;
-use agent_envoy_api::envoy::config::route::v3::{HeaderMatcher, header_matcher::HeaderMatchSpecifier};
+use agent_envoy_api::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
 use agent_envoy_api::envoy::r#type::matcher::v3::{PathMatcher, StringMatcher, path_matcher};
 use agent_policy::{
     AMBIGUOUS_PATH, Attribute, AuthorizationRule, Condition, Glob, IpRange, glob_regex, path_condition,
@@ -15,7 +15,7 @@ use super::identity::{behind_gateway, gateway, identity};
 use super::jwt;
 use super::logic::{all_clients, all_requests, not, one_client, one_request, permission, policy, principal};
 use crate::build::http_rules::text;
-use crate::build::messages::{exact, glob, regex};
+use crate::build::messages::{exact, glob, header, regex};
 
 /// What a connection carries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -133,10 +133,6 @@ pub(super) fn ambiguous_path() -> rbac::Policy {
 pub(super) fn tunnel() -> rbac::Policy {
     let method = header(":method", HeaderMatchSpecifier::StringMatch(exact("CONNECT".to_owned())));
     policy(Rule::Header(method), all_clients(Vec::new()))
-}
-
-fn header(name: &str, matcher: HeaderMatchSpecifier) -> HeaderMatcher {
-    HeaderMatcher { name: name.to_owned(), header_match_specifier: Some(matcher), ..HeaderMatcher::default() }
 }
 
 fn split(parts: Vec<Part>) -> (Vec<rbac::Principal>, Vec<rbac::Permission>) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use agent_envoy_api::envoy::config::core::v3::{ApiVersion, RuntimeFractionalPercent};
 use agent_envoy_api::envoy::config::ratelimit::v3::RateLimitServiceConfig;
 use agent_envoy_api::envoy::config::route::v3::{
-    HeaderMatcher, RateLimit,
+    RateLimit,
     header_matcher::HeaderMatchSpecifier,
     rate_limit::Action,
     rate_limit::action::{ActionSpecifier, GenericKey, HeaderValueMatch},
@@ -16,7 +16,7 @@ use agent_envoy_api::envoy::extensions::filters::http::ratelimit::v3::RateLimit 
 use agent_envoy_api::envoy::r#type::v3::{FractionalPercent, HttpStatus, StatusCode, TokenBucket};
 use agent_policy::{EffectivePolicies, LimitScope, RequestLimit, any_reading, glob_regex};
 
-use crate::build::messages::{agent, duration, regex};
+use crate::build::messages::{agent, duration, header, regex};
 
 /// Maximum number of clients that a pod counts separately. It forgets the one that was quiet longest.
 const MAX_CLIENTS: u32 = 10_000;
@@ -90,11 +90,7 @@ fn bucket(id: &str, limit: &RequestLimit) -> ratelimit::LocalRateLimitDescriptor
 
 /// The entries of a request that the limit applies to.
 fn matching(id: &str, limit: &RequestLimit, is_ingress: bool) -> RateLimit {
-    let header = |name: &str, pattern: String| HeaderMatcher {
-        name: name.to_owned(),
-        header_match_specifier: Some(HeaderMatchSpecifier::StringMatch(regex(pattern))),
-        ..HeaderMatcher::default()
-    };
+    let matches = |pattern| HeaderMatchSpecifier::StringMatch(regex(pattern));
     let methods = limit.methods.iter().map(|method| glob_regex(method, ".")).collect::<Vec<_>>();
     let paths = limit.paths.iter().map(any_reading).collect::<Vec<_>>();
     let any = |patterns: Vec<String>| {
@@ -103,8 +99,8 @@ fn matching(id: &str, limit: &RequestLimit, is_ingress: bool) -> RateLimit {
     let request = HeaderValueMatch {
         descriptor_value: id.to_owned(),
         headers: vec![
-            header(":method", format!("(?i){}", any(methods))),
-            header(":path", format!(r"{}(?:\?.*)?", any(paths))),
+            header(":method", matches(format!("(?i){}", any(methods)))),
+            header(":path", matches(format!(r"{}(?:\?.*)?", any(paths)))),
         ],
     };
     let client =

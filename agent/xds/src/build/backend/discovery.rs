@@ -1,10 +1,7 @@
 //! Clusters whose endpoints or server names Envoy finds itself.
 
 use agent_envoy_api::envoy::config::cluster::v3::{Cluster, cluster};
-use agent_envoy_api::envoy::config::core::v3::{
-    Address, SocketAddress, UpstreamHttpProtocolOptions, address::Address as Kind,
-    socket_address::PortSpecifier,
-};
+use agent_envoy_api::envoy::config::core::v3::UpstreamHttpProtocolOptions;
 use agent_envoy_api::envoy::config::endpoint::v3 as eds;
 use agent_envoy_api::envoy::extensions::upstreams::http::v3::HttpProtocolOptions;
 use agent_ir::{Backend, Discovery};
@@ -13,8 +10,8 @@ use cluster::{DiscoveryType, DnsLookupFamily, LbConfig, LbPolicy, OriginalDstLbC
 use federation_model::data_plane::Target;
 use prost::Message;
 
-use crate::build::messages::any;
-use crate::build::tls;
+use crate::build::messages::{any, host_address};
+use crate::build::{endpoint, tls};
 
 pub(super) fn apply(backend: &Backend, cluster: &mut Cluster) {
     if let Some(TlsMode::Server(tls)) = &backend.policy.tls
@@ -37,14 +34,7 @@ pub(super) fn apply(backend: &Backend, cluster: &mut Cluster) {
             cluster.dns_lookup_family = DnsLookupFamily::V4Preferred.into();
             cluster.respect_dns_ttl = true;
             let lb_endpoints = hosts.iter().zip(backend.port.targets()).map(resolved).collect();
-            cluster.load_assignment = Some(eds::ClusterLoadAssignment {
-                cluster_name: cluster.name.clone(),
-                endpoints: vec![eds::LocalityLbEndpoints {
-                    lb_endpoints,
-                    ..eds::LocalityLbEndpoints::default()
-                }],
-                ..eds::ClusterLoadAssignment::default()
-            });
+            cluster.load_assignment = Some(endpoint::inline(cluster.name.clone(), lb_endpoints));
             if *first_only { DiscoveryType::LogicalDns } else { DiscoveryType::StrictDns }
         }
     };
@@ -57,20 +47,8 @@ pub(super) fn apply(backend: &Backend, cluster: &mut Cluster) {
 
 /// An endpoint whose name Envoy resolves.
 fn resolved((host, target): (&String, &Target)) -> eds::LbEndpoint {
-    let address = SocketAddress {
-        address: host.clone(),
-        port_specifier: Some(PortSpecifier::PortValue(target.address.port().into())),
-        ..SocketAddress::default()
-    };
-    let address = Some(Address { address: Some(Kind::SocketAddress(address)) });
-    eds::LbEndpoint {
-        host_identifier: Some(eds::lb_endpoint::HostIdentifier::Endpoint(eds::Endpoint {
-            address,
-            ..eds::Endpoint::default()
-        })),
-        load_balancing_weight: Some(target.weight),
-        ..eds::LbEndpoint::default()
-    }
+    let address = host_address(host.clone(), target.address.port());
+    eds::LbEndpoint { load_balancing_weight: Some(target.weight), ..endpoint::at(address) }
 }
 
 /// Uses the host of the request as SNI, because that of a wildcard is not known before.

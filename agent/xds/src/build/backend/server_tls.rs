@@ -1,13 +1,11 @@
 //! TLS with servers outside of the mesh.
 
 use agent_envoy_api::envoy::config::core::v3::TransportSocket;
-use agent_envoy_api::envoy::extensions::transport_sockets::tls::v3::{
-    CertificateValidationContext, UpstreamTlsContext,
-};
-use agent_policy::{ServerTls, SubjectName, TlsVersion};
+use agent_envoy_api::envoy::extensions::transport_sockets::tls::v3::CertificateValidationContext;
+use agent_policy::{ServerTls, SubjectName};
 use federation_model::data_plane::AppProtocol;
 
-use crate::build::ingress::tls::{common, expected, system_authorities};
+use crate::build::ingress::tls::{expected, originate, system_authorities};
 
 /// Connects to a server. `host` is its name; for a wildcard, the request says which one (see `discovery`).
 pub(super) fn socket(tls: &ServerTls, host: &str, app: AppProtocol) -> TransportSocket {
@@ -25,16 +23,5 @@ pub(super) fn socket(tls: &ServerTls, host: &str, app: AppProtocol) -> Transport
         match_typed_subject_alt_names: names.collect(),
         ..CertificateValidationContext::default()
     };
-    let validation = (!tls.is_unverified).then_some(validation);
-    let alpn: &[&str] = match app {
-        AppProtocol::Http2 => &["h2"],
-        AppProtocol::Http => &["http/1.1"],
-        AppProtocol::Tcp | AppProtocol::Undeclared => &[],
-    };
-    let context = UpstreamTlsContext {
-        common_tls_context: Some(common(&[], validation, TlsVersion::default(), alpn)),
-        sni: sni.to_owned(),
-        ..UpstreamTlsContext::default()
-    };
-    crate::build::tls::socket("envoy.transport_sockets.tls", &context)
+    originate(sni.to_owned(), &[], (!tls.is_unverified).then_some(validation), app)
 }

@@ -2,15 +2,13 @@
 
 use std::time::Duration;
 
-use agent_envoy_api::envoy::config::cluster::v3::{
-    CircuitBreakers, Cluster, OutlierDetection, circuit_breakers::Thresholds, cluster as cds,
-};
+use agent_envoy_api::envoy::config::cluster::v3::{Cluster, OutlierDetection, cluster as cds};
 use agent_envoy_api::envoy::r#type::v3::Percent;
-use agent_policy::{Balancing, ConnectionLimits, TrafficPolicy};
+use agent_policy::{Balancing, TrafficPolicy};
 use cds::{LbConfig, LbPolicy, LeastRequestLbConfig, RoundRobinLbConfig, SlowStartConfig};
 use federation_model::data_plane::AppProtocol;
 
-use crate::build::cluster::protocol;
+use crate::build::cluster::{circuit_breakers, protocol};
 use crate::build::messages::duration;
 
 /// Changes a cluster as the policy says. `behind_gateway` is whether a target stands for all workloads of another cluster.
@@ -26,7 +24,8 @@ pub(super) fn apply(policy: &TrafficPolicy, app: AppProtocol, behind_gateway: bo
     }
     cluster.lb_config = policy.warm_up.and_then(|time| slow_start(time, cluster.lb_policy()));
     if let Some(limits) = &policy.limits {
-        set_limits(limits, cluster);
+        cluster.circuit_breakers = Some(circuit_breakers(limits));
+        cluster.connect_timeout = limits.connect_timeout.map(duration).or(cluster.connect_timeout);
         cluster.typed_extension_protocol_options = protocol(app, behind_gateway, limits);
     }
     if let (Some(outliers), Some(default)) = (&policy.outliers, cluster.outlier_detection.take()) {
@@ -46,22 +45,6 @@ fn slow_start(time: Duration, balancing: LbPolicy) -> Option<LbConfig> {
             Some(LbConfig::LeastRequestLbConfig(LeastRequestLbConfig { slow_start_config }))
         }
         _ => None,
-    }
-}
-
-fn set_limits(limits: &ConnectionLimits, cluster: &mut Cluster) {
-    let or_unlimited = |limit: Option<u32>| Some(limit.unwrap_or(u32::MAX));
-    let thresholds = Thresholds {
-        max_connections: or_unlimited(limits.connections),
-        max_pending_requests: or_unlimited(limits.pending_requests),
-        max_requests: or_unlimited(limits.requests),
-        max_retries: or_unlimited(limits.retries),
-        ..Thresholds::default()
-    };
-    cluster.circuit_breakers =
-        Some(CircuitBreakers { thresholds: vec![thresholds], ..CircuitBreakers::default() });
-    if let Some(timeout) = limits.connect_timeout {
-        cluster.connect_timeout = Some(duration(timeout));
     }
 }
 

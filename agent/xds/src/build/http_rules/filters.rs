@@ -2,10 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use agent_envoy_api::envoy::config::common::mutation_rules::v3 as mutation;
-use agent_envoy_api::envoy::config::core::v3::{
-    HeaderValue, HeaderValueOption, header_value_option::HeaderAppendAction,
-};
 use agent_envoy_api::envoy::extensions::filters::common::fault::v3::{
     FaultDelay, fault_delay::FaultDelaySecifier,
 };
@@ -23,6 +19,7 @@ use prost_types::Any;
 
 use super::matching::text;
 use crate::build::http::http_filter;
+use crate::build::http::mutation::{self, HeaderAppendAction};
 use crate::build::messages::{any, duration};
 
 const CORS: &str = "envoy.filters.http.cors";
@@ -57,11 +54,8 @@ pub(super) fn fraction(share: Share) -> FractionalPercent {
 
 /// Replaces the allowed methods and headers in the answer to a preflight request by the requested ones.
 fn allow_requested() -> HeaderMutationPerRoute {
-    let replace = |allowed: &str, requested: &str| mutation::HeaderMutation {
-        action: Some(mutation::header_mutation::Action::Append(HeaderValueOption {
-            header: Some(HeaderValue { key: allowed.to_owned(), value: format!("%REQ({requested})%") }),
-            append_action: HeaderAppendAction::OverwriteIfExists.into(),
-        })),
+    let replace = |allowed: &str, requested: &str| {
+        mutation::set(allowed, &format!("%REQ({requested})%"), HeaderAppendAction::OverwriteIfExists)
     };
     let response_mutations = vec![
         replace("access-control-allow-methods", "access-control-request-method"),

@@ -9,6 +9,7 @@ use agent_policy::{Destination, Domain, HashKey};
 
 use crate::build::backend::{self, Upstream};
 use crate::build::capture::REFUSED;
+use crate::build::cluster::base;
 use crate::resource::Resource;
 
 /// What routes need to know about their backends.
@@ -54,12 +55,8 @@ pub(super) fn refused() -> Upstream {
     let endpoints =
         ClusterLoadAssignment { cluster_name: REFUSED.to_owned(), ..ClusterLoadAssignment::default() };
     let cluster = cds::Cluster {
-        name: REFUSED.to_owned(),
-        cluster_discovery_type: Some(cds::cluster::ClusterDiscoveryType::Type(
-            cds::cluster::DiscoveryType::Static.into(),
-        )),
         load_assignment: Some(endpoints),
-        ..cds::Cluster::default()
+        ..base(REFUSED.to_owned(), cds::cluster::DiscoveryType::Static)
     };
     Upstream { name: REFUSED.to_owned(), cluster: Resource::new(&cluster), endpoints: None }
 }

@@ -7,13 +7,13 @@ use agent_envoy_api::envoy::config::listener::v3::Filter;
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3 as hcm;
 use agent_policy::{ClientCertificateMode, ClientCertificates};
 use hcm::http_connection_manager::{
-    ForwardClientCertDetails, InternalAddressConfig, PathWithEscapedSlashesAction, RouteSpecifier,
+    ForwardClientCertDetails, InternalAddressConfig, PathWithEscapedSlashesAction,
     SetCurrentClientCertDetails,
 };
 
 use crate::build::capture::await_cluster;
 use crate::build::listener::filter;
-use crate::build::messages::{ads, duration};
+use crate::build::messages::duration;
 use crate::build::{access, filter_state, http, http_rules};
 
 /// Parallel requests of an HTTP/2 connection.
@@ -31,10 +31,7 @@ const INTERNAL_HEADERS: &str = "(x[-_]envoy|x[-_]isthmus|isthmus|x_forwarded)[-_
 /// Handles requests with the routes `name`.
 pub(super) fn filters(name: &str, clients: Option<&ClientCertificates>) -> Vec<Filter> {
     let manager = hcm::HttpConnectionManager {
-        route_specifier: Some(RouteSpecifier::Rds(hcm::Rds {
-            config_source: Some(ads()),
-            route_config_name: name.to_owned(),
-        })),
+        route_specifier: Some(http::rds(name)),
         common_http_protocol_options: Some(HttpProtocolOptions {
             max_headers_count: Some(MAX_HEADERS),
             ..HttpProtocolOptions::default()

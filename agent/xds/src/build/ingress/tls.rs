@@ -75,15 +75,25 @@ pub(in crate::build) fn to_backend(backend: &BackendTls, app: AppProtocol) -> Tr
         match_typed_subject_alt_names: names.iter().map(expected).collect(),
         ..tls::CertificateValidationContext::default()
     };
+    let certificates: Vec<&String> = certificate.iter().collect();
+    originate(hostname.to_string(), &certificates, Some(validation), app)
+}
+
+/// Originates TLS. Without `validation`, Envoy accepts every server certificate.
+pub(in crate::build) fn originate(
+    sni: String,
+    certificates: &[&String],
+    validation: Option<tls::CertificateValidationContext>,
+    app: AppProtocol,
+) -> TransportSocket {
     let alpn: &[&str] = match app {
         AppProtocol::Http2 => &["h2"],
         AppProtocol::Http => &["http/1.1"],
         AppProtocol::Tcp | AppProtocol::Undeclared => &[],
     };
-    let certificates: Vec<&String> = certificate.iter().collect();
     let context = tls::UpstreamTlsContext {
-        common_tls_context: Some(common(&certificates, Some(validation), TlsVersion::default(), alpn)),
-        sni: hostname.to_string(),
+        common_tls_context: Some(common(certificates, validation, TlsVersion::default(), alpn)),
+        sni,
         ..tls::UpstreamTlsContext::default()
     };
     socket("envoy.transport_sockets.tls", &context)
@@ -106,7 +116,7 @@ pub(in crate::build) fn expected(name: &SubjectName) -> tls::SubjectAltNameMatch
     }
 }
 
-pub(in crate::build) fn common(
+fn common(
     certificates: &[&String],
     validation: Option<tls::CertificateValidationContext>,
     min_version: TlsVersion,
