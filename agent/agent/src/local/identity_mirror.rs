@@ -83,7 +83,7 @@ impl IdentityMirror {
         let result = attempt.unwrap_or(Err(MirrorError::TimedOut));
         let problem = result.as_ref().err().map(|error| chain(error).to_string());
         self.in_sync.set(i64::from(result.is_ok()));
-        send_if_changed(&self.problem, problem.clone());
+        send_if_changed(&self.problem, problem);
         result
     }
 
