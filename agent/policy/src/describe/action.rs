@@ -69,7 +69,7 @@ fn destinations<'a>(to: &'a [WeightedDestination]) -> String {
     };
     let used: Vec<_> = to.iter().filter(|to| to.weight > 0).collect();
     match used.as_slice() {
-        [] => return "the called service".to_owned(),
+        [] => return "the requested service".to_owned(),
         [single] => return name(single.to.as_ref()),
         _ => {}
     }

@@ -95,7 +95,7 @@ fn actions_are_described_in_one_line() {
         status: 301,
     };
     for (action, expected) in [
-        (Action::Forward(Box::default()), "the called service"),
+        (Action::Forward(Box::default()), "the requested service"),
         (
             Action::Forward(forward(vec![to(None, 0)]).into()),
             "respond with status 503, because no destination has a weight",

@@ -39,7 +39,7 @@ pub(super) fn evaluate<'a>(
             ("respond with status 404, because no rule matches".to_owned(), Vec::new())
         }
         None => {
-            let action = "the called service, because it has no rules for this client".to_owned();
+            let action = "the requested service, because it has no rules for this client".to_owned();
             (action, destinations(&Forward::default()))
         }
     };
