@@ -142,7 +142,7 @@ pub enum Problem {
         /// The pods (`namespace/name`).
         pods: Vec<String>,
     },
-    /// Envoys reject their configuration, and continue to use the previous one.
+    /// Envoys reject their configuration, and keep the previous one. After a rejected policy, they deny all clients.
     ConfigurationRejected {
         /// Their cluster.
         cluster: String,

@@ -103,11 +103,9 @@ impl fmt::Display for Problem {
                     some_of(pods)
                 )
             }
-            Self::ConfigurationRejected { cluster, proxies, error } => write!(
-                f,
-                "Envoys of {cluster} reject their configuration and use the previous one: {}: {error}",
-                some_of(proxies)
-            ),
+            Self::ConfigurationRejected { cluster, proxies, error } => {
+                write!(f, "Envoys of {cluster} reject their configuration: {}: {error}", some_of(proxies))
+            }
             Self::CertificateExpiring { what, seconds } => {
                 let span = format_age(seconds.unsigned_abs().saturating_mul(1_000));
                 if *seconds < 0 {
