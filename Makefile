@@ -114,6 +114,7 @@ lint: ## Check formatting and lints
 	$(CARGO) fmt --all -- --check
 	$(CARGO) clippy --locked --workspace --all-targets -- -D warnings
 	multi-cluster-e2e/pods/lint.sh
+	deploy/setup/luacheck.sh
 
 deny: ## Check licenses, advisories and sources of dependencies (requires cargo-deny)
 	@if $(CARGO) deny --version >/dev/null 2>&1; then \

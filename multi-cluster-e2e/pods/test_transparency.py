@@ -9,8 +9,6 @@ from lab import CALLERS, HERE, LOCAL, LOCAL_PLAIN, MESHED, PLAIN, POOL, REMOTE, 
 from resources import INGRESS
 
 BEHAVIORS = re.findall(r"^def ([a-z]\w+)", (HERE / "workload/behaviors.py").read_text(), re.MULTILINE)
-# These are in the table of exceptions of the specification.
-EXCEPTIONS = ["http_slow_client_without_keep_alive"]
 # Time between the starts of two behaviors. One with bulk data on all paths keeps two cores busy for longer than that.
 ROW_SECONDS = 3
 
@@ -65,7 +63,5 @@ def test_same_result_as_without_mesh(behavior: str, results: Results) -> None:
     expected = results[behavior, WITHOUT_MESH]
     assert expected not in ("", None) and not isinstance(expected, dict), f"fails without the mesh: {expected}"
     different = [f"{path}: {results[behavior, path]!r}" for path in PATHS if results[behavior, path] != expected]
-    if different and behavior in EXCEPTIONS:
-        pytest.xfail(f"differs on {len(different)} paths")
     if different:
         pytest.fail("\n".join([f"without the mesh: {expected!r}", *different]), pytrace=False)

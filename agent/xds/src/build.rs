@@ -72,7 +72,7 @@ impl Encoder {
     /// The resources of a standalone Envoy that follows no routes and policies, without its certificate.
     pub fn encode_imports(&mut self, config: &Arc<GatewayConfig>, node: &NodeInfo) -> Snapshot {
         let snapshot = self.standalone.without_mesh(config, &node.meta);
-        self.with_trust_bundles(snapshot, config)
+        self.complete(snapshot, config)
     }
 
     /// The resources of an Envoy in the mesh, without its certificate.
@@ -101,19 +101,18 @@ impl Encoder {
             }
             Role::Standalone => self.standalone.build(ir, &node.meta),
         };
-        snapshot.share(
-            ResourceType::Extension,
-            &self.access.get(ir, role.class(node), matches!(role, Role::Standalone)),
-        );
-        self.with_trust_bundles(snapshot, &ir.federation)
+        snapshot.share(ResourceType::Extension, &self.access.get(ir, role.class(node)));
+        self.complete(snapshot, &ir.federation)
     }
 
-    fn with_trust_bundles(&mut self, mut snapshot: Snapshot, config: &Arc<GatewayConfig>) -> Snapshot {
+    /// Adds what all kinds of Envoys need.
+    fn complete(&mut self, mut snapshot: Snapshot, config: &Arc<GatewayConfig>) -> Snapshot {
         let bundles = self.trust_bundles.get(TrustOf(Arc::clone(config)), |_| {
             let secrets = secret::validation_contexts(config).into_iter();
             Resources::shared(secrets.map(|secret| (secret.name.clone(), Resource::new(&secret))).collect())
         });
         snapshot.share(ResourceType::Secret, &bundles);
+        snapshot.add(ResourceType::Cluster, http::linger::CLUSTERS.clone());
         snapshot
     }
 }

@@ -185,6 +185,10 @@ def nginx_early_response(host: str) -> object:
     return _run("curl", "-sS", "-H", "Expect:", "--data-binary", "@-", f"http://{host}:{NGINX}/", stdin=bytes(5_000_000))
 
 
+def nginx_early_response_to_blocking_upload(host: str) -> object:
+    return request(host, "/", "POST", body=bytes(10_000_000), port=NGINX).status
+
+
 def nginx_http_10_without_host(host: str) -> object:
     return _status(send(host, NGINX, f"GET /html/ HTTP/1.0{_END}"))
 

@@ -5,7 +5,7 @@
 
 mod authorizer;
 mod gateway;
-mod greeting;
+pub mod greeting;
 mod limits;
 mod matrix;
 mod standalone;
@@ -90,7 +90,7 @@ impl Target {
         Self { sidecar, client: unused_address() }
     }
 
-    /// A CA for clients of the own cluster.
+    /// A CA for clients of the local cluster.
     fn east(&self) -> Ca {
         Ca(Arc::clone(&self.sidecar.east.0))
     }

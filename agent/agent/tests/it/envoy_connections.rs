@@ -1,5 +1,7 @@
 //! How a real Envoy uses connections: failures, limits, session affinity and undeclared protocols.
 
+mod closing;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 

@@ -8,29 +8,27 @@ use agent_xds::bootstrap::Protocol;
 use agent_xds::{Inbound, NodeMeta};
 use federation_kit::testing::eventually;
 use federation_model::client_rules::ClientRules;
-use federation_model::data_plane::IngressRoute;
+use federation_model::data_plane::{IngressRoute, ServicePortId};
 use federation_model::{ExportScope, Revoked};
 use federation_trust::Identity;
 use rustls_pki_types::UnixTime;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+use crate::access::greeting::greeting_server;
 use crate::support::backend::Backend;
 use crate::support::envoy::Envoy;
 use crate::support::peers::{get_on, mtls_connect, mtls_get, start_backend};
 use crate::support::{
-    Ca, DEADLINE, LocalApiServer, bundles, config, port, trust_domain, unused_address, workload,
+    Ca, DEADLINE, LocalApiServer, bundles, config, port, trust_domain, unused_address, within_deadline,
+    workload,
 };
 
 fn ok(body: &str) -> (u16, String) {
     (200, body.to_owned())
 }
 
-#[tokio::test]
-async fn end_to_end_mode_allows_only_clients_in_scope() {
-    let (east, west, south) = (Ca::new("east"), Ca::new("west"), Ca::new("south"));
-    let other_west = Ca::new("west");
-    let agent = LocalApiServer::start(&east).await;
-    let route = |scope| IngressRoute {
+fn route(scope: ExportScope) -> IngressRoute {
+    IngressRoute {
         scope,
         end_to_end: true,
         endpoints: Arc::default(),
@@ -38,7 +36,19 @@ async fn end_to_end_mode_allows_only_clients_in_scope() {
         subsets: BTreeMap::new(),
         clients: ClientRules::default(),
         proxy_protocol: false,
-    };
+    }
+}
+
+fn inbound(service: &str, listen: SocketAddr, backend: SocketAddr) -> Inbound {
+    let ServicePortId { service, port } = port(&format!("demo/{service}"), 80);
+    Inbound { service: service.name, namespace: service.namespace, port, listen, backend }
+}
+
+#[tokio::test]
+async fn end_to_end_mode_allows_only_clients_in_scope() {
+    let (east, west, south) = (Ca::new("east"), Ca::new("west"), Ca::new("south"));
+    let other_west = Ca::new("west");
+    let agent = LocalApiServer::start(&east).await;
     let mut config = config([("east", &east), ("west", &west), ("south", &south)]);
     let scope = ExportScope::Clusters(BTreeSet::from(["west".parse().unwrap()]));
     config.ingress = BTreeMap::from([(port("demo/shop", 80), route(scope))]);
@@ -46,14 +56,7 @@ async fn end_to_end_mode_allows_only_clients_in_scope() {
     let backend = start_backend("shop").await;
     let address = unused_address();
     let (shop, not_exported) = (SocketAddr::new(address, 15006), SocketAddr::new(address, 15007));
-    let inbound = |service: &str, listen| Inbound {
-        service: service.parse().unwrap(),
-        namespace: "demo".parse().unwrap(),
-        port: 80.try_into().unwrap(),
-        listen,
-        backend,
-    };
-    let inbound = vec![inbound("shop", shop), inbound("secret", not_exported)];
+    let inbound = vec![inbound("shop", shop, backend), inbound("secret", not_exported, backend)];
     let meta = NodeMeta { outbound: Some(SocketAddr::new(address, 15001)), inbound, ..workload() };
     let envoy = Envoy::start(&agent, "server", Protocol::Delta, meta, &["cds", "lds", "rds", "sds"]).await;
     envoy.wait_ready(3).await;
@@ -103,26 +106,10 @@ async fn workload_can_have_thousands_of_connections() {
     let east = Ca::new("east");
     let agent = LocalApiServer::start(&east).await;
     let mut config = config([("east", &east)]);
-    let route = IngressRoute {
-        scope: ExportScope::All,
-        end_to_end: true,
-        endpoints: Arc::default(),
-        sticky: false,
-        subsets: BTreeMap::new(),
-        clients: ClientRules::default(),
-        proxy_protocol: false,
-    };
-    config.ingress = BTreeMap::from([(port("demo/shop", 80), route)]);
+    config.ingress = BTreeMap::from([(port("demo/shop", 80), route(ExportScope::All))]);
     agent.config.set(config);
     let (listen, backend) = (SocketAddr::new(unused_address(), 15006), Backend::start("shop").await);
-    let inbound = Inbound {
-        service: "shop".parse().unwrap(),
-        namespace: "demo".parse().unwrap(),
-        port: 80.try_into().unwrap(),
-        listen,
-        backend: backend.address(),
-    };
-    let meta = NodeMeta { inbound: vec![inbound], ..workload() };
+    let meta = NodeMeta { inbound: vec![inbound("shop", listen, backend.address())], ..workload() };
     let envoy = Envoy::start(&agent, "server", Protocol::Delta, meta, &["cds", "lds", "sds"]).await;
     envoy.wait_ready(1).await;
     let (identity, trusted) = (east.identity("spiffe://east.lab/ns/demo/sa/client"), bundles([&east]));
@@ -135,4 +122,27 @@ async fn workload_can_have_thousands_of_connections() {
         open.push(stream);
     }
     eventually(DEADLINE, async || backend.connections() == COUNT).await.unwrap();
+}
+
+#[tokio::test]
+async fn revoked_client_receives_no_greeting_without_runtime_values() {
+    let east = Ca::new("east");
+    let agent = LocalApiServer::start(&east).await;
+    let ids = ["client", "revoked"].map(|account| format!("spiffe://east.lab/ns/demo/sa/{account}"));
+    let mut config = config([("east", &east)]);
+    config.ingress = BTreeMap::from([(port("demo/shop", 80), route(ExportScope::All))]);
+    config.bundles.get_mut(&trust_domain("east")).unwrap().revoked =
+        [Revoked::Identity(ids[1].parse().unwrap())].into();
+    agent.config.set(config);
+    let listen = SocketAddr::new(unused_address(), 15006);
+    let meta = NodeMeta { inbound: vec![inbound("shop", listen, greeting_server().await)], ..workload() };
+    let envoy =
+        Envoy::start_without(&["layered_runtime"], &agent, "server", Protocol::Delta, meta, &["lds", "sds"])
+            .await;
+    envoy.wait_ready(1).await;
+    for (id, is_greeted) in ids.iter().zip([true, false]) {
+        let mut stream =
+            mtls_connect(listen, "shop", Some(east.identity(id)), bundles([&east])).await.unwrap();
+        assert_eq!(within_deadline(stream.read_u8()).await.is_ok(), is_greeted, "{id}");
+    }
 }

@@ -89,7 +89,7 @@ impl ::prost::Name for SocketAddress {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Address {
-    #[prost(oneof = "address::Address", tags = "1")]
+    #[prost(oneof = "address::Address", tags = "1, 2")]
     pub address: ::core::option::Option<address::Address>,
 }
 /// Nested message and enum types in `Address`.
@@ -98,6 +98,8 @@ pub mod address {
     pub enum Address {
         #[prost(message, tag = "1")]
         SocketAddress(super::SocketAddress),
+        #[prost(message, tag = "2")]
+        Pipe(super::Pipe),
     }
 }
 impl ::prost::Name for Address {
@@ -108,6 +110,21 @@ impl ::prost::Name for Address {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "type.googleapis.com/envoy.config.core.v3.Address".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Pipe {
+    #[prost(string, tag = "1")]
+    pub path: ::prost::alloc::string::String,
+}
+impl ::prost::Name for Pipe {
+    const NAME: &'static str = "Pipe";
+    const PACKAGE: &'static str = "envoy.config.core.v3";
+    fn full_name() -> ::prost::alloc::string::String {
+        "envoy.config.core.v3.Pipe".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "type.googleapis.com/envoy.config.core.v3.Pipe".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

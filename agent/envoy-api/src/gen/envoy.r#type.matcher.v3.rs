@@ -242,3 +242,18 @@ impl ::prost::Name for ListStringMatcher {
         "type.googleapis.com/envoy.type.matcher.v3.ListStringMatcher".into()
     }
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HttpRequestHeaderMatchInput {
+    #[prost(string, tag = "1")]
+    pub header_name: ::prost::alloc::string::String,
+}
+impl ::prost::Name for HttpRequestHeaderMatchInput {
+    const NAME: &'static str = "HttpRequestHeaderMatchInput";
+    const PACKAGE: &'static str = "envoy.type.matcher.v3";
+    fn full_name() -> ::prost::alloc::string::String {
+        "envoy.type.matcher.v3.HttpRequestHeaderMatchInput".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "type.googleapis.com/envoy.type.matcher.v3.HttpRequestHeaderMatchInput".into()
+    }
+}

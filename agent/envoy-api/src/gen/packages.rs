@@ -102,6 +102,11 @@ pub mod envoy {
                 }
             }
             pub mod http {
+                pub mod composite {
+                    pub mod v3 {
+                        include!("envoy.extensions.filters.http.composite.v3.rs");
+                    }
+                }
                 pub mod cors {
                     pub mod v3 {
                         include!("envoy.extensions.filters.http.cors.v3.rs");
@@ -130,6 +135,11 @@ pub mod envoy {
                 pub mod local_ratelimit {
                     pub mod v3 {
                         include!("envoy.extensions.filters.http.local_ratelimit.v3.rs");
+                    }
+                }
+                pub mod lua {
+                    pub mod v3 {
+                        include!("envoy.extensions.filters.http.lua.v3.rs");
                     }
                 }
                 pub mod on_demand {

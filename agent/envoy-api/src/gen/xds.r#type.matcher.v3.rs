@@ -5,7 +5,7 @@ pub struct Matcher {
     pub on_no_match: ::core::option::Option<
         ::prost::alloc::boxed::Box<matcher::OnMatch>,
     >,
-    #[prost(oneof = "matcher::MatcherType", tags = "2")]
+    #[prost(oneof = "matcher::MatcherType", tags = "1, 2")]
     pub matcher_type: ::core::option::Option<matcher::MatcherType>,
 }
 /// Nested message and enum types in `Matcher`.
@@ -33,6 +33,110 @@ pub mod matcher {
         }
         fn type_url() -> ::prost::alloc::string::String {
             "type.googleapis.com/xds.type.matcher.v3.Matcher.OnMatch".into()
+        }
+    }
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct MatcherList {
+        #[prost(message, repeated, tag = "1")]
+        pub matchers: ::prost::alloc::vec::Vec<matcher_list::FieldMatcher>,
+    }
+    /// Nested message and enum types in `MatcherList`.
+    pub mod matcher_list {
+        #[derive(Clone, PartialEq, ::prost::Message)]
+        pub struct Predicate {
+            #[prost(oneof = "predicate::MatchType", tags = "1, 3, 4")]
+            pub match_type: ::core::option::Option<predicate::MatchType>,
+        }
+        /// Nested message and enum types in `Predicate`.
+        pub mod predicate {
+            #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+            pub struct SinglePredicate {
+                #[prost(message, optional, tag = "1")]
+                pub input: ::core::option::Option<
+                    super::super::super::super::super::super::core::v3::TypedExtensionConfig,
+                >,
+                #[prost(message, optional, tag = "2")]
+                pub value_match: ::core::option::Option<
+                    super::super::super::StringMatcher,
+                >,
+            }
+            impl ::prost::Name for SinglePredicate {
+                const NAME: &'static str = "SinglePredicate";
+                const PACKAGE: &'static str = "xds.type.matcher.v3";
+                fn full_name() -> ::prost::alloc::string::String {
+                    "xds.type.matcher.v3.Matcher.MatcherList.Predicate.SinglePredicate"
+                        .into()
+                }
+                fn type_url() -> ::prost::alloc::string::String {
+                    "type.googleapis.com/xds.type.matcher.v3.Matcher.MatcherList.Predicate.SinglePredicate"
+                        .into()
+                }
+            }
+            #[derive(Clone, PartialEq, ::prost::Message)]
+            pub struct PredicateList {
+                #[prost(message, repeated, tag = "1")]
+                pub predicate: ::prost::alloc::vec::Vec<super::Predicate>,
+            }
+            impl ::prost::Name for PredicateList {
+                const NAME: &'static str = "PredicateList";
+                const PACKAGE: &'static str = "xds.type.matcher.v3";
+                fn full_name() -> ::prost::alloc::string::String {
+                    "xds.type.matcher.v3.Matcher.MatcherList.Predicate.PredicateList"
+                        .into()
+                }
+                fn type_url() -> ::prost::alloc::string::String {
+                    "type.googleapis.com/xds.type.matcher.v3.Matcher.MatcherList.Predicate.PredicateList"
+                        .into()
+                }
+            }
+            #[derive(Clone, PartialEq, ::prost::Oneof)]
+            pub enum MatchType {
+                #[prost(message, tag = "1")]
+                SinglePredicate(SinglePredicate),
+                #[prost(message, tag = "3")]
+                AndMatcher(PredicateList),
+                #[prost(message, tag = "4")]
+                NotMatcher(::prost::alloc::boxed::Box<super::Predicate>),
+            }
+        }
+        impl ::prost::Name for Predicate {
+            const NAME: &'static str = "Predicate";
+            const PACKAGE: &'static str = "xds.type.matcher.v3";
+            fn full_name() -> ::prost::alloc::string::String {
+                "xds.type.matcher.v3.Matcher.MatcherList.Predicate".into()
+            }
+            fn type_url() -> ::prost::alloc::string::String {
+                "type.googleapis.com/xds.type.matcher.v3.Matcher.MatcherList.Predicate"
+                    .into()
+            }
+        }
+        #[derive(Clone, PartialEq, ::prost::Message)]
+        pub struct FieldMatcher {
+            #[prost(message, optional, tag = "1")]
+            pub predicate: ::core::option::Option<Predicate>,
+            #[prost(message, optional, tag = "2")]
+            pub on_match: ::core::option::Option<super::OnMatch>,
+        }
+        impl ::prost::Name for FieldMatcher {
+            const NAME: &'static str = "FieldMatcher";
+            const PACKAGE: &'static str = "xds.type.matcher.v3";
+            fn full_name() -> ::prost::alloc::string::String {
+                "xds.type.matcher.v3.Matcher.MatcherList.FieldMatcher".into()
+            }
+            fn type_url() -> ::prost::alloc::string::String {
+                "type.googleapis.com/xds.type.matcher.v3.Matcher.MatcherList.FieldMatcher"
+                    .into()
+            }
+        }
+    }
+    impl ::prost::Name for MatcherList {
+        const NAME: &'static str = "MatcherList";
+        const PACKAGE: &'static str = "xds.type.matcher.v3";
+        fn full_name() -> ::prost::alloc::string::String {
+            "xds.type.matcher.v3.Matcher.MatcherList".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "type.googleapis.com/xds.type.matcher.v3.Matcher.MatcherList".into()
         }
     }
     #[derive(Clone, PartialEq, ::prost::Message)]
@@ -89,6 +193,8 @@ pub mod matcher {
     }
     #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum MatcherType {
+        #[prost(message, tag = "1")]
+        MatcherList(MatcherList),
         #[prost(message, tag = "2")]
         MatcherTree(MatcherTree),
     }
@@ -101,6 +207,53 @@ impl ::prost::Name for Matcher {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "type.googleapis.com/xds.type.matcher.v3.Matcher".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StringMatcher {
+    #[prost(message, optional, tag = "5")]
+    pub safe_regex: ::core::option::Option<RegexMatcher>,
+}
+impl ::prost::Name for StringMatcher {
+    const NAME: &'static str = "StringMatcher";
+    const PACKAGE: &'static str = "xds.type.matcher.v3";
+    fn full_name() -> ::prost::alloc::string::String {
+        "xds.type.matcher.v3.StringMatcher".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "type.googleapis.com/xds.type.matcher.v3.StringMatcher".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RegexMatcher {
+    #[prost(message, optional, tag = "1")]
+    pub google_re2: ::core::option::Option<regex_matcher::GoogleRe2>,
+    #[prost(string, tag = "2")]
+    pub regex: ::prost::alloc::string::String,
+}
+/// Nested message and enum types in `RegexMatcher`.
+pub mod regex_matcher {
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct GoogleRe2 {}
+    impl ::prost::Name for GoogleRe2 {
+        const NAME: &'static str = "GoogleRE2";
+        const PACKAGE: &'static str = "xds.type.matcher.v3";
+        fn full_name() -> ::prost::alloc::string::String {
+            "xds.type.matcher.v3.RegexMatcher.GoogleRE2".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "type.googleapis.com/xds.type.matcher.v3.RegexMatcher.GoogleRE2".into()
+        }
+    }
+}
+impl ::prost::Name for RegexMatcher {
+    const NAME: &'static str = "RegexMatcher";
+    const PACKAGE: &'static str = "xds.type.matcher.v3";
+    fn full_name() -> ::prost::alloc::string::String {
+        "xds.type.matcher.v3.RegexMatcher".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "type.googleapis.com/xds.type.matcher.v3.RegexMatcher".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -66,6 +66,24 @@ pub struct NamedRule {
     pub rule: AuthorizationRule,
 }
 
+impl EffectivePolicies {
+    /// Denies all clients in each stage, because Envoy can apply some stages of a response that it rejects.
+    pub fn deny_all(id: &str, description: &str) -> Self {
+        let stage = |rules| RuleSet { enforced: Some(rules), dry_run: None };
+        let all = NamedRule {
+            id: id.to_owned(),
+            description: description.to_owned(),
+            rule: AuthorizationRule::default(),
+        };
+        let rules = Authorization {
+            deny: stage(vec![all]),
+            allow: [Vec::new(), Vec::new()].map(stage),
+            ..Authorization::default()
+        };
+        Self { http: rules.clone(), tcp: rules, ..Self::default() }
+    }
+}
+
 /// A policy with its namespace and name.
 type Named<'a, T> = (&'a str, &'a str, &'a T);
 
@@ -73,15 +91,7 @@ impl SecurityPolicies {
     /// The policies of a workload. They deny everything if its labels are unknown and a selector needs them.
     pub fn effective(&self, namespace: &Namespace, workload: PolicyTarget<'_>) -> EffectivePolicies {
         self.lower(namespace, workload).unwrap_or_else(|| {
-            let description = "the labels of the workload are not known".to_owned();
-            let all = NamedRule {
-                id: "unknown workload".to_owned(),
-                description,
-                rule: AuthorizationRule::default(),
-            };
-            let deny = RuleSet { enforced: Some(vec![all]), dry_run: None };
-            let rules = Authorization { deny, ..Authorization::default() };
-            EffectivePolicies { http: rules.clone(), tcp: rules, ..EffectivePolicies::default() }
+            EffectivePolicies::deny_all("unknown workload", "the labels of the workload are not known")
         })
     }
 

@@ -29,13 +29,13 @@ use agent_envoy_api::envoy::extensions::filters::network::set_filter_state::v3::
 use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
 use agent_ir::memo::Cache;
 use agent_ir::{BackendId, Ir, WorkloadClass};
-use agent_policy::{Authorization, EffectivePolicies, NamedRule, RuleSet, SecurityPolicies};
+use agent_policy::{EffectivePolicies, SecurityPolicies};
 use prost::Name;
 
 use self::gate::{Stage, gate};
 use super::listener::{after_gate, discovered, filter};
 use super::messages::extension;
-use super::{backend, capture, filter_state, http};
+use super::{backend, http};
 use crate::resource::{Resource, Resources};
 
 pub(super) use self::log::{plain_text_log, with_logs};
@@ -76,8 +76,16 @@ pub(super) fn http_filters() -> impl Iterator<Item = hcm::HttpFilter> {
 
 /// Authorizes and forwards other connections, whose client is known at `stage`.
 pub(super) fn authorized_tcp_proxy(stage: Stage, proxy: TcpProxy) -> impl Iterator<Item = lds::Filter> {
-    let proxy = filter("envoy.filters.network.tcp_proxy", &after_gate(stage, log::with_tcp_logs(proxy)));
-    TCP.into_iter().map(discovered::<TcpFilter>).chain([discovered::<Gate>(gate_name(stage)), proxy])
+    tcp_filters(stage).chain([tcp_proxy(stage, proxy)])
+}
+
+pub(super) fn tcp_filters(stage: Stage) -> impl Iterator<Item = lds::Filter> {
+    TCP.into_iter().map(discovered::<TcpFilter>).chain([discovered::<Gate>(gate_name(stage))])
+}
+
+/// The proxy after [`tcp_filters`].
+pub(super) fn tcp_proxy(stage: Stage, proxy: TcpProxy) -> lds::Filter {
+    filter("envoy.filters.network.tcp_proxy", &after_gate(stage, log::with_tcp_logs(proxy)))
 }
 
 fn gate_name(stage: Stage) -> &'static str {
@@ -91,43 +99,23 @@ type Input = (Arc<SecurityPolicies>, Arc<BTreeMap<String, BackendId>>);
 
 /// The configurations of all filters, for each class of workloads.
 #[derive(Debug, Default)]
-pub(super) struct AccessFilters(Cache<Input, (Option<WorkloadClass>, bool), Resources>);
+pub(super) struct AccessFilters(Cache<Input, Option<WorkloadClass>, Resources>);
 
 impl AccessFilters {
-    pub(super) fn get(
-        &mut self,
-        ir: &Ir,
-        class: Option<WorkloadClass>,
-        is_standalone: bool,
-    ) -> Arc<Resources> {
+    pub(super) fn get(&mut self, ir: &Ir, class: Option<WorkloadClass>) -> Arc<Resources> {
         let input = (Arc::clone(&ir.policies.all), Arc::clone(&ir.authorizers));
-        self.0.get(input, (class, is_standalone), |(class, _)| {
-            filters(
-                ir,
-                &class.as_ref().map(|class| ir.policies.get(class)).unwrap_or_default(),
-                is_standalone,
-            )
+        self.0.get(input, class, |class| {
+            filters(ir, &class.as_ref().map(|class| ir.policies.get(class)).unwrap_or_default())
         })
     }
 }
 
-/// Filters that deny all clients. Each stage does so, because Envoy can apply a part of a response that it rejects.
-pub(crate) fn deny_all(ir: &Ir, is_standalone: bool) -> Resources {
-    let stage = |rules| RuleSet { enforced: Some(rules), dry_run: None };
-    let all = NamedRule {
-        id: "rejected policies".to_owned(),
-        description: String::new(),
-        rule: Default::default(),
-    };
-    let rules = Authorization {
-        deny: stage(vec![all]),
-        allow: [Vec::new(), Vec::new()].map(stage),
-        ..Default::default()
-    };
-    filters(ir, &EffectivePolicies { http: rules.clone(), tcp: rules, ..Default::default() }, is_standalone)
+/// Filters that deny all clients.
+pub(crate) fn deny_all(ir: &Ir) -> Resources {
+    filters(ir, &EffectivePolicies::deny_all("rejected policies", "Envoy rejected the policies"))
 }
 
-fn filters(ir: &Ir, policies: &EffectivePolicies, is_standalone: bool) -> Resources {
+fn filters(ir: &Ir, policies: &EffectivePolicies) -> Resources {
     let (http, tcp) = rules::filters(policies, &ir.federation.trust_domain);
     let ext_authz = policies.authorizer.as_ref().map(|(name, authorizer)| {
         // Without a cluster, each check fails.
@@ -145,13 +133,7 @@ fn filters(ir: &Ir, policies: &EffectivePolicies, is_standalone: bool) -> Resour
     ];
     let [_audit, enforced @ ..] = &tcp;
     let gates = [Stage::Accept, Stage::Handshake].map(|stage| {
-        let mut gate = gate(stage, enforced.iter().flat_map(|filter| &filter.rules));
-        // Users write its bootstrap. Without `tcp_proxy_delay_route_selection` there, Envoy selects the cluster before the gate
-        // has decided. The listener restores the cluster after the handshake.
-        if is_standalone && !gate.on_downstream_tls_handshake.is_empty() {
-            gate.on_new_connection.push(filter_state::cluster_value(capture::REFUSED));
-        }
-        extension(gate_name(stage), &gate)
+        extension(gate_name(stage), &gate(stage, enforced.iter().flat_map(|filter| &filter.rules)))
     });
     let http =
         [AUDIT, DENY, ALLOW, SHARED].into_iter().zip(&http).map(|(name, filter)| extension(name, filter));

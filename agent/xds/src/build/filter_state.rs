@@ -1,5 +1,7 @@
 //! Values that Envoy computes for each connection, for filters and load balancing.
 
+use std::net::SocketAddr;
+
 use agent_envoy_api::envoy::config::core::v3::{
     SubstitutionFormatString, substitution_format_string::Format,
 };
@@ -15,6 +17,8 @@ use super::messages::inline;
 /// The client of a connection, for session affinity: the workload with this Envoy, and the source address if several
 /// clients use the same Envoy. The address alone is the same for all sidecars.
 pub(super) const CLIENT: &str = "isthmus.client";
+/// The cluster of the TCP proxy.
+const CLUSTER: &str = "envoy.tcp_proxy.cluster";
 
 /// Sets [`CLIENT`].
 pub(super) fn client() -> Filter {
@@ -38,10 +42,15 @@ pub(super) fn cluster(format: &str) -> Filter {
 
 /// The cluster of the TCP proxy. If it is empty, the configured one applies.
 pub(super) fn cluster_value(format: &str) -> FilterStateValue {
-    FilterStateValue {
-        skip_if_empty: true,
-        ..value("envoy.tcp_proxy.cluster", "envoy.tcp_proxy.cluster", format)
-    }
+    FilterStateValue { skip_if_empty: true, ..value(CLUSTER, CLUSTER, format) }
+}
+
+/// Sets the address for the `ORIGINAL_DST` cluster `name` after the TLS handshake. If a gate has selected another cluster, it sets one
+/// that refuses connections.
+pub(super) fn address_if_selected(name: &str, address: SocketAddr) -> Filter {
+    let key = "envoy.network.transport_socket.original_dst_address";
+    let format = format!("%CEL(filter_state['{CLUSTER}'] == b'{name}' ? '{address}' : '127.0.0.1:0')%");
+    set(&Config { on_downstream_tls_handshake: vec![value(key, key, &format)], ..Config::default() })
 }
 
 /// Replaces the ALPN protocols of the cluster.

@@ -1,5 +1,6 @@
 //! Settings of HTTP connections, so that a proxy changes as little as possible of what clients and services send.
 
+pub(super) mod linger;
 pub(super) mod mutation;
 mod upgrade;
 
@@ -75,7 +76,12 @@ pub(super) fn manager(
         early_header_mutation_extensions: vec![mutation::early(
             mutations.into_iter().chain(upgrade::rename()).collect(),
         )],
-        http_filters: [upgrade::restore()].into_iter().chain(filters).chain([router]).collect(),
+        http_filters: linger::filters()
+            .into_iter()
+            .chain([upgrade::restore()])
+            .chain(filters)
+            .chain([router])
+            .collect(),
         common_http_protocol_options: Some(HttpProtocolOptions {
             max_headers_count: Some(MAX_HEADERS),
             idle_timeout: Some(duration(Duration::ZERO)),
@@ -87,6 +93,8 @@ pub(super) fn manager(
             max_concurrent_streams: Some(UNLIMITED),
             ..http2_options()
         }),
+        // This timer would also discard the end of a response while its client does not read. `linger` replaces it.
+        delayed_close_timeout: Some(duration(Duration::ZERO)),
         // The service decides whether it wants the body. This also forwards other informational responses.
         proxy_100_continue: true,
         server_header_transformation: ServerHeaderTransformation::PassThrough.into(),

@@ -5,22 +5,21 @@ use agent_envoy_api::envoy::config::core::v3::TrafficDirection;
 use agent_envoy_api::envoy::config::listener::v3 as lds;
 use agent_envoy_api::envoy::config::rbac::v3 as rbac;
 use agent_envoy_api::envoy::extensions::filters::network::rbac::v3::Rbac as RbacFilter;
+use agent_envoy_api::envoy::extensions::filters::network::set_filter_state::v3::Config as Gate;
 use agent_envoy_api::envoy::r#type::matcher::v3::{FilterStateMatcher, filter_state_matcher};
 use federation_model::data_plane::{AppProtocol, GatewayConfig, ServicePortId};
 use federation_model::{ExportScope, Revoked, TrustDomain};
 use rbac::permission::Rule;
 use rbac::principal::Identifier;
 
-use super::access::authorized_tcp_proxy;
 use super::access::gate::{Stage, gate};
 use super::access::identity::authenticated;
 use super::access::logic::{all_clients, not, one_client, principal};
-use super::cluster::{protocol, single_endpoint};
-use super::filter_state;
+use super::cluster::{base, disabled_circuit_breakers, protocol, single_endpoint};
 use super::inbound_capture::http_proxy;
 use super::listener::{after_gate, chain, filter, forward_to, single_chain, tcp_proxy};
 use super::messages::{exact, prefix};
-use super::tls;
+use super::{access, filter_state, tls};
 use crate::node::Inbound;
 
 /// The filter state with the serial number of the client's certificate.
@@ -39,24 +38,30 @@ pub fn listener(config: &GatewayConfig, inbound: &Inbound, mesh: Option<AppProto
             .collect(),
     };
     let (name, cluster) = (format!("inbound_{}", inbound.listen), cluster_name(inbound));
-    let mut scope_gate = gate(Stage::Handshake, [&rules]);
-    scope_gate.on_downstream_tls_handshake.insert(0, filter_state::cluster_value(&cluster));
-    let scope_gate = filter_state::set(&scope_gate);
+    let gated = gated_cluster_name(inbound);
+    let scope_gate = filter_state::set(&Gate {
+        on_new_connection: vec![filter_state::cluster_value(&gated)],
+        ..gate(Stage::Handshake, [&rules])
+    });
     let mut filters = authorize(rules, format!("inbound_{}.", inbound.port));
+    let mut behind_gates = |policies: Vec<lds::Filter>, proxy| {
+        let address = filter_state::address_if_selected(&gated, inbound.backend);
+        filters.extend([scope_gate.clone()].into_iter().chain(policies).chain([address, proxy]));
+    };
     match mesh {
         // Only revoked clients pass the handshake and are denied.
         None if clients.iter().all(|clients| clients.revoked.is_empty()) => {
             filters.push(tcp_proxy(&cluster, false))
         }
         None => {
-            let proxy = after_gate(Stage::Handshake, forward_to(&cluster, false));
-            filters.extend([scope_gate, filter("envoy.filters.network.tcp_proxy", &proxy)]);
+            let proxy = after_gate(Stage::Handshake, forward_to(&gated, false));
+            behind_gates(Vec::new(), filter("envoy.filters.network.tcp_proxy", &proxy));
         }
         Some(AppProtocol::Http | AppProtocol::Http2) => filters.push(http_proxy(&cluster, true, None)),
-        Some(_) => {
-            filters.push(scope_gate);
-            filters.extend(authorized_tcp_proxy(Stage::Handshake, forward_to(&cluster, false)));
-        }
+        Some(_) => behind_gates(
+            access::tcp_filters(Stage::Handshake).collect(),
+            access::tcp_proxy(Stage::Handshake, forward_to(&gated, false)),
+        ),
     }
     let chain = lds::FilterChain {
         transport_socket: Some(tls::downstream(clients.iter().map(|clients| clients.domain))),
@@ -76,16 +81,31 @@ pub(super) fn client_serial() -> lds::Filter {
     filter_state::on_handshake(CLIENT_SERIAL, "%DOWNSTREAM_PEER_SERIAL%")
 }
 
-/// The cluster that contains the workload.
-pub fn cluster(inbound: &Inbound, mesh: Option<AppProtocol>) -> cds::Cluster {
-    cds::Cluster {
-        // Without dots, as in `cluster::outbound`.
-        alt_stat_name: format!("inbound/{}", inbound.service_port()),
+/// The clusters that contain the workload. The second one is for connections behind a gate.
+///
+/// Users write the bootstrap of this Envoy. Without `tcp_proxy_delay_route_selection` there, it selects the cluster before the gates
+/// have decided, but the address of an `ORIGINAL_DST` cluster after them.
+pub fn clusters(inbound: &Inbound, mesh: Option<AppProtocol>) -> [cds::Cluster; 2] {
+    // Without dots, as in `cluster::outbound`.
+    let alt_stat_name = format!("inbound/{}", inbound.service_port());
+    let gated = cds::Cluster {
+        alt_stat_name: alt_stat_name.clone(),
+        lb_policy: cds::cluster::LbPolicy::ClusterProvided.into(),
+        circuit_breakers: Some(disabled_circuit_breakers()),
+        ..base(gated_cluster_name(inbound), cds::cluster::DiscoveryType::OriginalDst)
+    };
+    let direct = cds::Cluster {
+        alt_stat_name,
         typed_extension_protocol_options: mesh
             .map(|_| protocol(AppProtocol::Undeclared, false, &Default::default()))
             .unwrap_or_default(),
         ..single_endpoint(cluster_name(inbound), inbound.backend)
-    }
+    };
+    [direct, gated]
+}
+
+fn gated_cluster_name(inbound: &Inbound) -> String {
+    format!("inbound|{}|gated|{}", inbound.port, inbound.backend)
 }
 
 fn cluster_name(inbound: &Inbound) -> String {

@@ -1,12 +1,17 @@
-//! Trees that select the filter chain of a connection.
+//! Trees that select the filter chain of a connection, or the filters of a request.
 
 use agent_envoy_api::envoy::extensions::matching::common_inputs::network::v3::ApplicationProtocolInput;
+use agent_envoy_api::envoy::r#type::matcher::v3::HttpRequestHeaderMatchInput;
 use agent_envoy_api::xds::core::v3::TypedExtensionConfig;
-use agent_envoy_api::xds::r#type::matcher::v3::{Matcher, matcher};
+use agent_envoy_api::xds::r#type::matcher::v3::{
+    Matcher, RegexMatcher, StringMatcher, matcher, regex_matcher,
+};
 pub(super) use matcher::OnMatch;
+use matcher::matcher_list::predicate::{MatchType, PredicateList, SinglePredicate};
+use matcher::matcher_list::{FieldMatcher, Predicate};
 use matcher::matcher_tree::MatchMap;
 pub(super) use matcher::matcher_tree::TreeType;
-use matcher::{MatcherTree, MatcherType, on_match};
+use matcher::{MatcherList, MatcherTree, MatcherType, on_match};
 use prost::{Message, Name};
 
 use super::messages::any;
@@ -22,7 +27,27 @@ pub(super) fn by_protocol(protocols: &[&str], then: OnMatch, otherwise: OnMatch)
 
 /// Selects the filter chain with this name.
 pub(super) fn chain(name: &str) -> OnMatch {
-    OnMatch { on_match: Some(on_match::OnMatch::Action(extension(name, &name.to_owned()))) }
+    action(name, &name.to_owned())
+}
+
+pub(super) fn action<M: Message + Name>(name: &str, config: &M) -> OnMatch {
+    OnMatch { on_match: Some(on_match::OnMatch::Action(extension(name, config))) }
+}
+
+/// Selects `then` for requests in which none of these headers matches its regular expression. Envoy needs at least two.
+pub(super) fn unless_headers(headers: &[(&str, &str)], then: OnMatch) -> Matcher {
+    let predicate = |match_type| Predicate { match_type: Some(match_type) };
+    let differs = |&(name, regex): &(&str, &str)| {
+        let regex = RegexMatcher { google_re2: Some(regex_matcher::GoogleRe2 {}), regex: regex.to_owned() };
+        let matches = MatchType::SinglePredicate(SinglePredicate {
+            input: Some(extension("input", &HttpRequestHeaderMatchInput { header_name: name.to_owned() })),
+            value_match: Some(StringMatcher { safe_regex: Some(regex) }),
+        });
+        predicate(MatchType::NotMatcher(Box::new(predicate(matches))))
+    };
+    let all = MatchType::AndMatcher(PredicateList { predicate: headers.iter().map(differs).collect() });
+    let matchers = vec![FieldMatcher { predicate: Some(predicate(all)), on_match: Some(then) }];
+    Matcher { matcher_type: Some(MatcherType::MatcherList(MatcherList { matchers })), on_no_match: None }
 }
 
 pub(super) fn nested(matcher: Matcher) -> OnMatch {

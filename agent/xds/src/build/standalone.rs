@@ -70,10 +70,11 @@ impl StandaloneBuilder {
                 catalog.get(Domain::Cluster, &inbound.service_port().service)?.tcp.get(&inbound.port).copied()
             };
             let app = mesh.map(|catalog| declared(catalog).unwrap_or(AppProtocol::Tcp));
-            let (listener, cluster) =
-                (inbound::listener(config, inbound, app), inbound::cluster(inbound, app));
+            let listener = inbound::listener(config, inbound, app);
+            let clusters = inbound::clusters(inbound, app)
+                .map(|cluster| (cluster.name.clone(), Resource::new(&cluster)));
             snapshot.add(ResourceType::Listener, [(listener.name.clone(), Resource::new(&listener))].into());
-            snapshot.add(ResourceType::Cluster, [(cluster.name.clone(), Resource::new(&cluster))].into());
+            snapshot.add(ResourceType::Cluster, clusters.into());
         }
         if let Some(address) = node.outbound {
             let listener = listener::outbound_http(address, mesh.is_some());

@@ -65,7 +65,7 @@ impl XdsServer {
             proxy.is_fail_closed &= proxy.filters == filters.shared_version();
             filters.shared_version().clone_into(&mut proxy.filters);
             if proxy.is_fail_closed {
-                snapshot.share(ResourceType::Extension, &deny_all(ir, matches!(role, Role::Standalone)));
+                snapshot.share(ResourceType::Extension, &deny_all(ir));
             }
             connections.generations.apply(snapshot.resources_mut(ResourceType::Listener));
         }

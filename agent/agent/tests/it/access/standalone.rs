@@ -106,13 +106,13 @@ async fn envoy_that_rejects_a_policy_denies_all_clients() {
 
 #[tokio::test]
 async fn standalone_envoy_sends_no_greeting_to_a_denied_client() {
-    for (omitted, serves_others) in [(&[][..], true), (&["layered_runtime"], false)] {
+    for omitted in [&[][..], &["layered_runtime"]] {
         let mut server = Server::start("tcp", greeting_server().await, Protocol::Delta, omitted).await;
         server.wait_greeted([true, true]).await;
 
         let policy = deny(json!({"from": [{"source": {"principals": ["west.lab/ns/demo/sa/denied"]}}]}));
         server.mesh.publish(&server.envoy, &policy).await;
-        server.wait_greeted([serves_others, false]).await;
+        server.wait_greeted([true, false]).await;
 
         server.mesh.publish(&server.envoy, &[]).await;
         server.wait_greeted([true, true]).await;

@@ -48,6 +48,8 @@ fn field(value: &Field, kind: &Kind) -> Value {
         Field::U64(value) => json!(value),
         Field::F32(value) => json!(value),
         Field::F64(value) => json!(value),
+        // The first line stands for a Lua script.
+        Field::String(value) if value.starts_with("-- ") => json!(value.lines().next()),
         Field::String(value) => json!(value),
         Field::Bytes(value) => json!(String::from_utf8_lossy(value)),
         Field::EnumNumber(number) => json!(kind.as_enum().unwrap().get_value(*number).unwrap().name()),
