@@ -17,7 +17,7 @@ pub struct Injection {
 }
 
 /// Adds sidecars to all pods that the document describes: a Pod, a workload with a template, or a List of them. Other kinds,
-/// and pods that are labelled against sidecars, stay as they are.
+/// and pods that are labeled against sidecars, stay as they are.
 pub fn inject_manifest(document: &mut Value, settings: &Settings) -> Vec<Injection> {
     let text = |path: &[&str]| field(document, path).and_then(Value::as_str).unwrap_or_default().to_owned();
     let (kind, name) = (text(&["kind"]), text(&["metadata", "name"]));

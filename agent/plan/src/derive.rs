@@ -2,7 +2,7 @@
 //! is invalid. An invalid Service or EndpointSlice affects only its own export.
 
 mod annotations;
-mod behaviour;
+mod behavior;
 mod builder;
 mod endpoints;
 mod ports;
@@ -98,12 +98,12 @@ fn derive_export(
         generation: Generation(0),
         kind,
         ports,
-        session_affinity: behaviour::session_affinity(spec)?,
-        internal_traffic_policy: behaviour::internal_traffic_policy(spec)?,
-        traffic_distribution: behaviour::traffic_distribution(spec)?,
+        session_affinity: behavior::session_affinity(spec)?,
+        internal_traffic_policy: behavior::internal_traffic_policy(spec)?,
+        traffic_distribution: behavior::traffic_distribution(spec)?,
         recovery: Recovery::Stable,
         policies: Vec::new(),
-        ip_families: behaviour::ip_families(spec)?,
+        ip_families: behavior::ip_families(spec)?,
         labels: service_export.exported_labels.clone(),
         annotations: service_export.exported_annotations.clone(),
         scope: options.scope.clone(),

@@ -6,13 +6,13 @@
 //! controller writes. Defaults and fields of other managers therefore cause no write. Objects are written by
 //! server-side apply, which keeps what other field managers added.
 //!
-//! Reading order: [`content`], [`names`] and [`metadata`] → [`catalogue`] and [`input`] → [`desired`] → [`observed`]
+//! Reading order: [`content`], [`names`] and [`metadata`] → [`catalog`] and [`input`] → [`desired`] → [`observed`]
 //! (parsed by [`crd`] and [`parse`]) → [`diff`] and [`action`] → [`render`] (request bodies) and [`events`].
 //!
 //! Tests: tables beside each module; golden files and invariants in `tests/`, with a fake API server in memory.
 
 pub mod action;
-pub mod catalogue;
+pub mod catalog;
 pub mod content;
 pub mod crd;
 pub mod desired;
@@ -26,7 +26,7 @@ pub mod parse;
 pub mod render;
 
 pub use action::{Action, Object};
-pub use catalogue::{Catalogue, CatalogueBuilder, Freshness};
+pub use catalog::{Catalog, CatalogBuilder, Freshness};
 pub use desired::{DesiredObjects, desired_objects};
 pub use diff::{diff, unmanaged_objects};
 pub use events::{EventContent, export_events};

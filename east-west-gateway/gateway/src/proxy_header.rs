@@ -12,7 +12,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 
 /// Size of the header without addresses.
 const START: usize = 16;
-/// Most bytes of the rest. Load balancers send less than 200.
+/// Maximum size of the rest, in bytes. Load balancers send less than 200.
 const MAX_REST: usize = 4_096;
 /// In the record about TLS: the client used TLS, and a certificate on this connection.
 const WITH_CERTIFICATE: u8 = 0b11;

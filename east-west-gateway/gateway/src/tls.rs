@@ -94,14 +94,14 @@ pub async fn accept(
         }
         Ok(Ok(stream)) => match (authorizer.outcome(), authorizer.verified_client()) {
             (Some(Ok(_)), Some(caller)) => Ok((stream, caller.clone())),
-            // Cannot happen: a handshake only succeeds after authorisation.
+            // Cannot happen: a handshake only succeeds after authorization.
             (Some(Err(reason)), _) => Err(*reason),
             (Some(Ok(_)) | None, _) => Err(RefusalReason::NoCertificate),
         },
     }
 }
 
-/// Maps a TLS error that occurred outside of the authorisation.
+/// Maps a TLS error that occurred outside of the authorization.
 fn reason(error: &io::Error) -> RefusalReason {
     let inner = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
     match inner.and_then(PeerError::reason_of_tls) {

@@ -10,7 +10,7 @@ use crate::cursor::{Cursor, Short};
 /// Longest ClientHello, in bytes of the handshake message. Messages with post-quantum keys and tickets have a few
 /// thousand.
 pub const MAX_HELLO: usize = 32 * 1024;
-/// Most bytes of TLS records for one ClientHello, headers included. Limits memory if a client sends tiny records.
+/// Maximum size of the TLS records of one ClientHello, in bytes. Limits memory if a client sends tiny records.
 pub const MAX_WIRE: usize = 48 * 1024;
 /// Longest TLS record (RFC 8446 section 5.1).
 const MAX_RECORD: usize = 1 << 14;

@@ -1,6 +1,6 @@
 //! Detects the protocol of a local client, so that the gateway can reject a request in that protocol.
 
-/// Most bytes to wait for the end of a request line (RFC 9112 section 3 recommends at least 8,000).
+/// Maximum number of bytes to wait for the end of a request line (RFC 9112 section 3 recommends at least 8,000).
 pub const MAX_LINE: usize = 8 * 1024;
 
 /// The start of every HTTP/2 connection (RFC 9113 section 3.4).

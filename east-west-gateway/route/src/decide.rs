@@ -35,7 +35,7 @@ pub const PROBE_NAME: &str = "probe.isthmus.internal";
 /// What to do with a connection, by its ClientHello.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Decision<'a> {
-    /// Forward the bytes. The endpoint terminates TLS and authorises the client.
+    /// Forward the bytes. The endpoint terminates TLS and authorizes the client.
     Relay {
         /// The requested service port.
         target: ServicePortId,
@@ -55,7 +55,7 @@ pub enum Decision<'a> {
     Refuse(RefusalReason),
 }
 
-/// An authorised call.
+/// An authorized call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Route<'a> {
     /// The cluster of the client.
@@ -121,7 +121,7 @@ fn offers(hello: &ClientHello, protocol: &str) -> bool {
     hello.alpn.iter().any(|offered| **offered == *protocol.as_bytes())
 }
 
-/// Authorises a client by its cluster, which follows from the trust domain of its verified certificate. All errors
+/// Authorizes a client by its cluster, which follows from the trust domain of its verified certificate. All errors
 /// are hidden reasons ([`RefusalReason::is_hidden`]).
 pub fn authorize<'a>(
     config: &'a GatewayConfig,
@@ -156,7 +156,7 @@ fn authorize_route<'a>(
     Ok(Route { cluster, service: route })
 }
 
-/// Authorises a session, in which each connection is authorised by [`authorize`]. Returns the cluster of the client. All errors are
+/// Authorizes a session, in which each connection is authorized by [`authorize`]. Returns the cluster of the client. All errors are
 /// hidden reasons.
 pub fn authorize_session<'a>(
     config: &'a GatewayConfig,
@@ -170,7 +170,7 @@ pub fn authorize_session<'a>(
     Ok(cluster)
 }
 
-/// Authorises a health check. Only gateways of the clusterset may send them. All errors are hidden reasons.
+/// Authorizes a health check. Only gateways of the clusterset may send them. All errors are hidden reasons.
 pub fn authorize_probe(config: &GatewayConfig, caller: &SpiffeId) -> Result<(), RefusalReason> {
     if !config.cluster_domains.contains_key(caller.trust_domain()) {
         return Err(RefusalReason::UnknownCallerDomain);

@@ -4,7 +4,7 @@
 //! unauthenticated clients send it. Random numbers are arguments.
 //!
 //! Modules, in the order of a connection: [`client_hello`] parses the first TLS message, [`sni`] the service port in
-//! it; [`decide`] chooses what to do and authorises the client; [`health`], [`client_key`] and [`pick`] choose the
+//! it; [`decide`] chooses what to do and authorizes the client; [`health`], [`client_key`] and [`pick`] choose the
 //! target; [`client_protocol`] helps to reject a request. [`refusal`] lists all reasons for rejection.
 
 pub mod client_hello;

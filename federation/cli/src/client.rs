@@ -17,7 +17,7 @@ use tonic::Code;
 use zeroize::Zeroizing;
 
 use crate::arguments::ConnectionArgs;
-use crate::catalogue::Catalogue;
+use crate::catalog::Catalog;
 use crate::diagnose::{self, OperatorCertificate};
 use crate::failure::{Failure, Kind};
 
@@ -90,10 +90,10 @@ impl Client {
         }
     }
 
-    /// Reads the whole catalogue, or the part that cluster `visible_to` may see.
-    pub async fn catalogue(&self, visible_to: Option<&ClusterId>) -> Result<Catalogue, Failure> {
+    /// Reads the whole catalog, or the part that cluster `visible_to` may see.
+    pub async fn catalog(&self, visible_to: Option<&ClusterId>) -> Result<Catalog, Failure> {
         let catalog = self.call(self.admin.catalog(visible_to)).await?;
-        Ok(Catalogue {
+        Ok(Catalog {
             view: catalog.view,
             now: catalog.leader_time,
             failover_inputs: catalog.failover_inputs,
@@ -127,7 +127,7 @@ fn read(dir: &Path, name: &str) -> Result<Zeroizing<String>, Failure> {
 pub fn client_failure(error: &ClientError) -> Failure {
     let cause = error.chain();
     let failure = match error.refusal() {
-        Some(Code::Unauthenticated | Code::PermissionDenied) => Failure::new(Kind::NotAuthorised, cause)
+        Some(Code::Unauthenticated | Code::PermissionDenied) => Failure::new(Kind::NotAuthorized, cause)
             .hint("use an operator certificate, with a SPIFFE ID like spiffe://<clusterset>/isthmus/admin/<name>"),
         Some(Code::NotFound) => Failure::new(Kind::NotFound, cause)
             .hint("list existing objects: isthmus services, isthmus clusters, isthmus members"),

@@ -83,5 +83,5 @@ pub(crate) fn tls_failure(error: &rustls::Error, own: &OperatorCertificate) -> F
             "check --servers, and the clocks of both machines",
         ),
     };
-    Failure::new(Kind::NotAuthorised, cause).hint(hint)
+    Failure::new(Kind::NotAuthorized, cause).hint(hint)
 }

@@ -12,7 +12,7 @@ pub enum Kind {
     /// No server could be reached.
     Unreachable = 3,
     /// The servers rejected the operator's certificate.
-    NotAuthorised = 4,
+    NotAuthorized = 4,
     /// The requested object does not exist.
     NotFound = 5,
 }

@@ -9,7 +9,7 @@
 //! `multi-cluster-e2e/scenarios`.
 
 pub mod arguments;
-pub mod catalogue;
+pub mod catalog;
 pub mod client;
 mod diagnose;
 pub mod failure;

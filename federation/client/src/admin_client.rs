@@ -40,7 +40,7 @@ pub struct CreatedToken {
     pub expires: UnixMillis,
 }
 
-/// The catalogue at one revision.
+/// The catalog at one revision.
 #[derive(Debug, Clone)]
 pub struct Catalog {
     /// The visible clusters, exports, bundles and VIPs.
@@ -203,7 +203,7 @@ impl AdminClient {
         Ok(self.call(self.timing.response_timeout, request, method).await?.cluster)
     }
 
-    /// Reads the part of the catalogue that `cluster` may see, or all of it. Tries the next server also if a response
+    /// Reads the part of the catalog that `cluster` may see, or all of it. Tries the next server also if a response
     /// is invalid, because the servers may run different versions.
     pub async fn catalog(&self, cluster: Option<&ClusterId>) -> Result<Catalog, ClientError> {
         let as_cluster = &cluster.map(ToString::to_string).unwrap_or_default();

@@ -12,7 +12,7 @@ use tonic::transport::Channel;
 use crate::admin_client::AdminClient;
 use crate::error::ClientError;
 
-/// Timeout for the start of a backup. The server first commits an entry and encodes the whole catalogue.
+/// Timeout for the start of a backup. The server first commits an entry and encodes the whole catalog.
 const BACKUP_START_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Why a stream ended early.
@@ -27,7 +27,7 @@ pub enum StreamError<E> {
 }
 
 impl AdminClient {
-    /// Passes a backup of the whole catalogue to `write`, piece by piece. A broken stream is not resumed, because
+    /// Passes a backup of the whole catalog to `write`, piece by piece. A broken stream is not resumed, because
     /// backups of different servers differ.
     ///
     /// # Errors

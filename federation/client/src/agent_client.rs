@@ -64,7 +64,7 @@ impl AppliedRevisions {
 /// State of a running [`AgentClient`]. Receivers keep their last value after the client has stopped.
 #[derive(Debug, Clone)]
 pub struct AgentHandle {
-    /// The part of the catalogue that the cluster may see. Replaced when its content changes.
+    /// The part of the catalog that the cluster may see. Replaced when its content changes.
     pub view: watch::Receiver<Arc<FederationView>>,
     /// Status of the watch stream.
     pub watch: watch::Receiver<WatchStatus>,

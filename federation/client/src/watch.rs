@@ -1,4 +1,4 @@
-//! Receives the part of the catalogue that the cluster may see.
+//! Receives the part of the catalog that the cluster may see.
 //!
 //! The assembler combines messages into complete views. The watcher keeps a stream open and publishes each view.
 

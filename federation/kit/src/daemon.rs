@@ -251,7 +251,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let (good, bad) = (directory.path().join("good.toml"), directory.path().join("bad.toml"));
         std::fs::write(&good, "").unwrap();
-        std::fs::write(&bad, "colour = 1\n").unwrap();
+        std::fs::write(&bad, "color = 1\n").unwrap();
         let (good, bad) = (good.to_str().unwrap(), bad.to_str().unwrap());
 
         assert_eq!(exit_of(&["--help"]).0, Exit::Success);
@@ -259,10 +259,10 @@ mod tests {
         assert_eq!(exit_of(&["completions", "bash"]).0, Exit::Success);
         assert_eq!(exit_of(&["--config", good, "--check-config"]).0, Exit::Success);
         assert_eq!(exit_of(&[]).0, Exit::Usage);
-        assert_eq!(exit_of(&["--colour"]).0, Exit::Usage);
+        assert_eq!(exit_of(&["--color"]).0, Exit::Usage);
         let (exit, message) = exit_of(&["--config", bad]);
         assert_eq!(exit, Exit::Usage);
-        assert!(message.contains("bad.toml:1:1: `colour`: unknown field"), "{message}");
+        assert!(message.contains("bad.toml:1:1: `color`: unknown field"), "{message}");
         assert_eq!(exit_of(&["--config", good]), (Exit::Unavailable, "port taken".to_owned()));
     }
 

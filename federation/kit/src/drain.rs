@@ -28,7 +28,7 @@ enum Phase {
 pub enum Drained {
     /// All watchers were dropped before the deadline.
     Complete,
-    /// The deadline passed, and the remaining watchers were signalled to stop immediately.
+    /// The deadline passed, and the remaining watchers were signaled to stop immediately.
     Forced {
         /// Number of watchers that remained at the deadline.
         held: usize,
@@ -103,7 +103,7 @@ impl DrainWatcher {
 
     /// Returns a future that ends when the drain begins. It delays the drain until then only. Where work continues
     /// after the signal, as with `serve_with_incoming_shutdown`, keep the watcher as well.
-    pub fn signalled(&self) -> impl Future<Output = ()> + Send + 'static {
+    pub fn signaled(&self) -> impl Future<Output = ()> + Send + 'static {
         let watcher = self.clone();
         async move { watcher.wait().await }
     }

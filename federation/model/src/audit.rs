@@ -11,7 +11,7 @@ use crate::ids::{ClusterId, Revision, ServerId, ServiceId, UnixMillis};
 use crate::revocation::Revoked;
 use crate::trust_domain::TrustDomain;
 
-/// Most records per ring. Endpoint changes have a ring of their own, because they are frequent.
+/// Maximum number of records per ring. Endpoint changes have a ring of their own, because they are frequent.
 const KEPT: usize = 8_192;
 /// Longest operator name, in bytes.
 const MAX_NAME: usize = 128;
@@ -181,7 +181,7 @@ pub enum Change {
     ServerOperation(Operation),
 }
 
-/// An operation on the servers. It does not change the catalogue.
+/// An operation on the servers. It does not change the catalog.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Operation {
     /// A backup was taken.

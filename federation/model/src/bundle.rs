@@ -9,11 +9,11 @@ use crate::revocation::Revoked;
 use crate::rotation::Progress;
 use crate::trust_domain::TrustDomain;
 
-/// Most CA certificates in one bundle.
+/// Maximum number of CA certificates in one bundle.
 pub const MAX_CA_CERTIFICATES: usize = 16;
 /// Largest CA certificate, in bytes of DER.
 pub const MAX_CA_CERTIFICATE_BYTES: usize = 8 * 1024;
-/// Most retired CAs in one bundle.
+/// Maximum number of retired CAs in one bundle.
 pub const MAX_RETIRED: usize = 16;
 
 /// A SPIFFE bundle: the CA certificates (X.509 authorities) of a trust domain. Without any, the whole trust domain is

@@ -10,7 +10,7 @@ use crate::{SpiffeId, TrustDomain};
 
 pub use self::glob::Glob;
 
-/// What policies call the own trust domain.
+/// What policies call the local trust domain.
 const OWN: &str = "cluster.local/";
 
 /// Clients with mTLS.
@@ -53,7 +53,7 @@ pub struct ClientRules {
 impl ClientIdentity {
     /// Whether it includes a client. `own` is the trust domain of the called cluster.
     ///
-    /// A wildcard in the trust domain of a client only includes the own one if `grants`, and all of them otherwise. Without that, a
+    /// A wildcard in the trust domain of a client only includes the local one if `grants`, and all of them otherwise. Without that, a
     /// CA of another cluster could decide who gets access.
     ///
     /// An east-west gateway connects for clients without a sidecar. Those of the local cluster have no identity. Those of another one
@@ -115,7 +115,7 @@ impl ClientIdentity {
 }
 
 impl Glob {
-    /// Writes out the own trust domain. Also returns whether the text names a whole trust domain.
+    /// Writes out the local trust domain. Also returns whether the text names a whole trust domain.
     pub fn with_domain(&self, own: &TrustDomain) -> (Self, bool) {
         let write_out = |text: &str| {
             let text = text.strip_prefix("spiffe://").unwrap_or(text);

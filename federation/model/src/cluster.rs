@@ -11,7 +11,7 @@ use crate::trust_domain::TrustDomain;
 
 /// Duration of a lease in milliseconds.
 pub const LEASE_MILLIS: u64 = 10_000;
-/// Most gateways of one cluster.
+/// Maximum number of gateways of one cluster.
 pub const MAX_GATEWAYS: usize = 64;
 /// Largest weight of a gateway; the smallest is 1.
 pub const MAX_GATEWAY_WEIGHT: u32 = 1_000;

@@ -31,7 +31,7 @@ pub struct Batch {
     pub commands: Vec<Command>,
 }
 
-/// A change of the state. Servers authorise it by client certificate before they propose it. `apply` checks what
+/// A change of the state. Servers authorize it by client certificate before they propose it. `apply` checks what
 /// depends on the state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {

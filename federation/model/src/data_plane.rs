@@ -18,7 +18,7 @@ use crate::ids::{ClusterId, InvalidServiceId, Namespace, ServiceId};
 use crate::spiffe_id::SpiffeId;
 use crate::trust_domain::TrustDomain;
 
-/// A port of a service. Written as `namespace/name:port`, also when serialised, so that it can be a map key in every
+/// A port of a service. Written as `namespace/name:port`, also when serialized, so that it can be a map key in every
 /// format.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
@@ -137,7 +137,7 @@ pub struct IngressRoute {
     /// Parts of the endpoints, by lower-case name. Clients name one in the SNI.
     #[serde(default)]
     pub subsets: BTreeMap<String, BTreeSet<SocketAddr>>,
-    /// Who may call it, if the gateway terminates mTLS. Otherwise, the endpoints decide.
+    /// The authorization rules, if the gateway terminates mTLS. Otherwise, the endpoints decide.
     #[serde(default)]
     pub clients: ClientRules,
     /// Whether endpoints get a PROXY protocol header, which names the client.

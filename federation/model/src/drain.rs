@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn traffic_is_serialised_as_percentage() {
+    fn traffic_is_serialized_as_percentage() {
         assert_eq!(serde_json::from_str::<Traffic>("250").unwrap(), Traffic::ALL);
         assert_eq!(serde_json::to_string(&Traffic::percent(40)).unwrap(), "40");
         assert_eq!(Traffic::percent(40).to_string(), "40 %");

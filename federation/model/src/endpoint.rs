@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::{PortName, Zone};
 
-/// Most endpoints of one export.
+/// Maximum number of endpoints of one export.
 pub const MAX_ENDPOINTS: usize = 10_000;
 
 /// One endpoint of an export.

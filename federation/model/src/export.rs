@@ -12,15 +12,15 @@ use crate::recovery::Recovery;
 use crate::rejection::{Rejection, check_limits};
 use crate::spiffe_id::SpiffeId;
 
-/// Most ports of one export.
+/// Maximum number of ports of one export.
 pub const MAX_PORTS: usize = 128;
-/// Most localities of one export.
+/// Maximum number of localities of one export.
 pub const MAX_LOCALITIES: usize = 256;
-/// Most clusters in a scope, and most identities of an export.
+/// Maximum number of clusters in a scope, and of identities of an export.
 pub const MAX_NAMES: usize = 1_024;
 /// Longest `trafficDistribution`, in bytes.
 pub const MAX_TRAFFIC_DISTRIBUTION: usize = 128;
-/// Most exported labels, and most exported annotations.
+/// Maximum number of exported labels, and of exported annotations.
 pub const MAX_METADATA: usize = 256;
 /// Longest key of an exported label or annotation, and longest `appProtocol`, in bytes: a prefix of 253, a slash and
 /// a name of 63 (Kubernetes qualified names).
@@ -29,7 +29,7 @@ pub const MAX_QUALIFIED_NAME: usize = 317;
 pub const MAX_LABEL_VALUE: usize = 63;
 /// Longest value of an exported annotation, in bytes. Stricter than Kubernetes, to keep exports small.
 pub const MAX_ANNOTATION_VALUE: usize = 4_096;
-/// Most shared policies of an export.
+/// Maximum number of shared policies of an export.
 pub const MAX_POLICIES: usize = 32;
 /// Longest `spec` of a shared policy, in bytes.
 pub const MAX_POLICY_SPEC: usize = 16 * 1024;

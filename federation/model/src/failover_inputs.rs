@@ -1,4 +1,4 @@
-//! What one cluster needs to choose among exporters, besides the catalogue: its measured links and its policies.
+//! What one cluster needs to choose among exporters, besides the catalog: its measured links and its policies.
 //!
 //! The cluster's agent maintains them and works without the servers. The servers store them for `isthmus explain` and
 //! `isthmus failover simulate`, and do not forward them to other clusters.
@@ -12,9 +12,9 @@ use crate::link::Link;
 use crate::policy::{FailoverPolicy, MAX_NAMED, Order, Scope};
 use crate::rejection::{Rejection, check_limits};
 
-/// Most links of a cluster.
+/// Maximum number of links of a cluster.
 pub const MAX_LINKS: usize = 1_024;
-/// Most policies of a cluster.
+/// Maximum number of policies of a cluster.
 pub const MAX_POLICIES: usize = 256;
 
 /// Links and policies of one cluster.

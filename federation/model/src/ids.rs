@@ -1,7 +1,7 @@
 //! Newtypes for names and numbers, so that they cannot be confused.
 //!
-//! Text ids are validated when they are parsed or deserialised. Short ones are stored inline, which makes cloning and
-//! map lookups fast. They are serialised as plain strings.
+//! Text ids are validated when they are parsed or deserialized. Short ones are stored inline, which makes cloning and
+//! map lookups fast. They are serialized as plain strings.
 
 use std::fmt;
 use std::str::FromStr;
@@ -194,7 +194,7 @@ text_id!(
 );
 
 /// A service of the clusterset. Services with the same namespace and name are the same service in all clusters
-/// (KEP-1645, namespace sameness). Written as `namespace/name`, also when serialised, so that it can be a map key in
+/// (KEP-1645, namespace sameness). Written as `namespace/name`, also when serialized, so that it can be a map key in
 /// every format.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]

@@ -1,4 +1,4 @@
-//! Items: the parts of the catalogue that a watch sends one by one.
+//! Items: the parts of the catalog that a watch sends one by one.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ pub enum ItemKey {
     Export(ServiceId, ClusterId),
 }
 
-/// An item of the catalogue.
+/// An item of the catalog.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Item {
     /// A cluster.

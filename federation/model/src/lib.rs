@@ -1,4 +1,4 @@
-//! The data model of a clusterset: the replicated catalogue of clusters and exports, and pure functions on it.
+//! The data model of a clusterset: the replicated catalog of clusters and exports, and pure functions on it.
 //!
 //! This crate has no I/O, clock, randomness or async runtime. Time and ids are arguments, and results never depend on
 //! the order of a hash map, so that all servers compute the same state.

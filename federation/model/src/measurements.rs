@@ -11,16 +11,16 @@ use crate::calls::CallStats;
 use crate::failover_inputs::FailoverInputs;
 use crate::ids::{ClusterId, ServiceId, UnixMillis};
 
-/// Most gateways in a report.
+/// Maximum number of gateways in a report.
 pub const MAX_GATEWAYS: usize = 64;
-/// Most services and target clusters in a report.
+/// Maximum number of services and target clusters in a report.
 pub const MAX_CALLS: usize = 20_000;
 
-/// Most Envoys in a report.
+/// Maximum number of Envoys in a report.
 pub const MAX_PROXIES: usize = 200;
-/// Most pods without a sidecar in a report.
+/// Maximum number of pods without a sidecar in a report.
 pub const MAX_PODS: usize = 100;
-/// Most routing rules in a report.
+/// Maximum number of routing rules in a report.
 pub const MAX_RULES: usize = 200;
 
 /// The measurements of one cluster.
@@ -51,7 +51,7 @@ pub struct Measurements {
     pub policy_problems: Vec<String>,
     /// The rules that sidecars follow for requests to a port of a service of the clusterset, in order. At most [`MAX_RULES`].
     pub rules: BTreeMap<(ServiceId, NonZeroU16), Vec<RouteRule>>,
-    /// The rules about who may call the pods of exported services. At most [`MAX_RULES`].
+    /// The authorization policies for the pods of exported services. At most [`MAX_RULES`].
     pub access: BTreeMap<ServiceId, Vec<RouteRule>>,
 }
 

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::ids::{ClusterId, InvalidServiceId, Namespace, Region, ServiceId};
 use crate::recovery::RampUp;
 
-/// Most clusters in one policy, and most regions.
+/// Maximum number of clusters in one policy, and of regions.
 pub const MAX_NAMED: usize = 64;
 /// Largest weight of a cluster.
 pub const MAX_WEIGHT: u32 = 1_000_000;

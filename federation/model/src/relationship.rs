@@ -9,7 +9,7 @@ use url::Url;
 
 use crate::spiffe_id::SpiffeId;
 
-/// Most federated trust domains of a clusterset.
+/// Maximum number of federated trust domains of a clusterset.
 pub const MAX_RELATIONSHIPS: usize = 64;
 /// Longest URL of a bundle endpoint, in bytes.
 pub const MAX_URL: usize = 2_048;

@@ -15,7 +15,7 @@ pub use clusterset::ClustersetCounts;
 
 /// Longest interval of a limit: a day.
 pub const MAX_INTERVAL_MS: u64 = 86_400_000;
-/// Most counters of a cluster.
+/// Maximum number of counters of a cluster.
 pub const MAX_COUNTERS: usize = 10_000;
 
 /// Counts the requests in one interval of a limit. The id is a hash, so that other clusters learn no names of clients.

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::{Generation, InstanceId, ServiceId, SessionNumber, StreamId};
 
-/// Most withdrawn services with a generation of their own.
+/// Maximum number of withdrawn services with a generation of their own.
 pub const MAX_WITHDRAWN: usize = 1_024;
 
 /// The current publish session of a cluster.

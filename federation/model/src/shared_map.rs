@@ -11,7 +11,7 @@ use std::fmt;
 use std::ops::{Bound, Index};
 use std::sync::Arc;
 
-/// Most pairs of a leaf, and most leaves of a branch. Copying a leaf updates one reference count per pair, and a leaf
+/// Maximum number of pairs in a leaf, and of leaves in a branch. Copying a leaf updates one reference count per pair, and a leaf
 /// of this size fits the size classes that allocators serve fast.
 const FANOUT: usize = 16;
 

@@ -38,7 +38,7 @@ use crate::trust_domain::TrustDomain;
 use crate::view::Exporters;
 use crate::vip::{Vip, VipRanges};
 
-/// The catalogue, as each server holds it in memory. Clones share exports and VIPs, which are most of the data.
+/// The catalog, as each server holds it in memory. Clones share exports and VIPs, which are most of the data.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
     revision: Revision,
@@ -90,7 +90,7 @@ pub struct State {
     audit: Audit,
 }
 
-/// Serialises values as a list, because keys that are not strings are not possible in every format.
+/// Serializes values as a list, because keys that are not strings are not possible in every format.
 mod exports_as_list {
     use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The catalogue as visible to one cluster. Agents build it from a watch and store it as last known good.
+//! The catalog as visible to one cluster. Agents build it from a watch and store it as last known good.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

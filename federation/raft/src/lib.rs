@@ -1,4 +1,4 @@
-//! The replicated catalogue: Raft consensus between the servers, with its storage and transport.
+//! The replicated catalog: Raft consensus between the servers, with its storage and transport.
 //! This is the only crate that names openraft or sled; neither appears in its API.
 //!
 //! It must never acknowledge a write before a quorum has it on disk, or start with a data directory of
@@ -7,7 +7,7 @@
 //! Reading order, along the path of a write:
 //! - `node/propose.rs` queues it, and `node/commit.rs` groups it with others or forwards it to the leader.
 //! - `peer/` replicates it to the other servers.
-//! - `store/log.rs` writes it to disk; `store/machine.rs` and `store/catalogue.rs` apply it.
+//! - `store/log.rs` writes it to disk; `store/machine.rs` and `store/catalog.rs` apply it.
 //!
 //! `node/join_state/` decides whether this server takes part in Raft, and `node/membership/` changes the
 //! members and the leader. A simulation replaces disk, network and clock through [`dependencies`].
@@ -40,6 +40,6 @@ pub use types::Member;
 pub mod dependencies {
     pub use crate::node::{NodeDependencies, PeerHandler};
     pub use crate::peer::transport::{Rpc, Transport, TransportError};
-    pub use crate::store::catalogue::ApplyHooks;
+    pub use crate::store::catalog::ApplyHooks;
     pub use crate::store::engine::{Disk, Engine, Executor, OpenError, Pair, RandomAccessFile, Tree, Write};
 }

@@ -57,7 +57,7 @@ use crate::peer::listener::PeerListener;
 use crate::peer::pool::PeerConnections;
 use crate::peer::server::RaftService;
 use crate::peer::wire::Committed;
-use crate::store::catalogue::Catalogue;
+use crate::store::catalog::Catalog;
 use crate::store::db::Db;
 use crate::store::identity::StoreIdentity;
 use crate::store::open::{Store, open};
@@ -81,7 +81,7 @@ pub struct Node {
 struct Inner {
     id: ServerId,
     raft: Raft,
-    catalogue: Arc<Catalogue>,
+    catalog: Arc<Catalog>,
     time: ClustersetTime,
     network: Network,
     manager: MembershipManager,
@@ -149,7 +149,7 @@ impl Node {
             disk_space,
             metrics,
         } = components;
-        let Store { db, id: store, log, machine, catalogue, replayed } = store;
+        let Store { db, id: store, log, machine, catalog, replayed } = store;
         let raft_config = timing.config(clusterset.as_str()).map_err(StartError::Timing)?;
         let initial_members = if join { BTreeSet::new() } else { members.keys().copied().collect() };
         let network = Network::new(id, members, transport, db.durability());
@@ -163,7 +163,7 @@ impl Node {
         let (drain, watcher) = drain::channel();
         let (leadership_sender, leadership) = watch::channel(Leadership { me: id, term: 0, leader: None });
         let (proposer, proposals) = Proposer::new();
-        let time = ClustersetTime::new(clock, Arc::clone(&catalogue), replayed);
+        let time = ClustersetTime::new(clock, Arc::clone(&catalog), replayed);
         let (pause, paused) = watch::channel(false);
         let manager = MembershipManager::new(raft.clone(), network.clone(), leadership.clone(), pause);
         let (disk_status_sender, disk_status) = watch::channel(DiskStatus::default());
@@ -178,7 +178,7 @@ impl Node {
         };
         tasks.spawn("raft leadership", follow_leadership(raft.clone(), leadership_sender));
         tasks.spawn("raft commit", Committer::new(writer, proposals).run());
-        let leases = leases::run(Arc::clone(&catalogue), proposer.clone(), leadership.clone(), time.clone());
+        let leases = leases::run(Arc::clone(&catalog), proposer.clone(), leadership.clone(), time.clone());
         tasks.spawn("raft leases", leases);
         let disk_checks = disk_space::run(
             disk_space,
@@ -206,7 +206,7 @@ impl Node {
         let inner = Inner {
             id,
             raft,
-            catalogue,
+            catalog,
             time,
             network,
             manager,
@@ -240,19 +240,19 @@ impl Node {
     /// Reads the applied state and its recent changes at one revision. `reader` must be fast and must not
     /// block.
     pub fn read<T>(&self, reader: impl FnOnce(&State, &ChangeLog) -> T) -> T {
-        self.inner.catalogue.read(reader)
+        self.inner.catalog.read(reader)
     }
 
     /// The last applied revision.
     #[must_use]
     pub fn applied(&self) -> watch::Receiver<Revision> {
-        self.inner.catalogue.applied()
+        self.inner.catalog.applied()
     }
 
-    /// The last revision that changed an item of the catalogue. Most entries only renew leases.
+    /// The last revision that changed an item of the catalog. Most entries only renew leases.
     #[must_use]
     pub fn last_change(&self) -> watch::Receiver<Revision> {
-        self.inner.catalogue.last_change()
+        self.inner.catalog.last_change()
     }
 
     /// Waits until this server has applied `revision`. Returns false if that takes longer than `timeout`.
@@ -266,7 +266,7 @@ impl Node {
     /// The clusterset's time at which the last applied batch was proposed; zero before the first.
     #[must_use]
     pub fn last_batch_at(&self) -> UnixMillis {
-        self.inner.catalogue.last_batch().map_or(UnixMillis(0), |last| last.at)
+        self.inner.catalog.last_batch().map_or(UnixMillis(0), |last| last.at)
     }
 
     /// The clusterset's current time, as estimated by this server. Jumps of its wall clock do not affect it.
@@ -440,7 +440,7 @@ async fn serve(
     tokio::select! {
         served = tonic::transport::Server::builder()
             .add_service(service)
-            .serve_with_incoming_shutdown(listener.incoming, drain.signalled()) => served,
+            .serve_with_incoming_shutdown(listener.incoming, drain.signaled()) => served,
         () = drain.forced() => Ok(()),
     }
 }

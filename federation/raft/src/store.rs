@@ -1,10 +1,10 @@
-//! Storage of one server: vote, log and last snapshot on disk, the catalogue in memory.
+//! Storage of one server: vote, log and last snapshot on disk, the catalog in memory.
 //!
 //! openraft requires (`RaftLogStorage`, "To ensure correctness") that votes and entries are on disk before
 //! they are acknowledged, that the log has no holes, and that writes stay in order. Only `engine/sled.rs`
 //! names sled.
 
-pub(crate) mod catalogue;
+pub(crate) mod catalog;
 pub(crate) mod codec;
 pub(crate) mod db;
 pub(crate) mod durable;

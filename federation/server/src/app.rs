@@ -211,7 +211,7 @@ impl App {
         Ok(Self { context, vips, api, http, bundles, dashboard, dashboard_port, fetcher, history })
     }
 
-    /// The Raft node, which holds the catalogue.
+    /// The Raft node, which holds the catalog.
     #[must_use]
     pub fn node(&self) -> Node {
         self.context.node.clone()
@@ -290,7 +290,7 @@ async fn serve(context: Arc<Context>, api: TlsIncoming, drain: DrainWatcher) -> 
         .max_encoding_message_size(MAX_MESSAGE_BYTES);
     // Streams end at the same time, so that agents have moved to another server when the next leader starts.
     let handover = async {
-        drain.signalled().await;
+        drain.signaled().await;
         if let Err(error) = node.transfer_if_leader(HANDOVER_TIMEOUT).await {
             tracing::warn!(%error, "no other server took over leadership");
         }
@@ -302,7 +302,7 @@ async fn serve(context: Arc<Context>, api: TlsIncoming, drain: DrainWatcher) -> 
         .max_concurrent_streams(Some(MAX_CONCURRENT_CALLS))
         .add_service(federation)
         .add_service(admin)
-        .serve_with_incoming_shutdown(api, drain.signalled());
+        .serve_with_incoming_shutdown(api, drain.signaled());
     let result = tokio::select! {
         result = async { tokio::try_join!(serving, handover) } => result.map(|_| ()).map_err(ServeError::Api),
         failure = node.failed() => Err(ServeError::Node(failure)),

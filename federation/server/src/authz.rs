@@ -1,4 +1,4 @@
-//! Authorisation of gRPC calls by the client certificate.
+//! Authorization of gRPC calls by the client certificate.
 //!
 //! The TLS handshake has verified the certificate. Each call verifies it again, because a connection can outlive its
 //! certificate. Streams end when an operator revokes it.

@@ -90,7 +90,7 @@ impl FederatedBundles {
     }
 }
 
-/// Fetches one bundle and stores it in the catalogue if it changed. Returns its refresh hint.
+/// Fetches one bundle and stores it in the catalog if it changed. Returns its refresh hint.
 async fn refresh(
     fetcher: &Fetcher,
     node: &Node,

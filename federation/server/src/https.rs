@@ -76,7 +76,7 @@ impl HttpsPort {
 
     /// Serves until the drain.
     pub(crate) async fn serve(self, router: Router, drain: DrainWatcher) -> std::io::Result<()> {
-        let stopped = async move { drain.signalled().await };
+        let stopped = async move { drain.signaled().await };
         axum::serve(self, router).with_graceful_shutdown(stopped).await
     }
 }

@@ -2,7 +2,7 @@
 //! holds the clusterset CA. `federation-raft` replicates the state.
 //!
 //! Rules: the identity of a caller comes from its certificate, never from a message. A cluster writes only
-//! what it owns and reads only what it may import. Lasting state belongs in the replicated catalogue.
+//! what it owns and reads only what it may import. Lasting state belongs in the replicated catalog.
 //!
 //! Reading order: [`config`] → [`trust`] (clusterset CA, server certificate) → [`authz`] and [`revocation`] →
 //! [`app`] (start and run) → [`services`] → [`health`], [`history`] and [`request_counts`] →

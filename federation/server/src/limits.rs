@@ -1,4 +1,4 @@
-//! Limits on what one cluster can use of a server and of the catalogue.
+//! Limits on what one cluster can use of a server and of the catalog.
 //!
 //! Reading order: [`Limits`] (configuration) → [`Quota`] and [`LimitExceeded`] → [`usage`] (exports of a
 //! cluster), [`rate`] (changes per second) and [`streams`] (open streams) → [`memory`] (this server).

@@ -112,7 +112,7 @@ impl Metrics {
     }
 }
 
-/// Raft and catalogue metrics, read at each scrape.
+/// Raft and catalog metrics, read at each scrape.
 #[derive(Debug)]
 pub struct NodeCollector(pub Node);
 

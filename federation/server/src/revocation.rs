@@ -1,7 +1,7 @@
 //! Certificates that are rejected although the clusterset CA signed them: an operator revoked them or removed
 //! their cluster.
 //!
-//! A copy of this part of the catalogue, so that open streams wake only when it changes.
+//! A copy of this part of the catalog, so that open streams wake only when it changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,7 +22,7 @@ pub struct RevokedIdentities {
 }
 
 impl RevokedIdentities {
-    /// Reads the revocations of `clusterset` from the catalogue.
+    /// Reads the revocations of `clusterset` from the catalog.
     #[must_use]
     pub fn of(state: &State, clusterset: &TrustDomain) -> Self {
         let revoked = state.revoked().get(clusterset).cloned().unwrap_or_default();
@@ -57,7 +57,7 @@ fn predates_rejoin(removed: &RemovedCluster, issued: UnixMillis) -> bool {
     !removed.rejoined || issued <= removed.at
 }
 
-/// Copies the revocations from the catalogue whenever they change, forever.
+/// Copies the revocations from the catalog whenever they change, forever.
 pub async fn follow(node: Node, clusterset: TrustDomain, revoked: Arc<watch::Sender<RevokedIdentities>>) {
     let mut changes = node.last_change();
     loop {

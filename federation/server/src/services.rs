@@ -57,7 +57,7 @@ const MAX_CONCURRENT_JOINS: usize = 16;
 /// State that all calls share.
 #[derive(Debug)]
 pub struct Context {
-    /// The Raft node, which holds the catalogue.
+    /// The Raft node, which holds the catalog.
     pub node: Node,
     /// The clusterset CA and the server certificate.
     pub trust: Arc<Trust>,
@@ -202,7 +202,7 @@ impl Context {
         self.refuse(Code::ResourceExhausted, exceeded.quota.reason(), exceeded.to_string())
     }
 
-    /// Refuses a request whose command the catalogue rejected.
+    /// Refuses a request whose command the catalog rejected.
     fn refuse_rejected(&self, rejection: &Rejection) -> Status {
         let code = match rejection {
             Rejection::UnknownToken

@@ -1,4 +1,4 @@
-//! Authorisation of verified identities.
+//! Authorization of verified identities.
 
 use std::fmt;
 
@@ -17,7 +17,7 @@ pub struct NotAuthorized {
     pub reason: &'static str,
 }
 
-/// Authorises verified identities during the handshake. Must not block.
+/// Authorizes verified identities during the handshake. Must not block.
 pub trait Authorize: Send + Sync + fmt::Debug {
     /// Allows or rejects `id`.
     fn authorize(&self, id: &SpiffeId) -> Result<(), NotAuthorized>;
@@ -27,7 +27,7 @@ pub trait Authorize: Send + Sync + fmt::Debug {
     fn peer_verified(&self, _peer: &VerifiedPeer) {}
 }
 
-/// Allows every verified identity, for endpoints that authorise each call.
+/// Allows every verified identity, for endpoints that authorize each call.
 #[derive(Debug, Clone, Copy)]
 pub struct AllowAll;
 

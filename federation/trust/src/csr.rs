@@ -8,7 +8,7 @@ use rustls_pki_types::pem::PemObject;
 use sha2::{Digest, Sha256};
 use x509_parser::prelude::{FromDer, X509CertificationRequest};
 
-use crate::pem::normalise;
+use crate::pem::normalize;
 
 /// Maximum size of a request, in bytes.
 pub const MAX_CSR_BYTES: usize = 8 * 1024;
@@ -66,7 +66,7 @@ pub fn verify_csr(der: &[u8]) -> Result<VerifiedCsr, CsrError> {
 /// # Errors
 /// See [`verify_csr`].
 pub fn verify_csr_pem(text: &str) -> Result<VerifiedCsr, CsrError> {
-    let der = CertificateSigningRequestDer::from_pem_slice(normalise(text).as_bytes());
+    let der = CertificateSigningRequestDer::from_pem_slice(normalize(text).as_bytes());
     verify_csr(&der.map_err(|_| CsrError::Malformed)?)
 }
 

@@ -24,7 +24,7 @@ use crate::csr::CsrDer;
 use crate::domain_ca::{ca_params, uri};
 use crate::error::TrustError;
 use crate::lifetime::Lifetime;
-use crate::pem::normalise;
+use crate::pem::normalize;
 
 /// A private key. Clones share it, and the last one zeroes the memory. `Debug` shows only the hash of the public key.
 #[derive(Clone)]
@@ -76,7 +76,7 @@ impl PrivateKey {
         if pem.contains("-----BEGIN ENCRYPTED PRIVATE KEY") || pem.contains("Proc-Type: 4,ENCRYPTED") {
             return Err(TrustError::Encrypted);
         }
-        let der = PrivateKeyDer::from_pem_slice(normalise(pem).as_bytes()).map_err(|_| TrustError::NoKey)?;
+        let der = PrivateKeyDer::from_pem_slice(normalize(pem).as_bytes()).map_err(|_| TrustError::NoKey)?;
         KeyPair::try_from(&pkcs8(&der)?).map(Self::of).map_err(TrustError::Key)
     }
 

@@ -12,7 +12,7 @@ use rustls_pki_types::UnixTime;
 use crate::authorize::NotAuthorized;
 use crate::lifetime::unix_seconds;
 
-/// Why a peer is not trusted or not authorised.
+/// Why a peer is not trusted or not authorized.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PeerError {
     /// The peer presented no certificate.
@@ -82,7 +82,7 @@ pub enum PeerError {
     /// The peer did not present the pinned CA certificate.
     #[error("the join token belongs to another clusterset than this server of {0}, or to an older CA of it")]
     NotPinned(TrustDomain),
-    /// The certificate is valid, but the identity is not authorised.
+    /// The certificate is valid, but the identity is not authorized.
     #[error("peer is not authorized")]
     NotAuthorized(#[source] NotAuthorized),
 }

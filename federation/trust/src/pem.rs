@@ -37,7 +37,7 @@ fn write(label: &str, der: &[u8]) -> Zeroizing<String> {
 /// # Errors
 /// When the text is malformed or contains no certificate.
 pub fn read_certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, TrustError> {
-    let chain = CertificateDer::pem_slice_iter(normalise(text).as_bytes())
+    let chain = CertificateDer::pem_slice_iter(normalize(text).as_bytes())
         .collect::<Result<Vec<_>, _>>()
         .map_err(TrustError::Pem)?;
     if chain.is_empty() { Err(TrustError::NoCertificate) } else { Ok(chain) }
@@ -95,7 +95,7 @@ pub fn decode_utf16(bytes: &[u8]) -> Option<Result<String, String>> {
 
 /// Writes each section of a PEM text with the line ends that the parser needs. People paste sections without a line end
 /// between them, indented, in one line, or with `\n` as two characters. Text outside of sections is dropped.
-pub(crate) fn normalise(text: &str) -> Zeroizing<String> {
+pub(crate) fn normalize(text: &str) -> Zeroizing<String> {
     // The capacity prevents copies of keys in freed memory.
     let mut clean = Zeroizing::new(String::with_capacity(text.len() + 4 * text.matches(BEGIN).count()));
     let mut rest = text;

@@ -1,7 +1,7 @@
 //! rustls configurations that verify peers with [`crate::verify`] and [`crate::authorize`].
 //!
 //! Session resumption is disabled on both sides. A resumed session skips certificate verification, so a peer that was
-//! revoked, expired or lost its authorisation could reconnect. Connections between daemons are long-lived, so full
+//! revoked, expired or lost its authorization could reconnect. Connections between daemons are long-lived, so full
 //! handshakes cost little.
 
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 //! The servers are processes of a lab. All agents run in this process, with only their connection to the federation, by
 //! `federation-client`. The benchmark measures, in this order:
 //!
-//! 1. The first synchronisation: all agents start at the same time without any data.
+//! 1. The first synchronization: all agents start at the same time without any data.
 //! 2. Changes at a constant rate: each changes the number of ready endpoints of a service. The time ends when the view
 //!    of an importing cluster contains the change or a later one. At most [`OBSERVERS`] clusters measure it.
 //! 3. The failure of the leader: it is killed, and all clusters publish a change.
@@ -43,7 +43,7 @@ const TARGET_PROPAGATION: f64 = 100.0;
 const TARGET_SERVER: f64 = 512.0;
 /// Target for the bytes that are sent for a change to each importing cluster.
 const TARGET_BYTES: f64 = 1024.0;
-/// Target for the first synchronisation, in seconds.
+/// Target for the first synchronization, in seconds.
 const TARGET_SYNC: f64 = 30.0;
 
 /// Target for the disk usage of a server: a multiple of the catalog size, plus a constant in MB.
@@ -90,7 +90,7 @@ impl Options {
 /// Runs the benchmark in a temporary lab.
 ///
 /// # Errors
-/// If a program is missing, or the clusters do not synchronise in time.
+/// If a program is missing, or the clusters do not synchronize in time.
 pub async fn measure(options: &Options) -> anyhow::Result<Vec<BenchResult>> {
     ensure!(options.clusters >= 2, "--clusters must be at least 2");
     ensure!(options.services >= 1, "--services must be at least 1");
@@ -143,7 +143,7 @@ async fn run(lab: &Arc<Lab>, options: &Options) -> anyhow::Result<Vec<BenchResul
     }
 
     let used = servers.finish();
-    let state = megabytes(catalogue_size(lab).await?);
+    let state = megabytes(catalog_size(lab).await?);
     eprintln!("killing the leader");
     let (first, last) = fleet.kill_leader(lab).await?;
 
@@ -194,7 +194,7 @@ fn megabytes(bytes: u64) -> f64 {
 }
 
 /// Size of the catalog in bytes.
-async fn catalogue_size(lab: &Lab) -> anyhow::Result<u64> {
+async fn catalog_size(lab: &Lab) -> anyhow::Result<u64> {
     let mut bytes = 0;
     let add = |chunk: &[u8]| {
         bytes += chunk.len() as u64;

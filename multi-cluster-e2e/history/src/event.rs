@@ -165,14 +165,14 @@ pub enum Event {
         #[serde(rename = "name")]
         key: WatchedKey,
     },
-    /// The snapshot is complete: the watcher has the catalogue at this revision.
+    /// The snapshot is complete: the watcher has the catalog at this revision.
     SnapshotEnded {
         /// The watcher.
         watcher: WatcherName,
         /// The revision.
         revision: Revision,
     },
-    /// The watcher has the catalogue at this revision.
+    /// The watcher has the catalog at this revision.
     Progressed {
         /// The watcher.
         watcher: WatcherName,

@@ -3,7 +3,7 @@
 use crate::event::Event;
 
 /// Events in the order of the recorder. It records a write before the client sends it, and everything else after the
-/// client received it, so that the order never makes correct behaviour look wrong.
+/// client received it, so that the order never makes correct behavior look wrong.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct History {
     /// The events.
@@ -22,7 +22,7 @@ pub struct InvalidLine {
 }
 
 impl History {
-    /// Writes one line per event. Fails only if serialisation fails.
+    /// Writes one line per event. Fails only if serialization fails.
     pub fn to_lines(&self) -> Result<String, serde_json::Error> {
         let mut text = String::new();
         for event in &self.events {
@@ -55,7 +55,7 @@ mod tests {
     use crate::testing::correct_history;
 
     #[test]
-    fn history_survives_serialisation() {
+    fn history_survives_serialization() {
         let history = correct_history();
         assert_eq!(History::from_lines(&history.to_lines().unwrap()).unwrap(), history);
     }

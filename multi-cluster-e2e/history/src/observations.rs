@@ -8,7 +8,7 @@ use crate::event::{Event, Slot, Viewer, WatchedItem, WatchedKey, WatcherName, Wr
 use crate::history::History;
 use crate::violation::Violation;
 
-/// A moment at which a watcher had the complete catalogue of one revision.
+/// A moment at which a watcher had the complete catalog of one revision.
 #[derive(Debug, Clone)]
 pub struct Point {
     /// The index of the event.

@@ -1,4 +1,4 @@
-//! Violations: behaviour that a correct federation never shows.
+//! Violations: behavior that a correct federation never shows.
 
 use federation_model::{Revision, ServiceId, Vip};
 

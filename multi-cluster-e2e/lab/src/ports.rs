@@ -9,7 +9,7 @@ use rand::Rng;
 /// The range of random ports. It is below the kernel's ephemeral ports, so that no outgoing connection takes a port
 /// between the probe and its use.
 const RANDOM_PORTS: std::ops::Range<u16> = 12_000..32_000;
-/// Most random ports that are probed.
+/// Maximum number of random ports that are probed.
 const MAX_PROBES: usize = 400;
 
 /// Which ports are tried first.

@@ -2,7 +2,7 @@
 //! them.
 
 pub mod acknowledged;
-pub mod catalogue;
+pub mod catalog;
 pub mod fencing;
 pub mod one_log;
 pub mod revisions;
@@ -23,8 +23,8 @@ pub enum Property {
     Acknowledged,
     /// The revisions that a server applies, and those of an agent's views, never decrease.
     Revisions,
-    /// The catalogue is consistent (`State::violations`).
-    Catalogue,
+    /// The catalog is consistent (`State::violations`).
+    Catalog,
     /// A VIP always belongs to the same service.
     Vips,
     /// Only the agent that holds a cluster's lease writes for the cluster.
@@ -66,7 +66,7 @@ impl Property {
             Self::OneLog => "one-log",
             Self::Acknowledged => "acknowledged",
             Self::Revisions => "revisions",
-            Self::Catalogue => "catalogue",
+            Self::Catalog => "catalog",
             Self::Vips => "vips",
             Self::Fencing => "fencing",
             Self::Scope => "scope",

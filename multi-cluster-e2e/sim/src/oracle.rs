@@ -13,9 +13,7 @@ use federation_raft::dependencies::ApplyHooks;
 use tokio::sync::watch;
 
 use crate::defects::Defect;
-use crate::invariants::{
-    Violation, acknowledged, catalogue, fencing, one_log, revisions, scope, views, vips,
-};
+use crate::invariants::{Violation, acknowledged, catalog, fencing, one_log, revisions, scope, views, vips};
 use crate::trace::Trace;
 
 /// An entry of the replicated log.
@@ -211,7 +209,7 @@ impl ApplyHooks for ServerHooks {
                 };
                 let allowed = fencing::entry(before.as_deref(), revision, &entry);
                 history.log.insert(revision.0, entry);
-                allowed.and_then(|()| vips::state(history, &state)).and_then(|()| catalogue::state(&state))
+                allowed.and_then(|()| vips::state(history, &state)).and_then(|()| catalog::state(&state))
             })
         };
         self.oracle.check(result);

@@ -328,7 +328,7 @@ impl Simulation {
             let stored = first.exports().filter(|export| export.cluster == agent.cluster);
             let stored: Vec<_> = stored.map(|export| (export.service.clone(), version(export))).collect();
             if desired != stored {
-                return Some(format!("{} exports {desired:?} and the catalogue has {stored:?}", agent.name));
+                return Some(format!("{} exports {desired:?} and the catalog has {stored:?}", agent.name));
             }
         }
         None

@@ -138,7 +138,7 @@ impl Federation {
         self.clusters.len()
     }
 
-    /// Ends all faults, and reads the catalogue of every server while no client can connect. Otherwise, agents would
+    /// Ends all faults, and reads the catalog of every server while no client can connect. Otherwise, agents would
     /// publish their exports again and hide what the servers had lost.
     ///
     /// # Errors
@@ -167,8 +167,8 @@ impl Federation {
         Ok(())
     }
 
-    /// Waits until every server has reached the last acknowledged revision, and records its catalogue. Returns the
-    /// names under which the catalogues are recorded.
+    /// Waits until every server has reached the last acknowledged revision, and records its catalog. Returns the
+    /// names under which the catalogs are recorded.
     async fn read_all(&self) -> anyhow::Result<Vec<WatcherName>> {
         let acknowledged = self.recorder.acknowledged_revision();
         let mut readers = Vec::new();
@@ -210,7 +210,7 @@ impl Federation {
         self.known_servers.set(self.servers.addresses())
     }
 
-    /// Replaces all servers with new ones that are restored from a backup. It records their catalogues before clients
+    /// Replaces all servers with new ones that are restored from a backup. It records their catalogs before clients
     /// can connect.
     ///
     /// # Errors

@@ -126,9 +126,9 @@ impl Agent {
         if let Some(checks) = self.route_checks {
             tasks.spawn("routing checks", checks.run(drain.clone()));
         }
-        tasks.spawn_fallible("dns", self.dns.run(drain.signalled()));
+        tasks.spawn_fallible("dns", self.dns.run(drain.signaled()));
         let (probes, calls) = (self.local_api.probes(), self.local_api.calls());
-        tasks.spawn_fallible("local api", self.local_api.run(drain.signalled()));
+        tasks.spawn_fallible("local api", self.local_api.run(drain.signaled()));
         let (mut kubernetes, updates) = match self.kubernetes {
             Some(kubernetes) => {
                 let (planner, updates) = kubernetes.start(&self.config, process).await?;

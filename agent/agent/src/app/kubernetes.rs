@@ -11,7 +11,7 @@ use agent_kubernetes::tokens::TokenReviewer;
 use agent_plan::PlanConfig;
 use agent_plan::egress_ports::{EgressPorts, SavedPorts};
 use agent_plan::mcs::input::PublishState;
-use agent_plan::mcs::{CatalogueBuilder, Input};
+use agent_plan::mcs::{CatalogBuilder, Input};
 use agent_xds::MeshReceiver;
 use federation_kit::daemon::Process;
 use federation_kit::exit::{Exit, Failure, OrExit, chain};
@@ -136,7 +136,7 @@ impl KubernetesTasks {
             ports_known,
             gateways_known: false,
             objects_complete: false,
-            catalogues: CatalogueBuilder::default(),
+            catalogs: CatalogBuilder::default(),
             outputs: KubernetesOutputs { controller_input, save_ports, ports_problem },
             metrics: KubernetesMetrics::register(registry),
         };
@@ -240,7 +240,7 @@ fn empty_input(config: &Config, plan: &PlanConfig) -> Input {
         plan: Arc::new(plan.clone()),
         clusterset: config.clusterset.clone(),
         families: config.families.clone(),
-        catalogue: Arc::default(),
+        catalog: Arc::default(),
         publish_states: Arc::default(),
         gateways: Default::default(),
         listen_ports: Arc::default(),

@@ -66,8 +66,8 @@ async fn agent_restarts_with_cached_state_without_api_server_and_federation() {
     api.export("echo");
     create_gateways(&api, &["10.0.1.5", "10.0.1.6"]);
     let vip = VipRanges::DEFAULT.nth(4).unwrap();
-    federation.catalogue.send_modify(|catalogue| {
-        catalogue.put(Item::Vip("demo/echo".parse().unwrap(), vip));
+    federation.catalog.send_modify(|catalog| {
+        catalog.put(Item::Vip("demo/echo".parse().unwrap(), vip));
     });
 
     let agent = RunningAgent::start(config(root.path(), &server)).await.unwrap();

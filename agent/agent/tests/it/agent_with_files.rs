@@ -63,8 +63,8 @@ async fn agent_keeps_exports_and_imports_through_invalid_files_and_without_serve
     let file = root.path().join("objects/echo.yaml");
     fs::write(&file, format!("{ECHO}---{EXPORT}")).unwrap();
     let vip = VipRanges::DEFAULT.nth(4).unwrap();
-    federation.catalogue.send_modify(|catalogue| {
-        catalogue.put(Item::Vip("demo/echo".parse().unwrap(), vip));
+    federation.catalog.send_modify(|catalog| {
+        catalog.put(Item::Vip("demo/echo".parse().unwrap(), vip));
     });
 
     let agent = RunningAgent::start(config(root.path(), &server)).await.unwrap();
@@ -116,7 +116,7 @@ async fn agent_withdraws_removed_export() {
     fs::remove_file(root.path().join("objects/export.yaml")).unwrap();
     agent.wait_status("export withdrawn", |page| export_state(page).is_none()).await;
     let is_exported =
-        federation.catalogue.borrow().items.values().any(|(_, item)| matches!(item, Item::Export(_)));
+        federation.catalog.borrow().items.values().any(|(_, item)| matches!(item, Item::Export(_)));
     assert!(!is_exported);
     agent.stop().await;
 }

@@ -91,14 +91,14 @@ async fn page_shows_what_happens_to_a_request() {
         "the subset does not exist"
     );
 
-    let labelled = [
+    let labeled = [
         ("path", "/cart"),
         ("namespace", "demo"),
         ("label", "app=client"),
         ("header", "X: 1"),
         ("header", "End-User: jason"),
     ];
-    assert_eq!(evaluate(&labelled).await["rule"]["source"], "VirtualService demo/web, rule 1");
+    assert_eq!(evaluate(&labeled).await["rule"]["source"], "VirtualService demo/web, rule 1");
     let tea = evaluate(&[("path", "/?id=1"), ("method", "POST")]).await;
     assert_eq!((&tea["action"], &tea["destinations"]), (&json!("respond with status 418"), &json!([])));
     let unmatched = evaluate(&[("path", "/")]).await;

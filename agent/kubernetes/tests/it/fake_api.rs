@@ -49,7 +49,7 @@ pub(crate) struct Shared {
     pub(crate) served: Vec<&'static str>,
     /// Whether streaming lists are supported.
     pub(crate) streaming: bool,
-    /// Most objects in a page.
+    /// Maximum number of objects in a page.
     pub(crate) page: usize,
 }
 

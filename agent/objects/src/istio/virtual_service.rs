@@ -1,4 +1,4 @@
-//! `VirtualService`: rules for requests and connections to services and gateways.
+//! `VirtualService`: routes for requests and connections to services and gateways.
 
 use std::num::NonZeroU16;
 

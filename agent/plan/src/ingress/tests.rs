@@ -31,7 +31,7 @@ fn planned(documents: &[Value]) -> Ingresses {
         EnvoyState { addresses: vec![GatewayAddress::Ip("192.0.2.1".parse().unwrap())], is_ready: true };
     plan(Input {
         objects: &objects,
-        namespaces: &[("labelled".parse().unwrap(), labels)].into(),
+        namespaces: &[("labeled".parse().unwrap(), labels)].into(),
         ports: &TargetPorts::new(),
         contents: &Contents { certificates, ..Contents::default() },
         states: &[(ObjectKey::from("shop/web".to_owned()), state)].into(),
@@ -169,7 +169,7 @@ fn routes_learn_why_a_gateway_refuses_them() {
         (route("HTTPRoute", "a", &parent(&json!({ "sectionName": "unknown" }))), "NoMatchingParent"),
         (route("HTTPRoute", "a", &parent(&json!({ "port": 83 }))), "NoMatchingParent"),
         (in_namespace(route("HTTPRoute", "a", &Value::Null), "other"), "NotAllowedByListeners"),
-        (in_namespace(route("HTTPRoute", "a", &Value::Null), "labelled"), "accepted"),
+        (in_namespace(route("HTTPRoute", "a", &Value::Null), "labeled"), "accepted"),
     ] {
         let planned = planned(&[gateway(&listeners), route.clone()]);
         let result = planned.routes.values().next().unwrap().accepted.first().unwrap();

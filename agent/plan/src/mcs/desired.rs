@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use federation_model::ServiceId;
 
 use super::action::Object;
-use super::catalogue::Freshness;
+use super::catalog::Freshness;
 use super::content::{Condition, ConditionStatus, DerivedContent, ImportContent, ImportStatus, SliceContent};
 use super::input::Input;
 use super::observed::{ObjectName, ObservedObjects};
@@ -78,10 +78,10 @@ pub struct DesiredSlice {
 
 /// Computes the desired objects.
 pub fn desired_objects(input: &Input, observed: &ObservedObjects) -> DesiredObjects {
-    let known = input.catalogue.freshness != Freshness::Unknown;
+    let known = input.catalog.freshness != Freshness::Unknown;
     let services = if known { services::services(input, observed) } else { Vec::new() };
     let mut desired = DesiredObjects {
-        confirmed: input.catalogue.freshness == Freshness::Confirmed,
+        confirmed: input.catalog.freshness == Freshness::Confirmed,
         export_conditions: exports::conditions(input, observed, &services),
         properties: if known { properties::properties(input, observed) } else { BTreeMap::new() },
         ..DesiredObjects::default()

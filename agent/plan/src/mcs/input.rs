@@ -8,7 +8,7 @@ use std::sync::Arc;
 use federation_model::data_plane::ServicePortId;
 use federation_model::{IpFamily, ServiceId, TrustDomain};
 
-use super::catalogue::Catalogue;
+use super::catalog::Catalog;
 use crate::plan::PlanConfig;
 
 /// The state of the federation and of this cluster.
@@ -21,7 +21,7 @@ pub struct Input {
     /// IP families that pods of this cluster use, preferred one first. Never empty.
     pub families: Vec<IpFamily>,
     /// The services of the federation and of this cluster.
-    pub catalogue: Arc<Catalogue>,
+    pub catalog: Arc<Catalog>,
     /// Progress of this cluster's exports. An export without an entry has not been sent.
     pub publish_states: Arc<BTreeMap<ServiceId, PublishState>>,
     /// Addresses of this cluster's gateways that are ready for egress traffic.

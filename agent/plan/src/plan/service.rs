@@ -23,7 +23,7 @@ impl ServiceInputs {
         clusters.iter().any(|cluster| self.exporters.contains_key(cluster))
     }
 
-    /// The inputs of each service in the federation's catalogue, by name.
+    /// The inputs of each service in the federation's catalog, by name.
     pub(super) fn all<'v>(
         view: &'v FederationView,
         local: &'v LocalView,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::derive::LocalViewBuilder;
-use crate::mcs::CatalogueBuilder;
+use crate::mcs::CatalogBuilder;
 use crate::{FailoverContext, LocalObjects, LocalView, PlanConfig, Planner, derive_local_view, plan};
 use federation_model::link::{Link, LinkMeasurement, Percentiles};
 use federation_model::{
@@ -22,7 +22,7 @@ use super::invariants::{CLUSTERS, Offer, SERVICES, offer, views};
 enum Event {
     /// A cluster changes its export of a service.
     Exported(Offer),
-    /// A service is removed from the catalogue.
+    /// A service is removed from the catalog.
     Removed(usize),
     /// A cluster's lease expires or is renewed.
     Lease(usize, bool),
@@ -115,16 +115,16 @@ proptest! {
 
 proptest! {
     #[test]
-    fn catalogue_does_not_depend_on_the_previous_one(
+    fn catalog_does_not_depend_on_the_previous_one(
         events in proptest::collection::vec(event(), 1..16),
     ) {
         let (mut view, mut local) = (FederationView::default(), LocalView::default());
         let mut config = fixture::config("east");
-        let (mut builder, mut failover) = (CatalogueBuilder::default(), FailoverContext::default());
+        let (mut builder, mut failover) = (CatalogBuilder::default(), FailoverContext::default());
         for (event, revision) in events.iter().zip(1..) {
             apply_event(event, &mut view, &mut local, &mut config, &mut failover);
             view.revision = Revision(revision);
-            let fresh = CatalogueBuilder::default().build(&config.cluster, &view, &local, true);
+            let fresh = CatalogBuilder::default().build(&config.cluster, &view, &local, true);
             let cached = builder.build(&config.cluster, &view, &local, true);
             prop_assert_eq!(&cached, &fresh);
             prop_assert!(Arc::ptr_eq(&cached, &builder.build(&config.cluster, &view, &local, true)));

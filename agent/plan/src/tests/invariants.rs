@@ -1,4 +1,4 @@
-//! Invariants of the plan, checked with random catalogues.
+//! Invariants of the plan, checked with random catalogs.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

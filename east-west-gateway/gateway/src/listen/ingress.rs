@@ -106,7 +106,7 @@ async fn accept(
     tls::accept(inbound, applied, access, proxy.credentials(), limit).await
 }
 
-/// Terminates mTLS and relays the connection to an endpoint of the subset if the client is authorised.
+/// Terminates mTLS and relays the connection to an endpoint of the subset if the client is authorized.
 pub(super) async fn terminate(
     proxy: &Arc<ProxyState>,
     applied: Arc<AppliedConfig>,
@@ -139,7 +139,7 @@ pub(super) async fn serve_session(
     tunnel::server::serve(proxy, client, caller, from).await
 }
 
-/// A connection of an authorised client to a service port.
+/// A connection of an authorized client to a service port.
 #[derive(Debug)]
 pub(crate) struct Terminated {
     target: ServicePortId,

@@ -1,4 +1,4 @@
-//! Summarises probe results for the agent, one entry for each cluster.
+//! Summarizes probe results for the agent, one entry for each cluster.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

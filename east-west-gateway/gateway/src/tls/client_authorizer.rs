@@ -1,4 +1,4 @@
-//! Authorises a client during its TLS handshake.
+//! Authorizes a client during its TLS handshake.
 
 use std::sync::{Arc, OnceLock};
 
@@ -15,7 +15,7 @@ use crate::applied_config::AppliedConfig;
 pub enum RequestedAccess {
     /// A service; the client's identity determines whether it has access.
     Service(ServicePortId),
-    /// A session, in which each connection is authorised.
+    /// A session, in which each connection is authorized.
     Session,
     /// A health probe, which only gateways may send.
     Probe,
@@ -23,7 +23,7 @@ pub enum RequestedAccess {
     Denied(RefusalReason),
 }
 
-/// Authorises the client of one handshake. rustls calls it after the client's certificate has been verified against the
+/// Authorizes the client of one handshake. rustls calls it after the client's certificate has been verified against the
 /// bundle of its own trust domain.
 #[derive(Debug)]
 pub struct ClientAuthorizer {
@@ -35,7 +35,7 @@ pub struct ClientAuthorizer {
 }
 
 impl ClientAuthorizer {
-    /// Authorises with this configuration. The connection tracker checks the connection again with the current one.
+    /// Authorizes with this configuration. The connection tracker checks the connection again with the current one.
     pub fn new(applied: Arc<AppliedConfig>, access: RequestedAccess) -> Self {
         Self { applied, access, outcome: OnceLock::new(), verified_client: OnceLock::new() }
     }

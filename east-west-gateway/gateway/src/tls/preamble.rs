@@ -1,6 +1,6 @@
 //! The preamble between two gateways if one of them has an older release: the client key is sent, and the connect result is returned.
 //!
-//! In TLS 1.3 a client is connected before the server has authorised it or reached an endpoint. The connect result
+//! In TLS 1.3 a client is connected before the server has authorized it or reached an endpoint. The connect result
 //! tells the calling gateway whether an endpoint received the data. If not, it can safely send the same data to another
 //! target.
 

@@ -1,4 +1,4 @@
-//! Ingress: authorised connections from other clusters.
+//! Ingress: authorized connections from other clusters.
 
 use std::time::Duration;
 

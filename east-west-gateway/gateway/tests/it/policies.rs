@@ -22,7 +22,7 @@ async fn each_kind_of_rule_decides_about_each_kind_of_client() {
     let backend = backends::http("west").await;
     let allow = |principal| ClientRules { allow: vec![vec![clients(principal)]], ..ClientRules::default() };
     let deny = |principal| ClientRules { deny: vec![clients(principal)], ..ClientRules::default() };
-    // For the own cluster, the other one, its clients without a sidecar, and clients without a valid certificate.
+    // For the local cluster, the other one, its clients without a sidecar, and clients without a valid certificate.
     let rules = [
         ("open", ClientRules::default(), [true, true, true, false]),
         ("own", allow("cluster.local/ns/shop/*"), [true, false, false, false]),

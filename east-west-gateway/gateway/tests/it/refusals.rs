@@ -1,4 +1,4 @@
-//! Refused connections: unauthorised clients cannot find out which services exist.
+//! Refused connections: unauthorized clients cannot find out which services exist.
 
 use east_west_gateway_route::{PROBE_NAME, RefusalReason};
 
@@ -92,7 +92,7 @@ async fn all_hidden_services_are_refused_alike() {
         for (case, client, name) in cases {
             assert_eq!(west.observe(client, &name).await, expected, "{case}, {versions:?}");
         }
-        // An authorised request succeeds.
+        // An authorized request succeeds.
         let accepted = west.observe(&east, &sni("echo")).await;
         let body = accepted.read.as_ref().map(|bytes| String::from_utf8_lossy(bytes).into_owned());
         assert!(body.is_ok_and(|body| body.ends_with("west received / and 0 bytes")), "{accepted:?}");

@@ -100,7 +100,7 @@ fn old_tls_version_is_refused_for_any_name() {
 }
 
 #[test]
-fn client_is_authorised_by_cluster_and_identity() {
+fn client_is_authorized_by_cluster_and_identity() {
     let config = config();
     let cases: [(&str, &str, Result<&str, RefusalReason>); 11] = [
         (ECHO, "spiffe://east.lab/isthmus/gateway", Ok("east")),

@@ -1,4 +1,4 @@
-//! Items of the catalogue and their keys, as sent on a watch.
+//! Items of the catalog and their keys, as sent on a watch.
 
 use std::sync::Arc;
 

@@ -542,7 +542,7 @@ pub struct Measurements {
     /// The routing rules for services of the clusterset. Long lists are cut.
     #[prost(message, repeated, tag = "12")]
     pub rules: ::prost::alloc::vec::Vec<PortRules>,
-    /// The rules about who may call the pods of exported services. Long lists are cut.
+    /// The authorization policies for the pods of exported services. Long lists are cut.
     #[prost(message, repeated, tag = "13")]
     pub access: ::prost::alloc::vec::Vec<AccessRules>,
     /// Security policies that are not enforced as written, each with the cause. Long lists are cut.
@@ -1269,7 +1269,7 @@ pub mod federation_client {
                 .insert(GrpcMethod::new("isthmus.federation.v1.Federation", "Publish"));
             self.inner.streaming(req, path, codec).await
         }
-        /// Streams the part of the catalogue that the client's cluster may see. Any server can respond.
+        /// Streams the part of the catalog that the client's cluster may see. Any server can respond.
         pub async fn watch(
             &mut self,
             request: impl tonic::IntoRequest<super::WatchRequest>,
@@ -1411,7 +1411,7 @@ pub mod federation_server {
             >
             + std::marker::Send
             + 'static;
-        /// Streams the part of the catalogue that the client's cluster may see. Any server can respond.
+        /// Streams the part of the catalog that the client's cluster may see. Any server can respond.
         async fn watch(
             &self,
             request: tonic::Request<super::WatchRequest>,
@@ -2280,7 +2280,7 @@ pub struct TrustChanged {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CatalogRequest {
-    /// The cluster whose part is returned. Empty: the whole catalogue.
+    /// The cluster whose part is returned. Empty: the whole catalog.
     #[prost(string, tag = "1")]
     pub as_cluster: ::prost::alloc::string::String,
 }
@@ -2894,7 +2894,7 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("isthmus.federation.v1.Admin", "RemoveCluster"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns the whole catalogue, or the part that one cluster may see.
+        /// Returns the whole catalog, or the part that one cluster may see.
         pub async fn catalog(
             &mut self,
             request: impl tonic::IntoRequest<super::CatalogRequest>,
@@ -2994,7 +2994,7 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("isthmus.federation.v1.Admin", "Audit"));
             self.inner.server_streaming(req, path, codec).await
         }
-        /// Streams a backup of the catalogue. It contains all changes that were committed before the call.
+        /// Streams a backup of the catalog. It contains all changes that were committed before the call.
         pub async fn backup(
             &mut self,
             request: impl tonic::IntoRequest<super::BackupRequest>,
@@ -3134,7 +3134,7 @@ pub mod admin_server {
             &self,
             request: tonic::Request<super::RemoveClusterRequest>,
         ) -> std::result::Result<tonic::Response<super::TrustChanged>, tonic::Status>;
-        /// Returns the whole catalogue, or the part that one cluster may see.
+        /// Returns the whole catalog, or the part that one cluster may see.
         async fn catalog(
             &self,
             request: tonic::Request<super::CatalogRequest>,
@@ -3169,7 +3169,7 @@ pub mod admin_server {
             >
             + std::marker::Send
             + 'static;
-        /// Streams a backup of the catalogue. It contains all changes that were committed before the call.
+        /// Streams a backup of the catalog. It contains all changes that were committed before the call.
         async fn backup(
             &self,
             request: tonic::Request<super::BackupRequest>,

@@ -157,7 +157,7 @@ pub mod raft_client {
                 .insert(GrpcMethod::new("isthmus.raft.v1.Raft", "InstallSnapshot"));
             self.inner.unary(req, path, codec).await
         }
-        /// Forwards a write to the leader. The calling follower has authorised it.
+        /// Forwards a write to the leader. The calling follower has authorized it.
         pub async fn propose(
             &mut self,
             request: impl tonic::IntoRequest<super::RaftMessage>,
@@ -201,7 +201,7 @@ pub mod raft_client {
                 .insert(GrpcMethod::new("isthmus.raft.v1.Raft", "About"));
             self.inner.unary(req, path, codec).await
         }
-        /// Asks the leader to change the members or transfer leadership. The calling server has authorised it.
+        /// Asks the leader to change the members or transfer leadership. The calling server has authorized it.
         pub async fn manage(
             &mut self,
             request: impl tonic::IntoRequest<super::RaftMessage>,
@@ -294,7 +294,7 @@ pub mod raft_server {
             &self,
             request: tonic::Request<super::RaftMessage>,
         ) -> std::result::Result<tonic::Response<super::RaftMessage>, tonic::Status>;
-        /// Forwards a write to the leader. The calling follower has authorised it.
+        /// Forwards a write to the leader. The calling follower has authorized it.
         async fn propose(
             &self,
             request: tonic::Request<super::RaftMessage>,
@@ -304,7 +304,7 @@ pub mod raft_server {
             &self,
             request: tonic::Request<super::RaftMessage>,
         ) -> std::result::Result<tonic::Response<super::RaftMessage>, tonic::Status>;
-        /// Asks the leader to change the members or transfer leadership. The calling server has authorised it.
+        /// Asks the leader to change the members or transfer leadership. The calling server has authorized it.
         async fn manage(
             &self,
             request: tonic::Request<super::RaftMessage>,

@@ -207,9 +207,9 @@ fn session_affinity() -> impl Strategy<Value = SessionAffinity> {
     ]
 }
 
-type Behaviour = (InternalTrafficPolicy, Option<String>, BTreeSet<IpFamily>);
+type Behavior = (InternalTrafficPolicy, Option<String>, BTreeSet<IpFamily>);
 
-fn behaviour() -> impl Strategy<Value = Behaviour> {
+fn behavior() -> impl Strategy<Value = Behavior> {
     let policy = prop_oneof![Just(InternalTrafficPolicy::Cluster), Just(InternalTrafficPolicy::Local)];
     let family = prop_oneof![Just(IpFamily::IPv4), Just(IpFamily::IPv6)];
     (policy, option::of("[a-zA-Z./]{1,30}"), btree_set(family, 0..=2))
@@ -268,11 +268,11 @@ pub(crate) fn failover_inputs() -> impl Strategy<Value = FailoverInputs> {
 pub(crate) fn export() -> impl Strategy<Value = Export> {
     let identity = (label(), service_id(), any::<u64>(), any::<u64>());
     let kind = prop_oneof![Just(ExportKind::ClusterSetIp), Just(ExportKind::Headless)];
-    let content = (kind, ports(), session_affinity(), behaviour(), metadata(), metadata(), scope(), mtls());
+    let content = (kind, ports(), session_affinity(), behavior(), metadata(), metadata(), scope(), mtls());
     (identity, content, vec(locality(), 0..4), vec(endpoint(), 0..6), recovery()).prop_map(
         |((cluster, service, first_seen, generation), content, localities, endpoints, recovery)| {
-            let (kind, ports, session_affinity, behaviour, labels, annotations, scope, mtls) = content;
-            let (internal_traffic_policy, traffic_distribution, ip_families) = behaviour;
+            let (kind, ports, session_affinity, behavior, labels, annotations, scope, mtls) = content;
+            let (internal_traffic_policy, traffic_distribution, ip_families) = behavior;
             Export {
                 cluster,
                 service,

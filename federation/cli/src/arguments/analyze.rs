@@ -6,7 +6,7 @@ use federation_model::Namespace;
 
 use super::KubectlArgs;
 
-/// What to analyse.
+/// What to analyze.
 #[derive(Debug, Clone, PartialEq, Eq, clap::Args)]
 pub struct AnalyzeArgs {
     /// Files, or directories with all their subdirectories; `-` reads standard input.

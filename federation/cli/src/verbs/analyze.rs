@@ -145,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn manifests_below_a_directory_are_analysed() {
+    fn manifests_below_a_directory_are_analyzed() {
         let root = tempfile::tempdir().unwrap();
         let write = |name: &str, text: &str| {
             let path = root.path().join(name);

@@ -1,4 +1,4 @@
-//! `authz`: who may call the services of a cluster.
+//! `authz`: the authorization policies of the services of a cluster.
 
 use std::collections::BTreeMap;
 
@@ -49,7 +49,7 @@ pub struct Decision {
     pub pods: Vec<String>,
 }
 
-/// Who may call each service.
+/// The authorization policies of each service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Matrix(pub Vec<Pair>);

@@ -7,7 +7,7 @@ use federation_api::federation::RemoveClusterRequest;
 use federation_model::{Cluster, ClusterId, Lease};
 use serde::Serialize;
 
-use crate::catalogue::Catalogue;
+use crate::catalog::Catalog;
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::output::{Report, Table, format_age};
@@ -15,7 +15,7 @@ use crate::output::{Report, Table, format_age};
 /// The clusters of the clusterset.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct ClusterList {
-    /// Revision of the catalogue.
+    /// Revision of the catalog.
     pub revision: u64,
     /// Sorted by id.
     pub clusters: Vec<ClusterRow>,
@@ -62,7 +62,7 @@ pub struct Removed {
 
 /// Reads the clusters.
 pub async fn fetch(client: &Client) -> Result<ClusterList, Failure> {
-    Ok(report(&client.catalogue(None).await?))
+    Ok(report(&client.catalog(None).await?))
 }
 
 /// Removes a cluster and everything that it published.
@@ -72,13 +72,13 @@ pub async fn remove(client: &Client, cluster: &ClusterId) -> Result<Removed, Fai
     Ok(Removed { cluster: request.cluster, revision })
 }
 
-/// Creates the report from the whole catalogue.
-pub fn report(catalogue: &Catalogue) -> ClusterList {
-    let view = &catalogue.view;
+/// Creates the report from the whole catalog.
+pub fn report(catalog: &Catalog) -> ClusterList {
+    let view = &catalog.view;
     let row = |cluster: &Cluster| {
         let (alive, lease_millis) = match cluster.lease {
-            Lease::Held { until, .. } => (true, until.since(catalogue.now)),
-            Lease::Expired { at } => (false, catalogue.now.since(at)),
+            Lease::Held { until, .. } => (true, until.since(catalog.now)),
+            Lease::Expired { at } => (false, catalog.now.since(at)),
         };
         ClusterRow {
             id: cluster.id.to_string(),

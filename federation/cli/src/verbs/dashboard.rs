@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn link_uses_the_dialled_host_and_keeps_the_secret_in_the_fragment() {
+    fn link_uses_the_dialed_host_and_keeps_the_secret_in_the_fragment() {
         let response = |https_port, loopback: &str| OpenDashboardResponse {
             server_id: 2,
             https_port,

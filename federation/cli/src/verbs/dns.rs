@@ -1,6 +1,6 @@
 //! `dns explain`: the answer that the agent of a cluster gives to a DNS query, and why.
 //!
-//! Looks the name up in the records that the agent also makes from the catalogue.
+//! Looks the name up in the records that the agent also makes from the catalog.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use serde::Serialize;
 
 use super::explain::{self, Outcome};
 use crate::arguments::parse_service;
-use crate::catalogue::Catalogue;
+use crate::catalog::Catalog;
 use crate::client::Client;
 use crate::failure::{Failure, Kind};
 use crate::output::Report;
@@ -38,7 +38,7 @@ pub struct DnsExplanation {
     pub reason: String,
 }
 
-/// Reads the catalogue and explains the answer to a query.
+/// Reads the catalog and explains the answer to a query.
 ///
 /// # Errors
 /// If the name or the type is invalid, or the cluster does not exist.
@@ -48,17 +48,17 @@ pub async fn fetch(
     record_type: &str,
     from: &ClusterId,
 ) -> Result<DnsExplanation, Failure> {
-    let (all, visible) = explain::catalogues(client, from).await?;
+    let (all, visible) = explain::catalogs(client, from).await?;
     report(&all, &visible, name, record_type, from)
 }
 
-/// Creates the report from the whole catalogue and the part that cluster `from` may see.
+/// Creates the report from the whole catalog and the part that cluster `from` may see.
 ///
 /// # Errors
 /// If the name or the type is invalid.
 pub fn report(
-    all: &Catalogue,
-    visible: &Catalogue,
+    all: &Catalog,
+    visible: &Catalog,
     name: &str,
     record_type: &str,
     from: &ClusterId,
@@ -92,7 +92,7 @@ pub fn report(
 }
 
 /// The records that the agent of the cluster makes.
-fn table(visible: &Catalogue, cluster: &Cluster) -> Option<Arc<DnsTable>> {
+fn table(visible: &Catalog, cluster: &Cluster) -> Option<Arc<DnsTable>> {
     let config = PlanConfig {
         cluster: cluster.id.clone(),
         trust_domain: cluster.trust_domain.clone(),
@@ -145,13 +145,7 @@ fn why_found(table: &DnsTable, name: &Name) -> String {
     format!("{kind}. A Kubernetes cluster without the namespace {} answers NXDOMAIN instead", id.namespace)
 }
 
-fn why_missing(
-    all: &Catalogue,
-    visible: &Catalogue,
-    table: &DnsTable,
-    name: &Name,
-    from: &ClusterId,
-) -> String {
+fn why_missing(all: &Catalog, visible: &Catalog, table: &DnsTable, name: &Name, from: &ClusterId) -> String {
     let Some(service) = service_of(name) else {
         return "names of this form do not exist".to_owned();
     };

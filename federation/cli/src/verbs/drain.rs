@@ -55,7 +55,7 @@ pub async fn resolve(
         DrainTarget::Cluster(cluster) => return Ok((cluster, None)),
         DrainTarget::Gateway(address) => address,
     };
-    let view = client.catalogue(None).await?.view;
+    let view = client.catalog(None).await?.view;
     let owns = |cluster: &&Cluster| cluster.gateways.iter().any(|gateway| gateway.address == address);
     let owner = view.clusters.values().find(owns).map(|cluster| (cluster.id.clone(), Some(address)));
     owner.ok_or_else(|| {
@@ -77,7 +77,7 @@ pub async fn drain(client: &Client, options: Options<'_>) -> Result<DrainStatus,
     let revision = client.call(client.admin.drain(&request)).await?.revision;
     let mut printed = None;
     loop {
-        let view = client.catalogue(None).await?.view;
+        let view = client.catalog(None).await?.view;
         let Some(found) = view.clusters.get(cluster) else {
             let cause = format!("cluster {cluster} was removed during the drain");
             return Err(Failure::new(Kind::NotFound, cause));

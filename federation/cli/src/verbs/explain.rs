@@ -1,6 +1,6 @@
 //! `explain SERVICE --from CLUSTER`: how requests from a cluster to a service are routed, and why.
 //!
-//! Compares the whole catalogue with the part that the client cluster may see: exports that are only in the first are
+//! Compares the whole catalog with the part that the client cluster may see: exports that are only in the first are
 //! out of scope.
 
 use federation_model::export::Protocol;
@@ -12,7 +12,7 @@ use federation_model::{ClusterId, Export, ExportKind, Import, RoundTrip, Service
 use serde::Serialize;
 
 use super::services::scope_of;
-use crate::catalogue::Catalogue;
+use crate::catalog::Catalog;
 use crate::client::Client;
 use crate::failure::{Failure, Kind};
 use crate::output::{Report, Table, format_age, format_share};
@@ -24,7 +24,7 @@ pub struct Explanation {
     pub host: String,
     /// The client cluster.
     pub from: String,
-    /// Revision of the catalogue.
+    /// Revision of the catalog.
     pub revision: u64,
     /// Whether the service is reachable.
     pub outcome: Outcome,
@@ -113,26 +113,26 @@ pub struct Route {
     pub gateways: Vec<String>,
 }
 
-/// Reads the catalogue and explains the routing.
+/// Reads the catalog and explains the routing.
 pub async fn fetch(client: &Client, service: &ServiceId, from: &ClusterId) -> Result<Explanation, Failure> {
-    let (all, visible) = catalogues(client, from).await?;
+    let (all, visible) = catalogs(client, from).await?;
     Ok(report(&all, &visible, service, from))
 }
 
-/// Reads the whole catalogue, and the part that cluster `from` may see.
-pub(super) async fn catalogues(client: &Client, from: &ClusterId) -> Result<(Catalogue, Catalogue), Failure> {
-    let all = client.catalogue(None).await?;
+/// Reads the whole catalog, and the part that cluster `from` may see.
+pub(super) async fn catalogs(client: &Client, from: &ClusterId) -> Result<(Catalog, Catalog), Failure> {
+    let all = client.catalog(None).await?;
     if !all.view.clusters.contains_key(from) {
         let names: Vec<&str> = all.view.clusters.keys().map(ClusterId::as_str).collect();
         let cause = format!("no cluster named {from}; existing clusters: {}", names.join(", "));
         return Err(Failure::new(Kind::NotFound, cause).hint("list clusters: isthmus clusters"));
     }
-    let visible = client.catalogue(Some(from)).await?;
+    let visible = client.catalog(Some(from)).await?;
     Ok((all, visible))
 }
 
-/// Creates the report from the whole catalogue and the part that cluster `from` may see.
-pub fn report(all: &Catalogue, visible: &Catalogue, service: &ServiceId, from: &ClusterId) -> Explanation {
+/// Creates the report from the whole catalog and the part that cluster `from` may see.
+pub fn report(all: &Catalog, visible: &Catalog, service: &ServiceId, from: &ClusterId) -> Explanation {
     let mut exports: Vec<&Export> =
         all.view.exports.get(service).into_iter().flat_map(|e| e.values().map(AsRef::as_ref)).collect();
     exports.sort_by_key(|export| (export.first_seen, export.cluster.clone()));
@@ -190,7 +190,7 @@ pub fn report(all: &Catalogue, visible: &Catalogue, service: &ServiceId, from: &
 }
 
 fn routing(
-    visible: &Catalogue,
+    visible: &Catalog,
     from: &ClusterId,
     service: &ServiceId,
     port: &ImportPort,
@@ -238,7 +238,7 @@ fn routing(
 }
 
 /// Whether the gateways of an exporter forward datagrams to its endpoints.
-fn accepts_datagrams(visible: &Catalogue, service: &ServiceId) -> bool {
+fn accepts_datagrams(visible: &Catalog, service: &ServiceId) -> bool {
     let exports = visible.view.exports.get(service).into_iter().flat_map(|exports| exports.values());
     exports.filter_map(|export| Some((export, visible.view.clusters.get(&export.cluster)?))).any(
         |(export, cluster)| {

@@ -1,4 +1,4 @@
-//! `explain SERVICE --pod NAMESPACE/POD`: where the sidecar of a pod connects to for a service, and the rules for requests.
+//! `explain SERVICE --pod NAMESPACE/POD`: where the sidecar of a pod connects to for a service, and the HTTP routes.
 
 use std::fmt::Write as _;
 
@@ -37,7 +37,7 @@ pub struct Route {
     pub protocol: String,
     /// Where the sidecar connects to, best first.
     pub targets: Vec<Target>,
-    /// The rules for requests, in the order in which they are tried. Absent if the agent has an older release.
+    /// The HTTP routes, in the order in which they are tried. Absent if the agent has an older release.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rules: Option<Vec<Rule>>,
     /// What happens to the request in question.

@@ -99,8 +99,8 @@ mod tests {
 
     #[test]
     fn pods_can_opt_out_and_errors_name_the_object() {
-        let labelled = "kind: Pod\nmetadata: {name: a, labels: {isthmus.dev/inject: disabled}}\nspec: {containers: []}\n";
-        assert!(!inject(labelled, &settings(), Format::Table).unwrap().contains("isthmus-proxy"));
+        let labeled = "kind: Pod\nmetadata: {name: a, labels: {isthmus.dev/inject: disabled}}\nspec: {containers: []}\n";
+        assert!(!inject(labeled, &settings(), Format::Table).unwrap().contains("isthmus-proxy"));
         let invalid =
             "kind: Pod\nmetadata: {name: a, annotations: {isthmus.dev/exclude-inbound-ports: x}}\nspec: {}\n";
         let failure = inject(invalid, &settings(), Format::Table).unwrap_err();

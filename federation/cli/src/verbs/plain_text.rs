@@ -1,4 +1,4 @@
-//! Clients that send plain text to pods with a sidecar: they would be refused if the pods required mTLS.
+//! Clients that send plaintext to pods with a sidecar: they would be denied if the pods required mTLS.
 
 use std::collections::BTreeMap;
 

@@ -41,7 +41,7 @@ pub async fn run(command: ProxyCommand, output: Format) -> Result<(), Failure> {
 pub struct Proxies {
     /// Connected Envoys.
     pub proxies: Vec<Proxy>,
-    /// Running pods (`namespace/pod`) that are labelled for a sidecar but have none.
+    /// Running pods (`namespace/pod`) that are labeled for a sidecar but have none.
     pub pods_without_sidecar: Vec<String>,
 }
 

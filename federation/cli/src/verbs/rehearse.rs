@@ -92,7 +92,7 @@ pub async fn rehearse(client: &Client, arguments: &RehearseArgs) -> Result<Rehea
 
 /// Fails if the cluster is drained already, since the rehearsal would end that drain.
 async fn ensure_not_drained(client: &Client, cluster: &ClusterId) -> Result<(), Failure> {
-    let view = client.catalogue(None).await?.view;
+    let view = client.catalog(None).await?.view;
     match view.clusters.get(cluster).map(|found| found.traffic) {
         Some(Traffic::ALL) => Ok(()),
         Some(traffic) => {

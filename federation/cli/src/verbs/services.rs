@@ -3,7 +3,7 @@
 use federation_model::{Export, ExportKind, ExportScope, Import, MtlsMode, ServiceId};
 use serde::Serialize;
 
-use crate::catalogue::Catalogue;
+use crate::catalog::Catalog;
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::output::{Report, Table};
@@ -11,7 +11,7 @@ use crate::output::{Report, Table};
 /// The services of the clusterset.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct ServiceList {
-    /// Revision of the catalogue.
+    /// Revision of the catalog.
     pub revision: u64,
     /// Sorted by namespace and name.
     pub services: Vec<ServiceRow>,
@@ -53,22 +53,22 @@ pub struct Exporter {
 
 /// Reads the services; with `all`, also those that no cluster exports any more.
 pub async fn fetch(client: &Client, all: bool) -> Result<ServiceList, Failure> {
-    let mut list = report(&client.catalogue(None).await?);
+    let mut list = report(&client.catalog(None).await?);
     list.services.retain(|service| all || service.kind.is_some());
     Ok(list)
 }
 
-/// Creates the report from the whole catalogue.
-pub fn report(catalogue: &Catalogue) -> ServiceList {
-    let services = catalogue.services().into_iter().map(|id| row(catalogue, id)).collect();
-    ServiceList { revision: catalogue.view.revision.0, services }
+/// Creates the report from the whole catalog.
+pub fn report(catalog: &Catalog) -> ServiceList {
+    let services = catalog.services().into_iter().map(|id| row(catalog, id)).collect();
+    ServiceList { revision: catalog.view.revision.0, services }
 }
 
-fn row(catalogue: &Catalogue, id: &ServiceId) -> ServiceRow {
-    let exports = catalogue.view.exports.get(id);
+fn row(catalog: &Catalog, id: &ServiceId) -> ServiceRow {
+    let exports = catalog.view.exports.get(id);
     let import = exports.and_then(|exports| Import::merge(exports.values().map(AsRef::as_ref)));
     let headless = import.as_ref().is_some_and(|import| import.kind == ExportKind::Headless);
-    let vip = catalogue.view.vips.get(id).filter(|_| !headless);
+    let vip = catalog.view.vips.get(id).filter(|_| !headless);
     let mut oldest_first: Vec<_> =
         exports.into_iter().flat_map(|exports| exports.values().map(AsRef::as_ref)).collect();
     oldest_first.sort_by_key(|export| (export.first_seen, export.cluster.clone()));

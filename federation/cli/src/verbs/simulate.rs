@@ -8,7 +8,7 @@ use federation_model::failover::scenario::Scenario;
 use federation_model::{ClusterId, Export, ExportKind, FederationView, Import, ServiceId};
 use serde::Serialize;
 
-use crate::catalogue::Catalogue;
+use crate::catalog::Catalog;
 use crate::client::Client;
 use crate::failure::{Failure, Kind};
 use crate::output::{Report, Table, format_share};
@@ -18,7 +18,7 @@ use crate::output::{Report, Table, format_share};
 pub struct Simulation {
     /// The simulated events.
     pub scenario: String,
-    /// Revision of the catalogue.
+    /// Revision of the catalog.
     pub revision: u64,
     /// Routes that would change, by service and client cluster.
     pub moves: Vec<RouteChange>,
@@ -60,13 +60,13 @@ const MAX_LOAD_PERCENT: u32 = 100 * 100 / 70;
 /// Thousandths of the requests by cluster.
 type Shares = BTreeMap<String, u32>;
 
-/// Reads the catalogue and simulates the scenario.
+/// Reads the catalog and simulates the scenario.
 pub async fn fetch(
     client: &Client,
     scenario: &Scenario,
     service: Option<&ServiceId>,
 ) -> Result<Simulation, Failure> {
-    report(&client.catalogue(None).await?, scenario, service)
+    report(&client.catalog(None).await?, scenario, service)
 }
 
 /// Simulates a scenario for one service or for all.
@@ -74,25 +74,25 @@ pub async fn fetch(
 /// # Errors
 /// When the scenario or `service` names an object that does not exist.
 pub fn report(
-    catalogue: &Catalogue,
+    catalog: &Catalog,
     scenario: &Scenario,
     service: Option<&ServiceId>,
 ) -> Result<Simulation, Failure> {
-    if let Some(service) = service.filter(|service| !catalogue.view.exports.contains_key(service)) {
+    if let Some(service) = service.filter(|service| !catalog.view.exports.contains_key(service)) {
         return Err(Failure::new(Kind::NotFound, format!("no cluster exports {service}"))
             .hint("list services: isthmus services"));
     }
     let (view, failover_inputs) =
-        scenario.apply(&catalogue.view, &catalogue.failover_inputs).map_err(|unknown| {
+        scenario.apply(&catalog.view, &catalog.failover_inputs).map_err(|unknown| {
             Failure::new(Kind::NotFound, unknown.to_string())
                 .hint("list existing objects: isthmus clusters, isthmus services")
         })?;
-    let after = Catalogue { view, failover_inputs, now: catalogue.now, ..Catalogue::default() };
+    let after = Catalog { view, failover_inputs, now: catalog.now, ..Catalog::default() };
     let (mut moves, mut load) = (Vec::new(), BTreeMap::<String, [u64; 2]>::new());
     let mut routes = 0_u64;
-    for id in catalogue.view.exports.keys().filter(|id| service.is_none_or(|service| service == *id)) {
-        for from in catalogue.view.clusters.keys() {
-            let Some(before) = shares(catalogue, id, from) else { continue };
+    for id in catalog.view.exports.keys().filter(|id| service.is_none_or(|service| service == *id)) {
+        for from in catalog.view.clusters.keys() {
+            let Some(before) = shares(catalog, id, from) else { continue };
             let after = shares(&after, id, from).unwrap_or_default();
             routes += u64::from(!before.is_empty());
             for (index, shares) in [&before, &after].into_iter().enumerate() {
@@ -114,16 +114,16 @@ pub fn report(
     });
     Ok(Simulation {
         scenario: scenario.to_string(),
-        revision: catalogue.view.revision.0,
+        revision: catalog.view.revision.0,
         moves,
         load: load.collect(),
     })
 }
 
 /// How requests of `from` are distributed. None if the service is headless or not exported to `from`.
-fn shares(catalogue: &Catalogue, service: &ServiceId, from: &ClusterId) -> Option<Shares> {
+fn shares(catalog: &Catalog, service: &ServiceId, from: &ClusterId) -> Option<Shares> {
     let visible = |export: &&Arc<Export>| export.visible_to(from);
-    let exporters = catalogue.view.exports.get(service)?.values().filter(visible);
+    let exporters = catalog.view.exports.get(service)?.values().filter(visible);
     let exporters: BTreeMap<_, _> =
         exporters.map(|export| (export.cluster.clone(), Arc::clone(export))).collect();
     let import = Import::merge(exporters.values().map(AsRef::as_ref))?;
@@ -131,9 +131,9 @@ fn shares(catalogue: &Catalogue, service: &ServiceId, from: &ClusterId) -> Optio
         return None;
     }
     let port: NonZeroU16 = import.ports.first()?.port.port;
-    let mut view = FederationView { clusters: catalogue.view.clusters.clone(), ..FederationView::default() };
+    let mut view = FederationView { clusters: catalog.view.clusters.clone(), ..FederationView::default() };
     view.exports.insert(service.clone(), Arc::new(exporters));
-    let ranked = catalogue.rank_in(&view, from, service, port).exporters.into_iter();
+    let ranked = catalog.rank_in(&view, from, service, port).exporters.into_iter();
     let with_share = ranked.filter(|exporter| exporter.share > 0);
     Some(with_share.map(|exporter| (exporter.cluster.to_string(), exporter.share)).collect())
 }

@@ -1,4 +1,4 @@
-//! `snapshot save`, `inspect` and `restore`: backups of the catalogue.
+//! `snapshot save`, `inspect` and `restore`: backups of the catalog.
 //!
 //! A restore copies the file into the empty data directory of each new server, which loads it when it starts.
 

@@ -33,7 +33,7 @@ pub struct SecretObject(Value);
 /// Creates a token that is valid for `ttl` seconds.
 pub async fn create(client: &Client, cluster: &ClusterId, ttl: u64) -> Result<CreatedToken, Failure> {
     let created = client.call(client.admin.create_token(cluster, ttl)).await?;
-    let has_agent = client.catalogue(None).await.is_ok_and(|found| found.view.clusters.contains_key(cluster));
+    let has_agent = client.catalog(None).await.is_ok_and(|found| found.view.clusters.contains_key(cluster));
     Ok(CreatedToken {
         cluster: cluster.to_string(),
         token: created.token,

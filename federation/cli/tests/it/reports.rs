@@ -1,11 +1,11 @@
-//! Snapshots of the text and JSON output of each command, for a sample catalogue.
+//! Snapshots of the text and JSON output of each command, for a sample catalog.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use federation_api::convert::measurements::calls_to_wire;
 use federation_api::federation::{CallerTraffic, ExpiredCluster, Member, MemberRole, StatusResponse};
-use federation_cli::catalogue::Catalogue;
+use federation_cli::catalog::Catalog;
 use federation_cli::failure::Kind;
 use federation_cli::output::Report;
 use federation_cli::verbs::audit::{AuditEntry, AuditLog};
@@ -21,7 +21,7 @@ use federation_model::calls::{CallStats, Latencies};
 use federation_model::export::Protocol;
 use federation_model::health::{Finding, Problem};
 
-use crate::sample::{catalogue, service, visible_to};
+use crate::sample::{catalog, service, visible_to};
 
 /// The text and the JSON output of a report.
 fn text_and_json(report: &impl Report) -> String {
@@ -105,17 +105,17 @@ fn status_reports_a_missing_leader_or_quorum_first() {
 
 #[test]
 fn clusters_shows_leases_and_gateways() {
-    insta::assert_snapshot!("clusters", text_and_json(&clusters::report(&catalogue())));
+    insta::assert_snapshot!("clusters", text_and_json(&clusters::report(&catalog())));
 }
 
 #[test]
 fn services_shows_exporters_and_scopes() {
-    insta::assert_snapshot!("services", text_and_json(&services::report(&catalogue())));
+    insta::assert_snapshot!("services", text_and_json(&services::report(&catalog())));
 }
 
 #[test]
 fn clusters_and_services_show_the_next_step_when_empty() {
-    let empty = Catalogue::default();
+    let empty = Catalog::default();
     let text = format!("{}{}", clusters::report(&empty).to_text(), services::report(&empty).to_text());
     insta::assert_snapshot!("empty", text);
 }
@@ -123,7 +123,7 @@ fn clusters_and_services_show_the_next_step_when_empty() {
 #[test]
 fn explain_shows_the_routing_with_reasons() {
     let report =
-        explain::report(&catalogue(), &visible_to("east"), &service("demo/whoami"), &"east".parse().unwrap());
+        explain::report(&catalog(), &visible_to("east"), &service("demo/whoami"), &"east".parse().unwrap());
     assert!(report.to_result().is_ok());
     insta::assert_snapshot!("explain", text_and_json(&report));
 }
@@ -138,7 +138,7 @@ fn explain_fails_for_unreachable_services() {
     let mut all = String::new();
     for (name, outcome, kind) in cases {
         let report =
-            explain::report(&catalogue(), &visible_to("east"), &service(name), &"east".parse().unwrap());
+            explain::report(&catalog(), &visible_to("east"), &service(name), &"east".parse().unwrap());
         assert_eq!(report.outcome, outcome, "{name}");
         let failure = report.to_result().unwrap_err();
         assert_eq!(failure.kind(), kind, "{name}");
@@ -161,7 +161,7 @@ fn explain_names_ports_that_gateways_do_not_forward() {
             export.ports.iter_mut().for_each(|port| port.protocol = protocol);
             export.mtls = mtls.clone();
         }
-        let report = explain::report(&catalogue(), &visible, &id, &"east".parse().unwrap());
+        let report = explain::report(&catalog(), &visible, &id, &"east".parse().unwrap());
         let problems: BTreeSet<_> = report.ports.iter().map(|port| port.problem).collect();
         assert_eq!(problems, [expected].into(), "{protocol:?}");
     }
@@ -181,14 +181,14 @@ fn dns_explain_shows_the_answer_and_its_reason() {
         ("www.example.org", "A", true),
     ] {
         let report =
-            dns::report(&catalogue(), &visible_to("east"), name, record_type, &"east".parse().unwrap())
+            dns::report(&catalog(), &visible_to("east"), name, record_type, &"east".parse().unwrap())
                 .unwrap();
         assert_eq!(report.to_result().is_ok(), exists, "{name}");
         all.push_str(&report.to_text());
     }
     insta::assert_snapshot!("dns_explain", all);
     let invalid =
-        |name, kind| dns::report(&catalogue(), &visible_to("east"), name, kind, &"east".parse().unwrap());
+        |name, kind| dns::report(&catalog(), &visible_to("east"), name, kind, &"east".parse().unwrap());
     assert_eq!(invalid("a..b", "A").unwrap_err().kind(), Kind::Usage);
     assert_eq!(invalid("echo.demo", "address").unwrap_err().kind(), Kind::Usage);
 }
@@ -197,7 +197,7 @@ fn dns_explain_shows_the_answer_and_its_reason() {
 fn simulate_fails_if_a_service_loses_all_endpoints() {
     let simulate = |scenario: &str, service: Option<&str>| {
         let service = service.map(|service| service.parse().unwrap());
-        simulate::report(&catalogue(), &scenario.parse().unwrap(), service.as_ref())
+        simulate::report(&catalog(), &scenario.parse().unwrap(), service.as_ref())
     };
     let drained = simulate("drained(west)", Some("demo/whoami")).unwrap();
     assert!(drained.to_result().is_ok());

@@ -1,10 +1,10 @@
-//! A sample catalogue: a disconnected cluster, a service with conflicting exports, a headless one, one that is exported
+//! A sample catalog: a disconnected cluster, a service with conflicting exports, a headless one, one that is exported
 //! to a single cluster, one without ready endpoints, and a VIP without a service.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use federation_cli::catalogue::Catalogue;
+use federation_cli::catalog::Catalog;
 use federation_model::testing::{self, parse};
 use federation_model::{
     Cluster, ClusterId, Export, ExportKind, ExportScope, FederationView, Item, Lease, MtlsMode, Revision,
@@ -18,19 +18,19 @@ pub(crate) fn service(text: &str) -> ServiceId {
     text.parse().unwrap()
 }
 
-/// The whole catalogue.
-pub(crate) fn catalogue() -> Catalogue {
+/// The whole catalog.
+pub(crate) fn catalog() -> Catalog {
     let mut view = FederationView { revision: Revision(120), ..FederationView::default() };
     for item in items() {
         view.upsert(item);
     }
-    Catalogue { view, now: UnixMillis(NOW), ..Catalogue::default() }
+    Catalog { view, now: UnixMillis(NOW), ..Catalog::default() }
 }
 
-/// The part of the catalogue that one cluster may see.
-pub(crate) fn visible_to(cluster: &str) -> Catalogue {
+/// The part of the catalog that one cluster may see.
+pub(crate) fn visible_to(cluster: &str) -> Catalog {
     let cluster: ClusterId = cluster.parse().unwrap();
-    let mut visible = catalogue();
+    let mut visible = catalog();
     let all = std::mem::take(&mut visible.view.exports);
     for export in all.values().flat_map(|exporters| exporters.values()).filter(|e| e.visible_to(&cluster)) {
         visible.view.upsert(Item::Export(Arc::clone(export)));

@@ -22,11 +22,11 @@ fn backup() -> Vec<u8> {
 #[test]
 fn inspect_shows_the_content_of_a_backup() {
     let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("catalogue.backup");
+    let file = dir.path().join("catalog.backup");
     fs::write(&file, backup()).unwrap();
     let summary = snapshot::inspect(&file).unwrap();
     // The actual size depends on the encoding.
-    let summary = BackupSummary { file: "catalogue.backup".into(), bytes: 1_000, ..summary };
+    let summary = BackupSummary { file: "catalog.backup".into(), bytes: 1_000, ..summary };
     let text = format!("{}\n{}\n", summary.to_text(), serde_json::to_string_pretty(&summary).unwrap());
     insta::assert_snapshot!("snapshot", text);
 }
@@ -34,7 +34,7 @@ fn inspect_shows_the_content_of_a_backup() {
 #[test]
 fn restore_needs_an_empty_data_directory() {
     let dir = tempfile::tempdir().unwrap();
-    let (file, data) = (dir.path().join("catalogue.backup"), dir.path().join("new/data"));
+    let (file, data) = (dir.path().join("catalog.backup"), dir.path().join("new/data"));
     fs::write(&file, backup()).unwrap();
     let restored = snapshot::restore(&file, &data).unwrap();
     assert!(restored.to_text().contains("clusterset lab (revision 9)"), "{}", restored.to_text());

@@ -103,7 +103,7 @@ fn without_servers(published: &[String]) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn agent_publishes_exports_and_watches_the_catalogue() {
+async fn agent_publishes_exports_and_watches_the_catalog() {
     let federation = Federation::new();
     let server = federation.start(1).await;
     let agent = Agent::start(&federation, servers(&[&server]), &["a", "b"]);
@@ -131,8 +131,8 @@ async fn agent_resumes_its_streams_on_another_server() {
     let (first, _) = federation.requests(|requests| requests.watched[0]);
     let other = if first == 1 { 2 } else { 1 };
     drop(if first == 1 { one } else { two });
-    federation.catalogue.send_modify(|catalogue| {
-        catalogue.put(Item::Bundle(testing::bundle("west.lab", 1, &[])));
+    federation.catalog.send_modify(|catalog| {
+        catalog.put(Item::Bundle(testing::bundle("west.lab", 1, &[])));
     });
     wait_for(&agent.handle.view, |view| !view.bundles.is_empty() && has_export("a")(view)).await;
     let resumed = federation.requests(|requests| *requests.watched.last().unwrap());

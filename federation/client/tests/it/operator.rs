@@ -25,8 +25,8 @@ async fn operator_calls_are_answered_by_any_running_server() {
     let federation = Federation::new();
     let (one, two) = (federation.start(1).await, federation.start(2).await);
     let west = Bundle::new("west.lab".parse().unwrap(), vec![], 1, 1);
-    federation.catalogue.send_modify(|catalogue| {
-        catalogue.put(Item::Bundle(west.clone()));
+    federation.catalog.send_modify(|catalog| {
+        catalog.put(Item::Bundle(west.clone()));
     });
     let client = client(&federation, servers(&[&one, &two]), operator(&federation));
     assert_eq!(client.status().await.unwrap().server_id, 1);

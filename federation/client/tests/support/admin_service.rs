@@ -176,9 +176,9 @@ impl Admin for Service {
         request: Request<wire::CatalogRequest>,
     ) -> Result<Response<wire::CatalogResponse>, Status> {
         authorize(request)?;
-        let catalogue = self.federation.catalogue.borrow();
-        let items = catalogue.items.values().map(|(_, item)| item.into()).collect();
-        let (revision, leader_unix_millis) = (catalogue.revision, 5);
+        let catalog = self.federation.catalog.borrow();
+        let items = catalog.items.values().map(|(_, item)| item.into()).collect();
+        let (revision, leader_unix_millis) = (catalog.revision, 5);
         Ok(Response::new(wire::CatalogResponse { revision, items, leader_unix_millis, ..Default::default() }))
     }
 

@@ -1,4 +1,4 @@
-//! Federation servers in this process: real TLS and gRPC, but a shared catalogue instead of Raft. Each server has its
+//! Federation servers in this process: real TLS and gRPC, but a shared catalog instead of Raft. Each server has its
 //! own runtime, so that a test can stop it without a shutdown.
 //!
 //! The tests of `agent/agent` include this file by its path.
@@ -36,20 +36,20 @@ pub(crate) const LONG: Duration = Duration::from_secs(30);
 /// The state that all servers share.
 pub(crate) struct Federation {
     pub(crate) ca: DomainCa,
-    pub(crate) catalogue: watch::Sender<Catalogue>,
+    pub(crate) catalog: watch::Sender<Catalog>,
     requests: Mutex<Requests>,
     behavior: Mutex<Behavior>,
 }
 
 /// Items with the revision of their last change.
 #[derive(Clone, Default)]
-pub(crate) struct Catalogue {
+pub(crate) struct Catalog {
     pub(crate) revision: u64,
     pub(crate) items: BTreeMap<ItemKey, (u64, Item)>,
     pub(crate) removed: Vec<(u64, ItemKey)>,
 }
 
-impl Catalogue {
+impl Catalog {
     pub(crate) fn put(&mut self, item: Item) -> u64 {
         self.revision += 1;
         self.items.insert(item.key(), (self.revision, item));
@@ -106,7 +106,7 @@ impl Federation {
     pub(crate) fn new() -> Arc<Self> {
         Arc::new(Self {
             ca: DomainCa::create(&clusterset(), lifetime(3_600)).unwrap(),
-            catalogue: watch::Sender::new(Catalogue::default()),
+            catalog: watch::Sender::new(Catalog::default()),
             requests: Mutex::default(),
             behavior: Mutex::default(),
         })

@@ -23,7 +23,7 @@ use wire::publish_response::Message as PublishResult;
 use wire::subject::Subject;
 use wire::watch_response::Message as WatchMessage;
 
-use super::{Catalogue, Federation, clusterset, lifetime};
+use super::{Catalog, Federation, clusterset, lifetime};
 
 /// Interval of progress messages on a watch.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
@@ -143,7 +143,7 @@ impl FederationApi for Service {
         let (sender, responses) = mpsc::channel(8);
         let (id, federation) = (self.id, Arc::clone(&self.federation));
         tokio::spawn(async move {
-            let mut catalogue = federation.catalogue.subscribe();
+            let mut catalog = federation.catalog.subscribe();
             let mut sent = resume;
             let mut first = true;
             loop {
@@ -153,7 +153,7 @@ impl FederationApi for Service {
                 let messages = if unresponsive {
                     vec![]
                 } else {
-                    watch_messages(&catalogue.borrow_and_update(), &mut sent, first, stalled)
+                    watch_messages(&catalog.borrow_and_update(), &mut sent, first, stalled)
                 };
                 first = false;
                 for message in messages {
@@ -164,7 +164,7 @@ impl FederationApi for Service {
                 if sender.is_closed() {
                     return;
                 }
-                let _ = tokio::time::timeout(PROGRESS_INTERVAL, catalogue.changed()).await;
+                let _ = tokio::time::timeout(PROGRESS_INTERVAL, catalog.changed()).await;
             }
         });
         Ok(Response::new(Box::pin(ReceiverStream::new(responses))))
@@ -234,19 +234,19 @@ fn handle_publish(
         }));
     }
     if let PublishMessage::Offer(offer) = &message {
-        let compared = compare(&federation.catalogue.borrow(), cluster, offer, mentioned);
+        let compared = compare(&federation.catalog.borrow(), cluster, offer, mentioned);
         return respond(PublishResult::Compared(compared));
     }
     let supports_offers = federation.configure(|behavior| behavior.supports_offers);
     let is_hello = matches!(message, PublishMessage::Hello(_));
     let features = if is_hello && supports_offers { vec![wire::Feature::Offer.into()] } else { vec![] };
     let mut revision = 0;
-    federation.catalogue.send_modify(|catalogue| revision = commit(catalogue, cluster, message, mentioned));
+    federation.catalog.send_modify(|catalog| revision = commit(catalog, cluster, message, mentioned));
     respond(PublishResult::Committed(wire::Committed { subject, generation, revision, features }))
 }
 
 fn compare(
-    catalogue: &Catalogue,
+    catalog: &Catalog,
     cluster: &ClusterId,
     offer: &wire::Offer,
     mentioned: &mut Vec<ItemKey>,
@@ -255,7 +255,7 @@ fn compare(
     for offered in &offer.exports {
         let service = offered.service.clone().unwrap().try_into().unwrap();
         let key = ItemKey::Export(service, cluster.clone());
-        exports.push(match catalogue.items.get(&key) {
+        exports.push(match catalog.items.get(&key) {
             Some((_, Item::Export(export))) => wire::Known {
                 generation: Some(export.generation.0),
                 same: ContentHash::of_export(export).is(&offered.content_hash),
@@ -264,11 +264,11 @@ fn compare(
         });
         mentioned.push(key);
     }
-    wire::Compared { exports, bundle_same: false, revision: catalogue.revision }
+    wire::Compared { exports, bundle_same: false, revision: catalog.revision }
 }
 
 fn commit(
-    catalogue: &mut Catalogue,
+    catalog: &mut Catalog,
     cluster: &ClusterId,
     message: PublishMessage,
     mentioned: &mut Vec<ItemKey>,
@@ -279,55 +279,50 @@ fn commit(
         PublishMessage::Put(put) => {
             let item = Item::Export(Arc::new(Export::try_from(put).unwrap()));
             mentioned.push(item.key());
-            return catalogue.put(item);
+            return catalog.put(item);
         }
         PublishMessage::Remove(remove) => {
             let service = remove.service.unwrap().try_into().unwrap();
-            return catalogue.remove(&ItemKey::Export(service, cluster.clone()));
+            return catalog.remove(&ItemKey::Export(service, cluster.clone()));
         }
-        PublishMessage::Bundle(bundle) => return catalogue.put(Item::Bundle(bundle.try_into().unwrap())),
+        PublishMessage::Bundle(bundle) => return catalog.put(Item::Bundle(bundle.try_into().unwrap())),
         PublishMessage::SyncPoint(_) => {
             let owned = |key: &ItemKey| matches!(key, ItemKey::Export(_, owner) if owner == cluster);
-            let withdrawn: Vec<_> = catalogue
-                .items
-                .keys()
-                .filter(|key| owned(key) && !mentioned.contains(key))
-                .cloned()
-                .collect();
+            let withdrawn: Vec<_> =
+                catalog.items.keys().filter(|key| owned(key) && !mentioned.contains(key)).cloned().collect();
             for key in withdrawn {
-                catalogue.remove(&key);
+                catalog.remove(&key);
             }
         }
     }
-    catalogue.revision
+    catalog.revision
 }
 
 /// The changes since revision `sent`, or a snapshot if this is zero on a new stream, and a progress message.
-fn watch_messages(catalogue: &Catalogue, sent: &mut u64, first: bool, stalled: bool) -> Vec<WatchMessage> {
+fn watch_messages(catalog: &Catalog, sent: &mut u64, first: bool, stalled: bool) -> Vec<WatchMessage> {
     let mut messages = Vec::new();
     let snapshot = first && *sent == 0;
     if snapshot {
         messages.push(WatchMessage::SnapshotBegin(wire::SnapshotBegin {}));
     }
-    for (revision, item) in catalogue.items.values() {
+    for (revision, item) in catalog.items.values() {
         if snapshot || revision > sent {
             messages.push(WatchMessage::Upsert(encoded(item)));
         }
     }
     if snapshot {
-        let end = wire::SnapshotEnd { revision: catalogue.revision, incarnation: 0 };
+        let end = wire::SnapshotEnd { revision: catalog.revision, incarnation: 0 };
         messages.push(WatchMessage::SnapshotEnd(end));
     } else {
-        for (revision, key) in &catalogue.removed {
-            if revision > sent && !catalogue.items.contains_key(key) {
+        for (revision, key) in &catalog.removed {
+            if revision > sent && !catalog.items.contains_key(key) {
                 messages.push(WatchMessage::Remove(key.into()));
             }
         }
     }
-    *sent = catalogue.revision;
+    *sent = catalog.revision;
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap().as_millis();
     let leader_unix_millis = if stalled { 1 } else { u64::try_from(now).unwrap() };
-    messages
-        .push(WatchMessage::Progress(wire::Progress { revision: catalogue.revision, leader_unix_millis }));
+    messages.push(WatchMessage::Progress(wire::Progress { revision: catalog.revision, leader_unix_millis }));
     messages
 }

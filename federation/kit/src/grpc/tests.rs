@@ -169,7 +169,7 @@ async fn unix_socket_is_private_and_replaces_only_stale_socket() {
     let routes = Routes::from(axum::Router::new().route("/peer", get(peer)));
     let (trigger, watcher) = crate::drain::channel();
     let serve = Server::builder().add_routes(routes);
-    let server = tokio::spawn(serve.serve_with_incoming_shutdown(incoming, watcher.signalled()));
+    let server = tokio::spawn(serve.serve_with_incoming_shutdown(incoming, watcher.signaled()));
     drop(watcher);
     assert_eq!(ask(connect_local(&address), "/peer").await.unwrap(), "true");
     trigger.drain(LONG).await;

@@ -1,4 +1,4 @@
-//! What-if scenarios: change a copy of the catalogue as if something had happened.
+//! What-if scenarios: change a copy of the catalog as if something had happened.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -61,7 +61,7 @@ pub enum UnknownTarget {
 }
 
 impl Scenario {
-    /// Returns a changed copy of the catalogue and the inputs.
+    /// Returns a changed copy of the catalog and the inputs.
     pub fn apply(
         &self,
         view: &FederationView,

@@ -12,7 +12,7 @@ use crate::ids::{ClusterId, ServiceId, UnixMillis};
 use crate::measurements::ClusterSignals;
 use crate::shared_map::SharedMap;
 
-/// Most services that a problem names.
+/// Maximum number of services that a problem names.
 pub const MAX_NAMED: usize = 20;
 
 /// The unhealthy calls of a clusterset.

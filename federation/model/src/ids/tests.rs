@@ -29,7 +29,7 @@ fn invalid_labels_are_rejected() {
 }
 
 #[test]
-fn deserialised_id_is_validated() {
+fn deserialized_id_is_validated() {
     assert!(serde_json::from_str::<ClusterId>("\"east\"").is_ok());
     let error = serde_json::from_str::<ClusterId>("\"East\"").unwrap_err().to_string();
     assert!(error.contains("cluster id has the character 'E'"), "{error}");

@@ -236,7 +236,7 @@ fn any_exports() -> impl Strategy<Value = Vec<Export>> {
             }
             export
         });
-    // One export per cluster, as in the catalogue.
+    // One export per cluster, as in the catalog.
     proptest::collection::vec(one, 1..5).prop_map(|mut exports| {
         for (export, cluster) in exports.iter_mut().zip(["north", "east", "south", "west"]) {
             export.cluster = cluster.parse().unwrap();

@@ -1,4 +1,4 @@
-//! Serialises a [`SharedMap`] like any other map.
+//! Serializes a [`SharedMap`] like any other map.
 
 use std::fmt;
 

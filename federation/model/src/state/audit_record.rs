@@ -12,7 +12,7 @@ use crate::item::ItemKey;
 pub(super) enum PendingRecord {
     /// The command is not audited.
     None,
-    /// Written if an item of the catalogue changes.
+    /// Written if an item of the catalog changes.
     IfChanged(Actor, Change),
     /// Written if the command is accepted, for changes that no item shows.
     IfAccepted(Actor, Change),

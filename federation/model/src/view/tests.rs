@@ -52,7 +52,7 @@ fn upsert_replaces_an_item_with_the_same_key() {
 }
 
 #[test]
-fn view_survives_serialisation() {
+fn view_survives_serialization() {
     let written = serde_json::to_string(&full()).unwrap();
     assert_eq!(serde_json::from_str::<FederationView>(&written).unwrap(), full());
 }

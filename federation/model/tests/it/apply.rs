@@ -1,5 +1,5 @@
 //! Properties of `State::apply`: invariants hold after each command, equal log entries give equal states, rejected
-//! commands change nothing, and a state survives serialisation. Few names are used, so that commands affect each other.
+//! commands change nothing, and a state survives serialization. Few names are used, so that commands affect each other.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -276,7 +276,7 @@ proptest! {
     }
 
     #[test]
-    fn batch_survives_serialisation(batches in batches()) {
+    fn batch_survives_serialization(batches in batches()) {
         let written = serde_json::to_string(&batches).unwrap();
         prop_assert_eq!(serde_json::from_str::<Vec<Batch>>(&written).unwrap(), batches);
     }

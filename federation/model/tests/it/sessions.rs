@@ -60,7 +60,7 @@ fn export(service: u8, generation: Generation) -> Export {
 }
 
 /// The commands of a stream; the first one opens it. All streams use one `counter` for generations, like an agent that
-/// continues after the generations in the catalogue.
+/// continues after the generations in the catalog.
 fn commands(number: u64, stream: &Stream, counter: &mut u64) -> Vec<Command> {
     let session = SessionNumber(number);
     let open = |registration_seq: u64, region: Option<String>| Command::OpenSession {

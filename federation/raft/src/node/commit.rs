@@ -31,13 +31,13 @@ use crate::peer::server::FORWARD_TIMEOUT;
 use crate::peer::wire::{Committed, Part, ProposeRefusal, ProposeRequest};
 use crate::types::{Raft, node_id, revision_of};
 
-/// Most encoded bytes of an entry, unless a single proposal is larger.
+/// Maximum number of encoded bytes of an entry, unless a single proposal is larger.
 const ENTRY_BYTES: usize = 1024 * 1024;
-/// Most encoded bytes of one origin in an entry, unless a single proposal is larger.
+/// Maximum number of encoded bytes of one origin in an entry, unless a single proposal is larger.
 const SHARE_BYTES: usize = 64 * 1024;
-/// Most entries in flight. With more, each entry would hold fewer proposals.
+/// Maximum number of entries in flight. With more, each entry would hold fewer proposals.
 const IN_FLIGHT: usize = 4;
-/// Most entries in flight with proposals of one origin.
+/// Maximum number of entries in flight with proposals of one origin.
 const IN_FLIGHT_PER_ORIGIN: usize = 2;
 /// Pause before the next attempt when the leader does not commit.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);

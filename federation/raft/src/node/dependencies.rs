@@ -9,7 +9,7 @@ use super::{Clock, DiskSpace, StartError, Timing};
 use crate::metrics::Metrics;
 use crate::peer::server::RaftService;
 use crate::peer::transport::{Rpc, Transport, TransportError};
-use crate::store::catalogue::ApplyHooks;
+use crate::store::catalog::ApplyHooks;
 use crate::store::engine::Disk;
 use crate::store::identity::StoreIdentity;
 use crate::store::open::{Store, open_blocking};

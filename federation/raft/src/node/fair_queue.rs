@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use federation_model::{ClusterId, Command};
 use serde::{Deserialize, Serialize};
 
-/// Most items of one origin.
+/// Maximum number of items of one origin.
 const MAX_PER_ORIGIN: usize = 1_024;
 
 /// The origin of a proposal.

@@ -12,7 +12,7 @@ use super::Leadership;
 use super::fair_queue::Origin;
 use super::propose::{Proposer, Route};
 use super::time::ClustersetTime;
-use crate::store::catalogue::Catalogue;
+use crate::store::catalog::Catalog;
 
 /// Interval between checks while no lease is held. New leases last much longer.
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);
@@ -22,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// Expires due leases while this server leads. A new leader first waits for the length of a lease, because
 /// agents could not renew their leases without a leader.
 pub(crate) async fn run(
-    catalogue: Arc<Catalogue>,
+    catalog: Arc<Catalog>,
     proposer: Proposer,
     mut leadership: watch::Receiver<Leadership>,
     time: ClustersetTime,
@@ -40,20 +40,15 @@ pub(crate) async fn run(
                 }
                 tracing::info!("this server is no longer the leader");
             }
-            () = expire_leases(&catalogue, &proposer, &time, grace_ends) => {}
+            () = expire_leases(&catalog, &proposer, &time, grace_ends) => {}
         }
     }
 }
 
-async fn expire_leases(
-    catalogue: &Catalogue,
-    proposer: &Proposer,
-    time: &ClustersetTime,
-    grace_ends: Instant,
-) {
+async fn expire_leases(catalog: &Catalog, proposer: &Proposer, time: &ClustersetTime, grace_ends: Instant) {
     tokio::time::sleep_until(grace_ends).await;
     loop {
-        let wait = match catalogue.read(|state, _| State::next_lease_due(state)) {
+        let wait = match catalog.read(|state, _| State::next_lease_due(state)) {
             Some(due) => Duration::from_millis(due.since(time.now())),
             None => IDLE_INTERVAL,
         };

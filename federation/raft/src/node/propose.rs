@@ -12,9 +12,9 @@ use tokio::time::Instant;
 use super::fair_queue::Origin;
 use crate::peer::wire::Committed;
 
-/// Most proposals that wait in the channel, and as many in the committer's queues.
+/// Maximum number of proposals that wait in the channel, and as many in the committer's queues.
 pub(super) const QUEUE: usize = 4_096;
-/// Most encoded bytes of a proposal. It must fit into one message between servers.
+/// Maximum number of encoded bytes of a proposal. It must fit into one message between servers.
 pub(super) const PROPOSAL_BYTES: usize = 16 * 1024 * 1024;
 
 /// Why commands were not committed.

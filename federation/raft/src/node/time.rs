@@ -8,13 +8,13 @@ use tokio::time::Instant;
 
 use super::clock::Clock;
 use super::clusterset_clock::{BatchSource, ClustersetClock};
-use crate::store::catalogue::Catalogue;
+use crate::store::catalog::Catalog;
 
 /// The clusterset's time. Clones share the clock.
 #[derive(Debug, Clone)]
 pub(crate) struct ClustersetTime {
     wall: Clock,
-    catalogue: Arc<Catalogue>,
+    catalog: Arc<Catalog>,
     /// The end of the log when the process started. Batches up to there may be of any age.
     replayed: Revision,
     started: Instant,
@@ -22,9 +22,9 @@ pub(crate) struct ClustersetTime {
 }
 
 impl ClustersetTime {
-    /// Follows the batches that `catalogue` applies. `replayed` is the end of the log at the start.
-    pub(super) fn new(wall: Clock, catalogue: Arc<Catalogue>, replayed: Revision) -> Self {
-        Self { wall, catalogue, replayed, started: Instant::now(), clock: Arc::default() }
+    /// Follows the batches that `catalog` applies. `replayed` is the end of the log at the start.
+    pub(super) fn new(wall: Clock, catalog: Arc<Catalog>, replayed: Revision) -> Self {
+        Self { wall, catalog, replayed, started: Instant::now(), clock: Arc::default() }
     }
 
     /// The time for a batch that this server proposes as leader. It never decreases.
@@ -41,7 +41,7 @@ impl ClustersetTime {
 
     /// The clock with the last applied batch, and the monotonic time since the start.
     fn updated_clock(&self) -> (MutexGuard<'_, ClustersetClock>, Duration) {
-        let last = self.catalogue.last_batch();
+        let last = self.catalog.last_batch();
         let mut clock = self.clock.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(last) = last {
             let source =

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::types::Entry;
 
-/// Most encoded bytes in the cache. Followers that lag further read from disk.
+/// Maximum number of encoded bytes in the cache. Followers that lag further read from disk.
 const KEPT_BYTES: usize = 4 * 1024 * 1024;
 
 /// The last entries of one log, without gaps. Clones share the cache.

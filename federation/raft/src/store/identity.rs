@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn marker_of_a_newer_format_is_recognised() {
+    fn marker_of_a_newer_format_is_recognized() {
         let marker = Marker::parse("format 9\nnodes {1,2}\n");
         assert_eq!(marker, Some(Marker { format: 9, identity: None }));
         assert_eq!(Marker::parse("# not ours\n"), None);

@@ -21,7 +21,7 @@ pub(super) const VOTE: &str = "vote";
 const COMMITTED: &str = "committed";
 pub(super) const PURGED: &str = "purged";
 
-/// Most encoded bytes that one read for a lagging follower returns, unless a single entry is larger.
+/// Maximum number of encoded bytes that one read for a lagging follower returns, unless a single entry is larger.
 const READ_BYTES: usize = 1024 * 1024;
 /// How often the committed log id is saved.
 const COMMITTED_EVERY: Duration = Duration::from_secs(1);

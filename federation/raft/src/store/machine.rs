@@ -1,4 +1,4 @@
-//! The Raft state machine, which applies committed entries to the catalogue. The catalogue is in memory; a
+//! The Raft state machine, which applies committed entries to the catalog. The catalog is in memory; a
 //! restart rebuilds it from the last snapshot and the log.
 
 use std::io::Cursor;
@@ -12,7 +12,7 @@ use openraft::{
     StoredMembership as Stored,
 };
 
-use super::catalogue::Catalogue;
+use super::catalog::Catalog;
 use super::durable::DurabilityWatch;
 use super::error::StoreError;
 use super::snapshot::{SnapshotBody, SnapshotStore};
@@ -25,10 +25,10 @@ use crate::types::{
 /// Changes stored with a snapshot. Watchers miss fewer while a server restarts.
 const TAIL: usize = 16_384;
 
-/// openraft's interface to the catalogue.
+/// openraft's interface to the catalog.
 #[derive(Debug)]
 pub(crate) struct StateMachine {
-    catalogue: Arc<Catalogue>,
+    catalog: Arc<Catalog>,
     snapshots: Arc<SnapshotStore>,
     durability: DurabilityWatch,
     last_applied: Option<LogId>,
@@ -36,15 +36,15 @@ pub(crate) struct StateMachine {
 }
 
 impl StateMachine {
-    /// Restores the catalogue from the last snapshot. `purged` is the last entry removed from the log.
+    /// Restores the catalog from the last snapshot. `purged` is the last entry removed from the log.
     pub(crate) fn load(
-        catalogue: Arc<Catalogue>,
+        catalog: Arc<Catalog>,
         snapshots: SnapshotStore,
         durability: DurabilityWatch,
         purged: Option<LogId>,
     ) -> Result<Self, StoreError> {
         let mut this = Self {
-            catalogue,
+            catalog,
             snapshots: Arc::new(snapshots),
             durability,
             last_applied: None,
@@ -66,7 +66,7 @@ impl StateMachine {
         let mut state = body.state;
         // Raft's own entries do not change the state, so its revision may be lower than the snapshot's index.
         state.skip_to(revision_of(meta.last_log_id.as_ref()));
-        self.catalogue.replace(state, body.at, body.tail);
+        self.catalog.replace(state, body.at, body.tail);
     }
 }
 
@@ -104,12 +104,12 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             };
             (Revision(entry.log_id.index), batch)
         });
-        let applied = self.catalogue.apply(steps);
+        let applied = self.catalog.apply(steps);
         Ok(applied.into_iter().map(|applied| Outcomes(applied.outcomes)).collect())
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
-        let (state, changes, at) = self.catalogue.copy();
+        let (state, changes, at) = self.catalog.copy();
         let id = self
             .last_applied
             .map_or_else(|| "empty".to_owned(), |id| format!("{}-{}", id.leader_id, id.index));
@@ -121,7 +121,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 snapshot_id: id,
             },
             copy: Arc::new((state, changes, at)),
-            metrics: self.catalogue.metrics().clone(),
+            metrics: self.catalog.metrics().clone(),
         }
     }
 
@@ -148,7 +148,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 }
 
-/// Encodes and saves a copy of the catalogue while the state machine continues.
+/// Encodes and saves a copy of the catalog while the state machine continues.
 #[derive(Debug)]
 pub(crate) struct SnapshotBuilder {
     snapshots: Arc<SnapshotStore>,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use federation_model::{Revision, ServerId};
 
-use super::catalogue::{ApplyHooks, Catalogue};
+use super::catalog::{ApplyHooks, Catalog};
 use super::db::Db;
 use super::engine::{Directory, Disk};
 use super::error::StoreError;
@@ -25,7 +25,7 @@ pub(crate) struct Store {
     pub(crate) id: StoreId,
     pub(crate) log: LogStore,
     pub(crate) machine: StateMachine,
-    pub(crate) catalogue: Arc<Catalogue>,
+    pub(crate) catalog: Arc<Catalog>,
     /// Index of the last log entry when the store was opened.
     pub(crate) replayed: Revision,
 }
@@ -84,9 +84,9 @@ fn read(
 ) -> Result<Store, StoreError> {
     let id = db.store_id(new_id)?;
     let log = LogStore::open(db.clone(), identity.server)?;
-    let catalogue = Arc::new(Catalogue::new(ring, metrics.clone()).with_hooks(hooks));
+    let catalog = Arc::new(Catalog::new(ring, metrics.clone()).with_hooks(hooks));
     let snapshots = SnapshotStore::new(db.clone());
-    let machine = StateMachine::load(Arc::clone(&catalogue), snapshots, db.durability(), log.purged()?)?;
+    let machine = StateMachine::load(Arc::clone(&catalog), snapshots, db.durability(), log.purged()?)?;
     let replayed = log.last_at_open();
-    Ok(Store { db, id, log, machine, catalogue, replayed })
+    Ok(Store { db, id, log, machine, catalog, replayed })
 }

@@ -13,7 +13,7 @@ use openraft::{
 };
 use tempfile::TempDir;
 
-use super::catalogue::Catalogue;
+use super::catalog::Catalog;
 use super::codec::encode;
 use super::db::Db;
 use super::durable::DurabilityTracker;
@@ -35,13 +35,13 @@ fn open_db(dir: &Path, identity: &StoreIdentity) -> Result<Db, StoreError> {
     Db::open(&disk, identity, Metrics::default().flush)
 }
 
-fn open(dir: &Path) -> Result<(LogStore, StateMachine, Arc<Catalogue>), StoreError> {
+fn open(dir: &Path) -> Result<(LogStore, StateMachine, Arc<Catalog>), StoreError> {
     let db = open_db(dir, &identity())?;
     let log = LogStore::open(db.clone(), ServerId(1))?;
-    let catalogue = Arc::new(Catalogue::new(100, Metrics::default()));
+    let catalog = Arc::new(Catalog::new(100, Metrics::default()));
     let durable = db.durability();
-    let machine = StateMachine::load(Arc::clone(&catalogue), SnapshotStore::new(db), durable, log.purged()?)?;
-    Ok((log, machine, catalogue))
+    let machine = StateMachine::load(Arc::clone(&catalog), SnapshotStore::new(db), durable, log.purged()?)?;
+    Ok((log, machine, catalog))
 }
 
 fn log_id(index: u64) -> LogId {
@@ -92,14 +92,14 @@ async fn restart_keeps_vote_log_and_snapshot() {
         machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
         log.purge(log_id(1)).await.unwrap();
     }
-    let (mut log, mut machine, catalogue) = open(dir.path()).unwrap();
+    let (mut log, mut machine, catalog) = open(dir.path()).unwrap();
     assert_eq!(log.read_vote().await.unwrap(), Some(Vote::new_committed(1, 2)));
     let state = log.get_log_state().await.unwrap();
     assert_eq!((state.last_purged_log_id, state.last_log_id), (Some(log_id(1)), Some(log_id(3))));
     let (applied, members) = machine.applied_state().await.unwrap();
     assert_eq!((applied, *members.log_id()), (Some(log_id(2)), Some(log_id(0))));
-    assert_eq!(catalogue.read(|state, _| (state.revision(), state.tokens().count())), (Revision(2), 2));
-    assert_eq!(*catalogue.applied().borrow(), Revision(2));
+    assert_eq!(catalog.read(|state, _| (state.revision(), state.tokens().count())), (Revision(2), 2));
+    assert_eq!(*catalog.applied().borrow(), Revision(2));
     assert_eq!(log.try_get_log_entries(..).await.unwrap(), [entry(2), entry(3)]);
 }
 
@@ -122,17 +122,17 @@ async fn restarted_leader_starts_as_follower() {
 async fn entry_is_applied_only_after_its_flush() {
     let dir = tempfile::tempdir().unwrap();
     let (db, tracker) = (open_db(dir.path(), &identity()).unwrap(), DurabilityTracker::new());
-    let catalogue = Arc::new(Catalogue::new(100, Metrics::default()));
+    let catalog = Arc::new(Catalog::new(100, Metrics::default()));
     let snapshots = SnapshotStore::new(db);
     let mut machine =
-        StateMachine::load(Arc::clone(&catalogue), snapshots, tracker.durability(), None).unwrap();
+        StateMachine::load(Arc::clone(&catalog), snapshots, tracker.durability(), None).unwrap();
     tracker.begin_flush(1, 1);
     let mut applying = Box::pin(machine.apply([membership(), entry(1)]));
     assert!(applying.as_mut().now_or_never().is_none());
-    assert_eq!(*catalogue.applied().borrow(), Revision(0));
+    assert_eq!(*catalog.applied().borrow(), Revision(0));
     tracker.finish_flush(1, Ok(()));
     applying.await.unwrap();
-    assert_eq!(*catalogue.applied().borrow(), Revision(1));
+    assert_eq!(*catalog.applied().borrow(), Revision(1));
 }
 
 #[tokio::test]
@@ -213,14 +213,14 @@ async fn slow_snapshot_does_not_replace_a_later_one() {
     leader.apply([membership(), entry(1), entry(2)]).await.unwrap();
     let later = leader.get_snapshot_builder().await.build_snapshot().await.unwrap();
 
-    let (_, mut follower, catalogue) = open(to.path()).unwrap();
+    let (_, mut follower, catalog) = open(to.path()).unwrap();
     follower.apply([membership(), entry(1)]).await.unwrap();
     let mut slow = follower.get_snapshot_builder().await;
     follower.install_snapshot(&later.meta, later.snapshot).await.unwrap();
     slow.build_snapshot().await.unwrap();
 
     assert_eq!(follower.get_current_snapshot().await.unwrap().unwrap().meta, later.meta);
-    assert_eq!(catalogue.read(|state, _| state.tokens().count()), 2);
+    assert_eq!(catalog.read(|state, _| state.tokens().count()), 2);
 }
 
 /// An entry that registers a cluster, which changes an item that watchers see.
@@ -233,8 +233,8 @@ fn registration(index: u64) -> Entry {
 #[tokio::test]
 async fn snapshot_keeps_recent_changes_for_watchers() {
     let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let changed = |catalogue: &Catalogue, after| {
-        catalogue.read(|_, changes| changes.since(Revision(after)).map(|keys| keys.len()))
+    let changed = |catalog: &Catalog, after| {
+        catalog.read(|_, changes| changes.since(Revision(after)).map(|keys| keys.len()))
     };
     let snapshot = {
         let (_, mut machine, _) = open(from.path()).unwrap();
@@ -244,8 +244,8 @@ async fn snapshot_keeps_recent_changes_for_watchers() {
     let (_, _machine, restarted) = open(from.path()).unwrap();
     let (_, mut follower, installed) = open(to.path()).unwrap();
     follower.install_snapshot(&snapshot.meta, snapshot.snapshot).await.unwrap();
-    for catalogue in [restarted, installed] {
-        assert_eq!([0, 1, 2].map(|after| changed(&catalogue, after)), [Some(2), Some(1), Some(0)]);
+    for catalog in [restarted, installed] {
+        assert_eq!([0, 1, 2].map(|after| changed(&catalog, after)), [Some(2), Some(1), Some(0)]);
     }
 }
 
@@ -264,25 +264,25 @@ fn snapshot_without_changes_is_still_read() {
 #[tokio::test]
 async fn only_item_changes_advance_last_change() {
     let dir = tempfile::tempdir().unwrap();
-    let (_, mut machine, catalogue) = open(dir.path()).unwrap();
-    let last_change = catalogue.last_change();
+    let (_, mut machine, catalog) = open(dir.path()).unwrap();
+    let last_change = catalog.last_change();
     machine.apply([membership(), entry(1)]).await.unwrap();
     assert!(!last_change.has_changed().unwrap());
     machine.apply([registration(2), entry(3)]).await.unwrap();
-    assert_eq!((*last_change.borrow(), *catalogue.applied().borrow()), (Revision(2), Revision(3)));
+    assert_eq!((*last_change.borrow(), *catalog.applied().borrow()), (Revision(2), Revision(3)));
 }
 
 #[tokio::test]
 async fn unreadable_snapshot_is_not_installed() {
     let dir = tempfile::tempdir().unwrap();
-    let (_, mut machine, catalogue) = open(dir.path()).unwrap();
+    let (_, mut machine, catalog) = open(dir.path()).unwrap();
     machine.apply([membership(), entry(1)]).await.unwrap();
     let meta = machine.get_snapshot_builder().await.build_snapshot().await.unwrap().meta;
     let mut received: Box<<TypeConfig as RaftTypeConfig>::SnapshotData> =
         machine.begin_receiving_snapshot().await.unwrap();
     received.get_mut().extend([1, 2, 3]);
     assert!(machine.install_snapshot(&meta, received).await.is_err());
-    assert_eq!(catalogue.read(|state, _| state.tokens().count()), 1);
+    assert_eq!(catalog.read(|state, _| state.tokens().count()), 1);
 }
 
 #[tokio::test]

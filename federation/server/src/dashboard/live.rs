@@ -29,7 +29,7 @@ const SESSION_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 struct Update {
     /// The last applied revision.
     revision: u64,
-    /// The last revision that changed the catalogue. Most entries only renew leases.
+    /// The last revision that changed the catalog. Most entries only renew leases.
     news: u64,
     /// The number of the last audit record.
     audit: u64,

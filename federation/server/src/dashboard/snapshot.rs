@@ -11,7 +11,7 @@ use federation_raft::NodeStatus;
 
 use super::views::routing::PlannedRouting;
 use crate::expiry;
-use crate::health::catalogue::Catalogue;
+use crate::health::catalog::Catalog;
 use crate::health::live::LiveMeasurements;
 use crate::health::report::{HealthReport, MemberAnswers};
 use crate::history::History;
@@ -25,7 +25,7 @@ const MAX_ROUTING_AGE_MILLIS: u64 = 5_000;
 pub(super) struct DashboardSnapshot {
     /// Sequence number in this process.
     pub(super) number: u64,
-    /// The last revision that changed the catalogue.
+    /// The last revision that changed the catalog.
     pub(super) last_change: Revision,
     /// The clusterset's time.
     pub(super) now: UnixMillis,
@@ -149,8 +149,8 @@ impl DashboardSnapshot {
     }
 
     /// Summary of all exports.
-    pub(super) fn catalogue(&self) -> &Catalogue {
-        &self.health.catalogue
+    pub(super) fn catalog(&self) -> &Catalog {
+        &self.health.catalog
     }
 
     /// The planned routing. Up to 5 seconds old while its inputs change.

@@ -61,7 +61,7 @@ pub enum FetchError {
     /// The response is not a bundle of this trust domain.
     #[error("the response is not a bundle of this trust domain")]
     NotABundle(#[source] JwksError),
-    /// The catalogue rejected the bundle, for example because it is older.
+    /// The catalog rejected the bundle, for example because it is older.
     #[error("the bundle was rejected: {0}")]
     Rejected(#[source] Rejection),
     /// The bundle could not be committed.

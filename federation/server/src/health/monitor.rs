@@ -8,7 +8,7 @@ use federation_raft::Node;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
-use super::catalogue::Catalogue;
+use super::catalog::Catalog;
 use super::live::LiveMeasurements;
 use super::report::{HealthInputs, HealthReport, MemberAnswers, ServerFacts};
 use crate::expiry;
@@ -92,14 +92,14 @@ impl HealthMonitor {
     async fn evaluate_changes(&self, context: &Arc<Context>) {
         let (mut exports, mut leadership) = (context.node.last_change(), context.node.leadership());
         let (mut members, mut measured) = (self.members.subscribe(), self.live.changes());
-        let mut catalogue: Option<(u64, Arc<Catalogue>)> = None;
+        let mut catalog: Option<(u64, Arc<Catalog>)> = None;
         loop {
             let revision = exports.borrow_and_update().0;
-            let known = catalogue.take().filter(|(of, _)| *of == revision).map(|(_, catalogue)| catalogue);
+            let known = catalog.take().filter(|(of, _)| *of == revision).map(|(_, catalog)| catalog);
             let (monitor, shared, start) = (self.clone(), Arc::clone(context), Instant::now());
             // A large clusterset takes some milliseconds.
             let evaluated = tokio::task::spawn_blocking(move || monitor.evaluate(&shared, known)).await;
-            catalogue = evaluated.ok().map(|catalogue| (revision, catalogue));
+            catalog = evaluated.ok().map(|catalog| (revision, catalog));
             sleep(MIN_PAUSE.max(start.elapsed() * PAUSE_FACTOR)).await;
             tokio::select! {
                 () = sleep(INTERVAL) => {}
@@ -111,11 +111,11 @@ impl HealthMonitor {
         }
     }
 
-    fn evaluate(&self, context: &Context, known: Option<Arc<Catalogue>>) -> Arc<Catalogue> {
+    fn evaluate(&self, context: &Context, known: Option<Arc<Catalog>>) -> Arc<Catalog> {
         let node = &context.node;
         let state = node.read(|state, _| state.clone());
         let (now, members, raft) = (node.now(), self.members(), node.status());
-        let catalogue = known.unwrap_or_else(|| Arc::new(Catalogue::of(&state)));
+        let catalog = known.unwrap_or_else(|| Arc::new(Catalog::of(&state)));
         let sharing = self.live.sharing_servers();
         let connections_known =
             members.iter().all(|(server, answer)| answer.is_err() || sharing.contains(server));
@@ -123,7 +123,7 @@ impl HealthMonitor {
             now,
             state: &state,
             clusters: &state.clusters().map(|cluster| (cluster.id.clone(), cluster.clone())).collect(),
-            catalogue: &catalogue,
+            catalog: &catalog,
             signals: &self.live.signals(&state, now, connections_known),
             raft: &raft,
             members: &members,
@@ -140,7 +140,7 @@ impl HealthMonitor {
             *last = report;
             changed
         });
-        catalogue
+        catalog
     }
 }
 

@@ -12,7 +12,7 @@ use federation_model::measurements::ClusterSignals;
 use federation_model::{Cluster, ClusterId, Lease, ServerId, SharedMap, State, UnixMillis};
 use federation_raft::{MemberInfo, MemberRole, MemberStatus, NodeStatus};
 
-use super::catalogue::Catalogue;
+use super::catalog::Catalog;
 use crate::expiry;
 
 /// The status of the other servers, or why they did not answer.
@@ -36,7 +36,7 @@ pub(crate) struct HealthReport {
     /// Clusters whose Envoys or sidecars need attention.
     pub(crate) proxies: Vec<ProxyProblems>,
     /// The exports that it was evaluated for.
-    pub(crate) catalogue: Arc<Catalogue>,
+    pub(crate) catalog: Arc<Catalog>,
 }
 
 /// What a report is derived from.
@@ -45,7 +45,7 @@ pub(crate) struct HealthInputs<'a> {
     pub(crate) now: UnixMillis,
     pub(crate) state: &'a State,
     pub(crate) clusters: &'a SharedMap<ClusterId, Cluster>,
-    pub(crate) catalogue: &'a Arc<Catalogue>,
+    pub(crate) catalog: &'a Arc<Catalog>,
     pub(crate) signals: &'a BTreeMap<ClusterId, ClusterSignals>,
     pub(crate) raft: &'a NodeStatus,
     pub(crate) members: &'a MemberAnswers,
@@ -79,9 +79,9 @@ impl HealthReport {
         let disconnected_agents = state.clusters().filter_map(disconnected).collect();
         let federation = federation_health(inputs, &call_problems, &disconnected_agents);
         let problems = federation.problems();
-        let catalogue = Arc::clone(inputs.catalogue);
+        let catalog = Arc::clone(inputs.catalog);
         let (calls, proxies) = (Arc::new(calls), federation.proxies);
-        Self { now, problems, call_problems, started, calls, disconnected_agents, proxies, catalogue }
+        Self { now, problems, call_problems, started, calls, disconnected_agents, proxies, catalog }
     }
 }
 
@@ -94,7 +94,7 @@ impl HealthReport {
             now,
             state,
             clusters: &state.clusters().map(|cluster| (cluster.id.clone(), cluster.clone())).collect(),
-            catalogue: &Arc::new(Catalogue::of(state)),
+            catalog: &Arc::new(Catalog::of(state)),
             signals: &super::live::LiveMeasurements::new(Default::default()).signals(state, now, true),
             raft,
             members: &MemberAnswers::new(),
@@ -109,7 +109,7 @@ fn federation_health(
     calls: &[CallProblem],
     disconnected_agents: &BTreeMap<ClusterId, UnixMillis>,
 ) -> FederationHealth {
-    let HealthInputs { now, state, catalogue, signals, raft, members, server, .. } = *inputs;
+    let HealthInputs { now, state, catalog, signals, raft, members, server, .. } = *inputs;
     let me = raft.leadership.me;
     let server_health = |member: &MemberStatus| ServerHealth {
         id: member.id.0,
@@ -131,7 +131,7 @@ fn federation_health(
     };
     let expired = |cluster: &Cluster| {
         let Lease::Expired { at } = cluster.lease else { return None };
-        let exports = catalogue.clusters_by_id.get(&cluster.id).map_or(0, |summary| summary.exports);
+        let exports = catalog.clusters_by_id.get(&cluster.id).map_or(0, |summary| summary.exports);
         Some(ExpiredCluster { cluster: cluster.id.to_string(), millis: now.since(at), exports })
     };
     let millis = |(cluster, since): (&ClusterId, &UnixMillis)| (cluster.to_string(), now.since(*since));
@@ -140,12 +140,12 @@ fn federation_health(
         quorum_millis: raft.quorum_millis,
         servers: raft.members.iter().map(server_health).collect(),
         expired: state.clusters().filter_map(expired).collect(),
-        expiring_certificates: expiry::expiring(&server.certificates, &catalogue.ca_expiry, now),
-        shared_cas: catalogue.shared_cas.clone(),
+        expiring_certificates: expiry::expiring(&server.certificates, &catalog.ca_expiry, now),
+        shared_cas: catalog.shared_cas.clone(),
         refused_agents: server.refused_agents.clone(),
         disconnected_agents: disconnected_agents.iter().map(millis).collect(),
         calls: calls.to_vec(),
-        conflicts: u32::try_from(catalogue.conflict_count()).unwrap_or(u32::MAX),
+        conflicts: u32::try_from(catalog.conflict_count()).unwrap_or(u32::MAX),
         proxies: signals.iter().filter_map(proxy_problems).collect(),
     }
 }

@@ -1,4 +1,4 @@
-//! State of each cluster in the catalogue. All servers export the same values.
+//! State of each cluster in the catalog. All servers export the same values.
 
 use federation_model::Cluster;
 use federation_raft::Node;

@@ -90,7 +90,7 @@ impl Admin for AdminService {
             shared_cas: shared_cas.into_iter().map(|clusters| wire::SharedCa { clusters }).collect(),
             calls: health.call_problems.iter().map(Into::into).collect(),
             disconnected_agents: health.disconnected_agents.iter().map(disconnected).collect(),
-            conflicting_services: to_u32(health.catalogue.conflict_count()),
+            conflicting_services: to_u32(health.catalog.conflict_count()),
             disk_full: self.0.node.disk_status().borrow().low,
             proxy_problems: health.proxies.iter().cloned().map(Into::into).collect(),
         }))

@@ -1,4 +1,4 @@
-//! `Backup`: streams the whole catalogue as a file.
+//! `Backup`: streams the whole catalog as a file.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! `Drain`: moves traffic away from a cluster or gateway, or back. The caller has been authorised.
+//! `Drain`: moves traffic away from a cluster or gateway, or back. The caller has been authorized.
 
 use federation_api::federation as wire;
 use federation_model::drain::MAX_OVER_MILLIS;

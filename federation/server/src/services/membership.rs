@@ -1,6 +1,6 @@
-//! Changes of the Raft membership by operators. Callers are authorised before.
+//! Changes of the Raft membership by operators. Callers are authorized before.
 //!
-//! The membership is not part of the catalogue, so each change gets an audit record of its own, committed after it. If
+//! The membership is not part of the catalog, so each change gets an audit record of its own, committed after it. If
 //! the server fails between the two, the record is missing.
 
 use federation_api::federation as wire;

@@ -24,7 +24,7 @@ use futures::{FutureExt, stream};
 use prost::Message as _;
 use tonic::{Code, Status, Streaming};
 
-use self::offer::{CatalogueEntries, MAX_OFFERED_EXPORTS};
+use self::offer::{CatalogEntries, MAX_OFFERED_EXPORTS};
 use self::request::{Action, Item, Refusal, Session};
 use super::{Context, ResponseStream, stopping};
 use crate::limits::usage::Change;
@@ -61,7 +61,7 @@ struct Publish {
     superseded_at: Option<Instant>,
     /// Exports of the cluster, loaded when the session opens.
     usage: ExportUsage,
-    /// Exports that the agent listed on this stream and that the catalogue holds; a sync point removes all
+    /// Exports that the agent listed on this stream and that the catalog holds; a sync point removes all
     /// others. A refused update counts as listed, so that the previous version of the export stays.
     listed: BTreeSet<ServiceId>,
     /// Revision of the last commit of this stream.
@@ -355,13 +355,13 @@ impl Publish {
         ))
     }
 
-    /// Answers which offered exports the catalogue already holds. All offered exports count as listed.
+    /// Answers which offered exports the catalog already holds. All offered exports count as listed.
     async fn compare_offer(&mut self, offer: &wire::Offer) -> Result<(), Status> {
         self.catch_up().await?;
         let service = |offered: &wire::OfferedExport| ServiceId::try_from(offered.service.clone()?).ok();
         let services: Vec<Option<ServiceId>> = offer.exports.iter().map(service).collect();
         let entries =
-            self.context.node.read(|state, _| CatalogueEntries::lookup(state, &self.cluster, &services));
+            self.context.node.read(|state, _| CatalogEntries::lookup(state, &self.cluster, &services));
         self.listed.extend(services.into_iter().flatten().filter(|service| self.usage.contains(service)));
         let compared = entries.compare(offer);
         self.responses.push_back(wire::PublishResponse { message: Some(Response::Compared(compared)) });

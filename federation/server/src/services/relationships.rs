@@ -1,4 +1,4 @@
-//! Relationships with federated trust domains (SPIFFE federation). Callers are authorised before.
+//! Relationships with federated trust domains (SPIFFE federation). Callers are authorized before.
 
 use federation_api::federation as wire;
 use federation_kit::exit::chain;

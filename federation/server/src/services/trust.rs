@@ -1,4 +1,4 @@
-//! CA rotations, revocations and the removal of clusters. Callers are authorised before.
+//! CA rotations, revocations and the removal of clusters. Callers are authorized before.
 
 use std::collections::BTreeSet;
 

@@ -89,27 +89,27 @@ pub(super) fn watch(
 /// Decides where a watch continues: after `resume_from`, or with a snapshot (`None`).
 ///
 /// A server that is behind its watcher waits, and then refuses with `behind`, so that the watcher tries another server
-/// and never goes back in time. A server without a catalogue does the same, because its state must not be taken for an
-/// empty catalogue.
+/// and never goes back in time. A server without a catalog does the same, because its state must not be taken for an
+/// empty catalog.
 async fn resume_after(context: &Context, resume_from: ResumePoint) -> Result<Option<Revision>, Status> {
     let mut applied = context.node.applied();
     let deadline = Instant::now() + CATCH_UP_TIMEOUT;
     loop {
-        let (has_catalogue, present) = context.node.read(|state, _| {
+        let (has_catalog, present) = context.node.read(|state, _| {
             let present = ResumePoint { incarnation: state.incarnation(), revision: state.revision() };
             (!state.is_pristine(), present)
         });
-        if has_catalogue
+        if has_catalog
             && (resume_from.revision == Revision(0) || present.incarnation > resume_from.incarnation)
         {
             // A new watcher, or one of an earlier incarnation, whose revisions mean nothing here.
             return Ok(None);
         }
-        if has_catalogue && present >= resume_from {
+        if has_catalog && present >= resume_from {
             return Ok(Some(resume_from.revision));
         }
         if !matches!(timeout_at(deadline, applied.changed()).await, Ok(Ok(()))) {
-            let message = if has_catalogue {
+            let message = if has_catalog {
                 let (own, theirs) = (present.revision, resume_from.revision);
                 format!("this server is at revision {own}, behind the watcher's {theirs}")
             } else {

@@ -151,7 +151,7 @@ impl Browser {
         Ok(())
     }
 
-    /// Sets the size of the window and the colour scheme.
+    /// Sets the size of the window and the color scheme.
     pub(crate) async fn set_screen(&mut self, width: u32, height: u32, scheme: &str) -> anyhow::Result<()> {
         let metrics =
             json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 500 });

@@ -113,7 +113,7 @@ async fn role_comes_from_the_certificate() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn operators_can_read_status_members_and_catalogue() {
+async fn operators_can_read_status_members_and_catalog() {
     let federation = Federation::start().await;
     let follower = federation.follower().await;
     let mut east = Publisher::open(federation.agent(follower, "east")).await.unwrap();

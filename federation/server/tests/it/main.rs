@@ -1,7 +1,7 @@
 //! Integration tests of the server: three servers in one process over real TLS, and the binary itself.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a failed test may panic")]
 
-mod authorisation;
+mod authorization;
 mod browser;
 mod dashboard;
 mod federation;

@@ -68,7 +68,7 @@ impl RootCa {
     }
 
     /// Signs a request for a CA certificate of `domain` and returns it with its chain. Only the key of the request is
-    /// used. The caller must authorise the requester.
+    /// used. The caller must authorize the requester.
     ///
     /// # Errors
     /// If the root is not valid at any time of `lifetime`.

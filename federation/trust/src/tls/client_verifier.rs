@@ -1,5 +1,5 @@
 //! Verifies the certificate of a client during the handshake: first the chain, then the proof of the private key, then
-//! the authorisation.
+//! the authorization.
 
 use std::slice;
 use std::sync::Arc;
@@ -33,7 +33,7 @@ impl ClientVerifier {
         Self { bundles, client_auth, authorize }
     }
 
-    /// Authorises a client only after it has proved its private key. Otherwise a client with a copied certificate could
+    /// Authorizes a client only after it has proved its private key. Otherwise a client with a copied certificate could
     /// find out what the owner of the certificate may do.
     fn authorize(&self, cert: &CertificateDer<'_>) -> Result<(), Error> {
         let id = peer_id(slice::from_ref(cert)).map_err(rejected)?;

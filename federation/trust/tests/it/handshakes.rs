@@ -183,7 +183,7 @@ fn client_of_unknown_ca_gets_unknown_ca() {
 }
 
 #[test]
-fn unauthorised_client_gets_access_denied() {
+fn unauthorized_client_gets_access_denied() {
     let domains = TrustDomains::new();
     let only_another = AllowOnly("spiffe://east.lab/ns/demo/sa/other".parse().unwrap());
     for server in
@@ -302,7 +302,7 @@ impl ResolvesClientCert for StolenCertificate {
 }
 
 #[test]
-fn copied_certificate_does_not_reveal_authorisation() {
+fn copied_certificate_does_not_reveal_authorization() {
     let domains = TrustDomains::new();
     let own = domains.east.identity("spiffe://east.lab/ns/demo/sa/attacker");
     let chain = domains.east.identity(CLIENT).chain().to_vec();

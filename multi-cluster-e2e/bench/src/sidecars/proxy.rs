@@ -30,7 +30,7 @@ pub(super) enum Part {
     Listener,
     /// The routes of services.
     Rule,
-    /// Who may call the pod.
+    /// The authorization policies of the pod.
     Policy,
     /// All that a sidecar needs after it has connected.
     Everything,

@@ -3,7 +3,7 @@
 //! The writes of a slot have positions: 0 is the empty slot at the start, n the state after the nth write. The
 //! position never decreases with the revision, and each acknowledgement or observation gives a lower bound. An empty
 //! slot can mean the start, a removal, or a value outside of the watcher's scope; the check assumes the earliest
-//! possible position, so that correct behaviour is never reported.
+//! possible position, so that correct behavior is never reported.
 
 use federation_model::Revision;
 

@@ -18,7 +18,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone, Serialize)]
 pub struct HttpResponse {
     /// The address that the client connected to.
-    pub dialled: SocketAddr,
+    pub dialed: SocketAddr,
     /// The status code.
     pub status: u16,
     /// The headers, in order.
@@ -33,7 +33,7 @@ impl HttpResponse {
     /// Parses the response of a sample backend. An error if the status is not 200.
     pub fn backend(&self) -> anyhow::Result<BackendResponse> {
         if self.status != 200 {
-            bail!("HTTP {} from {}: {}", self.status, self.dialled, self.body.trim());
+            bail!("HTTP {} from {}: {}", self.status, self.dialed, self.body.trim());
         }
         serde_json::from_str(&self.body)
             .with_context(|| format!("the response is not from a sample backend: {}", self.body))
@@ -100,7 +100,7 @@ async fn send(
         .text()
         .await
         .with_context(|| format!("the response for {url} from {dial} was interrupted"))?;
-    Ok(HttpResponse { dialled: dial, status, headers, body, micros: started.elapsed().as_micros() })
+    Ok(HttpResponse { dialed: dial, status, headers, body, micros: started.elapsed().as_micros() })
 }
 
 fn parse(url: &str) -> anyhow::Result<reqwest::Url> {

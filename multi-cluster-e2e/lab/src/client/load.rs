@@ -12,7 +12,7 @@ use super::connection::Connection;
 
 /// Timeout of one request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// Most error messages that are kept.
+/// Maximum number of error messages that are kept.
 const MAX_ERRORS: usize = 8;
 
 /// What to request, and how often.

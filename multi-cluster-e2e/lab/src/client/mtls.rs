@@ -28,7 +28,7 @@ use tokio_rustls::TlsConnector;
 
 /// Timeout of one request.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Most bytes of the response that are read, and most received TLS bytes that are recorded.
+/// Maximum number of bytes of the response that are read, and of received TLS bytes that are recorded.
 const MAX_BYTES: usize = 64 * 1024;
 
 /// The client's certificate and the trust bundles with which it verifies gateways.

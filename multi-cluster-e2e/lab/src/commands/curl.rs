@@ -36,7 +36,7 @@ pub(crate) async fn run(curl: &Curl) -> anyhow::Result<ExitCode> {
         Output::Json => print(&serde_json::to_string(&response)?)?,
         Output::Table => {
             let (whole, tenths) = (response.micros / 1000, response.micros % 1000 / 100);
-            progress(&format!("HTTP {} from {} in {whole}.{tenths} ms", response.status, response.dialled));
+            progress(&format!("HTTP {} from {} in {whole}.{tenths} ms", response.status, response.dialed));
             print(&response.body)?;
         }
     }

@@ -23,7 +23,7 @@ pub(super) struct Call {
     /// The response of the sample backend, or the error.
     pub(super) answer: Result<BackendResponse, String>,
     /// The address that `curl` connected to; empty if it did not connect.
-    pub(super) dialled: String,
+    pub(super) dialed: String,
     /// The duration including name resolution, in milliseconds.
     pub(super) millis: u64,
 }
@@ -103,14 +103,14 @@ fn parse_curl(text: &str) -> Vec<Call> {
         };
         let mut fields = rest.splitn(4, ' ');
         let mut next = || fields.next().unwrap_or_default().to_owned();
-        let (status, seconds, dialled, error) = (next(), next(), next(), next());
+        let (status, seconds, dialed, error) = (next(), next(), next(), next());
         let answer = match status.as_str() {
             "200" => serde_json::from_str(&body)
                 .map_err(|_| format!("the response is not from a sample backend: {body}")),
             "000" => Err(error),
             _ => Err(format!("HTTP {status}: {body}")),
         };
-        calls.push(Call { answer, dialled, millis: to_millis(&seconds) });
+        calls.push(Call { answer, dialed, millis: to_millis(&seconds) });
         body.clear();
     }
     calls
@@ -149,7 +149,7 @@ mod tests {
         let calls = parse_curl(text);
         let [good, bad] = calls.as_slice() else { panic!("{calls:?}") };
         assert_eq!(good.answer.as_ref().unwrap().cluster, "west");
-        assert_eq!((good.dialled.as_str(), good.millis), ("240.240.0.1", 12));
+        assert_eq!((good.dialed.as_str(), good.millis), ("240.240.0.1", 12));
         assert_eq!(bad.answer, Err("Connection timed out".to_owned()));
         assert_eq!(bad.millis, 5000);
     }

@@ -18,7 +18,7 @@ pub(super) const EAST: &str = "east";
 pub(super) const WEST: &str = "west";
 /// The cluster that may import a service that the first may not.
 pub(super) const SOUTH: &str = "south";
-/// The namespace of Isthmus.
+/// The system namespace.
 pub(super) const SYSTEM: &str = "isthmus-system";
 
 /// The lab under test.

@@ -10,9 +10,9 @@ use tokio::time::{Instant, sleep_until};
 use super::schedule::Schedule;
 use super::{Quality, Traffic};
 
-/// Most bytes of one read.
+/// Maximum number of bytes of one read.
 const CHUNK_BYTES: usize = 16 * 1024;
-/// Most chunks in flight: about one TCP window.
+/// Maximum number of chunks in flight: about one TCP window.
 const MAX_IN_FLIGHT: usize = 256;
 
 enum Chunk {

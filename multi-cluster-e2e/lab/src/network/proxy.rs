@@ -15,7 +15,7 @@ use super::schedule::connect_time;
 use super::{ClientLookup, SharedDirections, Traffic};
 use crate::process::socket_owner::SocketOwner;
 
-/// Most bytes that a client may send before its connection is open, such as a TLS ClientHello.
+/// Maximum number of bytes that a client may send before its connection is open, such as a TLS ClientHello.
 const MAX_EARLY_BYTES: usize = 64 * 1024;
 
 pub(super) struct Proxy<E> {

@@ -15,7 +15,7 @@ use super::network::{Host, Network};
 
 /// Buffer size of each direction, in bytes.
 const BUFFER: usize = 64 * 1024;
-/// Most bytes that are sent at once.
+/// Maximum number of bytes that are sent at once.
 const SEGMENT: usize = 16 * 1024;
 
 /// The server's side of a connection. There is no TLS handshake; the server gets the client's certificates

@@ -39,7 +39,7 @@ pub struct LinkConditions {
 }
 
 impl LinkConditions {
-    /// A data centre under low load.
+    /// A data center under low load.
     pub const HEALTHY: Self = Self { lost: 0, repeated: 0, delay: (50, 2_000) };
 }
 

@@ -1,6 +1,6 @@
 //! Acknowledged changes are in the log and were accepted, at the acknowledged revision or earlier: changes of
 //! one request may be committed separately and are acknowledged with the last. An export may also be in the
-//! catalogue already. The property one-log ensures that entries stay in the log.
+//! catalog already. The property one-log ensures that entries stay in the log.
 
 use federation_model::{ClusterId, Command, Generation, Revision, ServiceId, TokenHash};
 

@@ -8,7 +8,7 @@ use multi_cluster_e2e_sim::defects::Defect;
 use multi_cluster_e2e_sim::invariants::Property;
 use multi_cluster_e2e_sim::run::Report;
 
-/// Seeds that must hold: a short form of `make sim`, which runs 1,000 with an optimised program. Here a seed takes 4
+/// Seeds that must hold: a short form of `make sim`, which runs 1,000 with an optimized program. Here a seed takes 4
 /// CPU seconds.
 const SEEDS: u64 = 40;
 /// Seeds within which each planted defect must be found.
@@ -59,7 +59,7 @@ fn violated_by(defect: Defect) -> &'static [Property] {
             &[Property::OneLog, Property::Acknowledged, Property::Restarts, Property::NoFailure]
         }
         Defect::NoFencing => &[Property::Fencing],
-        Defect::VipGivenAgain => &[Property::Vips, Property::Catalogue],
+        Defect::VipGivenAgain => &[Property::Vips, Property::Catalog],
         Defect::ChangeForgotten => &[Property::Views],
         Defect::NoScope => &[Property::Scope],
     }

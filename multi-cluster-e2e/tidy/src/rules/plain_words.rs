@@ -1,4 +1,5 @@
-//! Sources and docs name components ("the agent", "an operator") instead of using indefinite pronouns for people.
+//! Sources and docs name components ("the agent", "an operator") instead of using indefinite pronouns for people, and use
+//! the terms of the field in American spelling.
 
 use crate::Problem;
 use crate::repository::TextFile;
@@ -17,7 +18,19 @@ const REJECTED: [&str; 10] = [
     concat!("any", "one"),
 ];
 
-/// Lines with a rejected word, in text or as a part of an identifier. Licences, lock files and generated code are not
+/// Rejected text in lower case, and what to write instead.
+const REPLACED: [(&str, &str); 8] = [
+    (concat!("/// mo", "st "), "Maximum number of"),
+    (concat!("the o", "wn "), "the local"),
+    (concat!("plain", " text"), "plaintext"),
+    (concat!("who may", " call"), "authorization"),
+    (concat!("catalo", "gue"), "catalog"),
+    (concat!("behavio", "ur"), "behavior"),
+    (concat!("authori", "se"), "authorize"),
+    (concat!("seriali", "s"), "serialize"),
+];
+
+/// Lines with a rejected word, in text or as a part of an identifier. Licenses, lock files and generated code are not
 /// checked, nor names in `#[serde(..)]`, which are part of file formats.
 #[must_use]
 pub fn problems(files: &[TextFile]) -> Vec<Problem> {
@@ -29,6 +42,10 @@ pub fn problems(files: &[TextFile]) -> Vec<Problem> {
             let found = REJECTED.iter().filter(|word| contains_word(line, word));
             problems.extend(found.map(|word| {
                 Problem::in_line(&file.path, number, format!("`{word}`: name the component or the role"))
+            }));
+            let lower = line.to_ascii_lowercase();
+            problems.extend(REPLACED.iter().filter(|(text, _)| lower.contains(text)).map(|(text, term)| {
+                Problem::in_line(&file.path, number, format!("`{text}`: write `{term}`"))
             }));
         }
     }
@@ -54,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn planted_pronouns_are_found() {
+    fn planted_words_are_found() {
         let (some, no) = (REJECTED[2], REJECTED[4]);
         let capital = format!("S{}", &some[1..]);
         for line in [
@@ -64,6 +81,7 @@ mod tests {
             format!("fn {no}_answers() {{}}"),
             format!("struct {capital}Else;"),
             format!("let is{capital} = 1;"),
+            format!("{}rules.", REPLACED[0].0.to_uppercase()),
         ] {
             let found = problems(&[TextFile::sample("docs/a.md", &format!("# Title\n{line}\n"))]);
             assert_eq!(found.iter().map(|problem| problem.line).collect::<Vec<_>>(), [Some(2)], "{line}");

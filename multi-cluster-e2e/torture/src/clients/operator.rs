@@ -1,4 +1,4 @@
-//! An operator that reads the whole catalogue of a server.
+//! An operator that reads the whole catalog of a server.
 
 use federation_model::Revision;
 use multi_cluster_e2e_history::{Event, Viewer, WatcherName};
@@ -7,12 +7,12 @@ use super::recorded_view::RecordedView;
 use crate::recorder::Recorder;
 use crate::servers::Servers;
 
-/// The name under which the catalogue of a server is recorded. Its revisions must not decrease either.
+/// The name under which the catalog of a server is recorded. Its revisions must not decrease either.
 pub fn watcher_name(server: u64) -> WatcherName {
     WatcherName(format!("operator of server {server}"))
 }
 
-/// Reads the catalogue of a server without its proxy. Records it as a snapshot if it has reached `revision`. Returns
+/// Reads the catalog of a server without its proxy. Records it as a snapshot if it has reached `revision`. Returns
 /// the revision that the server has reached.
 ///
 /// # Errors

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use agent_kubernetes::source::LocalGateways;
 use agent_plan::egress_ports::{self, EgressPorts, SavedPorts};
-use agent_plan::mcs::{CatalogueBuilder, Input, ObservedObjects};
+use agent_plan::mcs::{CatalogBuilder, Input, ObservedObjects};
 use agent_plan::{LocalView, PlanConfig};
 use federation_kit::channel::send_if_changed;
 use federation_kit::drain::DrainWatcher;
@@ -43,7 +43,7 @@ pub(in crate::app) struct KubernetesPlanner {
     pub(in crate::app) gateways_known: bool,
     /// Whether all objects have been listed once.
     pub(in crate::app) objects_complete: bool,
-    pub(in crate::app) catalogues: CatalogueBuilder,
+    pub(in crate::app) catalogs: CatalogBuilder,
     pub(in crate::app) outputs: KubernetesOutputs,
     pub(in crate::app) metrics: KubernetesMetrics,
 }
@@ -147,11 +147,11 @@ impl KubernetesPlanner {
         if !self.objects_complete {
             return;
         }
-        let catalogue = self.catalogues.build(&plan.cluster, view, local, view_confirmed);
+        let catalog = self.catalogs.build(&plan.cluster, view, local, view_confirmed);
         let listen_ports = self.ports.ports();
         self.outputs.controller_input.send_if_modified(|last| {
             let unchanged = Arc::ptr_eq(&last.plan, plan)
-                && Arc::ptr_eq(&last.catalogue, &catalogue)
+                && Arc::ptr_eq(&last.catalog, &catalog)
                 && Arc::ptr_eq(&last.publish_states, &publish_states)
                 && Arc::ptr_eq(&last.listen_ports, &listen_ports)
                 && last.gateways == gateways.ready;
@@ -162,7 +162,7 @@ impl KubernetesPlanner {
                 plan: Arc::clone(plan),
                 clusterset: self.clusterset.clone(),
                 families: self.families.clone(),
-                catalogue,
+                catalog,
                 publish_states,
                 gateways: gateways.ready.clone(),
                 listen_ports,

@@ -3,7 +3,7 @@ use std::num::NonZeroU16;
 use std::path::Path;
 
 use agent_kubernetes::source::LocalGateways;
-use agent_plan::mcs::{CatalogueBuilder, Freshness, Input, ObservedObjects};
+use agent_plan::mcs::{CatalogBuilder, Freshness, Input, ObservedObjects};
 use agent_plan::{ClusterFacts, EgressPorts, NamedGateway, PortRange, VipView};
 use federation_model::cluster::Lease;
 use federation_model::data_plane::ServicePortId;
@@ -37,7 +37,7 @@ fn fixture() -> Fixture {
         plan: Arc::clone(&plan_config),
         clusterset: "lab".parse().unwrap(),
         families: vec![IpFamily::IPv4],
-        catalogue: Arc::default(),
+        catalog: Arc::default(),
         publish_states: Arc::default(),
         gateways: BTreeSet::new(),
         listen_ports: Arc::default(),
@@ -60,7 +60,7 @@ fn fixture() -> Fixture {
         last_saved: None,
         gateways_known: false,
         objects_complete: false,
-        catalogues: CatalogueBuilder::default(),
+        catalogs: CatalogBuilder::default(),
         outputs,
         metrics: KubernetesMetrics::register(&mut Registry::default()),
     };
@@ -152,7 +152,7 @@ fn controller_input_says_whether_the_view_is_cached() {
     observed.send_replace(all_objects_listed());
     for (confirmed, freshness) in [(false, Freshness::Cached), (true, Freshness::Confirmed)] {
         planner.update_controller(&plan_config, &view, &LocalView::default(), confirmed);
-        assert_eq!(controller_input.borrow_and_update().catalogue.freshness, freshness);
+        assert_eq!(controller_input.borrow_and_update().catalog.freshness, freshness);
     }
 }
 

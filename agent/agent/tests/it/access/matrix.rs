@@ -30,7 +30,7 @@ async fn each_kind_of_rule_decides_about_each_kind_of_client() {
 
     let from = |principal: &str| json!([{ "from": [{ "source": { "principals": [principal] } }] }]);
     let [own, other] = ["cluster.local/ns/shop/sa/web", "west.lab/ns/shop/sa/web"].map(from);
-    // For the own cluster, the other one, and a client without a sidecar. Clients without a valid certificate are always refused.
+    // For the local cluster, the other one, and a client without a sidecar. Clients without a valid certificate are always refused.
     let cases: [(&str, Option<Value>, Refusals); 9] = [
         ("no rule", None, [None; 3]),
         ("ALLOW own", Some(json!({ "rules": own })), [None, Some(POLICY), Some(POLICY)]),

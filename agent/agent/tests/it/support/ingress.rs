@@ -152,7 +152,7 @@ impl Gateway {
         }
     }
 
-    /// Applies these rules for requests to a port without TLS.
+    /// Applies these HTTP routes to a port without TLS.
     pub async fn apply_http(&mut self, port: NonZeroU16, mut resources: Vec<Value>) {
         resources.push(edge([json!({"port": port, "protocol": "HTTP"})]));
         self.apply(&resources).await;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use agent_plan::mcs::{CatalogueBuilder, Input};
+use agent_plan::mcs::{CatalogBuilder, Input};
 use agent_plan::{EgressPorts, LocalView, PlanConfig, PortRange, VipView};
 use federation_model::data_plane::ServicePortId;
 use federation_model::testing;
@@ -37,7 +37,7 @@ pub(crate) fn input(services: usize, port: u16) -> Input {
         }),
         clusterset: "example".parse().unwrap(),
         families: vec![IpFamily::IPv4],
-        catalogue: CatalogueBuilder::default().build(
+        catalog: CatalogBuilder::default().build(
             &"east".parse().unwrap(),
             &view,
             &LocalView::default(),

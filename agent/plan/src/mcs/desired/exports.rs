@@ -8,7 +8,7 @@ use federation_model::{Import, ServiceId};
 use super::conflict;
 use super::services::ImportedService;
 use crate::local::InvalidExport;
-use crate::mcs::catalogue::{ExportValidity, Freshness};
+use crate::mcs::catalog::{ExportValidity, Freshness};
 use crate::mcs::content::{Condition, ConditionKind, ConditionStatus};
 use crate::mcs::input::{Input, PublishState};
 use crate::mcs::observed::{ObservedCondition, ObservedObject, ObservedObjects};
@@ -29,7 +29,7 @@ pub(super) fn conditions(
         !export.deleting && observed.namespaces.contains(&id.namespace)
     };
     let with_conditions = |(id, existing): (&ServiceId, &Arc<ObservedObject<Vec<ObservedCondition>>>)| {
-        let conditions = match input.catalogue.own_exports.get(id)? {
+        let conditions = match input.catalog.own_exports.get(id)? {
             ExportValidity::Invalid(reason) => invalid_conditions(reason),
             ExportValidity::Valid(warning) => {
                 let warning = warning.iter().map(|warning| format!(" {}", sentence(warning)));
@@ -73,7 +73,7 @@ fn exported_conditions(
     services: &[ImportedService<'_>],
 ) -> Vec<Condition> {
     let publish_state = input.publish_states.get(id);
-    if input.catalogue.freshness != Freshness::Confirmed {
+    if input.catalog.freshness != Freshness::Confirmed {
         return std::iter::once(valid).chain(previous_conditions(existing, publish_state)).collect();
     }
     let service = services.binary_search_by(|service| service.id.cmp(id)).ok();
@@ -97,16 +97,16 @@ fn previous_conditions(
     if was_ready { previous } else { vec![ready(publish_state, false)] }
 }
 
-/// An export in the catalogue stays `Ready` while changes to it are pending. Otherwise each change of an endpoint would
+/// An export in the catalog stays `Ready` while changes to it are pending. Otherwise each change of an endpoint would
 /// cause two writes.
-fn ready(publish_state: Option<&PublishState>, in_catalogue: bool) -> Condition {
+fn ready(publish_state: Option<&PublishState>, in_catalog: bool) -> Condition {
     let (status, reason, message) = match publish_state {
         Some(PublishState::Rejected(reason)) => {
             let reason = reason.trim_end_matches('.');
             (ConditionStatus::False, "Failed", format!("Rejected by the federation: {reason}."))
         }
         Some(PublishState::Committed) => (ConditionStatus::True, "Exported", EXPORTED.to_owned()),
-        _ if in_catalogue => (ConditionStatus::True, "Exported", EXPORTED.to_owned()),
+        _ if in_catalog => (ConditionStatus::True, "Exported", EXPORTED.to_owned()),
         _ => {
             let message = "The federation has not accepted the export yet.";
             (ConditionStatus::False, "Pending", message.to_owned())

@@ -8,7 +8,7 @@ use crate::mcs::observed::ObservedObjects;
 
 /// Both properties, while this cluster is a member of the federation.
 pub(super) fn properties(input: &Input, observed: &ObservedObjects) -> BTreeMap<String, String> {
-    if !(input.catalogue.member && observed.capabilities.properties) {
+    if !(input.catalog.member && observed.capabilities.properties) {
         return BTreeMap::new();
     }
     BTreeMap::from([

@@ -2,7 +2,7 @@
 
 use federation_model::{ClusterId, Import, ServiceId, Vip};
 
-use crate::mcs::catalogue::{Exporter, MergedService};
+use crate::mcs::catalog::{Exporter, MergedService};
 use crate::mcs::input::Input;
 use crate::mcs::observed::ObservedObjects;
 
@@ -26,7 +26,7 @@ impl<'a> ImportedService<'a> {
 /// while its ServiceExport exists.
 pub(super) fn services<'a>(input: &'a Input, observed: &ObservedObjects) -> Vec<ImportedService<'a>> {
     let is_exported = |id: &ServiceId| observed.exports.get(id).is_some_and(|export| !export.deleting);
-    let services = input.catalogue.services.iter().filter_map(|(id, service)| {
+    let services = input.catalog.services.iter().filter_map(|(id, service)| {
         let with_unchecked = service.merged_with_unchecked.as_ref().filter(|_| is_exported(id));
         let merged: &MergedService = with_unchecked.or(service.merged.as_ref())?;
         Some(ImportedService { id, vip: service.vip.as_ref(), import: &merged.import, merged })

@@ -9,7 +9,7 @@ use federation_model::{ClusterId, Endpoint, ExportKind, IpFamily, ServiceId, Ser
 
 use super::DesiredSlice;
 use super::services::ImportedService;
-use crate::mcs::catalogue::Exporter;
+use crate::mcs::catalog::Exporter;
 use crate::mcs::content::{DerivedContent, ImportContent, SliceContent, SliceEndpoint, SlicePort, SliceRole};
 use crate::mcs::input::Input;
 use crate::mcs::metadata;
@@ -70,8 +70,7 @@ pub(super) fn add_exporters(
     input: &Input,
     gateways: &Gateways,
 ) {
-    let alive =
-        |cluster: &ClusterId| cluster == &input.plan.cluster || input.catalogue.alive.contains(cluster);
+    let alive = |cluster: &ClusterId| cluster == &input.plan.cluster || input.catalog.alive.contains(cluster);
     for cluster in service.import.clusters.iter().filter(|cluster| alive(cluster)) {
         let Some(exporter) = service.exporter(cluster) else { continue };
         let ports = match import.kind {

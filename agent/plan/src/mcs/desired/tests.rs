@@ -30,7 +30,7 @@ fn export_conditions_follow_the_publish_state() {
     let previous = "\nstatus: {conditions: [{type: Ready, status: 'True', reason: Exported, message: m}, \
                {type: Conflict, status: 'False', reason: NoConflicts, message: m}]}";
     let cases = [
-        // Not sent yet; sent; committed; in the catalogue, also after a restart; changed since.
+        // Not sent yet; sent; committed; in the catalog, also after a restart; changed since.
         ("", ", not_sent: true}]", "", "Valid=True Valid; Ready=False Pending"),
         (
             "publish_states: {demo/echo: pending}\n",
@@ -64,7 +64,7 @@ fn export_conditions_follow_the_publish_state() {
             "",
             "Valid=True Valid; Ready=False Failed; Conflict=False NoConflicts",
         ),
-        // Without the catalogue, previous conditions stay.
+        // Without the catalog, previous conditions stay.
         ("unknown: true\n", "}]", "", "Valid=True Valid; Ready=False Pending"),
         (
             "unknown: true\n",

@@ -39,7 +39,7 @@ pub(super) fn actions(
     }
 }
 
-/// The slice to write before the federation's catalogue is confirmed: the existing one with the current gateways.
+/// The slice to write before the federation's catalog is confirmed: the existing one with the current gateways.
 fn unconfirmed_slice(
     desired: &SliceContent,
     existing: Option<&Arc<ObservedObject<SliceContent>>>,

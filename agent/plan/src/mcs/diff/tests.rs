@@ -199,7 +199,7 @@ fn nothing_is_deleted_without_complete_information() {
     let nothing = "kind: Federation\nexports: []";
     let (input, _) = setup(nothing);
     assert!(!next_actions(&input, &api).is_empty());
-    // No catalogue was received.
+    // No catalog was received.
     let (unknown, _) = setup("kind: Federation\nunknown: true");
     assert_eq!(next_actions(&unknown, &api), [] as [&str; 0]);
     // The API server was not listed completely, does not serve ServiceImports, or the namespace is terminating.
@@ -231,7 +231,7 @@ fn deleted_import_is_recreated_after_it_is_gone() {
 
 /// The cached view of an agent that was killed may be older than its last writes.
 #[test]
-fn cached_catalogue_changes_only_the_gateways_of_existing_objects() {
+fn cached_catalog_changes_only_the_gateways_of_existing_objects() {
     let (_, api) = reconciled();
     for cached in [
         "cached: true, not_a_member: true".to_owned(),

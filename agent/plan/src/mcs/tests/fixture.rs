@@ -17,7 +17,7 @@ use serde_json::Value;
 use super::store::Store;
 use crate::local::{InvalidExport, LocalExport, LocalView};
 use crate::mcs::input::PublishState;
-use crate::mcs::{CatalogueBuilder, Input};
+use crate::mcs::{CatalogBuilder, Input};
 use crate::{EgressPorts, PlanConfig, PortRange, VipView};
 
 /// The document with `kind: Federation`.
@@ -181,7 +181,7 @@ pub(crate) fn input(federation: &Federation) -> Input {
         }),
         clusterset: "example".parse().unwrap(),
         families,
-        catalogue: CatalogueBuilder::default().build(&here, &view, &local, !federation.cached),
+        catalog: CatalogBuilder::default().build(&here, &view, &local, !federation.cached),
         publish_states: Arc::new(
             federation.publish_states.iter().map(|(id, text)| (id.clone(), publish_state(text))).collect(),
         ),

@@ -43,7 +43,7 @@ pub async fn revoke(
     }
     let revision = client.call(client.admin.revoke(&request)).await?.revision;
     if !lift && let Revoked::Identity(id) = what {
-        let view = client.catalogue(None).await?.view;
+        let view = client.catalog(None).await?.view;
         if !id.path().starts_with("/isthmus/") && !is_used(&view, id) {
             note(format_args!(
                 "warning: no exported service uses {id}. Connections through a gateway carry the identity of the gateway, \

@@ -53,7 +53,7 @@ pub async fn rotate(
 
 /// The CA certificate that currently signs for a cluster.
 async fn signing_ca(client: &Client, cluster: &ClusterId) -> Result<Option<CaCertificate>, Failure> {
-    let view = client.catalogue(Some(cluster)).await?.view;
+    let view = client.catalog(Some(cluster)).await?.view;
     let domain = view.clusters.get(cluster).map(|cluster| &cluster.trust_domain);
     let bundle = domain.and_then(|domain| view.bundles.get(domain));
     Ok(bundle.and_then(|bundle| bundle.authorities.first().cloned()))

@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use super::federate::{self, FederatedDomain};
 use super::rotate::describe;
-use crate::catalogue::Catalogue;
+use crate::catalog::Catalog;
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::output::{Report, Table, format_unix_seconds};
@@ -21,7 +21,7 @@ const DAY_SECONDS: i64 = 24 * 3600;
 /// State of all trust domains.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct TrustStatus {
-    /// Revision of the catalogue.
+    /// Revision of the catalog.
     pub revision: u64,
     /// Sorted by name.
     pub domains: Vec<Domain>,
@@ -67,7 +67,7 @@ pub struct Ca {
 
 /// Reads the trust domains with their rotations and federation state.
 pub async fn fetch(client: &Client) -> Result<TrustStatus, Failure> {
-    let mut status = report(&client.catalogue(None).await?);
+    let mut status = report(&client.catalog(None).await?);
     let rotations = client.call(client.admin.rotations()).await?;
     for rotation in &rotations.rotations {
         let domain = status.domains.iter_mut().find(|domain| domain.trust_domain == rotation.trust_domain);
@@ -79,17 +79,17 @@ pub async fn fetch(client: &Client) -> Result<TrustStatus, Failure> {
     Ok(status)
 }
 
-/// Creates the report from the whole catalogue, without rotations and federated domains.
-pub fn report(catalogue: &Catalogue) -> TrustStatus {
-    let now = SystemTime::UNIX_EPOCH + Duration::from_millis(catalogue.now.0);
+/// Creates the report from the whole catalog, without rotations and federated domains.
+pub fn report(catalog: &Catalog) -> TrustStatus {
+    let now = SystemTime::UNIX_EPOCH + Duration::from_millis(catalog.now.0);
     let clusters = |domain: &TrustDomain| {
-        let members = catalogue.view.clusters.values().filter(|cluster| cluster.trust_domain == *domain);
+        let members = catalog.view.clusters.values().filter(|cluster| cluster.trust_domain == *domain);
         members.map(|cluster| cluster.id.to_string()).collect()
     };
-    let bundles = catalogue.view.bundles.values();
+    let bundles = catalog.view.bundles.values();
     let mut domains: Vec<Domain> =
         bundles.map(|bundle| Domain::new(bundle, clusters(&bundle.trust_domain), now)).collect();
-    let view = &catalogue.view;
+    let view = &catalog.view;
     let cluster_bundles = view
         .clusters
         .values()
@@ -212,10 +212,10 @@ mod tests {
 
     const NOW: i64 = 1_800_000_000;
 
-    fn catalogue(domain: &str, authorities: Vec<CaCertificate>) -> Catalogue {
-        let mut catalogue = Catalogue { now: UnixMillis(NOW.unsigned_abs() * 1_000), ..Catalogue::default() };
-        catalogue.view.upsert(Item::Bundle(Bundle::new(domain.parse().unwrap(), authorities, 3, 300)));
-        catalogue
+    fn catalog(domain: &str, authorities: Vec<CaCertificate>) -> Catalog {
+        let mut catalog = Catalog { now: UnixMillis(NOW.unsigned_abs() * 1_000), ..Catalog::default() };
+        catalog.view.upsert(Item::Bundle(Bundle::new(domain.parse().unwrap(), authorities, 3, 300)));
+        catalog
     }
 
     /// A CA certificate of east.lab that expires in so many seconds.
@@ -227,7 +227,7 @@ mod tests {
     #[test]
     fn ca_expiry_is_reported_48_hours_ahead() {
         let status = |seconds| {
-            let report = report(&catalogue("east.lab", vec![expires_in(seconds)]));
+            let report = report(&catalog("east.lab", vec![expires_in(seconds)]));
             let text = report.to_text();
             (
                 report.domains[0].authorities[0].days_left,
@@ -242,14 +242,14 @@ mod tests {
 
     #[test]
     fn trust_status_reports_missing_damaged_and_misplaced_cas() {
-        let warnings = |authorities| report(&catalogue("east.lab", authorities)).domains[0].warnings.clone();
+        let warnings = |authorities| report(&catalog("east.lab", authorities)).domains[0].warnings.clone();
         assert_eq!(
             warnings(vec![]),
             ["no CA certificate; certificates of this trust domain are not trusted"]
         );
         assert_eq!(warnings(vec![CaCertificate(vec![0])]), ["CA certificate is malformed"]);
         assert_eq!(warnings(vec![expires_in(99 * DAY_SECONDS)]), [""; 0]);
-        let misplaced = report(&catalogue("west.lab", vec![expires_in(99 * DAY_SECONDS)])).to_text();
+        let misplaced = report(&catalog("west.lab", vec![expires_in(99 * DAY_SECONDS)])).to_text();
         assert!(
             misplaced.starts_with("Needs attention:\n  west.lab: CA certificate belongs to another"),
             "{misplaced}"

@@ -8,9 +8,9 @@ use openraft::RaftMetrics;
 use super::MembershipError;
 use crate::types::{Member, MemberRecord, StoreId};
 
-/// Most members of a group, including learners.
+/// Maximum number of members of a group, including learners.
 const MAX_MEMBERS: usize = 9;
-/// Most entries that a learner may lack when it becomes a voter. Under load, that many are in flight.
+/// Maximum number of entries that a learner may lack when it becomes a voter. Under load, that many are in flight.
 const MAX_LAG: u64 = 100;
 
 /// The state of the group, as known to the leader.

@@ -50,9 +50,9 @@ async fn killed_server() -> (TempDir, Vec<u8>, Content) {
 }
 
 async fn read_content(dir: &Path) -> Result<Content, StoreError> {
-    let Store { mut log, catalogue, .. } =
+    let Store { mut log, catalog, .. } =
         open::open(dir.to_owned(), identity(), BTreeMap::new(), 100, &Metrics::default()).await?;
-    let (revision, tokens) = catalogue.read(|state, _| (state.revision(), state.tokens().count()));
+    let (revision, tokens) = catalog.read(|state, _| (state.revision(), state.tokens().count()));
     let (vote, entries) = (log.read_vote().await.unwrap(), log.try_get_log_entries(..).await.unwrap());
     Ok(Content { vote, entries, revision, tokens })
 }

@@ -10,11 +10,11 @@ use crate::store::open;
 use crate::types::Member;
 
 fn backup_of(clusterset: &str) -> Vec<u8> {
-    let catalogue = Catalogue::new(1, Metrics::default());
+    let catalog = Catalog::new(1, Metrics::default());
     let entry = entry(7);
     let EntryPayload::Normal(batch) = &entry.payload else { panic!("not a batch") };
-    catalogue.apply([(Revision(7), Some(&**batch))]);
-    let (state, _, at) = catalogue.copy();
+    catalog.apply([(Revision(7), Some(&**batch))]);
+    let (state, _, at) = catalog.copy();
     Backup::of(state, clusterset.parse().unwrap(), at, "0.1.0".to_owned()).to_bytes().unwrap()
 }
 
@@ -41,7 +41,7 @@ async fn empty_store_starts_from_a_backup_with_configured_members() {
         assert_eq!(membership.membership().get_node(&2).unwrap().member(None).api, "new-2:1");
         let log = store.log.get_log_state().await.unwrap();
         assert_eq!((log.last_log_id, log.last_purged_log_id), (applied, applied));
-        let (tokens, revision, last) = store.catalogue.read(|state, _| {
+        let (tokens, revision, last) = store.catalog.read(|state, _| {
             let last = state.audit().after(0).last().unwrap();
             (state.tokens().count(), state.revision(), last.change.action())
         });

@@ -7,7 +7,7 @@ const HEIGHT = 170;
 const drawn = new Map();
 
 /**
- * A chart of `series`, a list of `{ label, colour, values, fill, dashed }` with one value per time; null leaves a gap. `format`
+ * A chart of `series`, a list of `{ label, color, values, fill, dashed }` with one value per time; null leaves a gap. `format`
  * turns a value into text. The axis reaches at least to `least`.
  */
 export function chart({ key, label, times, series, format, least = 0 }) {
@@ -26,7 +26,7 @@ export function drawCharts() {
   for (const element of document.querySelectorAll("[data-chart]")) draw(element);
 }
 
-/** Draws all charts again, for example with the colours of another theme. */
+/** Draws all charts again, for example with the colors of another theme. */
 export function redrawCharts() {
   for (const [element, { plot }] of drawn) {
     plot.destroy();
@@ -57,13 +57,13 @@ const sizes = new ResizeObserver((entries) => {
 });
 
 function options(element, series, format, least) {
-  const colour = (name) => resolve(element, name);
-  const grid = { stroke: colour("--border"), width: 1 };
-  const axis = { stroke: colour("--muted"), grid, ticks: grid, font: "11px system-ui, sans-serif" };
-  const line = ({ label, colour: name, fill, dashed }) => ({
+  const color = (name) => resolve(element, name);
+  const grid = { stroke: color("--border"), width: 1 };
+  const axis = { stroke: color("--muted"), grid, ticks: grid, font: "11px system-ui, sans-serif" };
+  const line = ({ label, color: name, fill, dashed }) => ({
     label,
-    stroke: colour(name),
-    fill: fill && colour(name).replace(/^rgb\((.*)\)$/, "rgba($1, 0.14)"),
+    stroke: color(name),
+    fill: fill && color(name).replace(/^rgb\((.*)\)$/, "rgba($1, 0.14)"),
     width: 1.6,
     dash: dashed ? [4, 4] : undefined,
     points: { size: 4 },
@@ -80,7 +80,7 @@ function options(element, series, format, least) {
   };
 }
 
-/** The colour of a CSS variable as `rgb(…)`, which a canvas understands. */
+/** The color of a CSS variable as `rgb(…)`, which a canvas understands. */
 function resolve(element, name) {
   const probe = h("i", { style: { color: `var(${name})` } });
   element.append(probe);

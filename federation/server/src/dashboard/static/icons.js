@@ -1,4 +1,4 @@
-// Icons and labels for states. Each icon has its own shape, so that colour is not needed to tell them apart.
+// Icons and labels for states. Each icon has its own shape, so that color is not needed to tell them apart.
 
 import { h, s } from "./dom.js";
 

@@ -180,7 +180,7 @@ pub(super) fn cluster(
         proxies: proxies.collect(),
         addresses: cluster.gateways.iter().map(|gateway| gateway.address.to_string()).collect(),
         ca_expires: snapshot
-            .catalogue()
+            .catalog()
             .ca_expiry
             .iter()
             .find(|(name, _)| name == id.as_str())

@@ -119,7 +119,7 @@ pub(super) fn cluster_map(snapshot: &DashboardSnapshot, id: &ClusterId) -> Optio
     let cluster = snapshot.state.cluster(id)?;
     let routing = snapshot.routing();
     let cluster_routes = routing.cluster_pairs().filter(|(from, to, _)| *from == id || *to == id);
-    let summary = snapshot.catalogue().clusters_by_id.get(id).copied().unwrap_or_default();
+    let summary = snapshot.catalog().clusters_by_id.get(id).copied().unwrap_or_default();
     let chosen = ClusterDetails {
         id: id.to_string(),
         network: cluster.network.to_string(),
@@ -171,7 +171,7 @@ fn cluster_node(snapshot: &DashboardSnapshot, cluster: &Cluster) -> ClusterNode 
         region: cluster.region.as_ref().map(ToString::to_string),
         standing: ClusterState::of(cluster),
         severity: severity_of(snapshot, &cluster.id),
-        exports: snapshot.catalogue().clusters_by_id.get(&cluster.id).map_or(0, |summary| summary.exports),
+        exports: snapshot.catalog().clusters_by_id.get(&cluster.id).map_or(0, |summary| summary.exports),
         traffic: cluster.traffic.get(),
     }
 }

@@ -128,7 +128,7 @@ pub(super) fn summary(snapshot: &DashboardSnapshot) -> Summary {
 }
 
 pub(super) fn overview(snapshot: &DashboardSnapshot) -> Overview {
-    let catalogue = snapshot.catalogue();
+    let catalog = snapshot.catalog();
     let mut clusters: Vec<ClusterRow> =
         snapshot.state.clusters().map(|cluster| cluster_row(snapshot, cluster)).collect();
     clusters.sort_by(|a, b| (a.standing, &a.region, &a.id).cmp(&(b.standing, &b.region, &b.id)));
@@ -147,13 +147,10 @@ pub(super) fn overview(snapshot: &DashboardSnapshot) -> Overview {
         term: snapshot.raft.leadership.term,
         servers: snapshot.raft.members.len(),
         servers_silent: unreachable_servers,
-        services: catalogue.services.len(),
+        services: catalog.services.len(),
         services_down: count(snapshot, HealthState::Down),
         services_weak: count(snapshot, HealthState::Degraded),
-        exports: catalogue
-            .clusters_by_id
-            .values()
-            .fold(0, |sum, summary| sum.saturating_add(summary.exports)),
+        exports: catalog.clusters_by_id.values().fold(0, |sum, summary| sum.saturating_add(summary.exports)),
         clusters,
         events,
         entries,
@@ -161,7 +158,7 @@ pub(super) fn overview(snapshot: &DashboardSnapshot) -> Overview {
 }
 
 fn cluster_row(snapshot: &DashboardSnapshot, cluster: &Cluster) -> ClusterRow {
-    let summary = snapshot.catalogue().clusters_by_id.get(&cluster.id).copied().unwrap_or_default();
+    let summary = snapshot.catalog().clusters_by_id.get(&cluster.id).copied().unwrap_or_default();
     let drain = snapshot.state.drains().get(&cluster.id);
     ClusterRow {
         id: cluster.id.to_string(),

@@ -27,7 +27,7 @@ pub(super) fn search(snapshot: &DashboardSnapshot, text: &str) -> Vec<Found> {
         .clusters()
         .map(|cluster| ("cluster", cluster.id.to_string(), format!("clusters/{}", cluster.id)));
     let services = snapshot
-        .catalogue()
+        .catalog()
         .services
         .iter()
         .map(|service| ("service", service.text.clone(), format!("services/{}", service.text)));

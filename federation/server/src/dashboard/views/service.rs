@@ -36,9 +36,9 @@ pub(super) struct Service {
     port: Option<u16>,
     /// Planned routing; client clusters with the same routing share an entry.
     ways: Vec<ClientRouting>,
-    /// Rules for requests, if there are any.
+    /// HTTP routes, if there are any.
     rules: Vec<ClientRules>,
-    /// Rules about who may call its pods, if there are any.
+    /// Authorization policies for its pods, if there are any.
     access: Vec<ClientRules>,
     /// Health of the calls by calling cluster. Clusters that may not use the service are missing.
     callers: BTreeMap<String, CallerHealth>,

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::calls::rates;
 use crate::dashboard::snapshot::DashboardSnapshot;
-use crate::health::catalogue::ServiceSummary;
+use crate::health::catalog::ServiceSummary;
 
 /// Rows per page.
 const PAGE: usize = 100;
@@ -39,7 +39,7 @@ pub(crate) enum Sort {
     Name,
     /// Fewest ready endpoints first.
     Ready,
-    /// Most calls first.
+    /// By number of calls, descending.
     Calls,
     /// Highest share of failed calls first.
     Failed,
@@ -140,7 +140,7 @@ impl std::str::FromStr for StateFilter {
 }
 
 pub(super) fn services(snapshot: &DashboardSnapshot, query: &Query) -> Services {
-    let catalogue = snapshot.catalogue();
+    let catalog = snapshot.catalog();
     let words: Vec<&str> = query.text.split_whitespace().collect();
     let exports = |summary: &ServiceSummary| {
         query
@@ -154,7 +154,7 @@ pub(super) fn services(snapshot: &DashboardSnapshot, query: &Query) -> Services 
             && words.iter().all(|word| summary.text.contains(word))
             && exports(summary)
     };
-    let mut found: Vec<&ServiceSummary> = catalogue.services.iter().filter(matches).collect();
+    let mut found: Vec<&ServiceSummary> = catalog.services.iter().filter(matches).collect();
     let calls = calls_by_service(snapshot);
     let calls_of = |summary: &ServiceSummary| calls.get(summary.text.as_str()).copied().unwrap_or_default();
     // Stable sorts keep the order by name.
@@ -175,10 +175,10 @@ pub(super) fn services(snapshot: &DashboardSnapshot, query: &Query) -> Services 
         .map(|summary| row(snapshot, summary, calls_of(summary)))
         .collect();
     Services {
-        total: catalogue.services.len(),
+        total: catalog.services.len(),
         down: count(snapshot, HealthState::Down),
         weak: count(snapshot, HealthState::Degraded),
-        disagreeing: catalogue.conflict_count(),
+        disagreeing: catalog.conflict_count(),
         more: first.saturating_add(rows.len()) < found.len(),
         found: found.len(),
         first,

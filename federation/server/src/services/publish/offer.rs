@@ -1,4 +1,4 @@
-//! Compares offered exports with the catalogue, so that an agent sends only what differs.
+//! Compares offered exports with the catalog, so that an agent sends only what differs.
 
 use std::sync::Arc;
 
@@ -9,15 +9,15 @@ use federation_model::{Bundle, ClusterId, Export, Revision, ServiceId, State};
 /// Maximum number of exports in one offer.
 pub(super) const MAX_OFFERED_EXPORTS: usize = 256;
 
-/// The catalogue's version of the offered exports. Hashed later, so that the catalogue is locked briefly.
+/// The catalog's version of the offered exports. Hashed later, so that the catalog is locked briefly.
 #[derive(Debug)]
-pub(super) struct CatalogueEntries {
+pub(super) struct CatalogEntries {
     exports: Vec<Option<Arc<Export>>>,
     bundle: Option<Bundle>,
     revision: Revision,
 }
 
-impl CatalogueEntries {
+impl CatalogEntries {
     /// Looks up `services`, in the order of the offer. An invalid name (`None`) has no entry.
     pub(super) fn lookup(state: &State, cluster: &ClusterId, services: &[Option<ServiceId>]) -> Self {
         let export = |service: &Option<ServiceId>| state.export(service.as_ref()?, cluster).cloned();

@@ -46,7 +46,7 @@ pub(super) enum Action {
     Command { item: Item, command: Command },
     /// Refuse the item; the stream continues.
     Refused { item: Item, refusal: Refusal },
-    /// Compare an offer with the catalogue.
+    /// Compare an offer with the catalog.
     Offer(wire::Offer),
     /// Remove the exports that the agent did not list.
     Sync,

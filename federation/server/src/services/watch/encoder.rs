@@ -1,4 +1,4 @@
-//! Caches encoded catalogue entries, so that each is encoded once for all watchers.
+//! Caches encoded catalog entries, so that each is encoded once for all watchers.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};

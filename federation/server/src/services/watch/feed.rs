@@ -1,4 +1,4 @@
-//! Decides what one watcher receives next. Pure: the catalogue and its changes are parameters.
+//! Decides what one watcher receives next. Pure: the catalog and its changes are parameters.
 
 use std::collections::VecDeque;
 
@@ -7,7 +7,7 @@ use federation_model::{ClusterId, Incarnation, Item, ItemKey, Revision, State};
 
 use super::snapshots::{SharedSnapshots, SnapshotReader};
 
-/// Number of catalogue entries processed at once.
+/// Number of catalog entries processed at once.
 pub(super) const PAGE: usize = 64;
 
 /// The next message to a watcher, not encoded yet.

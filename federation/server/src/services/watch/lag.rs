@@ -25,7 +25,7 @@ pub(super) struct WatchPosition {
 pub struct Lag {
     /// Changes not processed yet; all changes while it receives a snapshot.
     pub queue: u64,
-    /// Revisions between its position and the applied state, if any of them changed the catalogue.
+    /// Revisions between its position and the applied state, if any of them changed the catalog.
     pub revisions: u64,
     /// Age of the oldest unprocessed change, in milliseconds.
     pub millis: u64,

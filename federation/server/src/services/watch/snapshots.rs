@@ -1,4 +1,4 @@
-//! Snapshots of the catalogue for new watchers, which then receive the changes since.
+//! Snapshots of the catalog for new watchers, which then receive the changes since.
 //!
 //! Watchers that start at about the same time share one snapshot. At most two are kept, however many and however slow
 //! the watchers are. A watcher whose snapshot was dropped starts again.

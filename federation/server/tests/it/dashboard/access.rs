@@ -55,7 +55,7 @@ async fn loopback_address_is_open_and_read_only() {
     }
     for (path, expected) in [
         ("services?show=odd", StatusCode::BAD_REQUEST),
-        ("services?colour=red", StatusCode::BAD_REQUEST),
+        ("services?color=red", StatusCode::BAD_REQUEST),
         ("map?cluster=No", StatusCode::BAD_REQUEST),
         ("map?cluster=absent", StatusCode::NOT_FOUND),
         ("services/demo/nothing", StatusCode::NOT_FOUND),

@@ -17,7 +17,7 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
     Ok(format!(
         "{} from {EAST} (at {}) was answered by pod {} in {} after {} ms",
         url("echo"),
-        response.dialled,
+        response.dialed,
         backend.pod,
         backend.cluster,
         response.micros / 1000

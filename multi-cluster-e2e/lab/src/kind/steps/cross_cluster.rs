@@ -15,7 +15,7 @@ pub(in crate::kind) async fn run(context: &KindContext) -> anyhow::Result<String
     for call in &calls {
         let cluster = answered_by(call)?;
         ensure!(cluster == WEST, "echo was answered by {cluster} instead of {WEST}");
-        ensure!(call.dialled == vip, "curl connected to {} instead of the VIP {vip}", call.dialled);
+        ensure!(call.dialed == vip, "curl connected to {} instead of the VIP {vip}", call.dialed);
     }
     let mut millis: Vec<u64> = calls.iter().map(|call| call.millis).collect();
     millis.sort_unstable();

@@ -61,7 +61,7 @@ async fn check(context: &KindContext) -> anyhow::Result<String> {
     context.lab.apply(EAST, MORE_PODS).await?;
     held::is_open(context).await?;
     // The sidecar has the policy shortly after the command that creates it.
-    repeat_commands(context, next()?).await.context("choosing who may call")?;
+    repeat_commands(context, next()?).await.context("applying authorization policies")?;
     held::is_closed(context, "the connection of a client that a policy refuses").await?;
     security_guide(context).await.context("security policy")?;
     let restricted = without_privileges(context).await;

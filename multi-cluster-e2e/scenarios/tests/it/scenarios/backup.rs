@@ -25,7 +25,7 @@ async fn replace_servers(federation: &mut Federation) -> anyhow::Result<(u64, u6
     let start = federation.recorder.acknowledged_revision();
     federation.wait_for_write_after(start).await?;
     federation.settle().await?;
-    let backup = federation.servers.directory().join("catalogue.backup");
+    let backup = federation.servers.directory().join("catalog.backup");
     federation.servers.run_isthmus(&["snapshot", "save", &backup.display().to_string()]).await?;
     federation.replace_servers(&backup, &[4, 5, 6]).await?;
     let before = federation.recorder.acknowledged_revision();

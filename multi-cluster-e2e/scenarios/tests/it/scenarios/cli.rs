@@ -46,7 +46,7 @@ async fn commands_return_json_and_documented_exit_codes() -> anyhow::Result<()> 
     assert!(actions.contains(&&Value::from("export_added")), "{actions:?}");
 
     let directory = tempfile::tempdir()?;
-    let backup = directory.path().join("catalogue.backup");
+    let backup = directory.path().join("catalog.backup");
     let backup = backup.to_string_lossy();
     let saved = json(&["snapshot", "save", &backup]).await?;
     assert_eq!(saved["clusters"][0]["id"], "east");

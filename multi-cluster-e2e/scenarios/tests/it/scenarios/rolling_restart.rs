@@ -42,7 +42,7 @@ async fn rolling_restart(federation: &mut Federation) -> anyhow::Result<(u64, u6
     Ok((before, federation.recorder.acknowledged_revision().0))
 }
 
-/// Number of snapshots for each watch. Reads of the catalogue by operators are not watches.
+/// Number of snapshots for each watch. Reads of the catalog by operators are not watches.
 fn snapshots(history: &History) -> BTreeMap<&WatcherName, usize> {
     let mut counts = BTreeMap::new();
     for event in &history.events {

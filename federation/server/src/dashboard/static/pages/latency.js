@@ -10,7 +10,7 @@ export const refreshOn = "revision";
 export const request = ({ from = "", to = "" }) => `latency?${new URLSearchParams(from && to ? { from, to } : "")}`;
 export const command = () => "isthmus explain SERVICE --from CLUSTER";
 
-/** Upper limit of each colour level, in milliseconds. */
+/** Upper limit of each color level, in milliseconds. */
 const LEVELS = [2, 10, 30, 80, 160];
 
 export function view(data, params) {
@@ -83,11 +83,11 @@ function charts(name, history, interval) {
   const times = points.map(([at]) => at);
   const measured = (field) => points.map((point) => (point[5] ? point[field] : null));
   const series = [
-    { label: "p50", colour: "--accent", fill: true, values: measured(1) },
-    { label: "p90", colour: "--warn", values: measured(2) },
-    { label: "p99", colour: "--outline", dashed: true, values: measured(3) },
+    { label: "p50", color: "--accent", fill: true, values: measured(1) },
+    { label: "p90", color: "--warn", values: measured(2) },
+    { label: "p99", color: "--outline", dashed: true, values: measured(3) },
   ];
-  const lost = [{ label: "lost probes", colour: "--bad", fill: true, values: points.map((point) => point[4]) }];
+  const lost = [{ label: "lost probes", color: "--bad", fill: true, values: points.map((point) => point[4]) }];
   return [
     chart({ key: `${name} latency`, label: `Round trips from ${name}`, times, series, format: (micros) => `${millis(micros)} ms` }),
     points.some((point) => point[4] > 0) && chart({ key: `${name} loss`, label: `Lost probes from ${name}`, times, series: lost, least: 10, format: (share) => `${Math.round(share)} %` }),

@@ -58,7 +58,7 @@ export function layout(regions, width) {
   return { regions: boxes.map((box) => placeNodes(box, cell)), width, height: top - REGION_GAP * 0.7 + 26 };
 }
 
-/** Adds the centre of the region and the position of each cluster. */
+/** Adds the center of the region and the position of each cluster. */
 function placeNodes(region, cell) {
   const nodes = new Map(
     region.clusters.map((cluster, index) => {

@@ -11,7 +11,7 @@ export const request = ({ cluster = "" }) => `map?${new URLSearchParams(cluster 
 export const command = ({ cluster }) => (cluster ? `isthmus drain ${cluster} --over 5m` : "isthmus clusters");
 
 /** With more routes than this, lines are thinner and have no numbers. */
-const MAX_LABELLED_ROUTES = 40;
+const MAX_LABELED_ROUTES = 40;
 
 export function view(data) {
   if (data.clusters.length === 0) {
@@ -35,7 +35,7 @@ function map({ clusters, between, flows: routes, chosen: selected }) {
   const width = Math.max(300, Math.min(1180, selected && available > 900 ? available - 340 : available));
   const { regions, height } = layout([...byRegion].map(([name, members]) => [name, members.map(({ id }) => id)]), width);
   const positions = between === "regions" ? new Map(regions.map((region) => [region.name, region])) : new Map(regions.flatMap((region) => [...region.nodes]));
-  const dense = routes.length > MAX_LABELLED_ROUTES;
+  const dense = routes.length > MAX_LABELED_ROUTES;
   const most = Math.max(1, ...routes.map(({ calls }) => calls));
   const drawRoute = ({ from, to, services, micros, answers: reachable, calls, failed }) => {
     const { line, labelAt } = route(positions.get(from), positions.get(to));

@@ -12,8 +12,8 @@ export const refreshOn = "revision";
 export const request = (params, rest) => `services/${rest.map(encodeURIComponent).join("/")}${params.port ? `?port=${encodeURIComponent(params.port)}` : ""}`;
 export const command = (params, rest) => `isthmus explain ${rest.join("/")} --from CLUSTER`;
 
-/** Colours of the calling clusters in the chart. The others are added up. */
-const COLOURS = ["--accent", "--warn", "--outline", "--bad", "--text"];
+/** Colors of the calling clusters in the chart. The others are added up. */
+const COLORS = ["--accent", "--warn", "--outline", "--bad", "--text"];
 
 export function view(data) {
   const [namespace, name] = data.service.split("/");
@@ -53,12 +53,12 @@ function history(all) {
   const times = [...new Set(all.flatMap(({ points }) => points.map(([at]) => at)))].sort((a, b) => a - b);
   if (times.length < 2) return null;
   const byCalls = all.map((one) => ({ ...one, total: one.points.reduce((sum, point) => sum + point[1], 0) })).sort((a, b) => b.total - a.total);
-  const shown = byCalls.slice(0, COLOURS.length);
+  const shown = byCalls.slice(0, COLORS.length);
   const pointsAt = shown.map(({ points }) => new Map(points.map((point) => [point[0], point])));
   // A minute without calls has no point, and a pause of the measurements neither.
-  const series = shown.map(({ caller }, index) => ({ label: caller || "others", colour: COLOURS[index], fill: index === 0, values: times.map((at) => pointsAt[index].get(at)?.[1] ?? 0) }));
+  const series = shown.map(({ caller }, index) => ({ label: caller || "others", color: COLORS[index], fill: index === 0, values: times.map((at) => pointsAt[index].get(at)?.[1] ?? 0) }));
   const slowest = (part) => times.map((at) => Math.max(...pointsAt.map((points) => points.get(at)?.[4]?.[part] ?? -1))).map((micros) => (micros < 0 ? null : micros));
-  const latency = ["p50", "p95", "p99"].map((label, part) => ({ label, colour: COLOURS[part], dashed: part === 2, values: slowest(part) }));
+  const latency = ["p50", "p95", "p99"].map((label, part) => ({ label, color: COLORS[part], dashed: part === 2, values: slowest(part) }));
   const failed = times.map((at) => Math.max(...pointsAt.map((points) => points.get(at)?.[2] ?? 0)));
   const data = shown.reduce((sum, { points }) => sum + points.reduce((kilobytes, point) => kilobytes + point[3], 0), 0);
   return h(
@@ -70,7 +70,7 @@ function history(all) {
       { class: "columns" },
       h("div", null, h("h3", null, "Requests or connections per minute, by client cluster"), chart({ key: "calls", label: "Requests or connections per minute within the last day", times, series, format: rate })),
       h("div", null, h("h3", null, "Latency of the slowest client cluster"), chart({ key: "latency", label: "Latency within the last day", times, series: latency, format: (micros) => `${millis(micros)} ms` })),
-      Math.max(...failed) > 0 && h("div", null, h("h3", null, "Highest failure rate of a client cluster"), chart({ key: "failed", label: "Failure rate within the last day", times, series: [{ label: "failed", colour: "--bad", fill: true, values: failed }], least: 10, format: (share) => percent(Math.round(share)) })),
+      Math.max(...failed) > 0 && h("div", null, h("h3", null, "Highest failure rate of a client cluster"), chart({ key: "failed", label: "Failure rate within the last day", times, series: [{ label: "failed", color: "--bad", fill: true, values: failed }], least: 10, format: (share) => percent(Math.round(share)) })),
     ),
   );
 }

@@ -21,7 +21,7 @@ pub(super) fn rules(snapshot: &DashboardSnapshot, id: &ServiceId, port: NonZeroU
     by_cluster(snapshot, |measured| measured.rules.get(&key))
 }
 
-/// The rules about who may call the pods of the service. Clusters with the same ones share an entry.
+/// The authorization policies for the pods of the service. Clusters with the same ones share an entry.
 pub(super) fn access(snapshot: &DashboardSnapshot, id: &ServiceId) -> Vec<ClientRules> {
     by_cluster(snapshot, |measured| measured.access.get(id))
 }

@@ -24,26 +24,26 @@ fn service(number: usize) -> ServiceId {
     format!("demo/s{number:04}").parse().unwrap()
 }
 
-/// A catalogue with its list of changes, as a server holds it.
-struct Catalogue {
+/// A catalog with its list of changes, as a server holds it.
+struct Catalog {
     state: State,
     changes: ChangeLog,
     snapshots: SharedSnapshots,
     generation: u64,
 }
 
-impl Catalogue {
+impl Catalog {
     fn new(clusters: usize) -> Self {
         let (state, changes) = (State::default(), ChangeLog::new(CAPACITY, Revision(0)));
-        let mut catalogue = Self { state, changes, snapshots: SharedSnapshots::default(), generation: 0 };
+        let mut catalog = Self { state, changes, snapshots: SharedSnapshots::default(), generation: 0 };
         for number in 0..clusters {
             let id = cluster(number);
-            catalogue.apply(Command::RegisterCluster(Registration {
+            catalog.apply(Command::RegisterCluster(Registration {
                 instance: instance(),
                 ..testing::registration(id.as_str(), 1)
             }));
         }
-        catalogue
+        catalog
     }
 
     fn apply(&mut self, command: Command) {
@@ -117,8 +117,8 @@ impl Watcher {
     }
 
     /// Reads the next events into `pending`. Returns whether the watcher has caught up.
-    fn read(&mut self, catalogue: &Catalogue) -> bool {
-        let Catalogue { state, changes, snapshots, .. } = catalogue;
+    fn read(&mut self, catalog: &Catalog) -> bool {
+        let Catalog { state, changes, snapshots, .. } = catalog;
         if self.feed.next_snapshot_page(snapshots, &mut self.pending) {
             return false;
         }
@@ -150,13 +150,13 @@ impl Watcher {
         }
     }
 
-    fn catch_up(&mut self, catalogue: &Catalogue) {
-        while !self.read(catalogue) {
+    fn catch_up(&mut self, catalog: &Catalog) {
+        while !self.read(catalog) {
             assert!(self.pending.len() <= PAGE + 2);
             self.apply();
         }
         self.apply();
-        self.view.revision = catalogue.state.revision();
+        self.view.revision = catalog.state.revision();
     }
 }
 
@@ -187,24 +187,24 @@ proptest! {
     /// see, and it never received an entry that was never visible to it.
     #[test]
     fn watchers_receive_exactly_what_is_visible_to_them(steps in steps()) {
-        let mut catalogue = Catalogue::new(3);
+        let mut catalog = Catalog::new(3);
         let mut watchers: Vec<Watcher> = (0..3).map(Watcher::new).collect();
         let mut visible: Vec<BTreeSet<ItemKey>> = vec![BTreeSet::new(); 3];
         for step in steps.into_iter().chain((0..3).map(Step::CatchUp)) {
             match step {
-                Step::Put(exporter, service, scope) => catalogue.put(exporter, service, scope),
-                Step::Remove(exporter, service) => catalogue.remove(exporter, service),
+                Step::Put(exporter, service, scope) => catalog.put(exporter, service, scope),
+                Step::Remove(exporter, service) => catalog.remove(exporter, service),
                 Step::Read(number) => {
-                    watchers[number].read(&catalogue);
+                    watchers[number].read(&catalog);
                     watchers[number].apply();
                 }
                 Step::CatchUp(number) => {
-                    watchers[number].catch_up(&catalogue);
-                    prop_assert_eq!(&watchers[number].view, &catalogue.expected_view(number));
+                    watchers[number].catch_up(&catalog);
+                    prop_assert_eq!(&watchers[number].view, &catalog.expected_view(number));
                 }
             }
             for (number, visible) in visible.iter_mut().enumerate() {
-                visible.extend(catalogue.state.snapshot_for(&cluster(number)).iter().map(Item::key));
+                visible.extend(catalog.state.snapshot_for(&cluster(number)).iter().map(Item::key));
             }
         }
         for watcher in &watchers {
@@ -216,71 +216,71 @@ proptest! {
 
 #[test]
 fn hidden_changes_send_nothing() {
-    let mut catalogue = Catalogue::new(3);
+    let mut catalog = Catalog::new(3);
     let mut watcher = Watcher::new(2);
-    watcher.catch_up(&catalogue);
+    watcher.catch_up(&catalog);
     let hidden = ExportScope::Clusters([cluster(1)].into());
-    catalogue.put(0, 1, hidden.clone());
-    catalogue.put(0, 1, hidden);
-    catalogue.put(0, 1, ExportScope::Clusters(BTreeSet::new()));
-    catalogue.remove(0, 1);
-    assert!(watcher.read(&catalogue));
+    catalog.put(0, 1, hidden.clone());
+    catalog.put(0, 1, hidden);
+    catalog.put(0, 1, ExportScope::Clusters(BTreeSet::new()));
+    catalog.remove(0, 1);
+    assert!(watcher.read(&catalog));
     assert!(watcher.pending.is_empty());
 }
 
 #[test]
 fn slow_watcher_receives_repeated_changes_as_one() {
-    let mut catalogue = Catalogue::new(2);
-    catalogue.put(0, 1, ExportScope::All);
+    let mut catalog = Catalog::new(2);
+    catalog.put(0, 1, ExportScope::All);
     let mut watcher = Watcher::new(1);
-    watcher.catch_up(&catalogue);
+    watcher.catch_up(&catalog);
     for _ in 0..CAPACITY * 2 {
-        catalogue.put(0, 1, ExportScope::All);
+        catalog.put(0, 1, ExportScope::All);
     }
-    assert!(watcher.read(&catalogue));
+    assert!(watcher.read(&catalog));
     assert_eq!(watcher.pending.len(), 2, "{:?}", watcher.pending);
-    watcher.catch_up(&catalogue);
-    assert_eq!((watcher.snapshots, watcher.view), (1, catalogue.expected_view(1)));
+    watcher.catch_up(&catalog);
+    assert_eq!((watcher.snapshots, watcher.view), (1, catalog.expected_view(1)));
 }
 
 #[test]
 fn watcher_behind_the_change_list_gets_a_new_snapshot() {
-    let mut catalogue = Catalogue::new(2);
+    let mut catalog = Catalog::new(2);
     let mut watcher = Watcher::new(1);
-    watcher.catch_up(&catalogue);
+    watcher.catch_up(&catalog);
     for number in 0..CAPACITY {
-        catalogue.put(0, number, ExportScope::All);
+        catalog.put(0, number, ExportScope::All);
     }
-    watcher.catch_up(&catalogue);
-    assert_eq!((watcher.snapshots, watcher.view), (2, catalogue.expected_view(1)));
+    watcher.catch_up(&catalog);
+    assert_eq!((watcher.snapshots, watcher.view), (2, catalog.expected_view(1)));
 }
 
-/// 250 watchers stop in the middle of a snapshot while the whole catalogue changes repeatedly.
+/// 250 watchers stop in the middle of a snapshot while the whole catalog changes repeatedly.
 #[test]
 fn slow_watchers_share_two_snapshots() {
     const SERVICES: usize = 280;
-    let mut catalogue = Catalogue::new(2);
+    let mut catalog = Catalog::new(2);
     for number in 0..SERVICES {
-        catalogue.put(0, number, ExportScope::All);
+        catalog.put(0, number, ExportScope::All);
     }
     let mut watchers: Vec<Watcher> = Vec::new();
     for round in 0..250 {
         let mut watcher = Watcher::new(1);
-        watcher.read(&catalogue);
-        watcher.read(&catalogue);
+        watcher.read(&catalog);
+        watcher.read(&catalog);
         watchers.push(watcher);
         if round % 10 == 0 {
             for number in 0..SERVICES {
-                catalogue.put(0, number, ExportScope::All);
+                catalog.put(0, number, ExportScope::All);
             }
         }
     }
-    assert!(catalogue.snapshots.count() <= SharedSnapshots::MAX);
+    assert!(catalog.snapshots.count() <= SharedSnapshots::MAX);
     assert!(watchers.iter().all(|watcher| watcher.pending.len() <= PAGE + 2));
     for watcher in &mut watchers {
         watcher.apply();
-        watcher.catch_up(&catalogue);
-        assert_eq!(watcher.view, catalogue.expected_view(1));
+        watcher.catch_up(&catalog);
+        assert_eq!(watcher.view, catalog.expected_view(1));
     }
-    assert_eq!(catalogue.snapshots.count(), 0);
+    assert_eq!(catalog.snapshots.count(), 0);
 }

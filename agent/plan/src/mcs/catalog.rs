@@ -1,7 +1,7 @@
 //! The services of the federation and of this cluster, reduced to what the controller decides from.
 //!
-//! Most changes are endpoints behind a VIP, which the catalogue does not contain. After such a change the catalogue is
-//! equal, and the controller is not woken. Unchanged services are shared between successive catalogues.
+//! Most changes are endpoints behind a VIP, which the catalog does not contain. After such a change the catalog is
+//! equal, and the controller is not woken. Unchanged services are shared between successive catalogs.
 
 mod builder;
 
@@ -12,11 +12,11 @@ use federation_model::{ClusterId, Endpoint, Import, IpFamily, ServiceId, Service
 
 use crate::local::InvalidExport;
 
-pub use builder::CatalogueBuilder;
+pub use builder::CatalogBuilder;
 
-/// All services. Built by a [`CatalogueBuilder`].
+/// All services. Built by a [`CatalogBuilder`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Catalogue {
+pub struct Catalog {
     /// How current the federation's view is.
     pub freshness: Freshness,
     /// Whether this cluster is a member of the federation.
@@ -24,7 +24,7 @@ pub struct Catalogue {
     /// Clusters with a valid lease. This cluster is treated as alive even if it is not listed.
     pub alive: BTreeSet<ClusterId>,
     /// Services with at least one exporting cluster.
-    pub services: BTreeMap<ServiceId, CatalogueService>,
+    pub services: BTreeMap<ServiceId, CatalogService>,
     /// Whether each ServiceExport of this cluster is valid. One that was not checked yet has no entry.
     pub own_exports: BTreeMap<ServiceId, ExportValidity>,
 }
@@ -52,9 +52,9 @@ pub enum Freshness {
     Confirmed,
 }
 
-/// A service in the catalogue.
+/// A service in the catalog.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CatalogueService {
+pub struct CatalogService {
     /// The VIP, once assigned.
     pub vip: Option<Vip>,
     /// The merged exports without an unchecked export of this cluster; `None` if there are none.

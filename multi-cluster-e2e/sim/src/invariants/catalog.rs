@@ -1,4 +1,4 @@
-//! The catalogue is consistent after every entry.
+//! The catalog is consistent after every entry.
 
 use federation_model::State;
 
@@ -8,8 +8,6 @@ use super::{Property, Violation};
 pub fn state(state: &State) -> Result<(), Violation> {
     match state.violations().first() {
         None => Ok(()),
-        Some(problem) => {
-            Err(Violation::of(Property::Catalogue, format!("at {}: {problem}", state.revision())))
-        }
+        Some(problem) => Err(Violation::of(Property::Catalog, format!("at {}: {problem}", state.revision()))),
     }
 }

@@ -1,4 +1,4 @@
-//! Summary of all services and clusters, computed once per change of the catalogue.
+//! Summary of all services and clusters, computed once per change of the catalog.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::trust::clusters_with_shared_ca;
 
 /// Summary of all services and clusters.
 #[derive(Debug, Default)]
-pub(crate) struct Catalogue {
+pub(crate) struct Catalog {
     /// Sorted by name.
     pub(crate) services: Vec<ServiceSummary>,
     /// The exports of each cluster; clusters without exports are absent.
@@ -40,9 +40,9 @@ pub(crate) struct ClusterSummary {
     pub(crate) total: u32,
 }
 
-impl Catalogue {
+impl Catalog {
     pub(crate) fn of(state: &State) -> Self {
-        let mut catalogue = Self {
+        let mut catalog = Self {
             ca_expiry: expiry::cluster_ca_expiry(state),
             shared_cas: clusters_with_shared_ca(state),
             ..Self::default()
@@ -50,14 +50,14 @@ impl Catalogue {
         let exports: Vec<&Export> = state.exports().collect();
         for exports_of_service in exports.chunk_by(|a, b| a.service == b.service) {
             for export in exports_of_service {
-                let tally = catalogue.clusters_by_id.entry(export.cluster.clone()).or_default();
+                let tally = catalog.clusters_by_id.entry(export.cluster.clone()).or_default();
                 tally.exports = tally.exports.saturating_add(1);
                 tally.ready = tally.ready.saturating_add(export.ready());
                 tally.total = tally.total.saturating_add(export.total());
             }
-            catalogue.services.extend(summary(exports_of_service));
+            catalog.services.extend(summary(exports_of_service));
         }
-        catalogue
+        catalog
     }
 
     /// Number of services with conflicting exports.

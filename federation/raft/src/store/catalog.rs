@@ -24,15 +24,15 @@ pub trait ApplyHooks: Debug + Send + Sync {
     fn replaced(&self, state: &State);
 }
 
-/// The catalogue as of the last applied entry, with its recent changes.
+/// The catalog as of the last applied entry, with its recent changes.
 ///
 /// Readers hold a lock while their closure runs, so the closure must not block. `applied` is updated after
 /// the lock is released: a reader that it wakes sees at least that revision.
 #[derive(Debug)]
-pub(crate) struct Catalogue {
+pub(crate) struct Catalog {
     inner: RwLock<Inner>,
     applied: watch::Sender<Revision>,
-    /// The last revision that changed an item of the catalogue.
+    /// The last revision that changed an item of the catalog.
     last_change: watch::Sender<Revision>,
     ring: usize,
     metrics: Metrics,
@@ -57,8 +57,8 @@ pub(crate) struct LastBatch {
     pub(crate) seen: Instant,
 }
 
-impl Catalogue {
-    /// Creates an empty catalogue that keeps at most `ring` changes.
+impl Catalog {
+    /// Creates an empty catalog that keeps at most `ring` changes.
     pub(crate) fn new(ring: usize, metrics: Metrics) -> Self {
         let inner = Inner { state: State::default(), changes: ChangeLog::new(ring, Revision(0)), last: None };
         let zero = || watch::Sender::new(Revision(0));
@@ -81,7 +81,7 @@ impl Catalogue {
         self.applied.subscribe()
     }
 
-    /// The last revision that changed an item of the catalogue.
+    /// The last revision that changed an item of the catalog.
     pub(crate) fn last_change(&self) -> watch::Receiver<Revision> {
         self.last_change.subscribe()
     }

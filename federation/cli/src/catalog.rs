@@ -1,4 +1,4 @@
-//! The catalogue of clusters, exports, bundles and VIPs, as returned by a server.
+//! The catalog of clusters, exports, bundles and VIPs, as returned by a server.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
@@ -8,12 +8,12 @@ use federation_model::failover::{Caller, Ranking};
 use federation_model::health::CallHealth;
 use federation_model::{ClusterId, FederationView, ServiceId, UnixMillis};
 
-/// The whole catalogue, or the part that one cluster may see.
+/// The whole catalog, or the part that one cluster may see.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Catalogue {
+pub struct Catalog {
     /// Clusters, exports, bundles and VIPs.
     pub view: FederationView,
-    /// The leader's clock when the catalogue was read. Ages are relative to it.
+    /// The leader's clock when the catalog was read. Ages are relative to it.
     pub now: UnixMillis,
     /// Link measurements and failover policies by client cluster.
     pub failover_inputs: FailoverInputsByCluster,
@@ -21,7 +21,7 @@ pub struct Catalogue {
     pub unhealthy_calls: BTreeMap<ServiceId, CallHealth>,
 }
 
-impl Catalogue {
+impl Catalog {
     /// Ranks the clusters that serve requests of cluster `from` to a port of `service`.
     pub fn rank(&self, from: &ClusterId, service: &ServiceId, port: NonZeroU16) -> Ranking {
         self.rank_in(&self.view, from, service, port)

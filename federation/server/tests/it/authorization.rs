@@ -1,4 +1,4 @@
-//! Authorisation of every gRPC method for every kind of caller, against real servers over TLS.
+//! Authorization of every gRPC method for every kind of caller, against real servers over TLS.
 //!
 //! [`CALLS`] must list exactly the methods of the protos.
 

@@ -17,20 +17,20 @@ fn federation(exports: &str) -> Federation {
     serde_saphyr::from_str(&format!("kind: Federation\nexports: [{exports}]")).unwrap()
 }
 
-/// Builds two successive catalogues. Returns whether the second is the same pointer.
+/// Builds two successive catalogs. Returns whether the second is the same pointer.
 fn unchanged(before: &str, after: &str) -> bool {
-    let mut builder = CatalogueBuilder::default();
+    let mut builder = CatalogBuilder::default();
     let mut build = |yaml: &str| {
         let (view, local) = views(&federation(yaml));
-        let catalogue = builder.build(&here(), &view, &local, true);
-        assert_eq!(*catalogue, *CatalogueBuilder::default().build(&here(), &view, &local, true), "{yaml}");
-        catalogue
+        let catalog = builder.build(&here(), &view, &local, true);
+        assert_eq!(*catalog, *CatalogBuilder::default().build(&here(), &view, &local, true), "{yaml}");
+        catalog
     };
     Arc::ptr_eq(&build(before), &build(after))
 }
 
 #[test]
-fn catalogue_ignores_endpoints_behind_a_vip() {
+fn catalog_ignores_endpoints_behind_a_vip() {
     let of = |kind: &str, endpoints: &str| {
         format!("{{cluster: west, service: demo/echo, ports: [':80/TCP'], {kind}endpoints: [{endpoints}]}}")
     };
@@ -53,9 +53,9 @@ fn catalogue_ignores_endpoints_behind_a_vip() {
 }
 
 #[test]
-fn catalogue_ignores_generations_and_endpoint_counts() {
+fn catalog_ignores_generations_and_endpoint_counts() {
     let (mut view, local) = views(&federation("{cluster: west, service: demo/echo, ports: [':80/TCP']}"));
-    let mut builder = CatalogueBuilder::default();
+    let mut builder = CatalogBuilder::default();
     let before = builder.build(&here(), &view, &local, true);
     let exporters = Arc::make_mut(view.exports.get_mut(&echo()).unwrap());
     let export = Arc::make_mut(exporters.values_mut().next().unwrap());
@@ -71,8 +71,8 @@ fn unchecked_own_export_is_kept_separate() {
                 {cluster: west, service: demo/echo, ports: [':80/TCP']}, \
                 {cluster: south, service: demo/echo, ports: [':80/TCP'], scope: [west]}";
     let (view, local) = views(&federation(yaml));
-    let catalogue = CatalogueBuilder::default().build(&here(), &view, &local, true);
-    let service = &catalogue.services[&echo()];
+    let catalog = CatalogBuilder::default().build(&here(), &view, &local, true);
+    let service = &catalog.services[&echo()];
     let exporters = |merged: &Option<Arc<MergedService>>| -> Vec<String> {
         let merged = merged.as_ref().unwrap();
         merged.exporters.iter().map(|exporter| exporter.cluster.to_string()).collect()

@@ -1,4 +1,4 @@
-//! Builds successive catalogues.
+//! Builds successive catalogs.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -7,13 +7,13 @@ use std::sync::Arc;
 use federation_model::sorted_lookup::SortedLookup;
 use federation_model::{ClusterId, Export, Exporters, FederationView, Import, Revision, ServiceId};
 
-use super::{Catalogue, CatalogueService, ExportValidity, Exporter, Freshness, MergedService};
+use super::{Catalog, CatalogService, ExportValidity, Exporter, Freshness, MergedService};
 use crate::local::{LocalExport, LocalView};
 
-/// Keeps the last catalogue and its inputs, so that only services with a changed export are merged again.
+/// Keeps the last catalog and its inputs, so that only services with a changed export are merged again.
 #[derive(Debug, Default)]
-pub struct CatalogueBuilder {
-    last: Arc<Catalogue>,
+pub struct CatalogBuilder {
+    last: Arc<Catalog>,
     inputs: BTreeMap<ServiceId, ServiceInputs>,
 }
 
@@ -35,8 +35,8 @@ enum OwnExport {
     Unchecked,
 }
 
-impl CatalogueBuilder {
-    /// Builds the catalogue for the controller of `cluster`. An unchanged catalogue keeps its pointer. `confirmed` is
+impl CatalogBuilder {
+    /// Builds the catalog for the controller of `cluster`. An unchanged catalog keeps its pointer. `confirmed` is
     /// whether a server has confirmed `view` since the start.
     pub fn build(
         &mut self,
@@ -44,8 +44,8 @@ impl CatalogueBuilder {
         view: &FederationView,
         local: &LocalView,
         confirmed: bool,
-    ) -> Arc<Catalogue> {
-        let catalogue = Catalogue {
+    ) -> Arc<Catalog> {
+        let catalog = Catalog {
             freshness: match view.revision {
                 Revision(0) => Freshness::Unknown,
                 _ if confirmed => Freshness::Confirmed,
@@ -56,8 +56,8 @@ impl CatalogueBuilder {
             services: self.services(cluster, view, local),
             own_exports: own_exports(view, local),
         };
-        if *self.last != catalogue {
-            self.last = Arc::new(catalogue);
+        if *self.last != catalog {
+            self.last = Arc::new(catalog);
         }
         Arc::clone(&self.last)
     }
@@ -67,7 +67,7 @@ impl CatalogueBuilder {
         cluster: &ClusterId,
         view: &FederationView,
         local: &LocalView,
-    ) -> BTreeMap<ServiceId, CatalogueService> {
+    ) -> BTreeMap<ServiceId, CatalogService> {
         let mut before = SortedLookup::new(std::mem::take(&mut self.inputs));
         let mut last = SortedLookup::new(&self.last.services);
         let mut vips = SortedLookup::new(&view.vips);
@@ -84,7 +84,7 @@ impl CatalogueBuilder {
             let last = last.take(id);
             let service = match (last, before.take(id)) {
                 (Some(last), Some(before)) if before.same_pointers(&inputs) => {
-                    CatalogueService { vip, ..last.clone() }
+                    CatalogService { vip, ..last.clone() }
                 }
                 _ => build_service(cluster, &inputs, last, vip),
             };
@@ -111,16 +111,16 @@ impl ServiceInputs {
 fn build_service(
     cluster: &ClusterId,
     inputs: &ServiceInputs,
-    last: Option<&CatalogueService>,
+    last: Option<&CatalogService>,
     vip: Option<federation_model::Vip>,
-) -> CatalogueService {
+) -> CatalogService {
     let unchecked = matches!(inputs.own, OwnExport::Unchecked) && inputs.exporters.contains_key(cluster);
     // An equal result keeps the old pointer.
     let reuse = |last: Option<&Arc<MergedService>>, new: Option<MergedService>| {
         let new = new?;
         Some(last.filter(|last| ***last == new).map_or_else(|| Arc::new(new), Arc::clone))
     };
-    CatalogueService {
+    CatalogService {
         vip,
         merged: reuse(last.and_then(|last| last.merged.as_ref()), merge(cluster, inputs, false)),
         merged_with_unchecked: reuse(
