@@ -65,7 +65,9 @@ async fn client_can_finish_its_upload_after_an_early_response() {
             stream.write_all(format!("POST / HTTP/1.1\r\n{HOST}\r\n{framing}\r\n").as_bytes()).await.unwrap();
             within_deadline(stream.peek(&mut [0])).await.unwrap();
             stream.write_all(&vec![0; SIZE]).await.unwrap();
-            assert!(read_to_end(stream).await.starts_with("HTTP/1.1 413 "), "{framing}");
+            let mut status = [0; 12];
+            stream.read_exact(&mut status).await.unwrap();
+            assert_eq!(&status, b"HTTP/1.1 413", "{framing}");
         }
     }
 }

@@ -27,6 +27,6 @@ function envoy_on_response(handle)
   local has_length, held_bytes = handle:headers():get("content-length"), 0
   for chunk in handle:bodyChunks() do held_bytes = chunk:length() end
   if not is_uploading(handle) then return end
-  -- The delay is short if the client waits for what is held back.
-  handle:httpCall("linger_timer", TIMER, nil, (has_length and held_bytes == 0) and 1000 or 100)
+  -- The delay is short if the client waits for what is held back. Otherwise, it ends when the client closes the connection.
+  handle:httpCall("linger_timer", TIMER, nil, (has_length and held_bytes == 0) and 5000 or 100)
 end
