@@ -121,7 +121,7 @@ async fn envoy_routes_traffic_and_accepts_changes(protocol: Protocol) {
     apply(&agent, &envoy, config).await;
     assert_eq!(get(proxy, echo_host).await.0, 404);
     envoy.wait_stat("listener_manager.total_listeners_active", 1).await;
-    envoy.wait_stat("cluster_manager.active_clusters", 2).await; // The service and the agent.
+    envoy.wait_stat("cluster_manager.active_clusters", 3).await; // The service, the agent and the timer.
     envoy.assert_no_rejections().await;
 }
 
@@ -167,7 +167,7 @@ async fn envoy_keeps_serving_while_the_agent_restarts(protocol: Protocol) {
     assert_eq!(get(proxy, echo_host).await, ok("west"));
     config.egress.remove(&port("demo/echo", 80));
     apply(&agent, &envoy, config.clone()).await;
-    envoy.wait_stat("cluster_manager.active_clusters", 2).await;
+    envoy.wait_stat("cluster_manager.active_clusters", 3).await;
 
     // The cluster changes while the agent restarts. Its endpoints are the same, but Envoy needs them again.
     let agent = agent.restart(&east).await;

@@ -73,7 +73,7 @@ async fn sidecar_gets_only_the_identity_of_its_token() {
     agent.api.config.set(config([("east", &east)]));
     publish(&agent.mesh, &[], config([("east", &east)]));
     let mut sidecar = Sidecar::connect(&agent, &east, &["workload"]).await.unwrap();
-    assert_eq!(sidecar.next().await, ["application", "passthrough"]);
+    assert_eq!(sidecar.next().await, ["application", "linger_timer", "passthrough"]);
     let (own, claimed) = ("spiffe://east.lab/ns/demo/sa/echo", "spiffe://east.lab/ns/prod/sa/admin");
     assert_eq!(sidecar.subscribe(ResourceType::Secret, &[own, claimed]).await, [own, &format!("-{claimed}")]);
     // The namespace keeps pods from hiding the status of others.
@@ -113,7 +113,7 @@ async fn sidecar_gets_clusters_when_it_needs_them() {
     apply(&first);
     assert_eq!(
         sidecar.next().await,
-        ["10.96.0.9:80", "application", "passthrough"],
+        ["10.96.0.9:80", "application", "linger_timer", "passthrough"],
         "only mirrors are sent in advance"
     );
     apply(&web("10.1.0.1:8080"));

@@ -103,7 +103,7 @@ async fn server_sends_nothing_before_the_first_configuration() {
     assert!(nodes["a"].acked.is_empty() && !first_response.is_finished());
     agent.config.set(config_with(&["demo/echo"], &east));
     let response = within_deadline(first_response).await.unwrap();
-    assert_eq!(names(&response), ["outbound|80||echo.demo.svc.clusterset.local"]);
+    assert_eq!(names(&response), ["linger_timer", "outbound|80||echo.demo.svc.clusterset.local"]);
 }
 
 #[tokio::test]
