@@ -92,7 +92,7 @@ impl Encoder {
             }
             Role::Ingress { account, gateway } => {
                 self.ingresses.retain(|account, _| ir.ingress(account).is_some());
-                // Without a Gateway, Envoy gets empty lists.
+                // Without a Gateway, Envoy gets no listeners.
                 gateway
                     .map(|gateway| {
                         self.ingresses.entry(account.clone()).or_default().build(ir, gateway, ipv6)
