@@ -46,6 +46,7 @@ spec:
           readinessProbe:
             httpGet: {path: /ready, port: http}
             periodSeconds: 1
+            timeoutSeconds: 5
             failureThreshold: 1
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
           volumeMounts:
@@ -95,6 +96,7 @@ spec:
           readinessProbe:
             httpGet: {path: /ready, port: http}
             periodSeconds: 1
+            timeoutSeconds: 5
             failureThreshold: 1
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
           volumeMounts:
