@@ -10,6 +10,9 @@ network: ""
 # Location of the cluster. Failover prefers clusters in the same region.
 region: ""
 zone: ""
+# Whether each pod of an exported headless Service gets a VIP if it has a hostname, as in a StatefulSet. Clusters in other networks then
+# reach it through the gateways. Otherwise, they resolve its name to the address of the pod.
+podVips: false
 # SPIFFE trust domain of the cluster. Default: <cluster>.<clusterset>
 trustDomain: ""
 # Federation servers (host:port), as reachable from pods of this cluster. Default: the api addresses in server.members.

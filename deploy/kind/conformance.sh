@@ -16,7 +16,8 @@ here=$(cd "$(dirname "$0")" && pwd)
 . "$here/lib.sh"
 
 suite_arguments conformance "$@"
-lab_for_suite east,west
+# The suite expects the addresses of pods in the records of headless services.
+lab_for_suite east,west podVips=false
 
 began=$(now)
 results=$state/conformance

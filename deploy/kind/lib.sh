@@ -69,12 +69,12 @@ suite_arguments() {
     shift 2
     from_and_keep "$@"
 }
-# lab_for_suite CLUSTERS: starts the lab, or updates the programs of a running one. Sets `kubectl` and `version`.
+# lab_for_suite CLUSTERS [VALUES]: starts the lab, or updates the programs of a running one. Sets `kubectl` and `version`.
 lab_for_suite() {
     # Do not remove a lab that this script did not start.
     [ ! -f "$state/clusters" ] || keep=true
     remove_at_end
-    "$here/up.sh" --clusters "$1" --no-samples ${from:+--from "$from"} >/dev/null
+    "$here/up.sh" --clusters "$1" --no-samples ${2:+--set "$2"} ${from:+--from "$from"} >/dev/null
     kubectl=$(sed -n 's/^KUBECTL=//p' "$state/env")
     version=$(sed -n 's/^version = "\(.*\)"/\1/p' "$root/Cargo.toml" | head -n1)
 }

@@ -1,12 +1,13 @@
 #!/bin/sh
 # Starts the kind lab: kind clusters connected by Isthmus, with a sample application.
 #
-#   deploy/kind/up.sh [--clusters east,west,south] [--profile dev|release] [--from DIR] [--no-samples]
+#   deploy/kind/up.sh [--clusters east,west,south] [--profile dev|release] [--from DIR] [--no-samples] [--set KEY=VALUE]
 #
 #   --clusters     names of the clusters; each one also runs a federation server
 #   --profile      build profile (default: dev, which builds faster)
 #   --from         use the programs in DIR instead of building them
 #   --no-samples   do not deploy the sample application
+#   --set          chart values for the agents and gateways, separated by commas
 #
 # Requires a container engine; root on Debian starts one if none runs. kind, kubectl and helm are built if they are not
 # installed. The state is in .kind/: .kind/config is the kubeconfig for all clusters, and .kind/isthmus is the CLI. Run the
@@ -15,16 +16,17 @@ set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/lib.sh"
 
-clusters='east west south' profile=dev from='' samples=true
+clusters='east west south' profile=dev from='' samples=true values=''
 while [ $# -gt 0 ]; do
     case $1 in
     --no-samples) samples=false ;;
-    --clusters | --profile | --from)
+    --clusters | --profile | --from | --set)
         [ $# -ge 2 ] || fail "$1 requires a value" 64
         case $1 in
         --clusters) clusters=$(printf %s "$2" | tr ',' ' ') ;;
         --profile) profile=$2 ;;
         --from) from=$2 ;;
+        --set) values=$2 ;;
         esac
         shift
         ;;
@@ -143,7 +145,7 @@ agent() {
     fi
     # So that the lab has both kinds.
     if [ "$1" = west ]; then capture=node; else capture=pod; fi
-    release "$1" isthmus --set cluster="$1",region="$1",sidecars.capture="$capture"
+    release "$1" isthmus --set cluster="$1",region="$1",sidecars.capture="$capture" ${values:+--set "$values"}
     for deployment in isthmus-agent isthmus-gateway; do
         in_cluster "$1" -n "$NAMESPACE" rollout status "deployment/$deployment" --timeout 120s >/dev/null ||
             fail "$deployment of $1 is not ready: $(in_cluster "$1" -n "$NAMESPACE" get pods; in_cluster "$1" -n "$NAMESPACE" logs "deployment/$deployment" --tail 5)"

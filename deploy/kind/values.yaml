@@ -5,6 +5,8 @@ image:
   # up.sh loads the images into the nodes.
   pullPolicy: Never
 logFormat: text
+# The pods of different clusters cannot reach each other.
+podVips: true
 server:
   storage: {className: isthmus-lab, size: 1Gi}
 gateway:

@@ -14,7 +14,9 @@ from typing import Any
 
 HERE = Path(__file__).resolve().parent
 STATE = HERE.parents[1] / ".kind"
-KUBECTL = dict(line.split("=", 1) for line in (STATE / "env").read_text().splitlines())["KUBECTL"]
+SETTINGS = dict(line.split("=", 1) for line in (STATE / "env").read_text().splitlines())
+KUBECTL = SETTINGS["KUBECTL"]
+CLUSTERS = ("east", "west", "south")
 BINARIES = Path(os.environ.get("ISTHMUS_BIN", HERE.parents[1] / "target/debug"))
 ENVIRONMENT = {**os.environ, "KUBECONFIG": str(STATE / "config"), "PATH": f"{Path(KUBECTL).parent}:{os.environ['PATH']}"}
 # Pods in MESHED have a sidecar. Servers run in west.
@@ -32,6 +34,10 @@ def run(*command: str | Path, stdin: str = "", check: bool = True) -> subprocess
 
 def kubectl(*arguments: str, cluster: str = "west", stdin: str = "") -> str:
     return run(KUBECTL, "--context", f"kind-{cluster}", *arguments, stdin=stdin).stdout
+
+
+def docker(*arguments: str) -> None:
+    run("docker", "--host", SETTINGS["DOCKER_HOST"], *arguments)
 
 
 def apply(*resources: Json, cluster: str = "west") -> None:

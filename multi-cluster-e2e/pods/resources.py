@@ -7,7 +7,7 @@ from lab import CALLERS, HERE, LOCAL_PLAIN, MESHED, PLAIN, Json, apply, host, ku
 from workload import CERTIFICATE, GREETING, HTTP, HTTPS, KEY, PORTS
 
 VERSIONS = {
-    "apps/v1": ["Deployment"],
+    "apps/v1": ["Deployment", "StatefulSet"],
     "discovery.k8s.io/v1": ["EndpointSlice"],
     "multicluster.x-k8s.io/v1beta1": ["ServiceExport"],
     "security.istio.io/v1": ["AuthorizationPolicy", "PeerAuthentication", "RequestAuthentication"],

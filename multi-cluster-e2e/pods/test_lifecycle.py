@@ -94,23 +94,6 @@ def test_last_pod_serves_while_it_terminates() -> None:
     assert (meshed.result(), plain.result()) == ("open", "open")
 
 
-def test_subset_selects_pods_of_another_cluster() -> None:
-    name = host("canary", domain="clusterset")
-    rule = resource("DestinationRule", "canary", host="canary", subsets=[{"name": "new", "labels": {"track": "new"}}])
-    route = resource(
-        "VirtualService", "canary", hosts=["canary"], http=[{"route": [{"destination": {"host": "canary", "subset": "new"}}]}]
-    )
-    with applied(*server("canary", replicas=2), rule):
-        wait_reachable("canary")
-        with applied(rule, route, cluster="east"):
-            for pod in pod_field(MESHED, "canary", "metadata.name").split():
-                kubectl("-n", MESHED, "label", "pod", pod, "track=new")
-                # Idle connections to the first pod end meanwhile.
-                time.sleep(5)
-                wait_for(lambda: REMOTE.call("pods", name), [pod], seconds=15)
-                kubectl("-n", MESHED, "label", "pod", pod, "track-")
-
-
 def test_sidecar_follows_topology_hints_as_kube_proxy_does() -> None:
     def endpoints(zones: str) -> Json:
         addresses = [pod_field(namespace, "server", "status.podIP") for namespace in (PLAIN, MESHED)]

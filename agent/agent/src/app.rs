@@ -6,6 +6,7 @@
 mod agent;
 mod api_server;
 mod cluster_dns;
+mod endpoint_lists;
 mod federation;
 mod gateway_hosts;
 mod ingress;

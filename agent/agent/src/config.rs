@@ -45,6 +45,8 @@ pub struct Config {
     pub region: Option<Region>,
     /// The zone of endpoints that have none.
     pub zone: Option<Zone>,
+    /// Whether pods of headless exports get a VIP if they have a hostname, so that other networks reach them.
+    pub pod_vips: bool,
     /// The directory for persistent data.
     pub data_dir: PathBuf,
     /// The servers of the federation. Addresses published by the servers replace the configured ones.

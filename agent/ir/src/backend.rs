@@ -9,6 +9,8 @@ use agent_policy::{BackendTls, Domain, HashKey, TrafficPolicy};
 use federation_model::data_plane::{EgressListener, ServicePortId};
 use federation_model::sidecars::{Topology, TopologyHints};
 
+use crate::locality::LocalityOrder;
+
 /// Backends by their id.
 pub type Backends = BTreeMap<BackendId, Arc<Backend>>;
 
@@ -47,6 +49,10 @@ pub struct Backend {
     pub discovery: Discovery,
     /// The endpoints that clients prefer.
     pub hints: TopologyHints,
+    /// The order of the endpoints by their distance from a client. It overrides the hints.
+    pub locality: Option<LocalityOrder>,
+    /// Whether a target is an east-west gateway that stands for all endpoints of its cluster.
+    pub has_gateway_target: bool,
 }
 
 /// Where the addresses of endpoints come from.
@@ -68,7 +74,16 @@ pub enum Discovery {
 impl Backend {
     /// A backend with static endpoints.
     pub fn new(id: BackendId, port: EgressListener, policy: TrafficPolicy) -> Self {
-        Self { id, port, policy, tls: None, discovery: Discovery::Static, hints: TopologyHints::new() }
+        Self {
+            id,
+            port,
+            policy,
+            tls: None,
+            discovery: Discovery::Static,
+            hints: TopologyHints::new(),
+            locality: None,
+            has_gateway_target: false,
+        }
     }
 
     /// The key for consistent hashing.
@@ -76,12 +91,24 @@ impl Backend {
         self.policy.hash_key(self.port.sticky)
     }
 
-    /// The endpoints for clients on a node or in a zone: those with a hint for it come first.
-    pub fn preferring(&self, place: &Topology) -> EgressListener {
+    /// The part of a client's topology that decides the order of the endpoints. As in kube-proxy, hints for its node take precedence
+    /// over those for its zone.
+    pub fn relevant_place<'a>(&self, client: &'a [Topology]) -> Option<&'a Topology> {
+        client.iter().find(|place| match &self.locality {
+            Some(_) => matches!(place, Topology::Zone(_)),
+            None => self.hints.contains_key(place),
+        })
+    }
+
+    /// The endpoints for clients on a node or in a zone, or at an unknown place in this cluster.
+    pub fn preferring(&self, place: Option<&Topology>) -> EgressListener {
         let mut port = self.port.clone();
-        port.demote(|target| {
-            self.hints.get(place).is_some_and(|preferred| !preferred.contains(&target.address.ip()))
-        });
+        if let Some(locality) = &self.locality {
+            let zone = if let Some(Topology::Zone(zone)) = place { Some(zone.as_str()) } else { None };
+            port.groups = locality.apply(&port.groups, zone).into();
+        } else if let Some(preferred) = place.and_then(|place| self.hints.get(place)) {
+            port.demote(|target| !preferred.contains(&target.address.ip()));
+        }
         port
     }
 }

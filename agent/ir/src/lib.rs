@@ -8,6 +8,7 @@ mod backend;
 mod catalog;
 mod external;
 mod ingress;
+mod locality;
 pub mod memo;
 mod policies;
 mod routes;
@@ -25,6 +26,7 @@ pub use backend::{Backend, BackendId, Backends, Discovery};
 pub use catalog::{Catalog, CatalogEntry, Origin, Unresolved};
 pub use external::{EgressScope, ExternalPort};
 pub use ingress::{IngressGateway, RouteProtocol};
+pub use locality::LocalityOrder;
 pub use policies::{Policies, WorkloadClass};
 pub use routes::{RouteTable, Routes};
 
@@ -77,6 +79,6 @@ impl Ir {
     pub fn pod_target(&self, address: SocketAddr) -> Target {
         let peer = self.pods.get(&address.ip()).filter(|peer| peer.mtls.contains(address.port()));
         let via = Via::sidecar(address.port(), address.ip(), peer.map(|peer| peer.id.clone()));
-        Target { address, weight: 1, cluster: self.federation.cluster.clone(), via }
+        Target::new(address, self.federation.cluster.clone(), via)
     }
 }

@@ -74,7 +74,13 @@ const GATEWAY_STATUS: &str = "reports the state of Gateways";
 /// All rules.
 pub const RULES: &[Rule] = &[
     rule(Cluster, "", "namespaces", READ, "imports are created only in existing namespaces"),
-    rule(Cluster, "", "nodes", READ, "addresses of the gateways if their Service has the type NodePort"),
+    rule(
+        Cluster,
+        "",
+        "nodes",
+        READ,
+        "zones of pods, and addresses of the gateways if their Service has the type NodePort",
+    ),
     rule(Cluster, "", "services", WRITE, "reads exported Services; writes the derived Services of imports"),
     rule(Cluster, "", "services/status", &["patch"], "sets the VIPs of derived Services"),
     rule(
@@ -146,7 +152,7 @@ pub const RULES: &[Rule] = &[
     rule(OwnNamespace, "", "configmaps", &["create"], GATEWAY_CA),
     rule(OwnNamespace, "", "configmaps", &["get", "update", "patch"], GATEWAY_CA).named(CA_CONFIG_MAP),
     rule(OwnNamespace, "", "services", &["get"], "reads the address of the agent's DNS, for CoreDNS"),
-    rule(Sidecars, "", "pods", READ, "reads which pods have a sidecar"),
+    rule(Sidecars, "", "pods", READ, "reads the labels of pods, and which have a sidecar"),
     rule(Sidecars, GATEWAY_API, "httproutes/status", &["patch"], ROUTE_STATUS),
     rule(Sidecars, GATEWAY_API, "grpcroutes/status", &["patch"], ROUTE_STATUS),
     rule(Sidecars, "", "configmaps", &["create"], SIDECAR_CA),

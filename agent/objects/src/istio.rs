@@ -22,6 +22,7 @@ mod host;
 mod http_match;
 mod http_route;
 mod load_balancer;
+mod locality_lb;
 mod places;
 mod redirect;
 mod request_authentication;

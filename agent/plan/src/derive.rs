@@ -5,11 +5,11 @@ mod annotations;
 mod behavior;
 mod builder;
 mod endpoints;
+mod pod_exports;
 mod ports;
 mod warnings;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use federation_model::export::{MAX_METADATA, Protocol};
 use federation_model::{
@@ -18,7 +18,6 @@ use federation_model::{
 };
 use k8s_openapi::api::core::v1::ServiceSpec;
 
-pub(crate) use annotations::has_mtls_annotation;
 pub use builder::LocalViewBuilder;
 
 use self::annotations::ExportOptions;
@@ -40,6 +39,8 @@ pub struct ClusterFacts {
     pub trust_domain: TrustDomain,
     /// The zone of endpoints that have none, if the cluster has only one zone.
     pub zone: Option<Zone>,
+    /// Whether pods of headless exports get a VIP if they have a hostname.
+    pub pod_vips: bool,
 }
 
 /// Derives the view from scratch. For repeated calls use a [`LocalViewBuilder`], which caches.
@@ -50,6 +51,8 @@ pub fn derive_local_view(objects: &LocalObjects, facts: &ClusterFacts) -> LocalV
 /// An export and the settings that it was derived with.
 struct DerivedExport {
     export: LocalExport,
+    /// The exports of its single pods.
+    pods: Vec<LocalExport>,
     options: ExportOptions,
     /// What is wrong with the present settings, if the last valid ones are used.
     error: Option<InvalidExport>,
@@ -113,20 +116,19 @@ fn derive_export(
             ExportKind::Headless => endpoints.endpoints,
             ExportKind::ClusterSetIp => Vec::new(),
         },
+        endpoint_list: None,
     };
     let warning = warnings::warning(&export, &facts.trust_domain, endpoints.unused);
-    let gateways_forward = export.mtls.is_end_to_end();
-    let export = LocalExport {
-        export: Arc::new(export),
+    let mut export = LocalExport {
         backends: endpoints.backends,
         udp_backends,
-        gateways_forward,
-        subsets: BTreeMap::new(),
-        sidecars: BTreeMap::new(),
-        clients: BTreeMap::new(),
+        is_mtls_automatic: options.is_mtls_automatic,
+        listed_labels: options.listed_labels.clone(),
         proxy_protocol: options.proxy_protocol,
+        ..LocalExport::new(export)
     };
-    Ok(DerivedExport { export, options, error, warning })
+    let pods = if facts.pod_vips { pod_exports::split(&mut export) } else { Vec::new() };
+    Ok(DerivedExport { export, pods, options, error, warning })
 }
 
 /// The ports of a Service with a cluster IP.

@@ -27,6 +27,7 @@ pub mod derive;
 pub mod desired;
 pub mod egress_ports;
 pub mod ingress;
+pub mod listing;
 pub mod local;
 pub mod mcs;
 pub mod mesh;

@@ -6,7 +6,8 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use federation_model::client_rules::ClientRules;
-use federation_model::{Export, ExportScope, FederationView, Revision, ServiceId, SpiffeId, Zone};
+use federation_model::endpoint_list::{EndpointId, EndpointState};
+use federation_model::{Export, ExportScope, FederationView, PortName, Revision, ServiceId, SpiffeId, Zone};
 
 /// The valid exports of this cluster, and why other ServiceExports are invalid. Entries are shared between successive
 /// views, so that a copy is cheap.
@@ -49,7 +50,13 @@ pub struct LocalExport {
     pub backends: Vec<Backend>,
     /// The same for its UDP ports.
     pub udp_backends: Vec<Backend>,
-    /// Whether the gateways forward mTLS to the endpoints, instead of terminating it.
+    /// The Service with the pods. It differs from the exported one for a single pod of a headless Service.
+    pub source: ServiceId,
+    /// Whether the mTLS mode of each endpoint follows its pod, because no annotation sets it.
+    pub is_mtls_automatic: bool,
+    /// The labels of pods that may leave the cluster; `None`: all.
+    pub listed_labels: Option<BTreeSet<String>>,
+    /// Whether the gateways forward mTLS to all endpoints, instead of terminating it.
     pub gateways_forward: bool,
     /// The identities of the endpoints whose sidecar accepts mTLS.
     pub sidecars: BTreeMap<SocketAddr, SpiffeId>,
@@ -59,6 +66,25 @@ pub struct LocalExport {
     pub clients: BTreeMap<NonZeroU16, ClientRules>,
     /// Whether the gateways name the client to the endpoints with a PROXY protocol header.
     pub proxy_protocol: bool,
+}
+
+impl LocalExport {
+    /// An export without endpoints and annotations.
+    pub fn new(export: Export) -> Self {
+        Self {
+            source: export.service.clone(),
+            is_mtls_automatic: true,
+            listed_labels: None,
+            gateways_forward: export.mtls.is_end_to_end(),
+            export: export.into(),
+            backends: Vec::new(),
+            udp_backends: Vec::new(),
+            sidecars: BTreeMap::new(),
+            subsets: BTreeMap::new(),
+            clients: BTreeMap::new(),
+            proxy_protocol: false,
+        }
+    }
 }
 
 /// One address of this cluster that serves one port of an export.
@@ -72,6 +98,20 @@ pub struct Backend {
     pub ready: bool,
     /// The zone it runs in.
     pub zone: Option<Zone>,
+    /// The id of its endpoint. All ports and addresses of a pod have the same one.
+    pub id: EndpointId,
+    /// The conditions of its endpoint.
+    pub state: EndpointState,
+    /// The hostname of its pod.
+    pub hostname: Option<PortName>,
+}
+
+impl Backend {
+    /// A ready backend of which only the address is known.
+    pub fn new(port: NonZeroU16, address: SocketAddr) -> Self {
+        let id = EndpointId::of(&address.ip().to_string());
+        Self { port, address, ready: true, zone: None, id, state: EndpointState::Ready, hostname: None }
+    }
 }
 
 /// Why a ServiceExport is invalid. The first two are reasons of the condition `Valid` in KEP-1645.

@@ -15,7 +15,6 @@ use k8s_openapi::api::core::v1::Service;
 
 mod access;
 pub(crate) mod delegates;
-mod end_to_end;
 mod external;
 mod gateway_access;
 mod peers;
@@ -29,7 +28,6 @@ mod topology;
 
 pub use access::security_policies;
 pub use agent_policy::RootNamespaces;
-pub use end_to_end::EndToEndRollout;
 pub use external::{host_id, host_name};
 pub use gateway_access::add_gateway_access;
 pub use peers::{PeerPolicies, Peers};
@@ -54,13 +52,24 @@ pub struct MeshObjects {
     pub namespaces: NamespaceLabels,
     /// The pods with a sidecar, by namespace and name.
     pub pods: BTreeMap<ObjectKey, Arc<MeshPod>>,
-    /// The zones of nodes. Known only while a Service has topology hints.
+    /// The other pods. Only their addresses and labels matter.
+    pub pods_without_sidecar: BTreeMap<ObjectKey, Arc<MeshPod>>,
+    /// The zones of nodes.
     pub zones: BTreeMap<Arc<str>, Arc<Zone>>,
     /// The routes of services and Gateways, for their status.
     pub routes: BTreeMap<RouteKey, Arc<RouteObject>>,
 }
 
+/// The labels of pods by their addresses.
+pub type PodLabels = BTreeMap<IpAddr, Arc<BTreeMap<String, String>>>;
+
 impl MeshObjects {
+    /// The labels of all pods.
+    pub fn pod_labels(&self) -> PodLabels {
+        let pods = self.pods_without_sidecar.values().chain(self.pods.values());
+        pods.flat_map(|pod| pod.addresses.iter().map(|address| (*address, Arc::clone(&pod.labels)))).collect()
+    }
+
     /// The Services in files. An invalid one has no ports.
     pub fn from_files(objects: &LocalObjects) -> Self {
         let services = objects.services.iter().filter_map(|(id, service)| {
@@ -124,6 +133,8 @@ pub struct MeshPort {
     pub endpoints: BTreeSet<SocketAddr>,
     /// The others.
     pub unready: BTreeSet<SocketAddr>,
+    /// The zones of the endpoints that have one.
+    pub zones: BTreeMap<IpAddr, Zone>,
 }
 
 impl MeshService {
@@ -154,6 +165,7 @@ impl MeshService {
                 app: port.application_protocol(),
                 endpoints: addresses(port.port, true),
                 unready: addresses(port.port, false),
+                zones: backends.iter().filter_map(|it| Some((it.address.ip(), it.zone.clone()?))).collect(),
             };
             Ok(ports.map(port).collect())
         };
@@ -185,13 +197,14 @@ pub fn ports(
     for (service, MeshService { addresses, ports: of_service, sticky, node_local, .. }) in
         objects.services.iter().map(|(id, service)| (id, service.as_ref()))
     {
-        for MeshPort { port, app, endpoints, .. } in of_service {
+        for MeshPort { port, app, endpoints, zones, .. } in of_service {
             let host = Domain::Cluster.host(service);
-            let target = |address: &SocketAddr| Target {
-                address: *address,
-                weight: 1,
-                cluster: cluster.clone(),
-                via: Via::sidecar(port.get(), &host, peers.identity(address).cloned()),
+            let target = |address: &SocketAddr| {
+                let via = Via::sidecar(port.get(), &host, peers.identity(address).cloned());
+                Target {
+                    zone: zones.get(&address.ip()).cloned(),
+                    ..Target::new(*address, cluster.clone(), via)
+                }
             };
             // All sidecars get the same endpoints, so kube-proxy selects those of the node. It needs the address of the Service.
             let own_address = addresses.first().map(|address| SocketAddr::new(*address, port.get()));

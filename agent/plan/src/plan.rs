@@ -9,6 +9,7 @@ mod egress;
 mod imports;
 mod ingress;
 mod planner;
+mod remote_endpoints;
 mod service;
 mod service_plan;
 mod targets;
@@ -20,6 +21,7 @@ use std::sync::Arc;
 
 use federation_model::cluster::MAX_GATEWAYS;
 use federation_model::data_plane::ServicePortId;
+use federation_model::proxy_imports::ClusterLocality;
 use federation_model::{
     Bundle, Cluster, ClusterId, FailoverInputs, FederationView, Namespace, TrustDomain, UnixMillis,
 };
@@ -63,6 +65,8 @@ impl PlanConfig {
 pub struct FailoverContext {
     /// Measured links and failover policies of this cluster.
     pub inputs: Arc<FailoverInputs>,
+    /// Gateways whose last probe failed. They are tried last.
+    pub unreachable: BTreeSet<SocketAddr>,
     /// The clusterset's time.
     pub now: UnixMillis,
 }
@@ -83,6 +87,13 @@ fn cluster_domains(view: &FederationView, config: &PlanConfig) -> BTreeMap<Trust
     let mut domains: BTreeMap<_, _> = others.map(|c| (c.trust_domain.clone(), c.id.clone())).collect();
     domains.insert(config.trust_domain.clone(), config.cluster.clone());
     domains
+}
+
+fn localities(view: &FederationView) -> BTreeMap<ClusterId, ClusterLocality> {
+    let locality = |Cluster { id, network, region, zone, .. }: &Cluster| {
+        (id.clone(), ClusterLocality { network: network.clone(), region: region.clone(), zone: zone.clone() })
+    };
+    view.clusters.values().map(locality).collect()
 }
 
 /// The gateways of the other clusters.

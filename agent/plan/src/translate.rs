@@ -29,7 +29,7 @@ pub(crate) use self::catalog::catalog;
 use self::gateways::GatewayPlanner;
 use crate::ingress::contents::{Contents, Reference};
 use crate::ingress::{EnvoyState, Ingresses};
-use crate::mesh::{self, MeshObjects, PeerPolicies, Peers};
+use crate::mesh::{self, MeshObjects, PeerPolicies, Peers, PodLabels};
 
 /// The mesh-wide settings of the agent.
 #[derive(Debug, Clone, Default)]
@@ -108,6 +108,7 @@ type ExternalInput = (Arc<Catalog>, Arc<Routing>, Arc<Pods>);
 struct Workloads {
     ports: Arc<BTreeMap<ServicePortId, EgressListener>>,
     pods: Arc<Pods>,
+    labels: PodLabels,
     sidecars: Arc<BTreeMap<String, Arc<SidecarPod>>>,
 }
 
@@ -187,6 +188,7 @@ impl Translator {
             Workloads {
                 ports: mesh::ports(mesh, &peers, &federation.cluster).into(),
                 pods: peers.0.into(),
+                labels: mesh.pod_labels(),
                 sidecars: mesh::sidecar_pods(mesh, &policies).into(),
             }
         })

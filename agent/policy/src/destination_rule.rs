@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Clients, ServiceRef};
+use crate::{Clients, LocalityLb, ServiceRef};
 
 /// What one resource says about the use of a service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,11 +30,12 @@ impl DestinationRule {
     pub fn policy_of(&self, port: u16, subset: Option<&Subset>) -> TrafficPolicy {
         let general = self.ports.get(&port).unwrap_or(&self.policy).clone();
         let Some(subset) = subset else { return general };
-        let TrafficPolicy { balancing, warm_up, limits, outliers, tls } =
+        let TrafficPolicy { balancing, warm_up, locality, limits, outliers, tls } =
             subset.ports.get(&port).unwrap_or(&subset.policy).clone();
         TrafficPolicy {
             balancing: balancing.or(general.balancing),
             warm_up: warm_up.or(general.warm_up),
+            locality: locality.or(general.locality),
             limits: limits.or(general.limits),
             outliers: outliers.or(general.outliers),
             tls: tls.or(general.tls),
@@ -62,14 +63,19 @@ impl Subset {
         self.labels.get(CLUSTER_LABEL).map(String::as_str)
     }
 
+    /// The labels that it requires of pods.
+    pub fn pod_labels(&self) -> impl Iterator<Item = (&String, &String)> {
+        self.labels.iter().filter(|(name, _)| *name != CLUSTER_LABEL)
+    }
+
     /// Whether it selects endpoints by labels of their pods.
     pub fn has_pod_labels(&self) -> bool {
-        self.labels.keys().any(|name| name != CLUSTER_LABEL)
+        self.pod_labels().next().is_some()
     }
 
     /// Whether it selects pods with these labels, in the clusters that it selects.
     pub fn selects(&self, labels: &BTreeMap<String, String>) -> bool {
-        self.labels.iter().all(|(name, value)| name == CLUSTER_LABEL || labels.get(name) == Some(value))
+        self.pod_labels().all(|(name, value)| labels.get(name) == Some(value))
     }
 }
 
@@ -80,6 +86,9 @@ pub struct TrafficPolicy {
     pub balancing: Option<Balancing>,
     /// How long a new endpoint gets fewer requests.
     pub warm_up: Option<Duration>,
+    /// Which endpoints clients prefer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub locality: Option<LocalityLb>,
     /// Limits.
     pub limits: Option<ConnectionLimits>,
     /// When a failing endpoint gets no requests.

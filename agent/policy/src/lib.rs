@@ -14,6 +14,7 @@ mod destination_rule;
 mod forward;
 mod hostname;
 mod ingress;
+mod locality;
 mod matching;
 mod port_routes;
 mod root;
@@ -44,6 +45,7 @@ pub use ingress::{
     BackendTls, Certificate, ClientCertificateMode, ClientCertificates, Decrypted, ENVOY_PORTS, HttpHosts,
     Ingress, SubjectName, Targets, TcpPort, TlsHost, TlsVersion,
 };
+pub use locality::{Locality, LocalityLb, LocalityPattern, TopologyLabel, TopologyMatch};
 pub use matching::{HttpMatch, Request, ValueMatch, matches_labels};
 pub use port_routes::{Client, PortRoute, PortRoutes, RouteKind, ServiceRoutes};
 pub use root::RootNamespaces;

@@ -4,6 +4,7 @@ clusterset: lab
 network: one
 region: eu-1
 zone: eu-1a
+podVips: true
 servers: ["fed.example:7400"]
 image: {pullSecrets: [registry]}
 server:

@@ -7,6 +7,9 @@ network = {{ toJson . }}
 {{- with .Values.region }}
 region = {{ toJson . }}
 {{- end }}
+{{- if .Values.podVips }}
+pod_vips = true
+{{- end }}
 {{- with .Values.zone }}
 zone = {{ toJson . }}
 {{- end }}

@@ -180,7 +180,7 @@ impl ConfigSource {
         let ca_replaced = connection.ca_replaced();
         tokio::pin!(ca_replaced);
         let (gateway, version) = (self.name.clone(), build_info::version().to_owned());
-        let request = wire::WatchRequest { gateway, version };
+        let request = wire::WatchRequest { gateway, version, selects_endpoints: true };
         let mut stream = client.watch(request).await.map_err(SessionError::Watch)?.into_inner();
         let mut reported = None;
         let mut probe_reporter = ProbeReporter::new(&self.name, &self.links);

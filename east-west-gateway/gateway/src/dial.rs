@@ -6,6 +6,7 @@ use std::os::fd::AsFd;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
+use east_west_gateway_route::ClientKey;
 use east_west_gateway_route::decide::{GATEWAY_ALPN, TUNNEL_ALPN};
 use east_west_gateway_route::health::Failure;
 use federation_model::data_plane::{ExpectedPeer, HTTP_ALPN};
@@ -132,14 +133,19 @@ pub async fn connect_mtls(
     handshake(target, credentials, limit, &alpn).await
 }
 
-/// The same for a client that sends HTTP. The sidecar of the endpoint then enforces the policies for requests.
-pub async fn connect_http(
+/// The same if the gateway may forward the connection to a workload. With `is_http`, its sidecar enforces the policies for requests.
+/// `key` is the client, for session affinity.
+pub async fn connect_workload(
     target: MtlsTarget<'_>,
     credentials: Credentials<'_>,
     limit: Duration,
+    is_http: bool,
+    key: Option<ClientKey>,
 ) -> Result<(TlsStream<TcpStream>, VerifiedPeer), DialError> {
-    let [_tunnel, gateway, workload] = OFFERED_ALPN;
-    handshake(target, credentials, limit, &[HTTP_ALPN, gateway, workload]).await
+    let ([_tunnel, mesh @ ..], key) = (OFFERED_ALPN, key.map(ClientKey::to_alpn));
+    let alpn: Vec<&str> =
+        is_http.then_some(HTTP_ALPN).into_iter().chain(mesh).chain(key.as_deref()).collect();
+    handshake(target, credentials, limit, &alpn).await
 }
 
 /// The same, but the gateway may choose [`TUNNEL_ALPN`].

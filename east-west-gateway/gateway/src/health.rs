@@ -69,12 +69,12 @@ impl HealthTracker {
         keys(port, address).all(|key| match failed_targets.get_mut(&key) {
             None => true,
             Some(target) => match target.health(now) {
-                TargetHealth::Healthy | TargetHealth::Ejected(Failure::Refused) => true,
+                TargetHealth::Healthy | TargetHealth::LastResort => true,
                 TargetHealth::RetryDue => {
                     target.begin_retry(now);
                     true
                 }
-                TargetHealth::Ejected(Failure::NoResponse) => false,
+                TargetHealth::Unresponsive => false,
             },
         })
     }
@@ -164,21 +164,24 @@ mod tests {
         let service_key = HealthKey { address: west, port: Some(port(80)) };
         assert!(health.record_failure(service_key.clone(), Failure::Refused));
         assert!(!health.record_failure(service_key, Failure::Refused), "already ejected");
-        assert_eq!(health.status(Some(&port(80)), west), TargetHealth::Ejected(Failure::Refused));
+        assert_eq!(health.status(Some(&port(80)), west), TargetHealth::LastResort);
         assert_eq!(health.status(Some(&port(81)), west), TargetHealth::Healthy);
         // A successful probe does not cover services.
         health.record_success(None, west);
-        assert_eq!(health.status(Some(&port(80)), west), TargetHealth::Ejected(Failure::Refused));
+        assert_eq!(health.status(Some(&port(80)), west), TargetHealth::LastResort);
         health.record_success(Some(&port(80)), west);
         assert_eq!(health.status(Some(&port(80)), west), TargetHealth::Healthy);
 
         health.record_failure(HealthKey::all_ports(west), Failure::NoResponse);
-        assert_eq!(health.status(Some(&port(81)), west), TargetHealth::Ejected(Failure::NoResponse));
+        assert!(health.may_dial(Some(&port(81)), west), "the target may only be busy");
+        tokio::time::advance(Duration::from_secs(3)).await;
+        health.record_failure(HealthKey::all_ports(west), Failure::NoResponse);
+        assert_eq!(health.status(Some(&port(81)), west), TargetHealth::Unresponsive);
         assert!(!health.may_dial(Some(&port(81)), west));
-        tokio::time::advance(Duration::from_millis(250)).await;
+        tokio::time::advance(Duration::from_millis(500)).await;
         assert!(health.may_dial(Some(&port(81)), west), "the first connection probes the target");
         assert!(!health.may_dial(Some(&port(80)), west), "only one connection probes the target");
-        assert_eq!(health.failing()[0].2, Duration::from_millis(250));
+        assert_eq!(health.failing()[0].2, Duration::from_millis(3_500));
     }
 
     #[tokio::test(start_paused = true)]

@@ -162,10 +162,9 @@ async fn route(
     applied: Arc<AppliedConfig>,
     inbound: InboundConnection,
 ) -> Result<Option<Box<Relayed>>, RefusalReason> {
-    match decide(&applied.config, &inbound.hello) {
+    match decide(&applied.config, &inbound.hello, rand::random()) {
         Decision::Relay { target, endpoints } => {
-            let order = ingress::order(endpoints, None);
-            return ingress::relay(proxy, target, &order, inbound).await.map(Some);
+            return ingress::relay(proxy, target, &endpoints, inbound).await.map(Some);
         }
         // Sent for every server name, because such a client cannot complete a handshake.
         Decision::Refuse(RefusalReason::OldVersion) => {

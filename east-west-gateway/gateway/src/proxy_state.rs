@@ -28,9 +28,6 @@ use crate::tracker::ConnectionTracker;
 use crate::tracker::peer_activity::PeerActivities;
 use crate::tunnel::Sessions;
 
-/// Maximum number of endpoints or targets that are tried for one connection.
-pub const MAX_ATTEMPTS: usize = 4;
-
 /// State of the data plane. Everything in it can be updated while connections are open.
 #[derive(Debug)]
 pub struct ProxyState {

@@ -3,7 +3,12 @@
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU64;
 
+use federation_model::EndpointId;
+
 use crate::random::mix;
+
+/// Begins the ALPN protocol that carries a key. It is never negotiated.
+const ALPN_PREFIX: &str = "isthmus-client/";
 
 /// Identifies a client. All gateways compute the same key and therefore choose the same targets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,6 +24,22 @@ impl ClientKey {
     pub fn of_port(client: SocketAddr) -> Self {
         let number = mix(number(client.ip()) ^ u64::from(client.port()));
         Self(NonZeroU64::new(number).unwrap_or(NonZeroU64::MIN))
+    }
+
+    /// The key of all clients that have selected an endpoint.
+    pub fn of_endpoint(id: EndpointId) -> Self {
+        Self(NonZeroU64::new(id.0).unwrap_or(NonZeroU64::MIN))
+    }
+
+    /// Encodes the key for a gateway that may forward the connection, and then reads only the ClientHello.
+    pub fn to_alpn(self) -> String {
+        format!("{ALPN_PREFIX}{:x}", self.0)
+    }
+
+    /// Decodes the result of [`Self::to_alpn`].
+    pub fn from_alpn(protocol: &[u8]) -> Option<Self> {
+        let digits = str::from_utf8(protocol).ok()?.strip_prefix(ALPN_PREFIX)?;
+        NonZeroU64::new(u64::from_str_radix(digits, 16).ok()?).map(Self)
     }
 
     /// Encodes the key for another gateway. Zero: the client has no session affinity.
@@ -105,5 +126,6 @@ mod tests {
         assert_ne!(v4, ClientKey::of("2001:db8::1".parse().unwrap()));
         assert_eq!(ClientKey::from_bytes(ClientKey::to_bytes(Some(v4))), Some(v4));
         assert_eq!(ClientKey::from_bytes(ClientKey::to_bytes(None)), None);
+        assert_eq!(ClientKey::from_alpn(v4.to_alpn().as_bytes()), Some(v4));
     }
 }

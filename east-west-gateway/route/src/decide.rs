@@ -1,11 +1,10 @@
 //! Decides what to do with a connection from another cluster: first by its ClientHello, then by the identity of the
 //! client.
 //!
-//! An unauthenticated client must not learn which services exist, except for end-to-end services, whose own proxies
-//! answer. `Terminate` and `Refuse` therefore lead to the same handshake, and the gateway rejects the client only
+//! An unauthenticated client must not learn which services exist, except for services with end-to-end endpoints, whose
+//! own proxies answer. `Terminate` and `Refuse` therefore lead to the same handshake, and the gateway rejects the client only
 //! after it.
 
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use federation_model::data_plane::{GatewayConfig, IngressRoute, ServicePortId};
@@ -13,7 +12,10 @@ use federation_model::ids::ClusterId;
 use federation_model::spiffe_id::SpiffeId;
 
 use crate::client_hello::{ClientHello, TlsVersion};
+use crate::client_key::ClientKey;
+use crate::pick::{Choice, MAX_ATTEMPTS};
 use crate::refusal::RefusalReason;
+use crate::select::Candidates;
 use crate::sni;
 
 /// The ALPN protocol between gateways: HTTP/2, in which each connection is a `CONNECT` request.
@@ -34,13 +36,13 @@ pub const PROBE_NAME: &str = "probe.isthmus.internal";
 
 /// What to do with a connection, by its ClientHello.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Decision<'a> {
+pub enum Decision {
     /// Forward the bytes. The endpoint terminates TLS and authorizes the client.
     Relay {
         /// The requested service port.
         target: ServicePortId,
-        /// Ready endpoints; may be empty.
-        endpoints: &'a BTreeSet<SocketAddr>,
+        /// Ready endpoints in the order to try them; may be empty.
+        endpoints: Vec<SocketAddr>,
     },
     /// Terminate TLS, then call [`authorize`] with the client's identity.
     Terminate {
@@ -64,19 +66,12 @@ pub struct Route<'a> {
     pub service: &'a IngressRoute,
 }
 
-/// Decides by the ClientHello.
-pub fn decide<'a>(config: &'a GatewayConfig, hello: &ClientHello) -> Decision<'a> {
-    let name = match requested_name(hello) {
-        Err(reason) => return Decision::Refuse(reason),
-        Ok(PROBE_NAME) => return Decision::Probe,
-        Ok(name) => name,
-    };
-    match named_route(config, name) {
+/// Decides by the ClientHello. `random` selects an endpoint for a client that names none.
+pub fn decide(config: &GatewayConfig, hello: &ClientHello, random: u64) -> Decision {
+    match requested_name(hello) {
         Err(reason) => Decision::Refuse(reason),
-        Ok(NamedRoute { target, endpoints, is_end_to_end: true, .. }) => {
-            Decision::Relay { target, endpoints }
-        }
-        Ok(NamedRoute { target, subset, .. }) => Decision::Terminate { target, subset },
+        Ok(PROBE_NAME) => Decision::Probe,
+        Ok(name) => decide_service(config, hello, name, random).unwrap_or_else(Decision::Refuse),
     }
 }
 
@@ -89,22 +84,27 @@ fn requested_name(hello: &ClientHello) -> Result<&str, RefusalReason> {
     if offers_mesh_alpn(hello) { Ok(name) } else { Err(RefusalReason::WrongAlpn) }
 }
 
-/// What a client asks for.
-struct NamedRoute<'a> {
-    target: ServicePortId,
-    subset: String,
-    endpoints: &'a BTreeSet<SocketAddr>,
-    is_end_to_end: bool,
-}
-
-fn named_route<'a>(config: &'a GatewayConfig, name: &str) -> Result<NamedRoute<'a>, RefusalReason> {
+fn decide_service(
+    config: &GatewayConfig,
+    hello: &ClientHello,
+    name: &str,
+    random: u64,
+) -> Result<Decision, RefusalReason> {
     let (target, subset) = sni::parse(name)?;
     let route = config.ingress.get(&target).ok_or(RefusalReason::UnknownName)?;
-    if route.end_to_end && !route.scope.includes_others(&config.cluster) {
+    let is_exported = route.scope.includes_others(&config.cluster);
+    if route.end_to_end && !is_exported {
         return Err(RefusalReason::NotExportedToCaller);
     }
-    let endpoints = route.endpoints_of(&subset).ok_or(RefusalReason::UnknownSubset)?;
-    Ok(NamedRoute { target, subset, endpoints, is_end_to_end: route.end_to_end })
+    let candidates = Candidates::new(route, &subset)?;
+    // A gateway that offers a session may not know the identities of sidecars yet.
+    let may_relay = route.end_to_end || (is_exported && !offers_session(hello));
+    let client =
+        hello.alpn.iter().find_map(|protocol| ClientKey::from_alpn(protocol)).filter(|_| route.sticky);
+    Ok(match may_relay.then(|| candidates.for_relay(Choice::new(random, client), MAX_ATTEMPTS)).flatten() {
+        Some(endpoints) => Decision::Relay { target, endpoints },
+        None => Decision::Terminate { target, subset },
+    })
 }
 
 /// Whether the client offers a supported ALPN protocol.

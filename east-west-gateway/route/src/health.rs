@@ -16,6 +16,8 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(1);
 const HOLD: Duration = Duration::from_secs(2);
 /// Longest minimum ejection.
 const LONGEST_HOLD: Duration = Duration::from_secs(60);
+/// How long a target must stay without a response to be [`TargetHealth::Unresponsive`]. A busy machine can stall for a moment.
+const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(3);
 /// Time without failures after which a target counts as never failed.
 const MEMORY: Duration = Duration::from_secs(120);
 
@@ -35,8 +37,10 @@ pub enum TargetHealth {
     Healthy,
     /// It failed, and one connection may retry it.
     RetryDue,
-    /// It failed and gets no traffic now.
-    Ejected(Failure),
+    /// It failed, and gets only the connections that no other target accepts.
+    LastResort,
+    /// It has not responded for some time. A connection fails at once, instead of waiting for it.
+    Unresponsive,
 }
 
 /// A target with recent failures.
@@ -49,6 +53,8 @@ pub struct FailedTarget {
     ejected_at: Duration,
     /// Failures since then.
     failures: u32,
+    /// The first failure after the last success; `None` if a success came last.
+    failing_since: Option<Duration>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -67,6 +73,7 @@ impl FailedTarget {
             ejections: 1,
             ejected_at: now,
             failures: 1,
+            failing_since: Some(now),
         }
     }
 
@@ -80,12 +87,14 @@ impl FailedTarget {
             (self.ejections, self.ejected_at, self.failures) = (self.ejections.saturating_add(1), now, 0);
         }
         self.failures = self.failures.saturating_add(1);
+        self.failing_since.get_or_insert(now);
         let next = now + doubled(PAUSE, self.failures - 1, LONGEST_PAUSE);
         self.state = State::Ejected { failure, next };
     }
 
     /// Records a successful connection or probe.
     pub fn record_success(&mut self, now: Duration) {
+        self.failing_since = None;
         if let State::Ejected { failure, .. } = self.state {
             let earliest = self.ejected_at + self.hold();
             self.state = if now >= earliest {
@@ -108,7 +117,12 @@ impl FailedTarget {
         match self.state {
             State::Healthy(_) => TargetHealth::Healthy,
             State::Ejected { next, .. } if now >= next => TargetHealth::RetryDue,
-            State::Ejected { failure, .. } => TargetHealth::Ejected(failure),
+            State::Ejected { failure: Failure::NoResponse, .. }
+                if self.failing_since.is_some_and(|since| now >= since + UNRESPONSIVE_AFTER) =>
+            {
+                TargetHealth::Unresponsive
+            }
+            State::Ejected { .. } => TargetHealth::LastResort,
         }
     }
 

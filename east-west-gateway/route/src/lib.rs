@@ -16,6 +16,7 @@ pub mod health;
 pub mod pick;
 mod random;
 pub mod refusal;
+pub mod select;
 pub mod sni;
 
 pub use client_hello::{ClientHello, HelloError, HelloParser, Progress};

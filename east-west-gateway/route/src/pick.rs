@@ -7,8 +7,11 @@ use std::net::SocketAddr;
 use federation_model::data_plane::{EgressListener, Target};
 
 use crate::client_key::ClientKey;
-use crate::health::{Failure, TargetHealth};
+use crate::health::TargetHealth;
 use crate::random::SplitMix64;
+
+/// Maximum number of endpoints or targets that are tried for one connection.
+pub const MAX_ATTEMPTS: usize = 4;
 
 /// How to choose among targets of equal priority.
 #[derive(Debug)]
@@ -28,8 +31,8 @@ impl Choice {
 
 /// The targets of a port in the order to try them, at most `limit`: group by group, and by weight within a group.
 ///
-/// Ejected targets are skipped, and the others of their group take over. Those that refused connections come last,
-/// after all groups: trying them is fast, and they may have recovered. Targets that do not respond are left out.
+/// Ejected targets are skipped, and the others of their group take over. They come last, after all groups, because they
+/// may have recovered. Only targets that have not responded for some time are left out.
 pub fn targets(
     port: &EgressListener,
     mut choice: Choice,
@@ -49,9 +52,9 @@ pub fn targets(
         order.extend(choose(left, &mut choice, room));
     }
     if any_ejected {
-        let refuses = |target: &&Target| health(target) == TargetHealth::Ejected(Failure::Refused);
+        let is_last_resort = |target: &&Target| health(target) == TargetHealth::LastResort;
         for group in port.groups.iter() {
-            let left = group.targets.iter().filter(refuses).collect();
+            let left = group.targets.iter().filter(is_last_resort).collect();
             let room = limit.saturating_sub(order.len());
             order.extend(choose(left, &mut choice, room));
         }

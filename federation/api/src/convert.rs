@@ -9,6 +9,7 @@
 
 pub mod bundle;
 pub mod cluster;
+mod endpoint_list;
 mod error;
 pub mod export;
 pub mod failover_inputs;

@@ -70,3 +70,6 @@ pub mod raft {
 pub mod gateway {
     include!("gen/isthmus.gateway.v1.rs");
 }
+
+/// The reason with which a server refuses a patch whose base it does not have. The agent then puts the whole export.
+pub const UNKNOWN_BASE: &str = "unknown_base";

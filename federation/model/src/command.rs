@@ -10,6 +10,7 @@ use crate::audit::{Operation, Operator};
 use crate::bundle::Bundle;
 use crate::cluster::Gateway;
 use crate::drain::Traffic;
+use crate::endpoint_list::ExportPatch;
 use crate::export::Export;
 use crate::failover_inputs::FailoverInputs;
 use crate::ids::{
@@ -72,6 +73,17 @@ pub enum Command {
         session: SessionNumber,
         /// The export. `apply` replaces `first_seen` and `recovery`.
         export: Box<Export>,
+    },
+    /// Updates an export that lists its endpoints. Since [`COMMAND_SET`] 2.
+    PatchExport {
+        /// The publishing agent.
+        instance: InstanceId,
+        /// The session of the agent.
+        session: SessionNumber,
+        /// The generation that the export must have.
+        base: Generation,
+        /// The change.
+        patch: Box<ExportPatch>,
     },
     /// Withdraws an export.
     RemoveExport {
@@ -240,6 +252,11 @@ pub enum Command {
         /// The operator.
         by: Operator,
     },
+    /// Records that all servers know a set of commands. Since [`COMMAND_SET`] 2.
+    RaiseCommandSet {
+        /// The set.
+        to: u32,
+    },
     /// Records an operation on the servers in the audit log.
     #[serde(rename = "Operated")]
     RecordOperation {
@@ -252,7 +269,9 @@ pub enum Command {
 
 /// The newest set of commands that this release can apply. Servers propose a command only when all members know it,
 /// because the others could not read the log entry.
-pub const COMMAND_SET: u32 = 1;
+pub const COMMAND_SET: u32 = 2;
+/// The first set whose servers store endpoint lists. Earlier ones would drop them, and have another catalog.
+pub const ENDPOINT_LISTS_COMMAND_SET: u32 = 2;
 
 impl Command {
     /// The cluster whose agent sends this command; `None` if an operator, a joining cluster or a server sends it.
@@ -262,11 +281,21 @@ impl Command {
                 Some(&registration.cluster)
             }
             Self::PutExport { export, .. } => Some(&export.cluster),
+            Self::PatchExport { patch, .. } => Some(&patch.export.cluster),
             Self::RenewLease { cluster, .. }
             | Self::RemoveExport { cluster, .. }
             | Self::PutBundle { cluster, .. }
             | Self::ConfirmTrust { cluster, .. }
             | Self::PutFailoverInputs { cluster, .. } => Some(cluster),
+            _ => None,
+        }
+    }
+
+    /// The export that this command puts or patches. That of a patch lists only the changed endpoints.
+    pub fn export(&self) -> Option<&Export> {
+        match self {
+            Self::PutExport { export, .. } => Some(export),
+            Self::PatchExport { patch, .. } => Some(&patch.export),
             _ => None,
         }
     }

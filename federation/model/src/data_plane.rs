@@ -13,8 +13,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::bundle::Bundle;
 use crate::client_rules::ClientRules;
+use crate::endpoint_selector::TraitsByAddress;
 use crate::export::ExportScope;
-use crate::ids::{ClusterId, InvalidServiceId, Namespace, ServiceId};
+use crate::ids::{ClusterId, InvalidServiceId, Namespace, ServiceId, Zone};
+use crate::proxy_imports::{ProxyImports, RemoteEndpoint};
 use crate::spiffe_id::SpiffeId;
 use crate::trust_domain::TrustDomain;
 
@@ -120,6 +122,9 @@ pub struct GatewayConfig {
     /// Like `egress`, for UDP. The application protocol and the connect timeout have no meaning.
     #[serde(default)]
     pub udp_egress: BTreeMap<ServicePortId, EgressListener>,
+    /// What only Envoys get.
+    #[serde(skip)]
+    pub proxies: ProxyImports,
 }
 
 /// A port of a local service that other clusters may call through the gateway.
@@ -127,10 +132,13 @@ pub struct GatewayConfig {
 pub struct IngressRoute {
     /// The clusters that may call it.
     pub scope: ExportScope,
-    /// Whether the gateway forwards by SNI (`true`) or terminates mTLS (`false`).
+    /// Whether all endpoints terminate mTLS themselves, so that the gateway forwards by SNI.
     pub end_to_end: bool,
     /// Ready endpoints in this cluster. Shared between configurations.
     pub endpoints: Arc<BTreeSet<SocketAddr>>,
+    /// What clients select these endpoints by, and the mTLS mode of each. Empty if the agent has an earlier release.
+    #[serde(default)]
+    pub traits: Arc<TraitsByAddress>,
     /// See [`EgressListener::sticky`].
     #[serde(default)]
     pub sticky: bool,
@@ -146,6 +154,11 @@ pub struct IngressRoute {
 }
 
 impl IngressRoute {
+    /// Whether the gateway forwards TLS to this endpoint, instead of terminating mTLS.
+    pub fn is_end_to_end(&self, endpoint: &SocketAddr) -> bool {
+        self.traits.get(endpoint).map_or(self.end_to_end, |traits| traits.end_to_end)
+    }
+
     /// The endpoints of a subset; `None` if there is no such subset. An empty name stands for all endpoints.
     pub fn endpoints_of(&self, subset: &str) -> Option<&BTreeSet<SocketAddr>> {
         if subset.is_empty() { Some(&self.endpoints) } else { self.subsets.get(subset) }
@@ -202,6 +215,11 @@ impl EgressListener {
         self.groups.iter().flat_map(|group| &group.targets)
     }
 
+    /// Whether a target is an east-west gateway that selects the endpoint itself. `local` is the cluster of the client.
+    pub fn has_gateway_target(&self, local: &ClusterId) -> bool {
+        self.targets().any(|target| target.cluster != *local && target.remote.is_none())
+    }
+
     /// Moves targets behind all others, so that they are used only if no other one is reachable.
     pub fn demote(&mut self, is_demoted: impl Fn(&Target) -> bool) {
         if !self.targets().any(&is_demoted) {
@@ -252,6 +270,27 @@ pub struct Target {
     pub cluster: ClusterId,
     /// How to connect to it.
     pub via: Via,
+    /// The zone of an endpoint. Only for Envoys.
+    #[serde(skip)]
+    pub zone: Option<Zone>,
+    /// Set for a listed endpoint of another cluster, whose `address` is a placeholder. Only for Envoys.
+    #[serde(skip)]
+    pub remote: Option<Arc<RemoteEndpoint>>,
+}
+
+impl Target {
+    /// A target with weight 1.
+    pub fn new(address: SocketAddr, cluster: ClusterId, via: Via) -> Self {
+        Self { address, weight: 1, cluster, via, zone: None, remote: None }
+    }
+
+    /// What a client connects to: its address, or the gateways of a listed endpoint.
+    pub fn addresses(&self) -> &[SocketAddr] {
+        match &self.remote {
+            Some(remote) => &remote.gateways,
+            None => std::slice::from_ref(&self.address),
+        }
+    }
 }
 
 /// How to connect to a target.
@@ -281,9 +320,7 @@ impl Via {
             expect: ExpectedPeer::OneOf(ids),
         }
     }
-}
 
-impl Via {
     /// Whether the proxy of a workload can terminate mTLS, and not only a gateway.
     pub fn reaches_workload(&self) -> bool {
         match self {

@@ -1,10 +1,10 @@
-//! Endpoints of an export. Only headless services and flat networks publish them.
+//! The addresses of a headless export, for DNS.
 
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::ids::{PortName, Zone};
+use crate::ids::{PortName, ServiceName, Zone};
 
 /// Maximum number of endpoints of one export.
 pub const MAX_ENDPOINTS: usize = 10_000;
@@ -20,4 +20,7 @@ pub struct Endpoint {
     pub zone: Option<Zone>,
     /// Whether it accepts traffic.
     pub ready: bool,
+    /// The exported service in the same namespace whose VIP leads to this endpoint, for clients in other networks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub vip_service: Option<ServiceName>,
 }

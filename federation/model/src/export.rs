@@ -6,6 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::endpoint::{Endpoint, MAX_ENDPOINTS};
+use crate::endpoint_list::{EndpointList, MAX_LISTED_ENDPOINTS};
 use crate::ids::{ClusterId, Generation, PortName, ServiceId, UnixMillis, Zone};
 use crate::ip_family::IpFamily;
 use crate::recovery::Recovery;
@@ -67,12 +68,15 @@ pub struct Export {
     pub annotations: BTreeMap<String, String>,
     /// The clusters that may import it.
     pub scope: ExportScope,
-    /// Where mTLS from other clusters terminates.
+    /// Where mTLS from other clusters can terminate.
     pub mtls: MtlsMode,
     /// Number of endpoints by zone.
     pub localities: Vec<Locality>,
-    /// The endpoints; empty unless headless.
+    /// The addresses of the endpoints; empty unless headless.
     pub endpoints: Vec<Endpoint>,
+    /// The endpoints behind the gateways. Without a list, clients know only their number, and the gateways select one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub endpoint_list: Option<EndpointList>,
     /// Whether all endpoints failed before. Set by `apply`.
     #[serde(default)]
     pub recovery: Recovery,
@@ -166,7 +170,7 @@ pub enum ExportScope {
 pub enum MtlsMode {
     /// At the exporter's gateway, for pods without a proxy.
     Gateway,
-    /// At the proxy of the pod. The gateway forwards by SNI.
+    /// At the proxy of the pod, to which the gateway forwards by SNI. If the identities include the gateway's, also at the gateway.
     EndToEnd {
         /// Accepted SPIFFE ids of the pods. Empty: any workload in the service's namespace and the exporter's trust
         /// domain.
@@ -288,6 +292,7 @@ impl Export {
             + metadata.map(|(key, value)| ELEMENT + key.len() + value.len()).sum::<usize>()
             + self.localities.iter().map(|l| ELEMENT + zone(l.zone.as_ref())).sum::<usize>()
             + self.endpoints.iter().map(endpoint).sum::<usize>()
+            + self.endpoint_list.as_ref().map_or(0, EndpointList::estimated_bytes)
             + scope
             + identities
             + self
@@ -299,7 +304,10 @@ impl Export {
 
     /// Whether `other` differs at most in what `apply` sets and in the generation.
     pub fn same_content(&self, other: &Self) -> bool {
-        self.same_spec(other) && self.localities == other.localities && self.endpoints == other.endpoints
+        self.same_spec(other)
+            && self.localities == other.localities
+            && self.endpoints == other.endpoints
+            && self.endpoint_list == other.endpoint_list
     }
 
     /// Like [`Self::same_content`], but ignores endpoints.
@@ -322,6 +330,7 @@ impl Export {
             mtls,
             localities: _,
             endpoints: _,
+            endpoint_list: _,
             recovery: _,
             policies,
         } = self;
@@ -354,6 +363,11 @@ impl Export {
             ("ports", self.ports.len(), MAX_PORTS),
             ("localities", self.localities.len(), MAX_LOCALITIES),
             ("endpoints", self.endpoints.len(), MAX_ENDPOINTS),
+            (
+                "listed endpoints",
+                self.endpoint_list.as_ref().map_or(0, |list| list.endpoints().len()),
+                MAX_LISTED_ENDPOINTS,
+            ),
             ("clusters in the scope", scope, MAX_NAMES),
             ("identities", identities, MAX_NAMES),
             ("exported labels", self.labels.len(), MAX_METADATA),

@@ -6,12 +6,12 @@
 //! | topic | modules |
 //! |---|---|
 //! | names and addresses | [`ids`], [`trust_domain`], [`spiffe_id`], [`ip_family`], [`vip`] |
-//! | clusters and services | [`cluster`], [`export`], [`endpoint`], [`drain`], [`token`] |
+//! | clusters and services | [`cluster`], [`export`], [`endpoint`], [`endpoint_list`], [`drain`], [`token`] |
 //! | trust | [`bundle`], [`rotation`], [`revocation`], [`relationship`] (SPIFFE Federation) |
 //! | replicated state | [`command`] → [`state`] or a [`rejection`]; [`session`], [`audit`], [`backup`] |
 //! | what one cluster sees | [`item`], [`view`] |
 //! | importing services | [`import`] merges exports, [`failover`] chooses exporters by [`failover_inputs`]: [`link`], [`round_trip`], [`recovery`], [`policy`] |
-//! | configuration of gateways | [`data_plane`], [`client_rules`] |
+//! | configuration of gateways and Envoys | [`data_plane`], [`client_rules`], [`endpoint_selector`], [`proxy_imports`] |
 //! | limits for several clusters | [`request_counts`] |
 //! | health | [`measurements`] and [`calls`] → [`health`] |
 //! | texts for operators | [`reported_status`] |
@@ -31,6 +31,8 @@ pub mod command;
 pub mod data_plane;
 pub mod drain;
 pub mod endpoint;
+pub mod endpoint_list;
+pub mod endpoint_selector;
 pub mod export;
 pub mod failover;
 pub mod failover_inputs;
@@ -42,6 +44,7 @@ pub mod item;
 pub mod link;
 pub mod measurements;
 pub mod policy;
+pub mod proxy_imports;
 pub mod recovery;
 pub mod rejection;
 pub mod relationship;
@@ -69,6 +72,7 @@ pub use cluster::{Cluster, Gateway, Lease};
 pub use command::{Batch, Command};
 pub use drain::{Drain, Traffic};
 pub use endpoint::Endpoint;
+pub use endpoint_list::{EndpointId, EndpointList, ExportPatch};
 pub use export::{Export, ExportKind, ExportScope, MtlsMode, ServicePort};
 pub use failover_inputs::FailoverInputs;
 pub use ids::{

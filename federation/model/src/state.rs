@@ -5,6 +5,7 @@ mod audit_record;
 mod bundles;
 pub mod changes;
 mod drains;
+mod exports;
 pub mod invariants;
 mod leases;
 mod query;
@@ -47,6 +48,9 @@ pub struct State {
     now: UnixMillis,
     #[serde(default)]
     incarnation: Incarnation,
+    /// The commands that all servers know; zero before set 2.
+    #[serde(default)]
+    command_set: u32,
     vip_ranges: VipRanges,
     next_vip: u32,
     clusters: BTreeMap<ClusterId, Cluster>,
@@ -88,6 +92,13 @@ pub struct State {
     tokens: BTreeMap<TokenHash, JoinToken>,
     #[serde(default)]
     audit: Audit,
+}
+
+impl State {
+    /// The set of commands that all servers are known to support.
+    pub fn command_set(&self) -> u32 {
+        self.command_set
+    }
 }
 
 /// Serializes values as a list, because keys that are not strings are not possible in every format.

@@ -14,6 +14,7 @@ use crate::command::Registration;
 use crate::data_plane::GatewayConfig;
 use crate::drain::Traffic;
 use crate::endpoint::Endpoint;
+use crate::endpoint_list::{EndpointClass, EndpointState, ListedEndpoint};
 use crate::export::{
     Export, ExportKind, ExportScope, InternalTrafficPolicy, Locality, MtlsMode, Protocol, ServicePort,
     SessionAffinity,
@@ -59,6 +60,7 @@ pub fn gateway_config(cluster: &str) -> GatewayConfig {
         egress: BTreeMap::new(),
         udp_ingress: BTreeMap::new(),
         udp_egress: BTreeMap::new(),
+        proxies: Default::default(),
     }
 }
 
@@ -100,6 +102,7 @@ pub fn export(cluster: &str, service: &str) -> Export {
         mtls: MtlsMode::Gateway,
         localities: vec![locality(1, 1)],
         endpoints: Vec::new(),
+        endpoint_list: None,
         recovery: Recovery::Stable,
         policies: Vec::new(),
     }
@@ -123,7 +126,14 @@ pub fn locality(ready: u32, total: u32) -> Locality {
 
 /// A ready endpoint without a name and zone.
 pub fn endpoint(address: &str) -> Endpoint {
-    Endpoint { address: parse(address), hostname: None, zone: None, ready: true }
+    Endpoint { address: parse(address), hostname: None, zone: None, ready: true, vip_service: None }
+}
+
+/// A ready endpoint of port 80 without a sidecar.
+pub fn listed_endpoint(labels: &[(&str, &str)]) -> ListedEndpoint {
+    let labels = labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+    let class = EndpointClass { identity: None, labels, ports: [port(80).port].into() };
+    ListedEndpoint { state: EndpointState::Ready, zone: None, hostname: None, class: class.into() }
 }
 
 /// A bundle with one CA certificate per byte of `cas`. The certificates are not valid DER.

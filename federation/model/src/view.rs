@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::bundle::Bundle;
 use crate::cluster::Cluster;
+use crate::endpoint_list::ExportPatch;
 use crate::export::Export;
 use crate::ids::{ClusterId, Incarnation, Revision, ServiceId};
 use crate::item::{Item, ItemKey};
@@ -22,6 +23,9 @@ pub struct FederationView {
     /// The incarnation of the federation.
     #[serde(default)]
     pub incarnation: Incarnation,
+    /// Whether an earlier release has saved the view, without the endpoint lists.
+    #[serde(default = "lacks_endpoint_lists")]
+    pub lacks_endpoint_lists: bool,
     /// Clusters.
     pub clusters: SharedMap<ClusterId, Cluster>,
     /// Bundles by trust domain.
@@ -30,6 +34,10 @@ pub struct FederationView {
     pub vips: SharedMap<ServiceId, Vip>,
     /// Exports by service.
     pub exports: SharedMap<ServiceId, Arc<Exporters>>,
+}
+
+fn lacks_endpoint_lists() -> bool {
+    true
 }
 
 /// The exports of one service, by exporter.
@@ -53,6 +61,13 @@ impl FederationView {
                 Arc::make_mut(exporters).insert(export.cluster.clone(), export);
             }
         }
+    }
+
+    /// Applies a patch. Returns false if the view lacks the export or its list.
+    pub fn patch(&mut self, patch: &ExportPatch) -> bool {
+        let Export { service, cluster, .. } = &patch.export;
+        let patched = self.exports.get(service).and_then(|exporters| patch.apply(exporters.get(cluster)?));
+        patched.map(|export| self.upsert(Item::Export(export.into()))).is_some()
     }
 
     /// Removes an item. Unknown keys are ignored, because a watch can send a removal twice.

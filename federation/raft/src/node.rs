@@ -26,7 +26,6 @@ use federation_api::raft::raft_server::RaftServer;
 use federation_kit::drain::{self, DrainTrigger, DrainWatcher};
 use federation_kit::exit::chain;
 use federation_kit::tasks::Tasks;
-use federation_model::command::COMMAND_SET;
 use federation_model::state::ChangeLog;
 use federation_model::{Command, Revision, ServerId, State, UnixMillis};
 use futures::future::join_all;
@@ -358,10 +357,10 @@ impl Node {
         self.inner.shared_data.subscribe()
     }
 
-    /// Whether all members know the commands of this release. During an upgrade, the others could not read them.
-    pub async fn all_know_commands(&self) -> bool {
+    /// Whether all members know a set of commands. During an upgrade, the others could not read them.
+    pub async fn all_know_commands(&self, set: u32) -> bool {
         let members = self.query_members(COMMAND_SET_TIMEOUT).await;
-        members.values().all(|member| member.as_ref().is_ok_and(|info| info.command_set >= COMMAND_SET))
+        members.values().all(|member| member.as_ref().is_ok_and(|info| info.command_set >= set))
     }
 
     /// Waits until Raft or one of this server's tasks has failed. The process should then exit.

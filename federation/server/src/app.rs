@@ -38,7 +38,7 @@ use crate::metrics::{ClusterCollector, Metrics, NodeCollector, WatchCollector};
 use crate::revocation;
 use crate::services::{AdminService, Context, DashboardAddresses, FederationService};
 use crate::trust::Trust;
-use crate::unused_vips;
+use crate::{command_set, unused_vips};
 
 /// A connection whose peer does not answer a ping within this time is closed.
 const PING_TIMEOUT: Duration = Duration::from_secs(5);
@@ -239,6 +239,10 @@ impl App {
         tasks.spawn("VIP ranges", sync_vip_ranges(context.node.clone(), vips));
         let release = unused_vips::release(context.node.clone(), vips.keep());
         tasks.spawn("unused VIPs", until_drained(release, process.drain.clone()));
+        tasks.spawn(
+            "command set",
+            until_drained(command_set::raise(context.node.clone()), process.drain.clone()),
+        );
         let shared = Arc::clone(&context);
         let health = async move { shared.health.clone().run(&shared, history).await };
         tasks.spawn("health", until_drained(health, process.drain.clone()));

@@ -14,6 +14,7 @@
 pub mod app;
 pub mod authz;
 pub mod bundle_endpoint;
+mod command_set;
 pub mod config;
 pub mod dashboard;
 pub mod expiry;

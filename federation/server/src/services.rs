@@ -27,7 +27,7 @@ use std::time::{Duration, Instant};
 use federation_api::federation as wire;
 use federation_api::federation::federation_server::Federation;
 use federation_kit::drain::DrainObserver;
-use federation_model::{Command, Incarnation, Rejection, Revision};
+use federation_model::{Command, Rejection, Revision};
 use federation_raft::{Node, ProposeError};
 use futures::Stream;
 use tokio::sync::{Semaphore, watch as channel};
@@ -159,9 +159,9 @@ impl Context {
         Ok(servers)
     }
 
-    /// Checks that all servers know the commands of this release.
+    /// Checks that all servers know the commands of set 1.
     async fn check_all_upgraded(&self) -> Result<(), Status> {
-        if self.node.all_know_commands().await {
+        if self.node.all_know_commands(1).await {
             return Ok(());
         }
         let message =
@@ -282,12 +282,7 @@ impl Federation for FederationService {
     ) -> Result<Response<Self::WatchStream>, Status> {
         let AgentStream { cluster, caller, slot } =
             self.0.open_agent_stream(request.extensions(), StreamKind::Watch)?;
-        let request = request.into_inner();
-        let resume_from = watch::ResumePoint {
-            incarnation: Incarnation(request.resume_incarnation),
-            revision: Revision(request.resume_revision),
-        };
-        let responses = watch::watch(Arc::clone(&self.0), cluster, slot, resume_from);
+        let responses = watch::watch(Arc::clone(&self.0), cluster, slot, request.get_ref());
         Ok(Response::new(self.0.until_revoked(caller, responses)))
     }
 

@@ -17,7 +17,7 @@ pub(crate) async fn release(node: Node, keep: Duration) {
     let mut leadership = node.leadership();
     while leadership.wait_for(Leadership::is_leader).await.is_ok() {
         tokio::time::sleep(interval).await;
-        if !node.read(|state, _| state.has_unused_vips()) || !node.all_know_commands().await {
+        if !node.read(|state, _| state.has_unused_vips()) || !node.all_know_commands(1).await {
             continue;
         }
         if let Err(error) = node.propose(vec![Command::ReleaseUnusedVips { keep_ms }]).await {

@@ -112,7 +112,7 @@ async fn run(clusterset: &Clusterset, options: &Options) -> anyhow::Result<Vec<B
     let imports = Imports::watch(clusterset.east.client("admin").await?);
     create_exports(clusterset, &services).await?;
     imports.wait_all_ready(services.iter().map(|service| service.name.as_str()), SETUP_TIMEOUT).await?;
-    let envoy = EnvoyView::new(clusterset.envoy_admin(), EndpointCount::GatewayWeight)?;
+    let envoy = EnvoyView::new(clusterset.envoy_admin(), EndpointCount::Listed)?;
     for service in &services {
         envoy.wait_applied(service, SETUP_TIMEOUT).await.context("the Envoy of east is incomplete")?;
     }

@@ -53,6 +53,23 @@ def pods(host: str) -> list[str]:
     return sorted({received(request(host))["pod"] for _ in range(20)})
 
 
+def pods_on_one_connection(host: str) -> list[str]:
+    """The pods that answer. A failed request adds its status."""
+    connection, seen = HTTPConnection(host, HTTP, timeout=20), set()
+    for _ in range(30):
+        connection.request("GET", "/")
+        response = connection.getresponse()
+        body = response.read()
+        seen.add(json.loads(body)["pod"] if response.status == 200 else str(response.status))
+    return sorted(seen)
+
+
+def post(host: str, port: int, path: str, body: object) -> Any:
+    connection = HTTPConnection(host, port, timeout=20)
+    connection.request("POST", path, json.dumps(body))
+    return received(connection.getresponse())
+
+
 def is_answered(host: str, port: int, data: str, expected: str, uses_tls: bool) -> bool:
     """Whether the application answers. Anything else than a closed connection or status 403 is an error."""
     try:

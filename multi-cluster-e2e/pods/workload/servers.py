@@ -54,6 +54,10 @@ class Http(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         verb, _, argument = self.path[1:].partition("/")
         match verb:
+            case _ if Path("/tmp/fail").exists() and not self.headers.get("User-Agent", "").startswith("kube-probe"):
+                self.reply(500, {})
+            case _ if Path("/tmp/unready").exists() and verb == "ready":
+                self.reply(503, {})
             case "status":
                 self.reply(int(argument), {})
             case "redirect":

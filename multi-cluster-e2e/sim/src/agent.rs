@@ -12,7 +12,7 @@ use federation_kit::drain::{self, DrainTrigger};
 use federation_model::command::Registration;
 use federation_model::testing;
 use federation_model::{
-    ClusterId, Export, ExportScope, FederationView, Generation, InstanceId, Revision, ServiceId,
+    ClusterId, EndpointId, Export, ExportScope, FederationView, Generation, InstanceId, Revision, ServiceId,
 };
 use federation_trust::{SharedBundles, SharedIdentity};
 use hyper_util::rt::TokioIo;
@@ -228,7 +228,10 @@ pub fn registration(cluster: &ClusterId, instance: InstanceId) -> Option<Registr
 /// Version `version` of the export of `service` by `cluster`.
 #[must_use]
 pub fn export(cluster: &ClusterId, service: &ServiceId, version: u64, scope: ExportScope) -> Export {
+    // Each version replaces one of three endpoints, so that agents and servers send patches.
+    let endpoints = (version..version + 3).map(|id| (EndpointId(id), testing::listed_endpoint(&[])));
     Export {
+        endpoint_list: Some(endpoints.collect()),
         service: service.clone(),
         labels: BTreeMap::from([(VERSION.to_owned(), version.to_string())]),
         scope,

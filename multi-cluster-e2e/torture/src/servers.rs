@@ -129,7 +129,21 @@ impl Servers {
         let poll = || async { Ok(Condition::from_result(self.observer.get(http, "/livez").await)) };
         wait_until(&format!("server {id} to be live"), READY_TIMEOUT, poll).await?;
         let (number, api, raft) = (id.to_string(), api.proxy.to_string(), raft.proxy.to_string());
-        self.run_isthmus(&["members", "add", &number, "--api", &api, "--raft", &raft, "--promote"]).await?;
+        // The CLI must give up first, because it reports the cause.
+        let timeout = (READY_TIMEOUT.as_secs() - 10).to_string();
+        self.run_isthmus(&[
+            "members",
+            "add",
+            &number,
+            "--api",
+            &api,
+            "--raft",
+            &raft,
+            "--promote",
+            "--timeout",
+            &timeout,
+        ])
+        .await?;
         self.wait_ready(id).await
     }
 

@@ -22,6 +22,7 @@ use federation_trust::{LocalCa, SharedIdentity};
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
+use super::endpoint_lists;
 use super::federation::FederationTask;
 use super::gateway_hosts::GatewayHosts;
 use super::kubernetes::KubernetesTasks;
@@ -152,7 +153,14 @@ impl Agent {
         let gateways =
             own_gateways(&self.config, kubernetes.as_mut(), &mut gateway_hosts, &self.view.borrow());
         let bundle = self.plan_config.bundle.clone();
-        let publication = publication::build(&self.config, self.data.instance(), bundle, gateways, &local);
+        let lists = endpoint_lists::are_allowed_at_start(&self.view.borrow(), &self.config.cluster);
+        let publication =
+            publication::build(&self.config, self.data.instance(), bundle, gateways, &local, lists);
+        let (lists, lists_endpoints) = watch::channel(lists);
+        tasks.spawn(
+            "endpoint lists",
+            endpoint_lists::follow_gateways(self.status.gateways.clone(), lists, drain.clone()),
+        );
         let (publication, publication_seen) = watch::channel(Arc::new(publication));
         let (applied, applied_seen) = watch::channel(Revision(0));
         let had_view = self.view.borrow().revision != Revision(0);
@@ -188,6 +196,7 @@ impl Agent {
             trust,
             kubernetes,
             gateway_hosts,
+            lists_endpoints,
             publication,
             local: self.local,
             dns: self.dns_table,
@@ -248,6 +257,7 @@ fn cluster_facts(config: &Config) -> ClusterFacts {
         cluster: config.cluster.clone(),
         trust_domain: config.trust_domain.clone(),
         zone: config.zone.clone(),
+        pod_vips: config.pod_vips,
     }
 }
 

@@ -3,8 +3,7 @@
 //! The plan uses them at once, with or without a connection to the servers. The servers receive them to explain the
 //! routing of this cluster.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -74,12 +73,8 @@ impl PeerHealthTracker {
             self.policies.clone_from(policies);
             self.inputs.send_replace(Arc::new(FailoverInputs { links, policies: effective }));
         }
-        FailoverContext { inputs: Arc::clone(&self.inputs.borrow()), now }
-    }
-
-    /// Single gateways that Envoys should avoid. They send no probes themselves.
-    pub(super) fn unreachable_gateways(&self) -> BTreeSet<SocketAddr> {
-        unreachable_gateways(&self.reports.borrow(), Instant::now())
+        let unreachable = unreachable_gateways(&self.reports.borrow(), Instant::now());
+        FailoverContext { inputs: Arc::clone(&self.inputs.borrow()), unreachable, now }
     }
 
     /// Waits for a new report, for the expiry of a report, or until the clusterset's time is `deadline`.

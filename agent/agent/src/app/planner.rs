@@ -56,6 +56,8 @@ pub(super) struct Planner {
     /// Set on Kubernetes only.
     pub(super) kubernetes: Option<KubernetesPlanner>,
     pub(super) gateway_hosts: GatewayHosts,
+    /// Whether the published exports list their endpoints.
+    pub(super) lists_endpoints: watch::Receiver<bool>,
     /// To the federation.
     pub(super) publication: watch::Sender<Arc<Publication>>,
     /// To the status page.
@@ -124,7 +126,7 @@ impl Planner {
                 local,
                 trust,
                 failover: Arc::clone(&failover.inputs),
-                unreachable: self.peer_health.unreachable_gateways(),
+                unreachable: failover.unreachable.clone(),
             };
             let due = replan_at.is_some_and(|at| at <= failover.now);
             let changed = !planned.as_ref().is_some_and(|planned| planned.is_same(&inputs));
@@ -146,14 +148,14 @@ impl Planner {
             if let Some(kubernetes) = &mut self.kubernetes {
                 kubernetes.update_controller(&self.plan_config, &view, &local, view_confirmed);
             }
-            let deadline = replan_at.into_iter().chain(self.local_views.next_change_at).min();
             tokio::select! {
                 Ok(()) = self.source.changed() => {}
                 Some(()) = OptionFuture::from(self.mesh.as_mut().map(MeshPlanner::changed)) => {}
                 Ok(()) = self.view.changed() => {}
                 Ok(()) = self.trust.changed() => {}
-                () = self.peer_health.changed(deadline) => {}
+                () = self.peer_health.changed(replan_at) => {}
                 Ok(()) = self.gateway_hosts.changed() => {}
+                Ok(()) = self.lists_endpoints.changed() => {}
                 Ok(()) = kubernetes::changed(self.kubernetes.as_mut()) => {}
                 () = drain.wait() => return,
             }
@@ -186,7 +188,8 @@ impl Planner {
     fn publish(&mut self, view: &FederationView, local: &Arc<LocalView>) -> bool {
         let gateways = own_gateways(&self.config, self.kubernetes.as_mut(), &mut self.gateway_hosts, view);
         let bundle = self.plan_config.bundle.clone();
-        let publication = publication::build(&self.config, &self.instance, bundle, gateways, local);
+        let lists = *self.lists_endpoints.borrow_and_update();
+        let publication = publication::build(&self.config, &self.instance, bundle, gateways, local, lists);
         self.local.send_if_modified(|last| {
             let changed = !Arc::ptr_eq(last, local);
             *last = Arc::clone(local);
@@ -214,12 +217,7 @@ impl Planner {
                 desired = self.planner.plan(view, local, &self.plan_config, failover);
             }
         }
-        let DesiredState { dns, mut gateway, next_change_at } = desired;
-        if !inputs.unreachable.is_empty() {
-            for port in gateway.egress.values_mut() {
-                port.demote(|target| inputs.unreachable.contains(&target.address));
-            }
-        }
+        let DesiredState { dns, gateway, next_change_at } = desired;
         let names = dns.services.len();
         let bundles = is_rotation_in_progress(view).then(|| gateway.bundles.clone());
         let sequence = self.data_plane.set(gateway);

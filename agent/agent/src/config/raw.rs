@@ -23,6 +23,8 @@ pub(super) struct Raw {
     network: Option<String>,
     region: Option<String>,
     zone: Option<String>,
+    #[serde(default)]
+    pod_vips: bool,
     trust_domain: Option<String>,
     data_dir: PathBuf,
     vip_view: Option<OneOrMany>,
@@ -168,6 +170,7 @@ impl Raw {
             network: network?,
             region: region?,
             zone: zone?,
+            pod_vips: self.pod_vips,
             data_dir: self.data_dir,
             servers: servers?,
             token_file: self.join.token_file,

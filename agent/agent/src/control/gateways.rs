@@ -24,6 +24,8 @@ const MAX_SENT: usize = 512;
 pub struct GatewayStatus {
     /// The version of the binary; empty if it does not report one.
     pub program_version: String,
+    /// Whether its clients can name an endpoint.
+    pub selects_endpoints: bool,
     /// The version of its last report; `None` before the first report.
     pub version: Option<String>,
     /// The parts of the configuration that it could not apply.
@@ -97,9 +99,14 @@ impl Gateways {
     }
 
     /// Records a new watch stream. Returns `None` if there are too many gateways.
-    pub(super) fn open_watch(&self, name: &str, program_version: String) -> Option<GatewayWatch> {
+    pub(super) fn open_watch(
+        &self,
+        name: &str,
+        program_version: String,
+        selects_endpoints: bool,
+    ) -> Option<GatewayWatch> {
         let accepted = self.update(name, |status| {
-            status.program_version = program_version;
+            (status.program_version, status.selects_endpoints) = (program_version, selects_endpoints);
             status.open_watches += 1;
             status.disconnected_at = None;
         });

@@ -32,7 +32,7 @@ pub struct ProbeReport {
     clusters: BTreeMap<ClusterId, LinkMeasurement>,
     /// Number of probes of each cluster since the gateway started, and of the failed ones.
     totals: BTreeMap<ClusterId, [u64; 2]>,
-    /// Gateways that do not respond, although others of their cluster do.
+    /// Gateways whose last probe failed, in clusters that still count as reachable.
     unreachable: BTreeSet<SocketAddr>,
 }
 

@@ -116,12 +116,16 @@ impl GatewayControl for GatewayControlService {
             Some(call) => call.clone().revoked().boxed(),
             None => future::pending().boxed(),
         };
-        let wire::WatchRequest { gateway, version } = request.into_inner();
+        let wire::WatchRequest { gateway, version, selects_endpoints } = request.into_inner();
         let name = check_name(gateway)?;
         if version.len() > MAX_NAME_BYTES {
             return Err(Status::invalid_argument(format!("version: more than {MAX_NAME_BYTES} bytes")));
         }
-        let record = self.reports.gateways.open_watch(&name, version).ok_or_else(too_many_gateways)?;
+        let record = self
+            .reports
+            .gateways
+            .open_watch(&name, version, selects_endpoints)
+            .ok_or_else(too_many_gateways)?;
         let watch =
             Watch { config: self.config.clone(), stop: self.stop.clone(), revoked, ended: false, record };
         Ok(Response::new(Box::pin(stream::unfold(watch, Watch::next))))

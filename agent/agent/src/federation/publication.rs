@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use agent_plan::LocalView;
+use agent_plan::local::LocalExport;
 use federation_client::publish::Publication;
 use federation_model::command::Registration;
-use federation_model::{Bundle, Gateway, InstanceId};
+use federation_model::{Bundle, Export, Gateway, InstanceId};
 
 use crate::config::Config;
 
@@ -16,7 +17,12 @@ pub fn build(
     bundle: Option<Bundle>,
     gateways: Vec<Gateway>,
     local: &LocalView,
+    lists_endpoints: bool,
 ) -> Publication {
+    let export = |own: &LocalExport| match lists_endpoints {
+        true => Arc::clone(&own.export),
+        false => Arc::new(Export { endpoint_list: None, ..Export::clone(&own.export) }),
+    };
     Publication {
         registration: Registration {
             cluster: config.cluster.clone(),
@@ -28,6 +34,6 @@ pub fn build(
             gateways,
         },
         bundle,
-        exports: local.exports.iter().map(|(id, own)| (id.clone(), Arc::clone(&own.export))).collect(),
+        exports: local.exports.iter().map(|(id, own)| (id.clone(), export(own))).collect(),
     }
 }

@@ -116,6 +116,8 @@ mod tests {
             weight: 1,
             cluster: cluster.parse().unwrap(),
             via: Via::Plain,
+            remote: None,
+            zone: None,
         };
         let group = |clusters: &&[&str]| TargetGroup { targets: clusters.iter().map(target).collect() };
         EgressListener {

@@ -197,7 +197,8 @@ fn render_rule(rule: &PortRoute) -> Value {
     })
 }
 
-fn render_targets(Backend { id, port, discovery, .. }: &Backend) -> Vec<Value> {
+fn render_targets(backend @ Backend { id, discovery, .. }: &Backend) -> Vec<Value> {
+    let port = backend.preferring(None);
     let hosts = match discovery {
         Discovery::Static => &[],
         Discovery::Dns { hosts, .. } => hosts.as_slice(),
@@ -216,12 +217,17 @@ fn render_targets(Backend { id, port, discovery, .. }: &Backend) -> Vec<Value> {
         .iter()
         .enumerate()
         .flat_map(|(priority, group)| group.targets.iter().map(move |target| (priority, target)));
-    let targets = targets.enumerate().map(|(index, (priority, Target { address, weight, cluster, via }))| {
-        let address =
-            hosts.get(index).map_or_else(|| address.to_string(), |host| format!("{host}:{}", address.port()));
-        let cluster = if id.domain == Domain::External { "outside" } else { cluster.as_str() };
-        render_target(priority, &address, *weight, cluster, via)
-    });
+    let targets = targets.enumerate().map(
+        |(index, (priority, Target { address, weight, cluster, via, remote, .. }))| {
+            let address = match (hosts.get(index), remote) {
+                (Some(host), _) => format!("{host}:{}", address.port()),
+                (None, Some(remote)) => remote.to_string(),
+                (None, None) => address.to_string(),
+            };
+            let cluster = if id.domain == Domain::External { "outside" } else { cluster.as_str() };
+            render_target(priority, &address, *weight, cluster, via)
+        },
+    );
     targets.collect()
 }
 

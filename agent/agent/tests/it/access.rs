@@ -83,6 +83,7 @@ impl Target {
             subsets: BTreeMap::new(),
             clients: ClientRules::default(),
             proxy_protocol: false,
+            traits: Default::default(),
         };
         sidecar.gateways.ingress.insert(port("demo/web", 80), exported);
         let endpoint = SocketAddr::new(sidecar.pod, INBOUND);

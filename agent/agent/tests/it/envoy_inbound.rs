@@ -36,6 +36,7 @@ fn route(scope: ExportScope) -> IngressRoute {
         subsets: BTreeMap::new(),
         clients: ClientRules::default(),
         proxy_protocol: false,
+        traits: Default::default(),
     }
 }
 

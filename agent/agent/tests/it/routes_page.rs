@@ -308,5 +308,6 @@ pub(crate) fn exported() -> IngressRoute {
         subsets: BTreeMap::new(),
         clients: ClientRules::default(),
         proxy_protocol: false,
+        traits: Default::default(),
     }
 }

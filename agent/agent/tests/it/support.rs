@@ -97,7 +97,7 @@ pub fn port(service: &str, port: u16) -> ServicePortId {
 
 /// A target in this cluster, without TLS.
 pub fn plain_target(address: SocketAddr) -> Target {
-    Target { address, weight: 1, cluster: "east".parse().unwrap(), via: Via::Plain }
+    Target { address, weight: 1, cluster: "east".parse().unwrap(), via: Via::Plain, remote: None, zone: None }
 }
 
 /// The gateway of another cluster, as the target of a service port.
@@ -107,7 +107,7 @@ pub fn gateway_target(address: SocketAddr, cluster: &str, id: &ServicePortId) ->
         trust_domain: trust_domain(cluster),
         expect: ExpectedPeer::OneOf(BTreeSet::from([infra::gateway_id(&trust_domain(cluster))])),
     };
-    Target { address, weight: 1, cluster: cluster.parse().unwrap(), via }
+    Target { address, weight: 1, cluster: cluster.parse().unwrap(), via, remote: None, zone: None }
 }
 
 /// An imported service port with one priority per group of targets.

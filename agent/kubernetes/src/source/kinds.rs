@@ -46,11 +46,6 @@ pub(super) trait WatchedKind: Sync {
         false
     }
 
-    /// Which objects are requested: a query parameter with `&` at its end, or empty for all.
-    fn selector(&self) -> &'static str {
-        ""
-    }
-
     /// Decodes an object.
     ///
     /// # Errors

@@ -218,7 +218,7 @@ impl Publisher {
         let mesh = has_mesh.then(|| self.index.mesh.update(&self.index.local)).flatten();
         if touched.gateways || mesh.is_some() {
             let nodes = &Nodes::RESOURCE;
-            let needed = self.index.gateways.needs_nodes() || self.index.mesh.needs_nodes();
+            let needed = self.index.gateways.needs_nodes() || self.index.mesh.is_enabled();
             let route =
                 if needed { Route::At(nodes.path("v1").into()) } else { Route::Off(OffReason::NotNeeded) };
             routes.set(nodes, route);

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use agent_policy::{Balancing, HashKey};
+use agent_policy::{Balancing, HashKey, LocalityLb};
 use serde::Deserialize;
 
 use super::headers::HeaderName;
+use super::locality_lb::LocalityLbSetting;
 use super::values::{Line, Name, PositiveTime, Time, Unsupported};
 use crate::checks::short;
 
@@ -15,6 +16,7 @@ use crate::checks::short;
 pub(super) struct LoadBalancer {
     pub(super) balancing: Option<Balancing>,
     pub(super) warm_up: Option<Duration>,
+    pub(super) locality: Option<LocalityLb>,
 }
 
 #[derive(Default, Deserialize)]
@@ -22,7 +24,7 @@ pub(super) struct LoadBalancer {
 struct Fields {
     simple: Simple,
     consistent_hash: Option<ConsistentHash>,
-    locality_lb_setting: Unsupported,
+    locality_lb_setting: Option<LocalityLbSetting>,
     zone_aware_lb_setting: Unsupported,
     /// Deprecated.
     warmup_duration_secs: Option<PositiveTime>,
@@ -121,6 +123,7 @@ impl TryFrom<Fields> for LoadBalancer {
             (Simple(None), Some(ConsistentHash(key))) => Some(Balancing::Hash(key)),
         };
         let warm_up = fields.warmup.map(|warm_up| warm_up.duration).or(fields.warmup_duration_secs);
-        Ok(Self { balancing, warm_up: warm_up.map(|PositiveTime(time)| time) })
+        let locality = fields.locality_lb_setting.map(|LocalityLbSetting(setting)| setting);
+        Ok(Self { balancing, locality, warm_up: warm_up.map(|PositiveTime(time)| time) })
     }
 }

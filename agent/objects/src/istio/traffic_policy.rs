@@ -80,6 +80,7 @@ fn policy(
     TrafficPolicy {
         balancing: balancer.balancing,
         warm_up: balancer.warm_up,
+        locality: balancer.locality,
         limits: pool.map(Into::into),
         outliers: outliers.map(Into::into),
         tls: tls.map(|Tls(mode)| mode),

@@ -1,13 +1,15 @@
 //! The `isthmus.dev/` annotations of a ServiceExport.
 //!
-//! - `isthmus.dev/mtls: Gateway | EndToEnd`: what terminates mTLS from other clusters. Default `Gateway`.
+//! - `isthmus.dev/mtls: Gateway | EndToEnd`: what terminates mTLS from other clusters. Default: the sidecar of each
+//!   endpoint that has one, else the gateway.
 //! - `isthmus.dev/scope: "east,south"`: the clusters that may import the service. Default all.
 //! - `isthmus.dev/identities: "spiffe://.../ns/demo/sa/echo,..."`: the server identities that clients accept in
 //!   `EndToEnd` mode. Default any workload of the service's namespace.
 //! - `isthmus.dev/proxy-protocol: v2`: gateways send a PROXY protocol header to the endpoints, which names the client.
 //!   Not in `EndToEnd` mode.
+//! - `isthmus.dev/endpoint-labels: "app,version"`: the labels of pods that other clusters get, or `-` for none. Default all.
 //!
-//! The letter case of the values does not matter. Unknown annotations with this prefix, and these names as labels or on
+//! The letter case of modes and clusters does not matter. Unknown annotations with this prefix, and these names as labels or on
 //! the Service, are errors: a misspelt or misplaced scope must not export a service to all clusters.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,14 +28,17 @@ const MTLS: &str = "isthmus.dev/mtls";
 const SCOPE: &str = "isthmus.dev/scope";
 const IDENTITIES: &str = "isthmus.dev/identities";
 const PROXY_PROTOCOL: &str = "isthmus.dev/proxy-protocol";
-const KNOWN: [&str; 4] = [MTLS, SCOPE, IDENTITIES, PROXY_PROTOCOL];
+const ENDPOINT_LABELS: &str = "isthmus.dev/endpoint-labels";
+const KNOWN: [&str; 5] = [MTLS, SCOPE, IDENTITIES, PROXY_PROTOCOL, ENDPOINT_LABELS];
 
 /// What the annotations set.
 #[derive(Debug, Clone)]
 pub(super) struct ExportOptions {
     pub(super) scope: ExportScope,
     pub(super) mtls: MtlsMode,
+    pub(super) is_mtls_automatic: bool,
     pub(super) proxy_protocol: bool,
+    pub(super) listed_labels: Option<BTreeSet<String>>,
 }
 
 pub(super) fn parse(
@@ -50,12 +55,16 @@ pub(super) fn parse(
     }
     let mtls = mtls(annotations, facts)?;
     let proxy_protocol = proxy_protocol(annotations.get(PROXY_PROTOCOL), &mtls)?;
-    Ok(ExportOptions { scope: scope(annotations.get(SCOPE))?, mtls, proxy_protocol })
-}
-
-/// Whether the export says what terminates mTLS.
-pub(crate) fn has_mtls_annotation(export: &ServiceExport) -> bool {
-    export.annotations.contains_key(MTLS)
+    let labels =
+        annotations.get(ENDPOINT_LABELS).map(|text| parse_list(ENDPOINT_LABELS, text)).transpose()?;
+    Ok(ExportOptions {
+        scope: scope(annotations.get(SCOPE))?,
+        mtls,
+        is_mtls_automatic: !annotations.contains_key(MTLS),
+        proxy_protocol,
+        // No label has the name `-`.
+        listed_labels: labels.map(|names| names.into_iter().map(str::to_owned).collect()),
+    })
 }
 
 /// Rejects settings in places where they have no effect.

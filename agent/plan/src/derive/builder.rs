@@ -24,6 +24,8 @@ pub struct LocalViewBuilder {
 struct CachedExport {
     objects: ExportObjects,
     result: Result<Arc<LocalExport>, InvalidExport>,
+    /// The exports of its single pods.
+    pods: Vec<Arc<LocalExport>>,
     /// The last valid settings.
     options: Option<ExportOptions>,
     /// What is wrong with the present settings, if `options` are older.
@@ -61,6 +63,9 @@ impl LocalViewBuilder {
                 Ok(export) => drop(view.exports.insert(id.clone(), Arc::clone(export))),
                 Err(reason) => drop(view.invalid.insert(id.clone(), reason.clone())),
             }
+            for pod in derived.pods.iter().filter(|pod| !objects.exports.contains_key(&pod.export.service)) {
+                view.exports.insert(pod.export.service.clone(), Arc::clone(pod));
+            }
             if let Some(error) = &derived.error {
                 view.invalid.insert(id.clone(), error.clone());
             }
@@ -81,11 +86,11 @@ impl LocalViewBuilder {
     ) -> CachedExport {
         let last_options = before.as_ref().and_then(|before| before.options.clone());
         let derived = derive_export(id, &objects, &self.facts, last_options.as_ref());
-        let (mut result, options, error, warning) = match derived {
-            Ok(DerivedExport { export, options, error, warning }) => {
-                (Ok(export), Some(options), error, warning)
+        let (mut result, pods, options, error, warning) = match derived {
+            Ok(DerivedExport { export, pods, options, error, warning }) => {
+                (Ok(export), pods.into_iter().map(Arc::new).collect(), Some(options), error, warning)
             }
-            Err(reason) => (Err(reason), last_options, None, None),
+            Err(reason) => (Err(reason), Vec::new(), last_options, None, None),
         };
         if let (Ok(LocalExport { export, .. }), Some(CachedExport { result: Ok(before), .. })) =
             (&mut result, &before)
@@ -96,7 +101,7 @@ impl LocalViewBuilder {
         let result = result.map(Arc::new);
         // An irrelevant change of an object keeps the old pointer.
         let unchanged = before.map(|derived| derived.result).filter(|before| *before == result);
-        CachedExport { objects, result: unchanged.unwrap_or(result), options, error, warning }
+        CachedExport { objects, result: unchanged.unwrap_or(result), pods, options, error, warning }
     }
 }
 

@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 
 use federation_model::endpoint::MAX_ENDPOINTS;
+use federation_model::endpoint_list::{EndpointId, EndpointState};
 use federation_model::export::{Locality, MAX_LOCALITIES, Protocol};
 use federation_model::{Endpoint, PortName, ServicePort, Zone};
 use k8s_openapi::api::discovery::v1::{Endpoint as KubeEndpoint, EndpointSlice};
@@ -31,6 +32,7 @@ type EndpointKey = (IpAddr, Vec<MatchedPort>);
 struct Found {
     endpoint: Endpoint,
     pod: String,
+    state: EndpointState,
 }
 
 /// A port of the Service, and the target port in a slice.
@@ -62,7 +64,6 @@ pub(super) fn parse(
     protocol: Protocol,
 ) -> Result<ServiceEndpoints, InvalidExport> {
     let mut endpoints: BTreeMap<EndpointKey, Found> = BTreeMap::new();
-    let mut serving: BTreeSet<EndpointKey> = BTreeSet::new();
     let mut unused = None;
     for (name, slice) in slices.into_iter().flatten() {
         let has_endpoints = slice.endpoints.as_ref().is_some_and(|endpoints| !endpoints.is_empty());
@@ -81,24 +82,29 @@ pub(super) fn parse(
             continue;
         }
         for (index, given) in slice.endpoints.iter().flatten().enumerate() {
-            let mut endpoint = parse_endpoint(name, index, given, default_zone)?;
-            endpoint.ready |= usable == Usable::All;
-            let conditions = given.conditions.as_ref();
-            if conditions.is_some_and(|c| c.terminating == Some(true) && c.serving == Some(true)) {
-                serving.insert((endpoint.address, matched.clone()));
-            }
-            let ready = endpoint.ready;
+            let endpoint = parse_endpoint(name, index, given, default_zone)?;
+            let state = match &given.conditions {
+                _ if endpoint.ready || usable == Usable::All => EndpointState::Ready,
+                Some(it) if it.terminating == Some(true) && it.serving == Some(true) => {
+                    EndpointState::Terminating
+                }
+                _ => EndpointState::NotReady,
+            };
             let key = (endpoint.address, matched.clone());
-            let found = endpoints.entry(key).or_insert_with(|| Found { pod: pod_of(given), endpoint });
-            found.endpoint.ready |= ready;
+            let found = endpoints.entry(key).or_insert_with(|| Found { pod: pod_of(given), endpoint, state });
+            found.state = found.state.min(state);
         }
         if endpoints.len() > MAX_ENDPOINTS {
             return Err(invalid_field("EndpointSlices", format!("more than {MAX_ENDPOINTS} endpoints")));
         }
     }
-    if usable == Usable::ReadyOrServing && endpoints.values().all(|found| !found.endpoint.ready) {
-        endpoints.iter_mut().for_each(|(key, found)| found.endpoint.ready = serving.contains(key));
-    }
+    let has_ready = endpoints.values().any(|found| found.state == EndpointState::Ready);
+    let serving = if usable == Usable::ReadyOrServing && !has_ready {
+        EndpointState::Terminating
+    } else {
+        EndpointState::Ready
+    };
+    endpoints.values_mut().for_each(|found| found.endpoint.ready = found.state == serving);
     let unused = unused.filter(|_| endpoints.is_empty());
     Ok(ServiceEndpoints { unused, ..summarize(endpoints, protocol)? })
 }
@@ -111,12 +117,22 @@ fn summarize(
     // A dual-stack pod has an endpoint for each IP family, and counts once.
     let mut pods: BTreeMap<(Option<Zone>, String), bool> = BTreeMap::new();
     let mut endpoints = BTreeSet::new();
-    for ((address, ports), Found { endpoint, pod }) in by_key {
+    for ((address, ports), Found { endpoint, pod, state }) in by_key {
+        let id = EndpointId::of(&pod);
         *pods.entry((endpoint.zone.clone(), pod)).or_default() |= endpoint.ready;
         for MatchedPort { port, target, .. } in ports.into_iter().filter(|m| m.protocol == protocol) {
             let address = SocketAddr::new(address, target.get());
-            let new = || Backend { port, address, ready: false, zone: endpoint.zone.clone() };
-            backends.entry((port, address)).or_insert_with(new).ready |= endpoint.ready;
+            let Endpoint { ready, zone, hostname, .. } = endpoint.clone();
+            let backend = backends.entry((port, address)).or_insert(Backend {
+                port,
+                address,
+                ready,
+                zone,
+                id,
+                state,
+                hostname,
+            });
+            (backend.ready, backend.state) = (backend.ready || ready, backend.state.min(state));
         }
         endpoints.insert(endpoint);
     }
@@ -195,5 +211,5 @@ fn parse_endpoint(
     };
     // "A nil value should be interpreted as true" (discovery/v1 EndpointConditions).
     let ready = given.conditions.as_ref().and_then(|c| c.ready).unwrap_or(true);
-    Ok(Endpoint { address, hostname, zone, ready })
+    Ok(Endpoint { address, hostname, zone, ready, vip_service: None })
 }

@@ -20,6 +20,7 @@ fn facts() -> ClusterFacts {
         cluster: "east".parse().unwrap(),
         trust_domain: "east.lab".parse().unwrap(),
         zone: Some("z1".parse().unwrap()),
+        pod_vips: false,
     }
 }
 

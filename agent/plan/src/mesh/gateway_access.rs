@@ -30,7 +30,7 @@ pub fn add_gateway_access(view: &mut LocalView, objects: &LocalObjects, policies
         // Gateways always decrypt datagrams.
         let is_deciding =
             !own.gateways_forward || own.export.ports.iter().any(|port| port.protocol == Protocol::Udp);
-        let selector = selector(objects, id);
+        let selector = selector(objects, &own.source);
         let [local, shared] = [&policies.rules, &policies.shared]
             .map(|rules| candidates(policies.in_scope(rules, &id.namespace), selector));
         if local.is_empty() && shared.is_empty() {
@@ -54,7 +54,10 @@ pub fn add_gateway_access(view: &mut LocalView, objects: &LocalObjects, policies
             let warning = format!(
                 "east-west gateways deny clients of other clusters because of AuthorizationPolicies that only a sidecar can check: {names}"
             );
-            let warnings = view.warnings.entry(id.clone()).or_default();
+            let warnings = view.warnings.entry(own.source.clone()).or_default();
+            if warnings.contains(&warning) {
+                continue;
+            }
             if !warnings.is_empty() {
                 warnings.push_str("; ");
             }

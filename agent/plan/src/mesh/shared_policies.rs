@@ -26,7 +26,7 @@ pub fn share_policies(view: &mut LocalView, objects: &LocalObjects) {
     if shared.is_empty() {
         return;
     }
-    for (id, own) in &mut view.exports {
+    for (id, own) in view.exports.iter_mut().filter(|(id, own)| own.source == **id) {
         let labels = selector(objects, id);
         let of_service = shared.iter().filter(|(key, selector, _)| {
             *key.namespace == *id.namespace.as_str() && merge(selector, labels).is_some()

@@ -1,4 +1,4 @@
-//! Parts of the endpoints of exports, which clients of other clusters can select.
+//! Parts of the endpoints of exports, for clients of other clusters that have no endpoint list and name a subset in the SNI.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -7,23 +7,22 @@ use std::sync::Arc;
 use agent_policy::{DestinationRule, Domain, Subset};
 use federation_model::ServiceId;
 
-use super::Peers;
+use super::PodLabels;
 use crate::local::{LocalExport, LocalView};
 
-/// Adds the subsets that DestinationRules define. Labels are known of pods with a sidecar.
+/// Adds the subsets that DestinationRules define.
 pub fn add_subsets(
     view: &mut LocalView,
     rules: &BTreeMap<(Domain, ServiceId), Arc<DestinationRule>>,
-    peers: &Peers,
+    labels: &PodLabels,
 ) {
     for (id, own) in &mut view.exports {
         let Some(rule) = rules.get(&(Domain::Clusterset, id.clone())) else { continue };
         let addresses = |subset: &Subset| {
             let addresses =
                 own.backends.iter().filter(|backend| backend.ready).map(|backend| backend.address);
-            let is_selected = |address: &SocketAddr| {
-                peers.0.get(&address.ip()).is_some_and(|peer| subset.selects(&peer.labels))
-            };
+            let is_selected =
+                |address: &SocketAddr| labels.get(&address.ip()).is_some_and(|labels| subset.selects(labels));
             addresses.filter(is_selected).collect()
         };
         let of_pods = rule.subsets.iter().filter(|(_, subset)| subset.has_pod_labels());

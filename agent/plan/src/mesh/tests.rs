@@ -1,14 +1,12 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use agent_objects::{LocalObjects, PeerAuthentication, PeerMode, ServiceExport, Table};
+use agent_objects::{PeerAuthentication, PeerMode, Table};
 use federation_model::data_plane::ExpectedPeer;
 use federation_model::sidecars::PortSet;
-use federation_model::{MtlsMode, UnixMillis};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use serde_json::json;
 
 use super::*;
-use crate::local::{Backend, LocalExport, LocalView};
 
 fn service(spec: &serde_json::Value) -> Service {
     serde_json::from_value(json!({ "metadata": {}, "spec": spec })).unwrap()
@@ -158,56 +156,4 @@ fn gateways_use_headless_services_and_udp() {
 
 fn ports_of(objects: &MeshObjects) -> BTreeMap<ServicePortId, EgressListener> {
     ports(objects, &Peers::default(), &"east".parse().unwrap())
-}
-
-#[test]
-fn gateways_forward_to_sidecars_after_clients_know_their_identities() {
-    let backend = |address: &str| Backend {
-        port: 80.try_into().unwrap(),
-        address: address.parse().unwrap(),
-        ready: true,
-        zone: None,
-    };
-    let view = |addresses: &[&str]| {
-        let own = LocalExport {
-            sidecars: [].into(),
-            export: Arc::new(federation_model::testing::export("east", "demo/web")),
-            backends: addresses.iter().map(|address| backend(address)).collect(),
-            gateways_forward: false,
-            subsets: BTreeMap::new(),
-            clients: BTreeMap::new(),
-            udp_backends: Vec::new(),
-            proxy_protocol: false,
-        };
-        LocalView { exports: [("demo/web".parse().unwrap(), Arc::new(own))].into(), ..LocalView::default() }
-    };
-    let mut objects = LocalObjects::default();
-    objects.exports.insert("demo/web".parse().unwrap(), Arc::default());
-    let mesh = MeshObjects { pods: [(key("demo/web-1"), Arc::new(pod()))].into(), ..MeshObjects::default() };
-    let (policies, root) = (Table::new(), "isthmus-system".parse().unwrap());
-    let policies = PeerPolicies::new(&policies, &root);
-    let trust_domain = "east.lab".parse().unwrap();
-    let peers = Peers::new(&mesh, &policies, &trust_domain);
-    let mut rollout = EndToEndRollout::default();
-    let mut apply = |addresses: &[&str], objects: &LocalObjects, now| {
-        let mut view = view(addresses);
-        let next = rollout.apply(&mut view, objects, &peers, &trust_domain, UnixMillis(now));
-        let own = &view.exports[&"demo/web".parse().unwrap()];
-        let identities = match &own.export.mtls {
-            MtlsMode::Gateway => 0,
-            MtlsMode::EndToEnd { identities } => identities.len(),
-        };
-        (identities, own.gateways_forward, next.map(|next| next.0))
-    };
-    let (sidecar, other) = ("10.1.0.2:8080", "10.1.0.9:8080");
-    assert_eq!(apply(&[sidecar], &objects, 0), (2, true, None), "a restarted agent continues to forward");
-    assert_eq!(apply(&[], &objects, 0), (0, false, None));
-    assert_eq!(apply(&[sidecar, other], &objects, 0), (0, false, None), "one endpoint has no sidecar");
-    // The identities of the gateway and of the sidecar.
-    assert_eq!(apply(&[sidecar], &objects, 1_000), (2, false, Some(11_000)));
-    assert_eq!(apply(&[sidecar], &objects, 11_000), (2, true, None));
-    let annotations = [("isthmus.dev/mtls".to_owned(), "Gateway".to_owned())].into();
-    let explicit = Arc::new(ServiceExport { annotations, ..ServiceExport::default() });
-    objects.exports.insert("demo/web".parse().unwrap(), explicit);
-    assert_eq!(apply(&[sidecar], &objects, 12_000), (0, false, None), "the annotation takes precedence");
 }

@@ -1,6 +1,7 @@
 //! What the plans of all services depend on.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use federation_model::failover::Caller;
@@ -8,7 +9,7 @@ use federation_model::{
     Cluster, ClusterId, FailoverInputs, FederationView, Revoked, SharedMap, SpiffeId, TrustDomain, UnixMillis,
 };
 
-use super::PlanConfig;
+use super::{FailoverContext, PlanConfig};
 use crate::vip_view::VipView;
 
 /// This cluster and what it knows of the others.
@@ -19,12 +20,13 @@ pub(super) struct PlanContext {
     pub(super) vip_view: VipView,
     pub(super) clusters: SharedMap<ClusterId, Cluster>,
     pub(super) inputs: Arc<FailoverInputs>,
+    pub(super) unreachable: BTreeSet<SocketAddr>,
     /// Revoked identities of all trust domains.
     pub(super) revoked: BTreeSet<SpiffeId>,
 }
 
 impl PlanContext {
-    pub(super) fn new(view: &FederationView, config: &PlanConfig, inputs: &Arc<FailoverInputs>) -> Self {
+    pub(super) fn new(view: &FederationView, config: &PlanConfig, failover: &FailoverContext) -> Self {
         let revoked = view.bundles.values().flat_map(|bundle| &bundle.revoked);
         let revoked = revoked.filter_map(|revoked| match revoked {
             Revoked::Identity(id) => Some(id.clone()),
@@ -32,7 +34,8 @@ impl PlanContext {
         });
         Self {
             revoked: revoked.collect(),
-            inputs: Arc::clone(inputs),
+            inputs: Arc::clone(&failover.inputs),
+            unreachable: failover.unreachable.clone(),
             cluster: config.cluster.clone(),
             trust_domain: config.trust_domain.clone(),
             vip_view: config.vip_view.clone(),
@@ -43,21 +46,28 @@ impl PlanContext {
     /// The clusters whose record or link differs from `before`. Only services that they export need a new plan.
     /// `None` if every service does.
     pub(super) fn changed_clusters(&self, before: &Self) -> Option<BTreeSet<ClusterId>> {
-        let region = |it: &Self| it.clusters.get(&it.cluster).and_then(|cluster| cluster.region.clone());
+        let place =
+            |it: &Self| it.clusters.get(&it.cluster).map(|own| (own.region.clone(), own.network.clone()));
         let same = self.cluster == before.cluster
             && self.trust_domain == before.trust_domain
             && self.vip_view == before.vip_view
             && self.revoked == before.revoked
             && self.inputs.policies == before.inputs.policies
-            && region(self) == region(before);
+            && place(self) == place(before);
         if !same {
             return None;
         }
-        if self.clusters == before.clusters && self.inputs.links == before.inputs.links {
+        if self.clusters == before.clusters
+            && self.inputs.links == before.inputs.links
+            && self.unreachable == before.unreachable
+        {
             return Some(BTreeSet::new());
         }
         let changed = |id: &&ClusterId| {
-            self.clusters.get(id) != before.clusters.get(id)
+            let mut gateways = self.clusters.get(id).into_iter().flat_map(|cluster| &cluster.gateways);
+            gateways
+                .any(|it| self.unreachable.contains(&it.address) != before.unreachable.contains(&it.address))
+                || self.clusters.get(id) != before.clusters.get(id)
                 || self.inputs.links.get(id) != before.inputs.links.get(id)
         };
         let all = [self, before].into_iter().flat_map(|it| it.clusters.keys().chain(it.inputs.links.keys()));

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use federation_model::{Export, ExportKind, UnixMillis};
+use federation_model::{Endpoint, Export, ExportKind, UnixMillis};
 
 use super::context::PlanContext;
 use super::service::VisibleService;
@@ -35,17 +35,35 @@ fn endpoints(service: &VisibleService<'_>, context: &PlanContext) -> Option<BTre
     let found: BTreeSet<DnsEndpoint> = exports
         .filter(usable)
         .flat_map(|export| export.endpoints.iter().map(move |endpoint| (export, endpoint)))
-        .filter(|(_, endpoint)| endpoint.ready && context.vip_view.uses(endpoint.address))
-        .map(|(export, endpoint)| DnsEndpoint {
-            cluster: export.cluster.clone(),
-            hostname: match &endpoint.hostname {
-                Some(name) => name.as_str().to_owned(),
-                None => address_label(endpoint.address),
-            },
-            address: endpoint.address,
+        .filter(|(_, endpoint)| endpoint.ready)
+        .flat_map(|(export, endpoint)| {
+            addresses(service, export, endpoint, context).into_iter().map(|address| DnsEndpoint {
+                cluster: export.cluster.clone(),
+                hostname: endpoint
+                    .hostname
+                    .as_ref()
+                    .map_or_else(|| address_label(address), ToString::to_string),
+                address,
+            })
         })
         .collect();
     (!found.is_empty()).then_some(found)
+}
+
+/// The VIP of an endpoint in another network, if it has one. Otherwise its own address.
+fn addresses(
+    service: &VisibleService<'_>,
+    export: &Export,
+    endpoint: &Endpoint,
+    context: &PlanContext,
+) -> Vec<IpAddr> {
+    let network = |cluster| context.clusters.get(cluster).map(|cluster| &cluster.network);
+    match &endpoint.vip_service {
+        Some(name) if network(&export.cluster) != network(&context.cluster) => {
+            service.pod_vips.get(name).map(|vip| context.vip_view.addresses(vip)).unwrap_or_default()
+        }
+        _ => Vec::from_iter(context.vip_view.uses(endpoint.address).then_some(endpoint.address)),
+    }
 }
 
 /// An address as a DNS label: `10-0-0-1`, `fd00-0-0-0-0-0-0-1`. IPv6 is not shortened: a label may not begin with `-`.

@@ -7,85 +7,133 @@ use federation_model::data_plane::{
     DEFAULT_CONNECT_TIMEOUT, EgressListener, ServicePortId, Target, TargetGroup,
 };
 use federation_model::export::Protocol;
-use federation_model::failover::RankedExporter;
-use federation_model::{ImportPort, UnixMillis};
+use federation_model::failover::{RankedExporter, Ranking};
+use federation_model::proxy_imports::ProxyPort;
+use federation_model::{ClusterId, ServicePort, Traffic, UnixMillis};
 
 use super::context::PlanContext;
 use super::service::VisibleService;
-use super::targets;
+use super::{remote_endpoints, targets};
 
-/// The listeners on the VIP for `protocol`, and when their targets change without new input. A port without a usable exporter keeps
-/// its listener, without target groups: connections are refused at once, and the listener does not come and go with
-/// the readiness of other clusters.
-pub(super) fn listeners(
-    service: &VisibleService<'_>,
+/// The values of `trafficDistribution` with which clients prefer their zone. A client has no endpoints of other clusters on its node.
+const PREFER_ZONE: [&str; 3] = ["PreferClose", "PreferSameZone", "PreferSameNode"];
+
+/// An imported port with its ranked exporters.
+pub(super) struct RankedPort<'a> {
+    pub(super) id: ServicePortId,
+    pub(super) ranking: Ranking,
+    service: &'a VisibleService<'a>,
+    port: &'a ServicePort,
+    context: &'a PlanContext,
+}
+
+/// The ports on the VIP for `protocol`.
+pub(super) fn ports<'a>(
+    service: &'a VisibleService<'a>,
     protocol: Protocol,
-    context: &PlanContext,
+    context: &'a PlanContext,
     now: UnixMillis,
-) -> (Vec<(ServicePortId, EgressListener)>, Option<UnixMillis>) {
-    let Some(vip) = service.vip() else { return (Vec::new(), None) };
-    let vip = context.vip_view.addresses(vip);
-    let sticky = service.import.session_affinity.is_client_ip();
-    let mut next_change_at: Option<UnixMillis> = None;
-    let ports = service.import.ports.iter().filter(|merged| merged.port.protocol == protocol);
-    let listeners = ports.map(|merged| {
-        let id = ServicePortId { service: service.id.clone(), port: merged.port.port };
-        let exports = service.exports.iter().map(AsRef::as_ref);
-        let ranking = context.caller(now).rank_port(service.id, exports, merged);
-        next_change_at = next_change_at.into_iter().chain(ranking.next_change_at).min();
-        let connect_timeout = connect_timeout(&ranking.exporters);
-        let groups = target_groups(service, merged, ranking.exporters, context);
-        let app = merged.port.application_protocol();
-        (id, EgressListener { vip: vip.clone(), listen_port: None, app, connect_timeout, sticky, groups })
+) -> Vec<RankedPort<'a>> {
+    let ports =
+        service.import.ports.iter().filter(|it| it.port.protocol == protocol && service.vip().is_some());
+    let ports = ports.map(|merged| RankedPort {
+        id: ServicePortId { service: service.id.clone(), port: merged.port.port },
+        ranking: context.caller(now).rank_port(service.id, service.exports.iter().map(AsRef::as_ref), merged),
+        service,
+        port: &merged.port,
+        context,
     });
-    (listeners.collect(), next_change_at)
+    ports.collect()
 }
 
-/// Time for a TCP and a TLS handshake with the most distant exporter, which are two round trips, and as much again for a
-/// busy gateway. In whole seconds, because Envoy replaces a cluster whose timeout changes.
-fn connect_timeout(exporters: &[RankedExporter]) -> Duration {
-    let slowest = exporters.iter().filter_map(|exporter| exporter.round_trip).max();
-    let needed_micros = slowest.map_or(0, |slowest| u64::from(slowest.micros()) * 4);
-    DEFAULT_CONNECT_TIMEOUT.max(Duration::from_secs(needed_micros.div_ceil(1_000_000)))
-}
-
-/// The first group holds all exporters with a share of the traffic. One group follows for each tier of the others, to
-/// be tried if no target before it can be reached. Exporters that are drained, not allowed, or without ready
-/// endpoints or a known gateway have no targets.
-fn target_groups(
-    service: &VisibleService<'_>,
-    merged: &ImportPort,
-    ranked: Vec<RankedExporter>,
-    context: &PlanContext,
-) -> Arc<Vec<TargetGroup>> {
-    let (sharing, others): (Vec<_>, Vec<_>) = ranked.into_iter().partition(|exporter| exporter.share > 0);
-    let groups = std::iter::once(sharing.as_slice()).chain(others.chunk_by(|a, b| a.tier == b.tier));
-    let groups =
-        groups.map(|exporters| TargetGroup { targets: group_targets(service, merged, exporters, context) });
-    Arc::new(groups.filter(|group| !group.targets.is_empty()).collect())
-}
-
-fn group_targets(
-    service: &VisibleService<'_>,
-    merged: &ImportPort,
-    exporters: &[RankedExporter],
-    context: &PlanContext,
-) -> Vec<Target> {
-    let port = &merged.port;
-    let mut all = Vec::new();
-    for RankedExporter { cluster, share, reason, .. } in exporters {
-        let Some(ready) = reason.ready_endpoints() else { continue };
-        let weight = if *share > 0 { *share } else { ready };
-        let targets = if cluster == &context.cluster {
-            service.own.map(|own| targets::local(own, port, context))
-        } else {
-            let export = service.exports.iter().find(|export| &export.cluster == cluster);
-            export
-                .zip(context.clusters.get(cluster))
-                .map(|(export, cluster)| targets::remote(export, port, cluster, &context.revoked))
-        };
-        all.extend(targets::distribute_weight(weight, targets.unwrap_or_default()));
+impl RankedPort<'_> {
+    /// A port without a usable exporter keeps its listener, without target groups: connections are refused at once, and the listener
+    /// does not come and go with the readiness of other clusters.
+    pub(super) fn for_gateways(&self) -> EgressListener {
+        EgressListener {
+            vip: self.service.vip().map(|vip| self.context.vip_view.addresses(vip)).unwrap_or_default(),
+            listen_port: None,
+            app: self.port.application_protocol(),
+            connect_timeout: self.connect_timeout(),
+            sticky: self.service.import.session_affinity.is_client_ip(),
+            groups: self.target_groups(|_, gateways| gateways),
+        }
     }
-    targets::reduce_weights(&mut all);
-    all
+
+    /// The port for Envoys, in which listed endpoints replace the gateways of their cluster.
+    pub(super) fn for_proxies(&self) -> ProxyPort {
+        let Self { id, service, context, ranking, .. } = self;
+        let groups = self.target_groups(|cluster, gateways| {
+            match service.export_of(cluster).and_then(|export| export.endpoint_list.as_ref()) {
+                Some(list) => remote_endpoints::targets(list, id, &gateways, context),
+                None => gateways,
+            }
+        });
+        let is_impaired = |exporter: &&RankedExporter| {
+            let traffic = context.clusters.get(&exporter.cluster).map(|cluster| cluster.traffic);
+            exporter.reason.is_last_resort()
+                || exporter.ramp_up != Traffic::ALL
+                || traffic != Some(Traffic::ALL)
+        };
+        ProxyPort {
+            groups,
+            has_failover_policy: ranking.policy.is_some(),
+            prefers_zone: service
+                .import
+                .traffic_distribution
+                .as_deref()
+                .is_some_and(|value| PREFER_ZONE.contains(&value)),
+            impaired: ranking.exporters.iter().filter(is_impaired).map(|it| it.cluster.clone()).collect(),
+        }
+    }
+
+    /// Time for a TCP and a TLS handshake with the most distant exporter, which are two round trips, and as much again for a
+    /// busy gateway. In whole seconds, because Envoy replaces a cluster whose timeout changes.
+    fn connect_timeout(&self) -> Duration {
+        let slowest = self.ranking.exporters.iter().filter_map(|exporter| exporter.round_trip).max();
+        let needed_micros = slowest.map_or(0, |slowest| u64::from(slowest.micros()) * 4);
+        DEFAULT_CONNECT_TIMEOUT.max(Duration::from_secs(needed_micros.div_ceil(1_000_000)))
+    }
+
+    /// The first group holds all exporters with a share of the traffic. One group follows for each tier of the others, to
+    /// be tried if no target before it can be reached. Exporters that are drained, not allowed, or without ready
+    /// endpoints or a known gateway have no targets. `remote` returns the targets of another cluster, given its gateways.
+    fn target_groups(
+        &self,
+        remote: impl Fn(&ClusterId, Vec<Target>) -> Vec<Target>,
+    ) -> Arc<Vec<TargetGroup>> {
+        let (sharing, others): (Vec<_>, Vec<_>) = self.ranking.exporters.iter().partition(|it| it.share > 0);
+        let groups = std::iter::once(sharing.as_slice()).chain(others.chunk_by(|a, b| a.tier == b.tier));
+        let groups = groups.map(|exporters| {
+            let mut targets: Vec<Target> =
+                exporters.iter().filter_map(|it| self.targets(it, &remote)).flatten().collect();
+            targets::reduce_weights(&mut targets);
+            TargetGroup { targets }
+        });
+        let groups = Arc::new(groups.filter(|group| !group.targets.is_empty()).collect());
+        let mut port =
+            EgressListener { groups, ..EgressListener::new(self.port.application_protocol(), Vec::new()) };
+        if self.port.protocol == Protocol::Tcp {
+            port.demote(|target| {
+                target.addresses().iter().all(|address| self.context.unreachable.contains(address))
+            });
+        }
+        port.groups
+    }
+
+    fn targets(
+        &self,
+        RankedExporter { cluster, share, reason, .. }: &RankedExporter,
+        remote: impl Fn(&ClusterId, Vec<Target>) -> Vec<Target>,
+    ) -> Option<Vec<Target>> {
+        let Self { service, port, context, .. } = self;
+        let ready = reason.ready_endpoints()?;
+        let targets = if cluster == &context.cluster {
+            targets::local(service.own?, port, context)
+        } else {
+            let (export, exporter) = service.export_of(cluster).zip(context.clusters.get(cluster))?;
+            remote(cluster, targets::remote(export, port, exporter, &context.revoked))
+        };
+        Some(targets::distribute_weight(if *share > 0 { *share } else { ready }, targets))
+    }
 }

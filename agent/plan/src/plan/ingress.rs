@@ -3,13 +3,15 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use federation_model::ExportKind;
 use federation_model::data_plane::{IngressRoute, ServicePortId};
+use federation_model::endpoint_selector::{EndpointTraits, Tag, TraitsByAddress};
 use federation_model::export::Protocol;
+use federation_model::{ExportKind, ServicePort};
 
 use super::context::PlanContext;
 use super::service::VisibleService;
 use super::targets;
+use crate::local::{Backend, LocalExport};
 
 /// The ports of this cluster's own export with `protocol`, if other clusters may connect to it. Ports that lose a conflict in this
 /// cluster's merge are included: an importer that sees fewer exporters may merge differently.
@@ -34,7 +36,8 @@ pub(super) fn routes(
     let ports = export.ports.iter().filter(|port| port.protocol == protocol);
     ports
         .map(|port| {
-            let endpoints: BTreeSet<_> = targets::ready_addresses(own, port).collect();
+            let endpoints: BTreeSet<_> = targets::ready_backends(own, port).map(|it| it.address).collect();
+            let traits = Arc::new(if is_udp { TraitsByAddress::new() } else { traits(own, port) });
             let id = ServicePortId { service: service.id.clone(), port: port.port };
             let scope = export.scope.clone();
             let end_to_end = own.gateways_forward && !is_udp;
@@ -44,7 +47,33 @@ pub(super) fn routes(
             let clients = own.clients.get(&port.port).cloned().unwrap_or_default();
             let endpoints = Arc::new(endpoints);
             let proxy_protocol = own.proxy_protocol;
-            (id, IngressRoute { scope, end_to_end, endpoints, sticky, subsets, clients, proxy_protocol })
+            (
+                id,
+                IngressRoute {
+                    scope,
+                    end_to_end,
+                    endpoints,
+                    traits,
+                    sticky,
+                    subsets,
+                    clients,
+                    proxy_protocol,
+                },
+            )
         })
         .collect()
+}
+
+fn traits(own: &LocalExport, port: &ServicePort) -> TraitsByAddress {
+    let traits = |backend: &Backend| {
+        let listed = own.export.endpoint_list.as_ref().and_then(|list| list.endpoints().get(&backend.id));
+        let class = listed.map(|listed| listed.class.as_ref());
+        EndpointTraits {
+            id: backend.id,
+            end_to_end: own.gateways_forward || own.sidecars.contains_key(&backend.address),
+            identity: Tag::of_identity(own.sidecars.get(&backend.address)),
+            labels: class.iter().flat_map(|class| &class.labels).map(Tag::of_label).collect(),
+        }
+    };
+    targets::ready_backends(own, port).map(|backend| (backend.address, traits(backend))).collect()
 }

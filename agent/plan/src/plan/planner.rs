@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use federation_model::data_plane::{EgressListener, GatewayConfig, ServicePortId};
+use federation_model::proxy_imports::ProxyImports;
 use federation_model::sorted_lookup::SortedLookup;
 use federation_model::{ClusterId, FederationView, Namespace, ServiceId, UnixMillis};
 
 use super::context::PlanContext;
 use super::service::ServiceInputs;
 use super::service_plan::ServicePlan;
-use super::{FailoverContext, PlanConfig, bundles, cluster_domains, peers};
+use super::{FailoverContext, PlanConfig, bundles, cluster_domains, localities, peers};
 use crate::desired::{DesiredState, DnsTable};
 use crate::local::LocalView;
 
@@ -59,8 +60,7 @@ impl Planner {
         config: &PlanConfig,
         failover: &FailoverContext,
     ) -> DesiredState {
-        let dns_changed =
-            self.update(view, local, PlanContext::new(view, config, &failover.inputs), failover.now);
+        let dns_changed = self.update(view, local, PlanContext::new(view, config, failover), failover.now);
         if dns_changed || self.namespaces != config.namespaces {
             self.namespaces.clone_from(&config.namespaces);
             self.update_dns();
@@ -80,6 +80,10 @@ impl Planner {
             egress: plans().flat_map(|plan| plan.egress.iter().map(with_port)).collect(),
             udp_ingress: plans().flat_map(|plan| plan.udp_ingress.iter().cloned()).collect(),
             udp_egress: plans().flat_map(|plan| plan.udp_egress.iter().map(with_port)).collect(),
+            proxies: ProxyImports {
+                ports: plans().flat_map(|plan| plan.proxy_ports.iter().cloned()).collect(),
+                localities: localities(view).into(),
+            },
         };
         let next_change_at = plans().filter_map(|plan| plan.next_change_at).min();
         DesiredState { dns: Arc::clone(&self.dns), gateway, next_change_at }

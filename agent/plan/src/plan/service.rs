@@ -1,11 +1,13 @@
 //! One service with the exports that this cluster may use.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use federation_model::sorted_lookup::SortedLookup;
-use federation_model::{ClusterId, Export, ExportKind, Exporters, FederationView, Import, ServiceId, Vip};
+use federation_model::{
+    ClusterId, Export, ExportKind, Exporters, FederationView, Import, ServiceId, ServiceName, Vip,
+};
 
 use crate::local::{LocalExport, LocalView};
 
@@ -16,6 +18,8 @@ pub(super) struct ServiceInputs {
     exporters: Arc<Exporters>,
     own: Option<Arc<LocalExport>>,
     vip: Option<Vip>,
+    /// The VIPs of single pods of a headless service.
+    pod_vips: BTreeMap<ServiceName, Vip>,
 }
 
 impl ServiceInputs {
@@ -31,7 +35,13 @@ impl ServiceInputs {
         let (mut own, mut vips) = (SortedLookup::new(&local.exports), SortedLookup::new(&view.vips));
         view.exports.iter().map(move |(id, exporters)| {
             let (own, vip) = (own.take(id).cloned(), vips.take(id).copied());
-            (id, Self { exporters: Arc::clone(exporters), own, vip })
+            let endpoints = exporters.values().flat_map(|export| &export.endpoints);
+            let pod_vips = endpoints.filter_map(|endpoint| {
+                let pod = ServiceId { namespace: id.namespace.clone(), name: endpoint.vip_service.clone()? };
+                let vip = *view.vips.get(&pod)?;
+                Some((pod.name, vip))
+            });
+            (id, Self { exporters: Arc::clone(exporters), own, vip, pod_vips: pod_vips.collect() })
         })
     }
 }
@@ -46,6 +56,7 @@ pub(super) struct VisibleService<'a> {
     pub(super) exports: Vec<Cow<'a, Export>>,
     /// This cluster's own export.
     pub(super) own: Option<&'a LocalExport>,
+    pub(super) pod_vips: &'a BTreeMap<ServiceName, Vip>,
     vip: Option<&'a Vip>,
 }
 
@@ -66,7 +77,11 @@ impl<'a> VisibleService<'a> {
         };
         let exports: Vec<_> = inputs.exporters.values().map(AsRef::as_ref).filter_map(visible).collect();
         let import = Import::merge(exports.iter().map(AsRef::as_ref))?;
-        Some(Self { id, import, exports, own, vip: inputs.vip.as_ref() })
+        Some(Self { id, import, exports, own, pod_vips: &inputs.pod_vips, vip: inputs.vip.as_ref() })
+    }
+
+    pub(super) fn export_of(&self, cluster: &ClusterId) -> Option<&Export> {
+        self.exports.iter().map(AsRef::as_ref).find(|export| &export.cluster == cluster)
     }
 
     /// The VIP, once the federation has assigned it. A headless service has none.

@@ -1,48 +1,51 @@
 //! The targets that one exporting cluster adds to a target group.
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
 
 use federation_model::data_plane::{ExpectedPeer, ServicePortId, Target, Via};
 use federation_model::export::Protocol;
 use federation_model::{Cluster, Export, MtlsMode, ServicePort, SpiffeId, TrustDomain};
 
 use super::context::PlanContext;
-use crate::local::LocalExport;
+use crate::local::{Backend, LocalExport};
 
 /// Factor for a cluster's weight, so that even the smallest can be split between its targets.
 const SCALE: u64 = 1_000;
 
 /// The ready endpoints of an own export that serve this port.
-pub(super) fn ready_addresses(own: &LocalExport, port: &ServicePort) -> impl Iterator<Item = SocketAddr> {
+pub(super) fn ready_backends<'a>(
+    own: &'a LocalExport,
+    port: &ServicePort,
+) -> impl Iterator<Item = &'a Backend> {
     let backends = if port.protocol == Protocol::Udp { &own.udp_backends } else { &own.backends };
     let number = port.port;
-    backends.iter().filter(move |it| it.ready && it.port == number).map(|it| it.address)
+    backends.iter().filter(move |it| it.ready && it.port == number)
 }
 
-/// Ready endpoints of this cluster, with equal weights. In `EndToEnd` mode the pods' own proxies terminate mTLS, also
-/// for local clients, and reject plaintext connections.
+/// Ready endpoints of this cluster, with equal weights. Endpoints that terminate mTLS from other clusters also get it from local
+/// clients, and may reject plaintext connections.
 pub(super) fn local(own: &LocalExport, port: &ServicePort, context: &PlanContext) -> Vec<Target> {
-    let ready: BTreeSet<SocketAddr> = ready_addresses(own, port).collect();
-    let via = match &own.export.mtls {
-        MtlsMode::EndToEnd { .. } if port.protocol == Protocol::Tcp => {
-            mtls(&own.export, port, &context.trust_domain, &context.revoked)
-        }
-        _ => Some(Via::Plain),
-    };
-    let target = |address| {
-        let via = match own.sidecars.get(&address) {
-            // Also if other endpoints have no sidecar: the client keeps the identity that it has under the name of the Service.
-            Some(id) if via == Some(Via::Plain) && port.protocol == Protocol::Tcp => Via::Mtls {
+    let is_tcp = port.protocol == Protocol::Tcp;
+    let for_all = (is_tcp && own.gateways_forward)
+        .then(|| mtls(&own.export, port, &context.trust_domain, &context.revoked));
+    let target = |backend: &Backend| {
+        let via = match (&for_all, own.sidecars.get(&backend.address)) {
+            (Some(via), _) => via.clone()?,
+            (None, Some(id)) if is_tcp => Via::Mtls {
                 sni: ServicePortId { service: own.export.service.clone(), port: port.port }.sni(),
                 trust_domain: id.trust_domain().clone(),
                 expect: ExpectedPeer::OneOf(BTreeSet::from([id.clone()])),
             },
-            _ => via.clone()?,
+            (None, _) => Via::Plain,
         };
-        Some(Target { address, weight: 1, cluster: context.cluster.clone(), via })
+        Some(Target {
+            zone: backend.zone.clone(),
+            ..Target::new(backend.address, context.cluster.clone(), via)
+        })
     };
-    ready.into_iter().filter_map(target).collect()
+    let mut targets: Vec<Target> = ready_backends(own, port).filter_map(target).collect();
+    targets.sort_by_key(|target| target.address);
+    targets
 }
 
 /// The gateways of another cluster, with their weights. None if all identities that they may have are revoked: Envoy
@@ -55,7 +58,7 @@ pub(super) fn remote(
 ) -> Vec<Target> {
     let Some(via) = mtls(export, port, &cluster.trust_domain, revoked) else { return Vec::new() };
     let target =
-        |(address, weight)| Target { address, weight, cluster: cluster.id.clone(), via: via.clone() };
+        |(address, weight)| Target { weight, ..Target::new(address, cluster.id.clone(), via.clone()) };
     cluster.gateway_weights().into_iter().map(target).collect()
 }
 

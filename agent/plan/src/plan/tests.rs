@@ -12,6 +12,8 @@ fn weights_are_reduced_in_proportion() {
             weight: *weight,
             cluster: "east".parse().unwrap(),
             via: Via::Plain,
+            remote: None,
+            zone: None,
         };
         let mut targets: Vec<Target> = weights.iter().map(target).collect();
         reduce_weights(&mut targets);

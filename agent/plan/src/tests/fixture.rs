@@ -66,6 +66,7 @@ pub(super) fn facts(cluster: &str) -> ClusterFacts {
         cluster: cluster.parse().unwrap(),
         trust_domain: format!("{cluster}.lab").parse().unwrap(),
         zone: None,
+        pod_vips: false,
     }
 }
 

@@ -98,25 +98,14 @@ pub(super) fn views(offers: &[Offer], joined: &[bool], alive: &[bool]) -> (Feder
         }
         if own && offer.offered {
             let backend = |(index, port): (u32, &ServicePort)| Backend {
-                port: port.port,
-                address: ([10, 0, 0, u8::try_from(index).unwrap()], port.port.get()).into(),
                 ready: index < offer.ready,
-                zone: None,
+                ..Backend::new(port.port, ([10, 0, 0, u8::try_from(index).unwrap()], port.port.get()).into())
             };
             let tcp = export.ports.iter().filter(|p| p.protocol == Protocol::Tcp);
             let backends = tcp.flat_map(|port| (0..2).map(move |index| backend((index, port)))).collect();
             local.exports.insert(
                 export.service.clone(),
-                Arc::new(LocalExport {
-                    sidecars: [].into(),
-                    gateways_forward: export.mtls.is_end_to_end(),
-                    export: Arc::new(export),
-                    backends,
-                    subsets: std::collections::BTreeMap::new(),
-                    clients: std::collections::BTreeMap::new(),
-                    udp_backends: Vec::new(),
-                    proxy_protocol: false,
-                }),
+                Arc::new(LocalExport { backends, ..LocalExport::new(export) }),
             );
         }
     }

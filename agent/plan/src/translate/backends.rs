@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use agent_ir::{Backend, BackendId, Backends, Origin};
-use agent_policy::{DestinationRule, Domain, Routing, Subset, TlsMode, TrafficPolicy};
+use agent_ir::{Backend, BackendId, Backends, LocalityOrder, Origin};
+use agent_policy::{DestinationRule, Domain, LocalityLb, Routing, Subset, TlsMode, TrafficPolicy};
 use federation_model::data_plane::{AppProtocol, EgressListener, ServicePortId, Target, TargetGroup, Via};
 
 use super::Context;
@@ -40,7 +40,7 @@ impl Context<'_> {
                 self.workloads.ports.get(&id.port)?.clone(),
                 self.mesh.services.get(&id.port.service)?.hints.clone(),
             ),
-            Domain::Clusterset => (self.federation.egress.get(&id.port)?.clone(), Default::default()),
+            Domain::Clusterset => (self.federation.proxy_port(&id.port)?, Default::default()),
             Domain::External => return None,
         };
         // Traffic between clusters always uses mTLS.
@@ -52,23 +52,51 @@ impl Context<'_> {
             let subset = rule?.subsets.get(name)?;
             port.filter_map_targets(|target| self.select(target, &id.port, name, subset));
         }
-        Some(Backend { hints, ..Backend::new(id, port, policy) })
+        let (locality, has_gateway_target) =
+            (self.locality(&id, &policy), port.has_gateway_target(&self.federation.cluster));
+        Some(Backend { hints, locality, has_gateway_target, ..Backend::new(id, port, policy) })
     }
 
-    /// Only the labels of pods with a sidecar are known. A remote east-west gateway selects its endpoints by the subset in the SNI.
+    /// `localityLbSetting` overrides `trafficDistribution`. It also orders the clusters, unless a FailoverPolicy does.
+    fn locality(&self, id: &BackendId, policy: &TrafficPolicy) -> Option<LocalityOrder> {
+        let import = self.federation.proxies.ports.get(&id.port).filter(|_| id.domain == Domain::Clusterset);
+        let (setting, keeps_priorities) = match &policy.locality {
+            Some(setting) if *setting != LocalityLb::Disabled => {
+                (setting.clone(), import.is_some_and(|import| import.has_failover_policy))
+            }
+            _ => import.filter(|import| import.prefers_zone).map(|_| (LocalityLb::same_zone(), true))?,
+        };
+        Some(LocalityOrder {
+            setting,
+            cluster: self.federation.cluster.clone(),
+            localities: Arc::clone(&self.federation.proxies.localities),
+            keeps_priorities,
+            impaired: import.map(|import| import.impaired.clone()).unwrap_or_default(),
+        })
+    }
+
+    /// The east-west gateway of a cluster without an endpoint list selects its endpoints by the subset in the SNI.
     fn select(&self, mut target: Target, id: &ServicePortId, name: &str, subset: &Subset) -> Option<Target> {
         subset.cluster().is_none_or(|cluster| target.cluster.as_str() == cluster).then_some(())?;
-        match (self.workloads.pods.get(&target.address.ip()), &mut target.via) {
-            (Some(pod), _) => subset.selects(&pod.labels).then_some(target),
-            (None, Via::Mtls { sni, .. }) if subset.has_pod_labels() && *sni == id.sni() => {
-                *sni = id.subset_sni(&name.to_ascii_lowercase());
-                Some(target)
-            }
-            (None, _) => (!subset.has_pod_labels()).then_some(target),
+        if !subset.has_pod_labels() {
+            return Some(target);
         }
+        match (&mut target.remote, &mut target.via) {
+            (Some(remote), _) => {
+                subset.selects(&remote.class.labels).then_some(())?;
+                let remote = Arc::make_mut(remote);
+                remote.selector = remote.selector.clone().within(subset.pod_labels());
+                target.address = remote.placeholder();
+            }
+            (None, Via::Mtls { sni, .. }) if target.cluster != self.federation.cluster => {
+                *sni = id.subset_sni(&name.to_ascii_lowercase());
+            }
+            (None, _) => subset.selects(self.workloads.labels.get(&target.address.ip())?).then_some(())?,
+        }
+        Some(target)
     }
 
-    /// A TCP route replaces the endpoints of its port, so a changed weight changes no listener. It overrides topology hints.
+    /// A TCP route replaces the endpoints of its port, so a changed weight changes no listener. It overrides topology hints and localities.
     fn with_tcp_route(&self, mut backend: Backend) -> Backend {
         let BackendId { domain, port: ServicePortId { service, port }, subset, .. } = &backend.id;
         let mut routes = self.routing.tcp.get(&(*domain, service.clone())).into_iter().flatten();
@@ -81,7 +109,8 @@ impl Context<'_> {
                 Some((self.backend(id)?.port, *weight))
             });
             backend.port.groups = traffic_split(&destinations.collect::<Vec<_>>());
-            backend.hints.clear();
+            backend.has_gateway_target = backend.port.has_gateway_target(&self.federation.cluster);
+            (backend.hints, backend.locality) = Default::default();
         }
         backend
     }

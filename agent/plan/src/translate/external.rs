@@ -133,11 +133,7 @@ impl Context<'_> {
             }
             (None, None) => entry.names.iter().filter_map(|name| name.parse().ok()).collect(),
         };
-        Target {
-            address,
-            weight: endpoint.weight,
-            cluster: self.federation.cluster.clone(),
-            via: Via::sidecar(port.number.get(), host, ids),
-        }
+        let via = Via::sidecar(port.number.get(), host, ids);
+        Target { weight: endpoint.weight, ..Target::new(address, self.federation.cluster.clone(), via) }
     }
 }

@@ -154,12 +154,7 @@ impl Context<'_> {
     }
 
     fn udp_endpoints(&self, addresses: &BTreeSet<SocketAddr>) -> EgressListener {
-        let target = |&address| Target {
-            address,
-            weight: 1,
-            cluster: self.federation.cluster.clone(),
-            via: Via::Plain,
-        };
+        let target = |&address| Target::new(address, self.federation.cluster.clone(), Via::Plain);
         EgressListener::new(AppProtocol::Tcp, addresses.iter().map(target).collect())
     }
 

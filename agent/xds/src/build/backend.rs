@@ -10,6 +10,7 @@ use agent_ir::{Backend, BackendId, Discovery};
 use agent_policy::{Domain, TlsMode};
 use federation_model::data_plane::{AppProtocol, HTTP_ALPN, ServicePortId};
 
+use super::cluster::Path;
 use super::{cluster, endpoint, ingress, tls};
 use crate::resource::{ByName, Resource};
 
@@ -62,8 +63,11 @@ pub(super) fn by_type<'a>(all: impl Iterator<Item = &'a Upstream> + Clone) -> [B
 impl Upstream {
     pub(super) fn new(name: String, backend: &Backend, proxy: Proxy) -> Self {
         let Backend { id, port, policy, .. } = backend;
-        let behind_gateway = id.domain == Domain::Clusterset && !tls::modes(port).is_empty();
-        let mut cluster = cluster::service(name.clone(), port, behind_gateway, alpn(backend, proxy));
+        let path = match id.domain {
+            Domain::Clusterset => Path::of_import(port, backend.has_gateway_target),
+            Domain::Cluster | Domain::External => Path::Direct,
+        };
+        let mut cluster = cluster::service(name.clone(), port, path, alpn(backend, proxy));
         cluster.alt_stat_name = match id.domain {
             Domain::Clusterset => id.port.to_string(),
             Domain::Cluster => format!("local/{}", id.port),
@@ -71,7 +75,7 @@ impl Upstream {
         };
         cluster.per_connection_buffer_limit_bytes =
             (proxy == Proxy::Ingress).then_some(ingress::BUFFER_LIMIT);
-        traffic_policy::apply(policy, port.app, behind_gateway, &mut cluster);
+        traffic_policy::apply(policy, port.app, path, &mut cluster);
         let origination = match (&backend.tls, &policy.tls) {
             (Some(tls), _) => Some(ingress::tls::to_backend(tls, port.app)),
             (None, Some(TlsMode::Server(tls))) => Some(server_tls::socket(tls, &id.host(), port.app)),
@@ -86,11 +90,12 @@ impl Upstream {
             // Requests keep their version: many ports with the name `http` also serve gRPC.
             let limits = policy.limits.clone().unwrap_or_default();
             cluster.typed_extension_protocol_options =
-                cluster::protocol(AppProtocol::Undeclared, behind_gateway, &limits);
+                cluster::protocol(AppProtocol::Undeclared, path, &limits);
         }
         discovery::apply(backend, &mut cluster);
-        let endpoints = (backend.discovery == Discovery::Static)
-            .then(|| Resource::new(&endpoint::assignment(name.clone(), port)));
+        let endpoints = (backend.discovery == Discovery::Static).then(|| {
+            Resource::new(&endpoint::reordered(name.clone(), port, &backend.preferring(None).groups))
+        });
         Self { name, cluster: Resource::new(&cluster), endpoints }
     }
 }

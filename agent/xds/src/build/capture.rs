@@ -119,7 +119,7 @@ pub(super) fn clusters() -> [cds::Cluster; 2] {
         upstream_bind_config,
         typed_extension_protocol_options: cluster::protocol(
             AppProtocol::Undeclared,
-            false,
+            cluster::Path::Direct,
             &ConnectionLimits::default(),
         ),
         ..cluster::base(name.to_owned(), cds::cluster::DiscoveryType::OriginalDst)

@@ -12,7 +12,8 @@ use agent_envoy_api::envoy::extensions::upstreams::http::v3::{HttpProtocolOption
 use agent_envoy_api::envoy::r#type::v3::Percent;
 use agent_policy::ConnectionLimits;
 use cds::cluster::{ClusterDiscoveryType, DiscoveryType, LbPolicy};
-use federation_model::data_plane::{AppProtocol, EgressListener, ServicePortId};
+use federation_model::ClusterId;
+use federation_model::data_plane::{AppProtocol, EgressListener, ServicePortId, Target, Via};
 use http_protocol_options::UpstreamProtocolOptions::{ExplicitHttpConfig, UseDownstreamProtocolConfig};
 use http_protocol_options::explicit_http_config::ProtocolConfig;
 
@@ -39,29 +40,46 @@ const MAX_HTTP1_REQUESTS: u32 = 1_000;
 /// the handshake.
 const HTTP2_PRECONNECT_RATIO: f64 = 3.0;
 
-/// The cluster of an imported service port.
-///
-/// It has an EDS resource of its own, because clusters that share one can hang while warming (envoy#47302). The name in
-/// statistics has no dots: Envoy ends the cluster name at the first dot, and would create separate metrics per service.
-pub fn outbound(id: &ServicePortId, port: &EgressListener) -> cds::Cluster {
-    let behind_gateway = !tls::modes(port).is_empty();
-    cds::Cluster {
-        alt_stat_name: id.to_string(),
-        ..service(id.envoy_cluster(), port, behind_gateway, &tls::ALPN_UPSTREAM)
+/// What lies between a proxy and the endpoints of a cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Path {
+    /// Nothing.
+    Direct,
+    /// Possibly east-west gateways. The proxy selects the endpoint.
+    ThroughGateways,
+    /// East-west gateways, of which at least one selects an endpoint for each connection.
+    ToGateways,
+}
+
+impl Path {
+    /// The path to the targets of a port of an imported service.
+    pub(super) fn of_import(port: &EgressListener, has_gateway_target: bool) -> Self {
+        match port.targets().any(|target| target.via != Via::Plain) {
+            false => Self::Direct,
+            true if has_gateway_target => Self::ToGateways,
+            true => Self::ThroughGateways,
+        }
     }
 }
 
-/// The cluster `name` for a service port. `behind_gateway` is whether a target is the east-west gateway of another cluster, `alpn` what
-/// is offered with mTLS.
-pub(super) fn service(
-    name: String,
-    port: &EgressListener,
-    behind_gateway: bool,
-    alpn: &[&str],
-) -> cds::Cluster {
+/// The cluster of an imported service port, for a proxy in the cluster `local`.
+///
+/// It has an EDS resource of its own, because clusters that share one can hang while warming (envoy#47302). The name in
+/// statistics has no dots: Envoy ends the cluster name at the first dot, and would create separate metrics per service.
+pub fn outbound(id: &ServicePortId, port: &EgressListener, local: &ClusterId) -> cds::Cluster {
+    let path = Path::of_import(port, port.has_gateway_target(local));
+    cds::Cluster {
+        alt_stat_name: id.to_string(),
+        ..service(id.envoy_cluster(), port, path, &tls::ALPN_UPSTREAM)
+    }
+}
+
+/// The cluster `name` for a service port. `alpn` is offered with mTLS.
+pub(super) fn service(name: String, port: &EgressListener, path: Path, alpn: &[&str]) -> cds::Cluster {
     let modes = tls::modes(port);
     let mtls = |mode| tls::upstream(mode, alpn);
-    let can_fail_over = behind_gateway && port.targets().nth(1).is_some();
+    let behind_gateway = path != Path::Direct;
+    let can_fail_over = behind_gateway && has_alternative(port);
     let connect_timeout =
         if can_fail_over { port.connect_timeout } else { port.connect_timeout.max(MIN_CONNECT_TIMEOUT) };
     let socket_match = |name: &str, socket| cds::cluster::TransportSocketMatch {
@@ -80,8 +98,8 @@ pub(super) fn service(
         transport_socket_matches: matches,
         // An endpoint without a match uses mTLS, never plaintext.
         transport_socket: modes.values().next().map(mtls),
-        typed_extension_protocol_options: protocol(port.app, behind_gateway, &ConnectionLimits::default()),
-        preconnect_policy: (port.app == AppProtocol::Http2 && behind_gateway).then_some(
+        typed_extension_protocol_options: protocol(port.app, path, &ConnectionLimits::default()),
+        preconnect_policy: (port.app == AppProtocol::Http2 && path == Path::ToGateways).then_some(
             cds::cluster::PreconnectPolicy { per_upstream_preconnect_ratio: Some(HTTP2_PRECONNECT_RATIO) },
         ),
         upstream_connection_options: Some(tcp_keepalive(can_fail_over)),
@@ -101,6 +119,13 @@ pub(super) fn service(
         ignore_health_on_host_removal: true,
         ..base(name, DiscoveryType::Eds)
     }
+}
+
+/// Whether a target has another address or gateway than the first. The listed endpoints of a cluster share their gateways, so their number
+/// does not count, and does not change the cluster.
+fn has_alternative(port: &EgressListener) -> bool {
+    let mut addresses = port.targets().flat_map(Target::addresses);
+    addresses.next().is_some_and(|first| addresses.any(|other| other != first))
 }
 
 /// A cluster with Envoy's defaults.
@@ -136,8 +161,7 @@ pub(super) fn circuit_breakers(limits: &ConnectionLimits) -> cds::CircuitBreaker
     cds::CircuitBreakers { thresholds: vec![thresholds], ..cds::CircuitBreakers::default() }
 }
 
-/// Ejects a target only if it cannot be reached. HTTP errors do not count: they come from one workload, but ejecting
-/// its gateway would disconnect the whole cluster.
+/// Ejects a target only if it cannot be reached. HTTP errors count only with a DestinationRule.
 fn outlier_detection() -> cds::OutlierDetection {
     cds::OutlierDetection {
         split_external_local_origin_errors: true,
@@ -180,7 +204,7 @@ pub(super) fn bind_option(description: &str, (level, name): (i64, i64), value: i
 /// The options of a port that may serve HTTP.
 pub(super) fn protocol(
     app: AppProtocol,
-    behind_gateway: bool,
+    path: Path,
     limits: &ConnectionLimits,
 ) -> BTreeMap<String, prost_types::Any> {
     let (http1, http2) = (http1_options(), http2_options());
@@ -202,8 +226,8 @@ pub(super) fn protocol(
         AppProtocol::Http2 => MAX_HTTP2_REQUESTS,
         _ => MAX_HTTP1_REQUESTS,
     };
-    let max_requests = behind_gateway.then_some(max_requests);
-    let idle_timeout = if behind_gateway { GATEWAY_IDLE_TIMEOUT } else { IDLE_TIMEOUT };
+    let max_requests = (path == Path::ToGateways).then_some(max_requests);
+    let idle_timeout = if path == Path::Direct { IDLE_TIMEOUT } else { GATEWAY_IDLE_TIMEOUT };
     let idle_timeout = (app != AppProtocol::Http2).then_some(idle_timeout);
     let options = HttpProtocolOptions {
         common_http_protocol_options: Some(CommonHttpProtocolOptions {

@@ -1,5 +1,7 @@
 //! EDS: the targets of one imported service port, by priority.
 
+mod remote;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
@@ -13,16 +15,26 @@ use super::tls::{self, Mtls};
 
 /// Largest weight of one endpoint. Envoy rejects an assignment if the sum of the weights exceeds 32 bits.
 const MAX_WEIGHT: u32 = 1 << 20;
+/// Envoy rejects an assignment with a lower priority.
+const MAX_PRIORITY: u32 = 128;
 
 /// The load assignment of a cluster, with one priority per group. Empty groups are skipped, because Envoy rejects gaps between
 /// priorities. Each address appears once, because Envoy ignores duplicates and their weights.
 pub fn assignment(cluster_name: String, port: &EgressListener) -> eds::ClusterLoadAssignment {
+    reordered(cluster_name, port, &port.groups)
+}
+
+/// The same with other priorities than those of the port, from which the transport sockets of the cluster have their names.
+pub(super) fn reordered(
+    cluster_name: String,
+    port: &EgressListener,
+    groups: &[TargetGroup],
+) -> eds::ClusterLoadAssignment {
     let modes = tls::modes(port);
     let mut seen = BTreeSet::new();
-    let groups =
-        port.groups.iter().map(|group| by_cluster(group, &mut seen)).filter(|group| !group.is_empty());
+    let groups = groups.iter().map(|group| by_cluster(group, &mut seen)).filter(|group| !group.is_empty());
     let endpoints = groups
-        .zip(0..)
+        .zip(0..=MAX_PRIORITY)
         .flat_map(|(group, priority)| {
             let modes = &modes;
             group.into_iter().map(move |(cluster, targets)| locality(modes, cluster, targets, priority))
@@ -60,14 +72,18 @@ fn locality(
 ) -> eds::LocalityLbEndpoints {
     let endpoint = |(socket_address, (target, weight)): (SocketAddr, (&Target, u32))| {
         let socket = struct_of(tls::MATCH_KEY, &tls::mode(modes, target));
-        eds::LbEndpoint {
+        let mut endpoint = eds::LbEndpoint {
             load_balancing_weight: Some(weight),
             metadata: Some(Metadata {
                 filter_metadata: [("envoy.transport_socket_match".to_owned(), socket)].into(),
                 ..Metadata::default()
             }),
             ..at(address(socket_address))
+        };
+        if let Some(remote) = &target.remote {
+            remote::apply(remote, cluster, &mut endpoint);
         }
+        endpoint
     };
     eds::LocalityLbEndpoints {
         locality: Some(Locality { zone: cluster.to_string(), ..Locality::default() }),

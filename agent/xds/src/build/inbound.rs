@@ -97,7 +97,7 @@ pub fn clusters(inbound: &Inbound, mesh: Option<AppProtocol>) -> [cds::Cluster; 
     let direct = cds::Cluster {
         alt_stat_name,
         typed_extension_protocol_options: mesh
-            .map(|_| protocol(AppProtocol::Undeclared, false, &Default::default()))
+            .map(|_| protocol(AppProtocol::Undeclared, super::cluster::Path::Direct, &Default::default()))
             .unwrap_or_default(),
         ..single_endpoint(cluster_name(inbound), inbound.backend)
     };

@@ -37,7 +37,7 @@ pub(super) struct OutboundBuilder {
     /// The virtual hosts whose routes depend on the client.
     client_hosts: Arc<Vec<VirtualHost>>,
     by_client: Cache<Arc<Vec<VirtualHost>>, ClientKey, ByName>,
-    /// The backends with topology hints.
+    /// The backends whose endpoints depend on where a client runs.
     hinted: Arc<Vec<Arc<Backend>>>,
     nearby: Cache<Arc<Vec<Arc<Backend>>>, (usize, Topology), ByName>,
     scopes: Cache<ScopeInput, EgressScope, Scope>,
@@ -88,8 +88,13 @@ impl OutboundBuilder {
             routes.flat_map(|routes| routes.mirrors()).chain(ir.authorizers.values()).map(backend::name);
         let eager = eager.chain(fixed.iter().map(|(name, _)| name.clone())).collect();
         let resources = self.clusters.get((ir.backends.clone(), eager), |(backends, eager)| {
-            self.hinted =
-                Arc::new(backends.values().filter(|backend| !backend.hints.is_empty()).cloned().collect());
+            self.hinted = Arc::new(
+                backends
+                    .values()
+                    .filter(|backend| !backend.hints.is_empty() || backend.locality.is_some())
+                    .cloned()
+                    .collect(),
+            );
             let backends = backends.iter().map(|(id, backend)| (id.clone(), backend.clone()));
             let upstreams = self.upstreams.update(backends, |_, backend| backend::for_sidecars(backend));
             let [mut clusters, endpoints] =
@@ -134,15 +139,16 @@ impl OutboundBuilder {
         );
     }
 
-    /// As in kube-proxy, hints for the node of a client take precedence over those for its zone.
     fn nearby_endpoints(&mut self, client: &[Topology]) -> ByName {
         let mut endpoints = ByName::new();
         for (index, backend) in self.hinted.iter().enumerate() {
-            let Some(place) = client.iter().find(|place| backend.hints.contains_key(place)) else { continue };
+            let Some(place) = backend.relevant_place(client) else { continue };
             let nearby = self.nearby.get(self.hinted.clone(), (index, place.clone()), |_| {
-                let port = backend.preferring(place);
+                let groups = backend.preferring(Some(place)).groups;
                 backend::names(backend)
-                    .map(|name| (name.clone(), Resource::new(&endpoint::assignment(name, &port))))
+                    .map(|name| {
+                        (name.clone(), Resource::new(&endpoint::reordered(name, &backend.port, &groups)))
+                    })
                     .collect()
             });
             endpoints.extend(nearby.as_ref().clone());

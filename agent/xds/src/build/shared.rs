@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use federation_model::ClusterId;
 use federation_model::data_plane::{EgressListener, GatewayConfig, ServicePortId};
 
 use super::{cluster, endpoint, listener, route};
@@ -85,17 +86,18 @@ impl SharedBuilder {
         {
             return Arc::clone(shared);
         }
+        let ports = || config.egress.keys().filter_map(|id| Some((id, config.proxy_port(id)?)));
         let has_same_ports = self.ports.keys().eq(config.egress.keys());
         let mut changes = Changes::all(self.last.is_none() || !has_same_ports);
         if !has_same_ports {
             self.ports.retain(|id, _| config.egress.contains_key(id));
-            for (id, port) in &config.egress {
-                self.ports.entry(id.clone()).or_insert_with(|| CachedPort::new(id, port));
+            for (id, port) in ports() {
+                self.ports.entry(id.clone()).or_insert_with(|| CachedPort::new(id, &port, &config.cluster));
             }
         }
-        for (cached, (id, port)) in self.ports.values_mut().zip(&config.egress) {
-            if cached.settings != *port {
-                let new = CachedPort::new(id, port);
+        for (cached, (id, port)) in self.ports.values_mut().zip(ports()) {
+            if cached.settings != port {
+                let new = CachedPort::new(id, &port, &config.cluster);
                 changes.add(cached, &new);
                 *cached = new;
             }
@@ -132,7 +134,7 @@ impl SharedBuilder {
 }
 
 impl CachedPort {
-    fn new(id: &ServicePortId, port: &EgressListener) -> Self {
+    fn new(id: &ServicePortId, port: &EgressListener, local: &ClusterId) -> Self {
         let listeners = |bind| {
             let listeners = listener::tcp(id, port, bind).into_iter();
             listeners.map(|listener| (listener.name.clone(), Resource::new(&listener))).collect()
@@ -140,7 +142,7 @@ impl CachedPort {
         Self {
             settings: port.clone(),
             name: id.envoy_cluster(),
-            cluster: Resource::new(&cluster::outbound(id, port)),
+            cluster: Resource::new(&cluster::outbound(id, port, local)),
             endpoints: Resource::new(&endpoint::assignment(id.envoy_cluster(), port)),
             unbound_listeners: listeners(false),
             bound_listeners: listeners(true),

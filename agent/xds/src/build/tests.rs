@@ -75,7 +75,14 @@ fn domain(cluster: &str) -> TrustDomain {
 }
 
 pub(super) fn target(address: &str, cluster: &str, via: Via) -> Target {
-    Target { address: address.parse().unwrap(), weight: 2, cluster: cluster.parse().unwrap(), via }
+    Target {
+        address: address.parse().unwrap(),
+        weight: 2,
+        cluster: cluster.parse().unwrap(),
+        via,
+        remote: None,
+        zone: None,
+    }
 }
 
 fn mtls(id: &ServicePortId, cluster: &str, expect: ExpectedPeer) -> Via {
@@ -151,6 +158,7 @@ pub(super) fn config() -> GatewayConfig {
             subsets: BTreeMap::new(),
             clients: ClientRules::default(),
             proxy_protocol: false,
+            traits: Default::default(),
         },
     )]);
     GatewayConfig { cluster_domains, ingress, egress, ..testing::gateway_config("east") }
@@ -159,7 +167,7 @@ pub(super) fn config() -> GatewayConfig {
 #[test]
 fn cluster_verifies_targets_by_their_own_trust_domain() {
     let id = id("demo/echo", 80);
-    insta::assert_snapshot!(render(&cluster::outbound(&id, &echo(&id))));
+    insta::assert_snapshot!(render(&cluster::outbound(&id, &echo(&id), &"east".parse().unwrap())));
 }
 
 #[test]

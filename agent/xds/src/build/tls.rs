@@ -31,6 +31,8 @@ pub struct Mtls<'a> {
     sni: &'a str,
     trust_domain: &'a TrustDomain,
     expect: &'a ExpectedPeer,
+    /// Whether the hostname of each endpoint replaces the SNI.
+    names_endpoint: bool,
 }
 
 /// The name of the transport socket for a target.
@@ -38,7 +40,10 @@ pub fn mode(modes: &BTreeMap<String, Mtls<'_>>, target: &Target) -> String {
     let matches = |mtls: &Mtls<'_>| match &target.via {
         Via::Plain => false,
         Via::Mtls { sni, trust_domain, expect } => {
-            mtls.sni == sni && mtls.trust_domain == trust_domain && mtls.expect == expect
+            mtls.sni == sni
+                && mtls.trust_domain == trust_domain
+                && mtls.expect == expect
+                && mtls.names_endpoint == target.remote.is_some()
         }
     };
     modes.iter().find(|(_, mtls)| matches(mtls)).map_or_else(|| PLAIN.to_owned(), |(name, _)| name.clone())
@@ -56,7 +61,7 @@ pub fn modes(port: &EgressListener) -> BTreeMap<String, Mtls<'_>> {
         let domain = format!("mtls:{trust_domain}");
         let count = modes.keys().filter(|name| name.split('#').next() == Some(&domain)).count();
         let name = if count == 0 { domain } else { format!("{domain}#{count}") };
-        modes.insert(name, Mtls { sni, trust_domain, expect });
+        modes.insert(name, Mtls { sni, trust_domain, expect, names_endpoint: target.remote.is_some() });
     }
     modes
 }
@@ -89,6 +94,7 @@ pub fn upstream(mtls: &Mtls<'_>, alpn: &[&str]) -> TransportSocket {
     let context = tls::UpstreamTlsContext {
         common_tls_context: Some(common),
         sni: mtls.sni.to_owned(),
+        auto_host_sni: mtls.names_endpoint,
         max_session_keys: Some(0),
         ..tls::UpstreamTlsContext::default()
     };

@@ -20,9 +20,11 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 pub(super) struct ProbeReporter {
     gateway: String,
     links: watch::Receiver<BTreeMap<Peer, Link>>,
-    /// Time of the last report and the unreachable gateways of each cluster in it.
-    last_report: Option<(Instant, BTreeMap<String, Vec<String>>)>,
+    last_report: Option<(Instant, Reachability)>,
 }
+
+/// For each cluster, whether it is reachable, and which of its gateways are not.
+type Reachability = BTreeMap<String, (bool, Vec<String>)>;
 
 impl ProbeReporter {
     /// Starts a session. The first report is sent immediately.
@@ -43,10 +45,12 @@ impl ProbeReporter {
     /// Sends a report if the reachability of a gateway has changed, or if the last report is too old.
     pub(super) async fn report(&mut self, agent: &mut AgentClient) {
         let clusters = summary(&self.links.borrow_and_update());
-        let unreachable: BTreeMap<String, Vec<String>> =
-            clusters.iter().map(|line| (line.cluster.clone(), line.unreachable.clone())).collect();
-        let is_current = |(at, last_report): &(Instant, BTreeMap<String, Vec<String>>)| {
-            *last_report == unreachable && at.elapsed() < REPORT_INTERVAL
+        let reachability: Reachability = clusters
+            .iter()
+            .map(|line| (line.cluster.clone(), (line.answers, line.unreachable.clone())))
+            .collect();
+        let is_current = |(at, last_report): &(Instant, Reachability)| {
+            *last_report == reachability && at.elapsed() < REPORT_INTERVAL
         };
         if self.last_report.as_ref().is_some_and(is_current) {
             return;
@@ -56,6 +60,6 @@ impl ProbeReporter {
         if let Ok(Err(status)) = timeout(CALL_TIMEOUT, agent.probed(request)).await {
             tracing::debug!(%status, "the agent did not accept the probe results");
         }
-        self.last_report = Some((Instant::now(), unreachable));
+        self.last_report = Some((Instant::now(), reachability));
     }
 }

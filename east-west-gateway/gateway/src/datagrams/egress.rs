@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use east_west_gateway_route::pick::{self, Choice};
+use east_west_gateway_route::pick::{self, Choice, MAX_ATTEMPTS};
 use east_west_gateway_route::{ClientKey, RefusalReason};
 use federation_kit::udp::{Batch, Client, DatagramSocket};
 use federation_model::data_plane::{ServicePortId, Target, Via};
@@ -25,7 +25,7 @@ use crate::egress::upstream::connect_first;
 use crate::listen::ACCEPT_PAUSE;
 use crate::listen::ingress::refusal;
 use crate::metrics::Direction;
-use crate::proxy_state::{MAX_ATTEMPTS, ProxyState};
+use crate::proxy_state::ProxyState;
 use crate::tracker::{ConnectionKind, DatagramSession, TrackedConnection};
 use crate::transport::Transport;
 use crate::tunnel::Opened;

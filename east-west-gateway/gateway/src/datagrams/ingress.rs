@@ -40,14 +40,13 @@ impl Opened {
         let now = proxy.current().ok_or(RefusalReason::NotReady)?;
         let route = authorize_datagrams(&now.config, &request.target, &caller.id)?;
         let _admitted = proxy.admission.admit(&request.target, Some(route.cluster))?;
-        let endpoints = route.service.endpoints_of(&request.subset).ok_or(RefusalReason::UnknownSubset)?;
         let key = if route.service.sticky { ClientKey::of(client.ip()) } else { ClientKey::of_port(client) };
         // There is no handshake, so an endpoint that refused datagrams gets none until a retry is due.
         let is_usable = |endpoint: &SocketAddr| {
             proxy.health.status(None, *endpoint) <= TargetHealth::RetryDue
                 && proxy.health.may_dial(None, *endpoint)
         };
-        let endpoint = order(endpoints, Some(key)).into_iter().find(is_usable);
+        let endpoint = order(route.service, &request.subset, Some(key))?.into_iter().find(is_usable);
         let endpoint = endpoint.ok_or(RefusalReason::NoEndpoint)?;
         let session = DatagramSession {
             direction: Direction::Ingress,

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use east_west_gateway_route::health::Failure;
-use east_west_gateway_route::pick::{self, Choice};
+use east_west_gateway_route::pick::{self, Choice, MAX_ATTEMPTS};
 use east_west_gateway_route::{ClientKey, RefusalReason};
 use federation_model::data_plane::{ServicePortId, Target};
 use tokio::net::TcpStream;
@@ -15,7 +15,7 @@ use super::{detect, peer_watchdog};
 use crate::health::HealthKey;
 use crate::listen::Accepted;
 use crate::metrics::{Direction, Mode};
-use crate::proxy_state::{MAX_ATTEMPTS, ProxyState};
+use crate::proxy_state::ProxyState;
 use crate::relay;
 use crate::tls::preamble::{self, ConnectReply};
 use crate::tracker::{CloseReason, ConnectionKind, TrackedConnection};
@@ -65,7 +65,7 @@ async fn connect(
     let mut buffered = Vec::new();
     let is_http = detect::announces_http(outbound, client, &mut buffered).await;
     let is_http = is_http.map_err(|_disconnected| RefusalReason::ClientClosed)?;
-    let dial = |target| dial_target(proxy, target, address, is_http);
+    let dial = |target| dial_target(proxy, target, address, is_http, key);
     while let Some((target, mut server)) = connect_first(proxy, port, &mut order, dial).await {
         proxy.health.record_success(None, target.address);
         let verified = match &server {

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use east_west_gateway_route::ClientKey;
 use east_west_gateway_route::health::Failure;
 use federation_kit::exit::chain;
 use federation_model::data_plane::{ServicePortId, Target, Via};
@@ -86,6 +87,7 @@ pub(super) async fn dial_target(
     target: &Target,
     client: SocketAddr,
     is_http: bool,
+    key: Option<ClientKey>,
 ) -> Result<Upstream, DialError> {
     // A session ends at the other gateway, so a sidecar behind it would not see the identity of this one.
     let uses_session = !target.via.reaches_workload();
@@ -102,11 +104,8 @@ pub(super) async fn dial_target(
                     Opened::Single(stream, server) => Upstream::Remote(stream, server),
                 });
             }
-            let (stream, server) = if is_http {
-                dial::connect_http(target, proxy.credentials(), limit).await?
-            } else {
-                dial::connect_mtls(target, proxy.credentials(), limit).await?
-            };
+            let (stream, server) =
+                dial::connect_workload(target, proxy.credentials(), limit, is_http, key).await?;
             Ok(Upstream::Remote(Box::new(stream), server))
         }
     }

@@ -1,13 +1,13 @@
 //! Handles ingress connections: TLS passthrough, mTLS termination, and probes from other gateways.
 
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use east_west_gateway_route::pick::Choice;
-use east_west_gateway_route::{ClientKey, RefusalReason, authorize, pick};
-use federation_model::data_plane::ServicePortId;
+use east_west_gateway_route::pick::{Choice, MAX_ATTEMPTS};
+use east_west_gateway_route::select::Candidates;
+use east_west_gateway_route::{ClientKey, RefusalReason, authorize};
+use federation_model::data_plane::{IngressRoute, ServicePortId};
 use federation_trust::verify::VerifiedPeer;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -19,15 +19,19 @@ use crate::dial::FirstData;
 use crate::metrics::{Direction, Mode};
 use crate::probe::ping;
 use crate::proxy_header;
-use crate::proxy_state::{MAX_ATTEMPTS, ProxyState};
+use crate::proxy_state::ProxyState;
 use crate::relay;
 use crate::tls::{self, ClientTlsStream, InboundConnection, RequestedAccess, preamble};
 use crate::tracker::{CloseReason, ConnectionKind, TrackedConnection};
 use crate::tunnel;
 
-/// The endpoints to try, in order of preference.
-pub(crate) fn order(endpoints: &BTreeSet<SocketAddr>, client: Option<ClientKey>) -> Vec<SocketAddr> {
-    pick::endpoints(endpoints, Choice::new(rand::random(), client), MAX_ATTEMPTS)
+/// The endpoints to try after mTLS was terminated, in order of preference.
+pub(crate) fn order(
+    route: &IngressRoute,
+    subset: &str,
+    client: Option<ClientKey>,
+) -> Result<Vec<SocketAddr>, RefusalReason> {
+    Ok(Candidates::new(route, subset)?.for_plaintext(Choice::new(rand::random(), client), MAX_ATTEMPTS))
 }
 
 /// A TLS connection, and one to an endpoint that terminates it.
@@ -176,8 +180,7 @@ impl Terminated {
     ) -> Result<TcpStream, RefusalReason> {
         let now = proxy.current().ok_or(RefusalReason::NotReady)?;
         let route = authorize(&now.config, &self.target, &self.caller.id)?.service;
-        let endpoints = route.endpoints_of(subset).ok_or(RefusalReason::UnknownSubset)?;
-        let order = order(endpoints, key.filter(|_| route.sticky));
+        let order = order(route, subset, key.filter(|_| route.sticky))?;
         let mut server = proxy.dial_endpoint(&order, FirstData::Unknown).await?;
         if route.proxy_protocol {
             let name_client = async {

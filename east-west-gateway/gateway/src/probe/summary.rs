@@ -28,7 +28,10 @@ pub fn summary(links: &BTreeMap<Peer, Link>) -> Vec<wire::ProbedCluster> {
         )
     };
     let entry = |(cluster, link): (&ClusterId, &Link)| {
-        let down = links.iter().filter(|(peer, link)| peer.cluster == *cluster && link.is_down());
+        // One failure is enough, because Envoys then only try the gateway last.
+        let down = links
+            .iter()
+            .filter(|(peer, link)| peer.cluster == *cluster && link.is_reachable() == Some(false));
         let unreachable = down.map(|(peer, _)| peer.address.to_string()).collect();
         wire::ProbedCluster { unreachable, ..line(cluster, link, total(cluster)) }
     };

@@ -57,6 +57,7 @@ fn applied(change: impl FnOnce(&mut GatewayConfig)) -> Arc<AppliedConfig> {
         subsets: BTreeMap::new(),
         clients: ClientRules::default(),
         proxy_protocol: false,
+        traits: Default::default(),
     };
     let outbound = EgressListener {
         vip: vec![],

@@ -117,6 +117,7 @@ pub(crate) fn route(scope: &[&str], end_to_end: bool, endpoints: &[SocketAddr]) 
         subsets: BTreeMap::new(),
         clients: ClientRules::default(),
         proxy_protocol: false,
+        traits: Default::default(),
     }
 }
 
@@ -133,7 +134,7 @@ pub(crate) fn outbound(vip: IpAddr, groups: Vec<Vec<Target>>) -> EgressListener 
 }
 
 pub(crate) fn local(address: SocketAddr) -> Target {
-    Target { address, weight: 1, cluster: "east".parse().unwrap(), via: Via::Plain }
+    Target { address, weight: 1, cluster: "east".parse().unwrap(), via: Via::Plain, remote: None, zone: None }
 }
 
 pub(crate) fn through_gateway(address: SocketAddr, cluster: &str, to: &ServicePortId) -> Target {
@@ -141,7 +142,7 @@ pub(crate) fn through_gateway(address: SocketAddr, cluster: &str, to: &ServicePo
     let gateway = federation_trust::infra::gateway_id(&trust_domain);
     let expect = ExpectedPeer::OneOf(BTreeSet::from([gateway]));
     let via = Via::Mtls { sni: to.sni(), trust_domain, expect };
-    Target { address, weight: 1, cluster: cluster.parse().unwrap(), via }
+    Target { address, weight: 1, cluster: cluster.parse().unwrap(), via, remote: None, zone: None }
 }
 
 /// Returns an unused loopback address, unique also among parallel test processes.

@@ -1,4 +1,4 @@
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use federation_model::client_rules::{ClientCondition, ClientIdentity, ClientRules, Glob};
@@ -26,6 +26,7 @@ fn route(scope: &[&str], end_to_end: bool) -> IngressRoute {
         subsets: BTreeMap::new(),
         clients: ClientRules::default(),
         proxy_protocol: false,
+        traits: Default::default(),
     }
 }
 
@@ -72,20 +73,20 @@ fn hello_is_forwarded_terminated_or_refused() {
         (Some("outbound_.x"), &["istio"], RefusalReason::InvalidName),
     ];
     for (name, alpn, reason) in refused {
-        assert_eq!(decide(&config, &hello(name, alpn)), Decision::Refuse(reason), "{name:?} {alpn:?}");
+        assert_eq!(decide(&config, &hello(name, alpn), 0), Decision::Refuse(reason), "{name:?} {alpn:?}");
         assert!(reason.is_hidden(), "{reason:?}");
     }
     for alpn in MESH_ALPN {
         let (target, subset) = sni::parse(ECHO).unwrap();
         assert_eq!(
-            decide(&config, &hello(Some(ECHO), &["h2", alpn])),
+            decide(&config, &hello(Some(ECHO), &["h2", alpn]), 0),
             Decision::Terminate { target, subset }
         );
     }
     // The scope is checked after authentication.
     let (target, subset) = sni::parse(SECRET).unwrap();
-    assert_eq!(decide(&config, &hello(Some(SECRET), &["istio"])), Decision::Terminate { target, subset });
-    let Decision::Relay { target, endpoints } = decide(&config, &hello(Some(PROXIED), &["istio"])) else {
+    assert_eq!(decide(&config, &hello(Some(SECRET), &["istio"]), 0), Decision::Terminate { target, subset });
+    let Decision::Relay { target, endpoints } = decide(&config, &hello(Some(PROXIED), &["istio"]), 0) else {
         panic!("an end-to-end service is forwarded");
     };
     assert_eq!((target.sni().as_str(), endpoints.len()), (PROXIED, 1));
@@ -95,7 +96,7 @@ fn hello_is_forwarded_terminated_or_refused() {
 fn old_tls_version_is_refused_for_any_name() {
     for name in [ECHO, PROXIED, "example.com"] {
         let old = ClientHello { tls_version: TlsVersion::Unsupported, ..hello(Some(name), &["istio"]) };
-        assert_eq!(decide(&config(), &old), Decision::Refuse(RefusalReason::OldVersion));
+        assert_eq!(decide(&config(), &old, 0), Decision::Refuse(RefusalReason::OldVersion));
     }
 }
 
@@ -142,9 +143,9 @@ fn forwarded_connection_is_closed_when_the_export_ends() {
 #[test]
 fn only_gateways_of_the_clusterset_may_send_health_checks() {
     let config = config();
-    assert_eq!(decide(&config, &hello(Some(PROBE_NAME), &["istio"])), Decision::Probe);
+    assert_eq!(decide(&config, &hello(Some(PROBE_NAME), &["istio"]), 0), Decision::Probe);
     assert_eq!(
-        decide(&config, &hello(Some(PROBE_NAME), &["h2"])),
+        decide(&config, &hello(Some(PROBE_NAME), &["h2"]), 0),
         Decision::Refuse(RefusalReason::WrongAlpn)
     );
     for (caller, expected) in [

@@ -14,7 +14,7 @@ fn one_connection_at_a_time_retries_with_back_off() {
         if target.health(now) == TargetHealth::RetryDue {
             retries.push(now);
             target.begin_retry(now);
-            assert_eq!(target.health(now), TargetHealth::Ejected(Failure::NoResponse), "others do not retry");
+            assert!(target.health(now) > TargetHealth::RetryDue, "others do not retry");
             target.record_failure(Failure::NoResponse, now);
         }
     }
@@ -26,7 +26,7 @@ fn one_connection_at_a_time_retries_with_back_off() {
 #[test]
 fn recovered_target_gets_traffic_unless_it_fails_repeatedly() {
     let mut target = FailedTarget::new(Failure::Refused, ms(0));
-    assert_eq!(target.health(ms(1)), TargetHealth::Ejected(Failure::Refused));
+    assert_eq!(target.health(ms(1)), TargetHealth::LastResort);
     assert_eq!(target.failure(), Some((Failure::Refused, ms(0))));
     target.record_success(ms(2));
     assert_eq!((target.health(ms(2)), target.failure()), (TargetHealth::Healthy, None));
@@ -37,11 +37,26 @@ fn recovered_target_gets_traffic_unless_it_fails_repeatedly() {
     // The third one has a minimum time.
     target.record_failure(Failure::Refused, ms(30));
     target.record_success(ms(40));
-    assert_eq!(target.health(ms(2_029)), TargetHealth::Ejected(Failure::Refused));
+    assert_eq!(target.health(ms(2_029)), TargetHealth::LastResort);
     assert_eq!(target.health(ms(2_030)), TargetHealth::RetryDue);
     target.record_success(ms(2_031));
     assert_eq!(target.health(ms(2_031)), TargetHealth::Healthy);
     assert!(!target.is_outdated(ms(2_031)) && target.is_outdated(ms(2_031) + MEMORY));
+}
+
+#[test]
+fn short_stall_leaves_a_target_as_last_resort() {
+    let mut target = FailedTarget::new(Failure::NoResponse, ms(0));
+    assert_eq!(target.health(ms(1)), TargetHealth::LastResort);
+    target.record_failure(Failure::NoResponse, UNRESPONSIVE_AFTER);
+    assert_eq!(target.health(UNRESPONSIVE_AFTER), TargetHealth::Unresponsive);
+    // The third ejection outlasts a success, but the target is usable.
+    for at in [4_000, 5_000] {
+        target.record_success(ms(at));
+        target.record_failure(Failure::NoResponse, ms(at + 1));
+    }
+    target.record_success(ms(5_002));
+    assert_eq!(target.health(ms(5_003)), TargetHealth::LastResort);
 }
 
 proptest! {

@@ -11,6 +11,8 @@ fn target(port: u16, weight: u32) -> Target {
         weight,
         cluster: "east".parse().unwrap(),
         via: Via::Plain,
+        remote: None,
+        zone: None,
     }
 }
 
@@ -51,15 +53,15 @@ fn ejected_targets_come_last_or_are_left_out() {
     let port = listener(&[&[(1, 1), (2, 100), (3, 100)], &[(4, 1), (5, 1)]]);
     let health = |target: &Target| match target.address.port() {
         1 => TargetHealth::RetryDue,
-        2 | 5 => TargetHealth::Ejected(Failure::Refused),
-        3 => TargetHealth::Ejected(Failure::NoResponse),
+        2 | 5 => TargetHealth::LastResort,
+        3 => TargetHealth::Unresponsive,
         _ => TargetHealth::Healthy,
     };
     for random in 0..50 {
         assert_eq!(ports(&targets(&port, at_random(random), 16, health)), [1, 4, 2, 5]);
         assert_eq!(ports(&targets(&port, at_random(random), 3, health)), [1, 4, 2]);
     }
-    let no_response = |_: &Target| TargetHealth::Ejected(Failure::NoResponse);
+    let no_response = |_: &Target| TargetHealth::Unresponsive;
     assert!(
         targets(&port, at_random(7), 16, no_response).is_empty(),
         "targets without a response are left out"
@@ -111,7 +113,7 @@ fn client_keeps_its_target_while_it_is_healthy() {
         assert_eq!((order_when_healthy.len(), order_when_healthy[2]), (3, 3));
         assert_eq!(order(&both, healthy), order_when_healthy, "independent of the random number");
         let first_fails = |target: &Target| match target.address.port() {
-            1 => TargetHealth::Ejected(Failure::NoResponse),
+            1 => TargetHealth::Unresponsive,
             _ => TargetHealth::Healthy,
         };
         assert_eq!(order(&both, first_fails), [2, 3]);

@@ -56,8 +56,8 @@ impl TryFrom<wire::Export> for Export {
             },
             traffic_distribution: traffic_distribution(from.traffic_distribution)?,
             ip_families: ip_families(from.ipv4, from.ipv6),
-            labels: metadata("labels", from.labels, MAX_LABEL_VALUE)?,
-            annotations: metadata("annotations", from.annotations, MAX_ANNOTATION_VALUE)?,
+            labels: metadata("labels", from.labels, MAX_METADATA, MAX_LABEL_VALUE)?,
+            annotations: metadata("annotations", from.annotations, MAX_METADATA, MAX_ANNOTATION_VALUE)?,
             // Required: a default could open the export to all clusters.
             scope: match field::required("scope", from.scope)? {
                 WireScope::All(_) => ExportScope::All,
@@ -73,6 +73,10 @@ impl TryFrom<wire::Export> for Export {
             },
             localities: field::list("localities", from.localities, MAX_LOCALITIES, locality)?,
             endpoints: field::list("endpoints", from.endpoints, MAX_ENDPOINTS, endpoint)?,
+            endpoint_list: from
+                .endpoint_list
+                .map(|list| field::nested("endpoint_list", Some(list)))
+                .transpose()?,
             recovery: recovery::from_wire(from.recovery),
             policies: field::list("policies", from.policies, MAX_POLICIES, policy)?,
         })
@@ -129,13 +133,14 @@ fn ip_families(v4: bool, v6: bool) -> BTreeSet<IpFamily> {
 }
 
 /// Converts labels or annotations. Errors name an entry by its position, because its key is unchecked text.
-fn metadata(
+pub(super) fn metadata(
     name: &str,
     from: BTreeMap<String, String>,
+    max_entries: usize,
     max_value: usize,
 ) -> Result<BTreeMap<String, String>, ConvertError> {
     let entries = from.into_iter().collect();
-    field::list(name, entries, MAX_METADATA, |(key, value): (String, String)| {
+    field::list(name, entries, max_entries, |(key, value): (String, String)| {
         if key.is_empty() {
             return Err(ConvertError::new("key", Problem::Missing));
         }
@@ -160,6 +165,7 @@ fn endpoint(from: wire::Endpoint) -> Result<Endpoint, ConvertError> {
         hostname: field::optional("hostname", &from.hostname)?,
         zone: field::optional("zone", &from.zone)?,
         ready: from.ready,
+        vip_service: field::optional("vip_service", &from.vip_service)?,
     })
 }
 
@@ -200,6 +206,7 @@ impl From<&Export> for wire::Export {
             }),
             localities: from.localities.iter().map(Into::into).collect(),
             endpoints: from.endpoints.iter().map(Into::into).collect(),
+            endpoint_list: from.endpoint_list.as_ref().map(Into::into),
             recovery: recovery::to_wire(from.recovery),
             policies: from
                 .policies
@@ -239,6 +246,7 @@ impl From<&Endpoint> for wire::Endpoint {
             hostname: field::text_or_empty(from.hostname.as_ref()),
             zone: field::text_or_empty(from.zone.as_ref()),
             ready: from.ready,
+            vip_service: field::text_or_empty(from.vip_service.as_ref()),
         }
     }
 }

@@ -28,6 +28,7 @@ impl TryFrom<wire::GatewayConfig> for GatewayConfig {
             egress: field::map("egress", from.egress, usize::MAX, egress_listener)?,
             udp_ingress: field::map("udp_ingress", from.udp_ingress, usize::MAX, ingress_route)?,
             udp_egress: field::map("udp_egress", from.udp_egress, usize::MAX, egress_listener)?,
+            proxies: Default::default(),
         })
     }
 }

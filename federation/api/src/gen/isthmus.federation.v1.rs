@@ -170,6 +170,9 @@ pub struct Endpoint {
     pub zone: ::prost::alloc::string::String,
     #[prost(bool, tag = "4")]
     pub ready: bool,
+    /// The exported service in the same namespace whose VIP leads to this endpoint; empty if there is none.
+    #[prost(string, tag = "5")]
+    pub vip_service: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Export {
@@ -221,6 +224,9 @@ pub struct Export {
     /// AuthorizationPolicies that hold for the pods of the service in all clusters.
     #[prost(message, repeated, tag = "21")]
     pub policies: ::prost::alloc::vec::Vec<SharedPolicy>,
+    /// The endpoints behind the east-west gateways. Absent: clients know only their number, and the gateways select one.
+    #[prost(message, optional, tag = "22")]
+    pub endpoint_list: ::core::option::Option<EndpointList>,
     #[prost(oneof = "export::Scope", tags = "10, 11")]
     pub scope: ::core::option::Option<export::Scope>,
     #[prost(oneof = "export::Mtls", tags = "12, 13")]
@@ -242,6 +248,54 @@ pub mod export {
         #[prost(message, tag = "13")]
         EndToEnd(super::EndToEndMtls),
     }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EndpointList {
+    #[prost(message, repeated, tag = "1")]
+    pub classes: ::prost::alloc::vec::Vec<EndpointClass>,
+    #[prost(message, repeated, tag = "2")]
+    pub endpoints: ::prost::alloc::vec::Vec<ListedEndpoint>,
+}
+/// What the endpoints of a workload have in common.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EndpointClass {
+    /// The SPIFFE id of their sidecars; empty without sidecars.
+    #[prost(string, tag = "1")]
+    pub identity: ::prost::alloc::string::String,
+    #[prost(btree_map = "string, string", tag = "2")]
+    pub labels: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// The TCP ports of the service that they serve.
+    #[prost(uint32, repeated, tag = "3")]
+    pub ports: ::prost::alloc::vec::Vec<u32>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListedEndpoint {
+    #[prost(fixed64, tag = "1")]
+    pub id: u64,
+    /// An index into the classes of the list.
+    #[prost(uint32, tag = "2")]
+    pub class: u32,
+    #[prost(enumeration = "EndpointState", tag = "3")]
+    pub state: i32,
+    #[prost(string, tag = "4")]
+    pub zone: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub hostname: ::prost::alloc::string::String,
+}
+/// A new version of an export, relative to one that the receiver has.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ExportPatch {
+    /// Its endpoint list has only new and changed endpoints.
+    #[prost(message, optional, tag = "1")]
+    pub export: ::core::option::Option<Export>,
+    #[prost(fixed64, repeated, tag = "2")]
+    pub removed: ::prost::alloc::vec::Vec<u64>,
+    /// The generation that an agent's patch applies to. Zero in a watch.
+    #[prost(uint64, tag = "3")]
+    pub base_generation: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SharedPolicy {
@@ -501,6 +555,39 @@ impl ExportKind {
             "EXPORT_KIND_UNSPECIFIED" => Some(Self::Unspecified),
             "EXPORT_KIND_CLUSTER_SET_IP" => Some(Self::ClusterSetIp),
             "EXPORT_KIND_HEADLESS" => Some(Self::Headless),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum EndpointState {
+    Unspecified = 0,
+    Ready = 1,
+    /// Terminating, but still serving.
+    Terminating = 2,
+    NotReady = 3,
+}
+impl EndpointState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "ENDPOINT_STATE_UNSPECIFIED",
+            Self::Ready => "ENDPOINT_STATE_READY",
+            Self::Terminating => "ENDPOINT_STATE_TERMINATING",
+            Self::NotReady => "ENDPOINT_STATE_NOT_READY",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "ENDPOINT_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "ENDPOINT_STATE_READY" => Some(Self::Ready),
+            "ENDPOINT_STATE_TERMINATING" => Some(Self::Terminating),
+            "ENDPOINT_STATE_NOT_READY" => Some(Self::NotReady),
             _ => None,
         }
     }
@@ -856,7 +943,7 @@ pub struct Registration {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PublishRequest {
-    #[prost(oneof = "publish_request::Message", tags = "1, 2, 3, 4, 5, 6")]
+    #[prost(oneof = "publish_request::Message", tags = "1, 2, 3, 4, 5, 6, 7")]
     pub message: ::core::option::Option<publish_request::Message>,
 }
 /// Nested message and enum types in `PublishRequest`.
@@ -879,6 +966,9 @@ pub mod publish_request {
         /// hello.
         #[prost(message, tag = "6")]
         Offer(super::Offer),
+        /// Requires FEATURE_PATCH. If the server does not have the base, it answers `unknown_base`, and the agent puts the export.
+        #[prost(message, tag = "7")]
+        Patch(super::ExportPatch),
     }
 }
 /// Content hashes of exports. For the sync point, an offered export counts as put.
@@ -1008,15 +1098,17 @@ pub struct WatchRequest {
     /// The incarnation of that revision, see SnapshotEnd.
     #[prost(uint64, tag = "2")]
     pub resume_incarnation: u64,
+    #[prost(bool, tag = "3")]
+    pub accepts_patches: bool,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WatchResponse {
-    #[prost(oneof = "watch_response::Message", tags = "1, 2, 3, 4, 5")]
+    #[prost(oneof = "watch_response::Message", tags = "1, 2, 3, 4, 5, 6")]
     pub message: ::core::option::Option<watch_response::Message>,
 }
 /// Nested message and enum types in `WatchResponse`.
 pub mod watch_response {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Message {
         #[prost(message, tag = "1")]
         SnapshotBegin(super::SnapshotBegin),
@@ -1030,6 +1122,9 @@ pub mod watch_response {
         SnapshotEnd(super::SnapshotEnd),
         #[prost(message, tag = "5")]
         Progress(super::Progress),
+        /// Only for a client that accepts patches, and never part of a snapshot.
+        #[prost(message, tag = "6")]
+        Patch(super::ExportPatch),
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1088,6 +1183,7 @@ pub struct MeasureResponse {}
 pub enum Feature {
     Unspecified = 0,
     Offer = 1,
+    Patch = 2,
 }
 impl Feature {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1098,6 +1194,7 @@ impl Feature {
         match self {
             Self::Unspecified => "FEATURE_UNSPECIFIED",
             Self::Offer => "FEATURE_OFFER",
+            Self::Patch => "FEATURE_PATCH",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1105,6 +1202,7 @@ impl Feature {
         match value {
             "FEATURE_UNSPECIFIED" => Some(Self::Unspecified),
             "FEATURE_OFFER" => Some(Self::Offer),
+            "FEATURE_PATCH" => Some(Self::Patch),
             _ => None,
         }
     }

@@ -19,6 +19,9 @@ pub struct WatchRequest {
     /// Version of the gateway.
     #[prost(string, tag = "2")]
     pub version: ::prost::alloc::string::String,
+    /// Whether its clients can name an endpoint in the SNI.
+    #[prost(bool, tag = "3")]
+    pub selects_endpoints: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GatewayConfig {
@@ -118,6 +121,25 @@ pub struct IngressRoute {
     /// Endpoints get a PROXY protocol header (version 2), if the gateway terminates mTLS.
     #[prost(bool, tag = "12")]
     pub proxy_protocol: bool,
+    /// What clients select endpoints by. Endpoints without an entry follow `end_to_end`.
+    #[prost(message, repeated, tag = "13")]
+    pub traits: ::prost::alloc::vec::Vec<EndpointTraits>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EndpointTraits {
+    /// "ip:port".
+    #[prost(string, tag = "1")]
+    pub address: ::prost::alloc::string::String,
+    #[prost(fixed64, tag = "2")]
+    pub id: u64,
+    /// True: the gateway forwards TLS to this endpoint. False: it terminates mTLS.
+    #[prost(bool, tag = "3")]
+    pub end_to_end: bool,
+    /// Hashes of the endpoint's identity and of each of its labels.
+    #[prost(fixed32, tag = "4")]
+    pub identity: u32,
+    #[prost(fixed32, repeated, tag = "5")]
+    pub labels: ::prost::alloc::vec::Vec<u32>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ClientRules {

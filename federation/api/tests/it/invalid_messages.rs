@@ -244,6 +244,7 @@ fn export_larger_than_a_message_is_rejected() {
             hostname: zone.clone(),
             zone: zone.clone(),
             ready: true,
+            vip_service: Default::default(),
         };
         e.endpoints = vec![endpoint; MAX_ENDPOINTS];
     });

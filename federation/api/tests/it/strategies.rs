@@ -13,6 +13,8 @@ use federation_model::data_plane::{
     AppProtocol, DEFAULT_CONNECT_TIMEOUT, EgressListener, ExpectedPeer, GatewayConfig, IngressRoute,
     ServicePortId, Target, TargetGroup, Via,
 };
+use federation_model::endpoint_list::{EndpointClass, EndpointState, ListedEndpoint};
+use federation_model::endpoint_selector::{EndpointTraits, Tag};
 use federation_model::export::{InternalTrafficPolicy, Locality, Protocol, SessionAffinity, SharedPolicy};
 use federation_model::link::{Link, Percentiles};
 use federation_model::measurements::{GatewayState, LinkSample, Measurements, ProxyState, RouteRule};
@@ -192,8 +194,26 @@ fn locality() -> impl Strategy<Value = Locality> {
 }
 
 fn endpoint() -> impl Strategy<Value = Endpoint> {
-    (ip(), option::of(label()), option::of(topology()), any::<bool>())
-        .prop_map(|(address, hostname, zone, ready)| Endpoint { address, hostname, zone, ready })
+    (ip(), option::of(label()), option::of(topology()), any::<bool>()).prop_map(
+        |(address, hostname, zone, ready)| Endpoint {
+            address,
+            hostname,
+            zone,
+            ready,
+            vip_service: ready.then(|| "pod".parse().unwrap()),
+        },
+    )
+}
+
+fn endpoint_list() -> impl Strategy<Value = EndpointList> {
+    let state = prop::sample::select(
+        &[EndpointState::Ready, EndpointState::Terminating, EndpointState::NotReady][..],
+    );
+    let class = (option::of(spiffe_id()), metadata(), btree_set(any::<NonZeroU16>(), 0..3))
+        .prop_map(|(identity, labels, ports)| Arc::new(EndpointClass { identity, labels, ports }));
+    let endpoint = (state, option::of(topology()), option::of(label()), class)
+        .prop_map(|(state, zone, hostname, class)| ListedEndpoint { state, zone, hostname, class });
+    btree_map(any::<u64>().prop_map(EndpointId), endpoint, 0..4).prop_map(EndpointList::from_iter)
 }
 
 fn metadata() -> impl Strategy<Value = BTreeMap<String, String>> {
@@ -269,32 +289,41 @@ pub(crate) fn export() -> impl Strategy<Value = Export> {
     let identity = (label(), service_id(), any::<u64>(), any::<u64>());
     let kind = prop_oneof![Just(ExportKind::ClusterSetIp), Just(ExportKind::Headless)];
     let content = (kind, ports(), session_affinity(), behavior(), metadata(), metadata(), scope(), mtls());
-    (identity, content, vec(locality(), 0..4), vec(endpoint(), 0..6), recovery()).prop_map(
-        |((cluster, service, first_seen, generation), content, localities, endpoints, recovery)| {
-            let (kind, ports, session_affinity, behavior, labels, annotations, scope, mtls) = content;
-            let (internal_traffic_policy, traffic_distribution, ip_families) = behavior;
-            Export {
-                cluster,
-                service,
-                first_seen: UnixMillis(first_seen),
-                generation: Generation(generation),
-                kind,
-                ports,
-                session_affinity,
-                internal_traffic_policy,
-                traffic_distribution,
-                ip_families,
-                labels,
-                annotations,
-                scope,
-                mtls,
+    (identity, content, vec(locality(), 0..4), vec(endpoint(), 0..6), option::of(endpoint_list()), recovery())
+        .prop_map(
+            |(
+                (cluster, service, first_seen, generation),
+                content,
                 localities,
                 endpoints,
-                policies: vec![SharedPolicy { name: "a".to_owned(), spec: "{}".to_owned() }],
+                endpoint_list,
                 recovery,
-            }
-        },
-    )
+            )| {
+                let (kind, ports, session_affinity, behavior, labels, annotations, scope, mtls) = content;
+                let (internal_traffic_policy, traffic_distribution, ip_families) = behavior;
+                Export {
+                    cluster,
+                    service,
+                    first_seen: UnixMillis(first_seen),
+                    generation: Generation(generation),
+                    kind,
+                    ports,
+                    session_affinity,
+                    internal_traffic_policy,
+                    traffic_distribution,
+                    ip_families,
+                    labels,
+                    annotations,
+                    scope,
+                    mtls,
+                    localities,
+                    endpoints,
+                    endpoint_list,
+                    policies: vec![SharedPolicy { name: "a".to_owned(), spec: "{}".to_owned() }],
+                    recovery,
+                }
+            },
+        )
 }
 
 pub(crate) fn item() -> impl Strategy<Value = Item> {
@@ -335,6 +364,22 @@ fn ingress_route() -> impl Strategy<Value = IngressRoute> {
     (scope(), any::<bool>(), btree_set(socket_address(), 0..4).prop_map(Arc::new), clients).prop_map(
         |(scope, end_to_end, endpoints, clients)| IngressRoute {
             clients,
+            traits: Arc::new(
+                endpoints
+                    .iter()
+                    .map(|address| {
+                        (
+                            *address,
+                            EndpointTraits {
+                                id: EndpointId(7),
+                                end_to_end,
+                                identity: Tag(1),
+                                labels: vec![Tag(2)],
+                            },
+                        )
+                    })
+                    .collect(),
+            ),
             subsets: [("v2".to_owned(), endpoints.as_ref().clone())].into(),
             scope,
             end_to_end,
@@ -364,6 +409,8 @@ fn target() -> impl Strategy<Value = Target> {
         weight,
         cluster,
         via,
+        remote: None,
+        zone: None,
     })
 }
 
@@ -406,6 +453,7 @@ pub(crate) fn gateway_config() -> impl Strategy<Value = GatewayConfig> {
             egress,
             udp_ingress,
             udp_egress,
+            proxies: Default::default(),
         },
     )
 }

@@ -1,8 +1,11 @@
 //! `check`: fails while the clusterset has problems, for pipelines and probes.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use federation_model::health::{Finding, Severity};
+use federation_model::{Export, FederationView};
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
@@ -30,10 +33,37 @@ pub struct Check {
     pub healthy: bool,
     /// The problems, worst first.
     pub problems: Vec<Finding>,
+    /// Headless services whose pod addresses are in another network than some of their clients. They are no problems, because routes
+    /// between the networks may exist.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub unreachable_headless: BTreeSet<String>,
 }
 
 /// Reads the problems of the clusterset, and waits until there are none if requested.
 pub async fn check(client: &Client, options: Options) -> Result<Check, Failure> {
+    let mut check = wait_for_health(client, options).await?;
+    // The catalog may be unavailable during a critical problem.
+    if !options.critical_only && check.problems.iter().all(|finding| finding.severity != Severity::Critical) {
+        check.unreachable_headless = unreachable_headless(&client.catalog(None).await?.view);
+    }
+    Ok(check)
+}
+
+fn unreachable_headless(view: &FederationView) -> BTreeSet<String> {
+    let is_unreachable = |export: &&Arc<Export>| {
+        let network = view.clusters.get(&export.cluster).map(|cluster| &cluster.network);
+        // Clusters on one machine share their loopback addresses.
+        export.endpoints.iter().any(|it| it.ready && it.vip_service.is_none() && !it.address.is_loopback())
+            && view
+                .clusters
+                .values()
+                .any(|client| export.visible_to(&client.id) && Some(&client.network) != network)
+    };
+    let exports = view.exports.values().flat_map(|exporters| exporters.values());
+    exports.filter(is_unreachable).map(|export| export.service.to_string()).collect()
+}
+
+async fn wait_for_health(client: &Client, options: Options) -> Result<Check, Failure> {
     let deadline = options.wait.map(|wait| Instant::now() + wait);
     let mut last_note = String::new();
     loop {
@@ -61,7 +91,7 @@ impl Check {
     /// Creates the result from the problems that `status` reports.
     pub fn new(mut problems: Vec<Finding>, options: Options) -> Self {
         problems.retain(|finding| !options.critical_only || finding.severity == Severity::Critical);
-        Self { healthy: problems.is_empty(), problems }
+        Self { healthy: problems.is_empty(), problems, unreachable_headless: BTreeSet::new() }
     }
 
     /// Returns a failure if there are problems.
@@ -76,6 +106,40 @@ impl Check {
 
 impl Report for Check {
     fn to_text(&self) -> String {
-        if self.healthy { "All healthy\n".to_owned() } else { status::describe(&self.problems) }
+        let mut text =
+            if self.healthy { "All healthy\n".to_owned() } else { status::describe(&self.problems) };
+        for service in &self.unreachable_headless {
+            text.push_str(&format!(
+                "Note: clusters in other networks cannot reach the pods of the headless service {service}\n    next: for a StatefulSet, \
+                 set the chart value podVips; if pods can reach each other, give their clusters the same network\n"
+            ));
+        }
+        text
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use federation_model::{Endpoint, Item, testing};
+
+    use super::*;
+
+    #[test]
+    fn pod_addresses_in_another_network_are_reported() {
+        let count = |network: &str, vip_service: Option<&str>| {
+            let mut view = FederationView::default();
+            view.upsert(Item::Cluster(testing::cluster("west")));
+            view.upsert(Item::Cluster(federation_model::Cluster {
+                network: testing::parse(network),
+                ..testing::cluster("east")
+            }));
+            let endpoints = vec![Endpoint {
+                vip_service: vip_service.map(testing::parse),
+                ..testing::endpoint("10.1.0.1")
+            }];
+            view.upsert(Item::Export(Export { endpoints, ..testing::export("west", "demo/db") }.into()));
+            unreachable_headless(&view).len()
+        };
+        assert_eq!([count("east", None), count("west", None), count("east", Some("pod-db-0"))], [1, 0, 0]);
     }
 }

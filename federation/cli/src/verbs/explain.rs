@@ -3,6 +3,8 @@
 //! Compares the whole catalog with the part that the client cluster may see: exports that are only in the first are
 //! out of scope.
 
+mod endpoints;
+
 use federation_model::export::Protocol;
 use federation_model::failover::{RankedExporter, Ranking};
 use federation_model::health::{CallHealth, HealthState};
@@ -11,6 +13,7 @@ use federation_model::reported_status::describe_rank;
 use federation_model::{ClusterId, Export, ExportKind, Import, RoundTrip, ServiceId};
 use serde::Serialize;
 
+pub use self::endpoints::EndpointRow;
 use super::services::scope_of;
 use crate::catalog::Catalog;
 use crate::client::Client;
@@ -77,6 +80,9 @@ pub struct ExporterRow {
     pub total: u32,
     /// Time since the first export, in milliseconds.
     pub age_millis: u64,
+    /// Its endpoints; absent if it publishes only their number.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub endpoints: Option<Vec<EndpointRow>>,
 }
 
 /// Routing of one port.
@@ -145,6 +151,7 @@ pub fn report(all: &Catalog, visible: &Catalog, service: &ServiceId, from: &Clus
         ready: export.ready(),
         total: export.total(),
         age_millis: all.now.since(export.first_seen),
+        endpoints: endpoints::rows(export),
     };
     let headless = import.as_ref().is_some_and(|import| import.kind == ExportKind::Headless);
     let ports: Vec<PortRouting> = import
@@ -314,6 +321,7 @@ impl Report for Explanation {
             }
             text.push_str(&format!("\n{}", table.to_text()));
         }
+        text.push_str(&endpoints::to_text(&self.exporters));
         for port in &self.ports {
             if let Some(problem) = port.problem.filter(|_| port.order.is_empty()) {
                 text.push_str(&format!("\nPort {} is not reachable: {problem}\n", port.port));

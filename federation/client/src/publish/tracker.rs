@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use federation_api::federation as wire;
 use federation_model::sorted_lookup::SortedLookup;
-use federation_model::{Export, Generation, ServiceId, UnixMillis};
+use federation_model::{Export, ExportPatch, Generation, ServiceId, UnixMillis};
 use tokio::sync::watch;
 use wire::publish_request::Message as Request;
 
@@ -16,6 +16,9 @@ use super::generations::Generations;
 use super::offers::Offers;
 use super::queue::{QueuedItem, SendQueue};
 use super::status::{ItemState, PublishStatus};
+
+/// A version of an export that the servers have.
+type Base = (Generation, Arc<Export>);
 
 /// An export or its withdrawal.
 #[derive(Debug)]
@@ -42,6 +45,8 @@ pub(super) struct Tracker {
     queue: SendQueue,
     /// None until the server has accepted the hello of this stream.
     offers: Option<Offers>,
+    /// The last version of each export that this stream has sent or found on the servers. None unless the server accepts patches.
+    bases: Option<BTreeMap<ServiceId, Base>>,
     rejected: BTreeSet<QueuedItem>,
     /// Number of messages without a response.
     unanswered: usize,
@@ -70,6 +75,7 @@ impl Tracker {
             entries,
             queue: SendQueue::default(),
             offers: None,
+            bases: None,
             rejected: BTreeSet::new(),
             unanswered: 0,
             unanswered_hellos: 0,
@@ -83,7 +89,7 @@ impl Tracker {
         (self.unanswered, self.unanswered_hellos, self.unanswered_bundles) = (0, 0, 0);
         self.rejected.clear();
         self.queue.clear();
-        self.offers = None;
+        (self.offers, self.bases) = (None, None);
         self.queue.push(QueuedItem::Hello);
         // The sync point withdraws all exports that this stream does not mention.
         let withdrawn: Vec<_> =
@@ -100,10 +106,12 @@ impl Tracker {
 
     /// Queues all items after the first hello of a stream: as offers if the server supports them, otherwise in full
     /// with their previous generations. The bundle goes first, so that clients of an export can verify its cluster.
-    fn hello_accepted(&mut self, supports_offers: bool) {
+    fn hello_accepted(&mut self, features: &[i32]) {
+        let supports = |feature: wire::Feature| features.contains(&feature.into());
+        self.bases = supports(wire::Feature::Patch).then(BTreeMap::new);
         let exported = self.entries.iter().filter(|(_, entry)| entry.export.is_some());
         let services: Vec<ServiceId> = exported.map(|(id, _)| id.clone()).collect();
-        if supports_offers {
+        if supports(wire::Feature::Offer) {
             let (offers, numbers) = Offers::new(services);
             self.offers = Some(offers);
             for number in numbers {
@@ -220,10 +228,10 @@ impl Tracker {
                         Some(generation) => generation,
                         None => *entry.generation.insert(self.generations.next(now, on_servers(&id))),
                     };
-                    break match &entry.export {
-                        Some(export) => {
-                            Request::Put(wire::Export { generation: generation.0, ..export.as_ref().into() })
-                        }
+                    let export = entry.export.clone();
+                    let base = self.replace_base(&id, export.clone().map(|export| (generation, export)));
+                    break match export {
+                        Some(export) => put_or_patch(&Export { generation, ..Export::clone(&export) }, base),
                         None => Request::Remove(wire::RemoveExport {
                             service: Some((&id).into()),
                             generation: generation.0,
@@ -234,6 +242,25 @@ impl Tracker {
         };
         self.unanswered += 1;
         Some(wire::PublishRequest { message: Some(request) })
+    }
+
+    /// Sets or removes the base for the next patch of an export, and returns the last one.
+    fn replace_base(&mut self, id: &ServiceId, base: Option<Base>) -> Option<Base> {
+        let bases = self.bases.as_mut()?;
+        match base {
+            Some(base) => bases.insert(id.clone(), base),
+            None => bases.remove(id),
+        }
+    }
+}
+
+fn put_or_patch(export: &Export, base: Option<Base>) -> Request {
+    let patch = base.and_then(|(generation, base)| Some((generation, ExportPatch::between(&base, export)?)));
+    match patch {
+        Some((base, patch)) => {
+            Request::Patch(wire::ExportPatch { base_generation: base.0, ..(&patch).into() })
+        }
+        None => Request::Put(export.into()),
     }
 }
 

@@ -46,12 +46,22 @@ pub(super) struct Assembler {
     next: FederationView,
     changed: bool,
     mode: Mode,
+    /// Whether `published` lacks something that patches build on.
+    needs_snapshot: bool,
 }
 
 impl Assembler {
     pub(super) fn new(last_known_good: Arc<FederationView>) -> Self {
         let (revision, next) = (last_known_good.revision, (*last_known_good).clone());
-        Self { published: last_known_good, revision, next, changed: false, mode: Mode::Changes }
+        let needs_snapshot = next.lacks_endpoint_lists;
+        Self {
+            published: last_known_good,
+            revision,
+            next,
+            changed: false,
+            mode: Mode::Changes,
+            needs_snapshot,
+        }
     }
 
     /// Starts a new stream: discards incomplete changes and returns the position to resume from.
@@ -61,7 +71,7 @@ impl Assembler {
             self.changed = false;
             self.mode = Mode::Changes;
         }
-        (self.published.incarnation, self.revision)
+        (self.published.incarnation, if self.needs_snapshot { Revision(0) } else { self.revision })
     }
 
     pub(super) fn apply(&mut self, message: wire::WatchResponse) -> Result<Step, AssemblerError> {
@@ -86,6 +96,14 @@ impl Assembler {
                 }
                 Ok(Step::Incomplete)
             }
+            Message::Patch(patch) => {
+                if !self.next.patch(&patch.try_into().map_err(AssemblerError::InvalidItem)?) {
+                    self.needs_snapshot = true;
+                    return Err(AssemblerError::Protocol("patch of an unknown export"));
+                }
+                self.changed = true;
+                Ok(Step::Incomplete)
+            }
             Message::Remove(key) => {
                 if matches!(self.mode, Mode::Snapshot { .. }) {
                     return Err(AssemblerError::Protocol("removal inside a snapshot"));
@@ -104,7 +122,7 @@ impl Assembler {
                 if self.is_outdated(incarnation, revision) {
                     return Err(AssemblerError::Protocol("the snapshot is older than the current view"));
                 }
-                self.mode = Mode::Changes;
+                (self.mode, self.needs_snapshot) = (Mode::Changes, false);
                 self.next.incarnation = incarnation;
                 self.revision = revision;
                 self.changed = true;

@@ -53,7 +53,11 @@ impl Watcher {
         let Connection { server, mut stub } = connection;
         let timing = &self.connector.timing;
         let (incarnation, revision) = assembler.start_stream();
-        let request = wire::WatchRequest { resume_revision: revision.0, resume_incarnation: incarnation.0 };
+        let request = wire::WatchRequest {
+            resume_revision: revision.0,
+            resume_incarnation: incarnation.0,
+            accepts_patches: true,
+        };
         let messages = call(&server, timing.response_timeout, stub.watch(request)).await?;
         let mut messages = Coalesced::new(messages);
         let mut leader_clock = LeaderClock { time: UnixMillis(0), advanced_at: Instant::now() };

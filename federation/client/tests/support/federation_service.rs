@@ -207,6 +207,7 @@ fn handle_publish(
         PublishMessage::Bundle(bundle) => {
             ("bundle".to_owned(), Subject::Bundle(bundle.trust_domain.clone()), 0)
         }
+        PublishMessage::Patch(_) => panic!("this server does not accept patches"),
         PublishMessage::Offer(_) => ("offer".to_owned(), Subject::SyncPoint(wire::SyncPoint {}), 0),
         PublishMessage::SyncPoint(point) => ("sync".to_owned(), Subject::SyncPoint(*point), 0),
         PublishMessage::Put(put) => {
@@ -274,7 +275,7 @@ fn commit(
     mentioned: &mut Vec<ItemKey>,
 ) -> u64 {
     match message {
-        PublishMessage::Offer(_) => {}
+        PublishMessage::Offer(_) | PublishMessage::Patch(_) => {}
         PublishMessage::Hello(_) => mentioned.clear(),
         PublishMessage::Put(put) => {
             let item = Item::Export(Arc::new(Export::try_from(put).unwrap()));

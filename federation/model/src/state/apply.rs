@@ -7,10 +7,9 @@ use super::State;
 use super::audit_record::PendingRecord;
 use crate::cluster::{Cluster, Lease, MAX_GATEWAYS};
 use crate::command::{Batch, Command, Registration};
-use crate::export::{Export, ExportKind};
-use crate::ids::{
-    ClusterId, Generation, Incarnation, InstanceId, Revision, ServiceId, SessionNumber, StreamId, UnixMillis,
-};
+use crate::endpoint_list::EndpointId;
+use crate::export::Export;
+use crate::ids::{ClusterId, Incarnation, InstanceId, Revision, SessionNumber, StreamId, UnixMillis};
 use crate::item::ItemKey;
 use crate::rejection::{Rejection, check_limits};
 use crate::session::Session;
@@ -28,6 +27,8 @@ pub struct Applied {
     pub changed: Vec<ItemKey>,
     /// Previous versions of exports that were removed or whose scope changed.
     pub previous_exports: Vec<Arc<Export>>,
+    /// The changed endpoints of the exports that watchers can patch, by their index in `changed`.
+    pub changed_endpoints: BTreeMap<usize, Vec<EndpointId>>,
 }
 
 impl State {
@@ -46,17 +47,24 @@ impl State {
         }
         self.revision = revision;
         let (mut outcomes, mut changed, mut previous_exports) = (Vec::new(), Vec::new(), Vec::new());
+        let mut changed_endpoints = BTreeMap::new();
         for command in &batch.commands {
+            let old = command.export().and_then(|new| self.export(&new.service, &new.cluster)).cloned();
             let (record, first) = (PendingRecord::new(self, command), changed.len());
             let outcome = self.apply_command(at, command, &mut changed, &mut previous_exports);
             if outcome.is_ok() {
                 self.record(at, record, changed.get(first..).unwrap_or_default());
             }
+            if changed.len() > first {
+                // The key of the export is the last one.
+                changed_endpoints
+                    .extend(old.and_then(|old| Some((changed.len() - 1, self.changed_endpoints(&old)?))));
+            }
             outcomes.push(outcome);
         }
         self.advance_rotations(at, &mut changed);
         self.advance_drains(at, &mut changed);
-        Applied { outcomes, changed, previous_exports }
+        Applied { outcomes, changed, previous_exports, changed_endpoints }
     }
 
     /// Advances the revision over an entry without a batch, such as Raft's own entries.
@@ -99,6 +107,11 @@ impl State {
                 self.check_lease(&export.cluster, instance)?;
                 self.check_session(&export.cluster, *session)?;
                 self.put_export(at, export, changed, previous_exports)
+            }
+            Command::PatchExport { instance, session, base, patch } => {
+                self.check_lease(&patch.export.cluster, instance)?;
+                self.check_session(&patch.export.cluster, *session)?;
+                self.put_export(at, &self.patched(*base, patch)?, changed, previous_exports)
             }
             Command::RemoveExport { cluster, instance, session, service, generation } => {
                 self.check_lease(cluster, instance)?;
@@ -158,6 +171,10 @@ impl State {
             }
             Command::RevokeToken { hash, by: _ } => {
                 self.tokens.remove(hash).map(drop).ok_or(Rejection::UnknownToken)
+            }
+            Command::RaiseCommandSet { to } => {
+                self.command_set = self.command_set.max(*to);
+                Ok(())
             }
             Command::RecordOperation { .. } => Ok(()),
         }
@@ -233,81 +250,6 @@ impl State {
         Ok(())
     }
 
-    fn put_export(
-        &mut self,
-        at: UnixMillis,
-        new: &Export,
-        changed: &mut Vec<ItemKey>,
-        previous_exports: &mut Vec<Arc<Export>>,
-    ) -> Outcome {
-        new.check_bounds()?;
-        let present = self.export(&new.service, &new.cluster).cloned();
-        let present = present.as_ref();
-        if let Some(present) = present.filter(|p| p.generation > new.generation) {
-            return Err(stale(&new.service, new.generation, present.generation));
-        }
-        let withdrawn = self.sessions.get(&new.cluster).map(|session| &session.withdrawn);
-        if present.is_none()
-            && let Some(until) = withdrawn.and_then(|withdrawn| withdrawn.until(&new.service))
-            && until >= new.generation
-        {
-            return Err(stale(&new.service, new.generation, until));
-        }
-        let gets_vip = new.kind == ExportKind::ClusterSetIp && !self.vips.contains_key(&new.service);
-        if gets_vip {
-            self.assign_vip(&new.service)?;
-        }
-        self.unused_vips.remove(&new.service);
-        if let Some(session) = self.sessions.get_mut(&new.cluster) {
-            session.withdrawn.remove(&new.service);
-        }
-        let first_seen = present.map_or(at, |p| p.first_seen);
-        let unchanged = present.is_some_and(|p| p.same_content(new));
-        let recovery =
-            present.map(|p| p.recovery.observe_endpoints(p.ready(), new.ready(), at)).unwrap_or_default();
-        let exporters = self.exports.get_or_insert_with(&new.service, BTreeMap::new);
-        exporters.insert(new.cluster.clone(), Arc::new(Export { first_seen, recovery, ..new.clone() }));
-        if !unchanged {
-            // List the VIP first, so that importers get the address before the service. Its visibility depends on the
-            // scope of the exports.
-            if gets_vip || present.is_none_or(|present| present.scope != new.scope) {
-                changed.push(ItemKey::Vip(new.service.clone()));
-                previous_exports.extend(present.cloned());
-            }
-            changed.push(ItemKey::Export(new.service.clone(), new.cluster.clone()));
-        }
-        Ok(())
-    }
-
-    pub(super) fn remove_export(
-        &mut self,
-        cluster: &ClusterId,
-        service: &ServiceId,
-        generation: Generation,
-        changed: &mut Vec<ItemKey>,
-        previous_exports: &mut Vec<Arc<Export>>,
-    ) -> Outcome {
-        let present = self.export(service, cluster).cloned();
-        if let Some(present) = present.as_ref().filter(|present| present.generation > generation) {
-            return Err(stale(service, generation, present.generation));
-        }
-        // Record the withdrawal even if the export is missing: the export command may still arrive.
-        if let Some(session) = self.sessions.get_mut(cluster) {
-            session.withdrawn.record(service, generation);
-        }
-        let Some(present) = present else { return Ok(()) };
-        if let Some(exporters) = self.exports.get_mut(service) {
-            exporters.remove(cluster);
-            if exporters.is_empty() {
-                self.exports.remove(service);
-            }
-        }
-        previous_exports.push(present);
-        changed.push(ItemKey::Export(service.clone(), cluster.clone()));
-        changed.push(ItemKey::Vip(service.clone()));
-        Ok(())
-    }
-
     fn redeem_token(
         &mut self,
         at: UnixMillis,
@@ -366,8 +308,4 @@ struct Opening {
     session: SessionNumber,
     stream: StreamId,
     registration_seq: u64,
-}
-
-fn stale(service: &ServiceId, given: Generation, present: Generation) -> Rejection {
-    Rejection::StaleGeneration { service: service.clone(), given, present }
 }

@@ -4,6 +4,7 @@
 use super::State;
 use crate::audit::{Actor, Change, Operation};
 use crate::command::{Command, Registration};
+use crate::export::Export;
 use crate::ids::{ClusterId, Revision, UnixMillis};
 use crate::item::ItemKey;
 
@@ -23,6 +24,15 @@ pub(super) enum PendingRecord {
 impl PendingRecord {
     pub(super) fn new(state: &State, command: &Command) -> Self {
         let agent = |cluster: &ClusterId| Actor::Agent(cluster.clone());
+        let of_export = |export: &Export| {
+            let service = export.service.clone();
+            let change = match state.export(&export.service, &export.cluster) {
+                None => Change::ExportAdded { service },
+                Some(present) if present.same_spec(export) => Change::EndpointsChanged { service },
+                Some(_) => Change::ExportChanged { service },
+            };
+            Self::IfChanged(agent(&export.cluster), change)
+        };
         match command {
             Command::Configure { vips } if state.vip_ranges == *vips || state.next_vip > 0 => Self::None,
             Command::Configure { .. } => Self::IfAccepted(Actor::Servers, Change::VipsConfigured),
@@ -32,15 +42,9 @@ impl PendingRecord {
                 Self::IfChanged(agent(cluster), Change::ClusterRegistered)
             }
             Command::ExpireLeases => Self::ExpiredLeases,
-            Command::PutExport { export, .. } => {
-                let service = export.service.clone();
-                let change = match state.export(&export.service, &export.cluster) {
-                    None => Change::ExportAdded { service },
-                    Some(present) if present.same_spec(export) => Change::EndpointsChanged { service },
-                    Some(_) => Change::ExportChanged { service },
-                };
-                Self::IfChanged(agent(&export.cluster), change)
-            }
+            Command::PutExport { export, .. } => of_export(export),
+            Command::PatchExport { patch, .. } => of_export(&patch.export),
+            Command::RaiseCommandSet { .. } => Self::None,
             Command::RemoveExport { cluster, service, .. } => {
                 Self::IfChanged(agent(cluster), Change::ExportRemoved { service: service.clone() })
             }

@@ -1,12 +1,17 @@
 //! The change log: which items changed at which revision. It is kept beside the state; its end is part of each
 //! snapshot, so that watchers can resume after a server restarts.
 
+mod endpoints;
+
 use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use self::endpoints::EndpointHistory;
+use super::Applied;
+use crate::endpoint_list::EndpointId;
 use crate::export::{Export, ExportScope, MAX_NAMES};
 use crate::ids::{ClusterId, Revision, UnixMillis};
 use crate::item::ItemKey;
@@ -52,6 +57,9 @@ pub struct Change {
     at: UnixMillis,
     #[serde(rename = "lost")]
     viewers: PastViewers,
+    /// Set for an export that watchers can patch.
+    #[serde(skip)]
+    endpoints: Option<Box<EndpointHistory>>,
 }
 
 impl Change {
@@ -63,6 +71,11 @@ impl Change {
     /// When it happened, by the leader's clock.
     pub fn at(&self) -> UnixMillis {
         self.at
+    }
+
+    /// The endpoints of an export that changed after `revision`. `None` if a watcher at that revision needs the whole export.
+    pub fn endpoints_after(&self, revision: Revision) -> Option<impl Iterator<Item = EndpointId>> {
+        self.endpoints.as_ref()?.after(revision)
     }
 
     /// Whether `cluster` may have seen the item before. If it cannot see it now, it must get a removal. Other
@@ -159,16 +172,10 @@ impl ChangeLog {
         }
     }
 
-    /// Records the changed `keys` of one log entry, applied at `at`, and the previous versions of exports that were
-    /// removed or whose scope changed.
-    pub fn record(
-        &mut self,
-        revision: Revision,
-        at: UnixMillis,
-        keys: impl IntoIterator<Item = ItemKey>,
-        previous_exports: &[Arc<Export>],
-    ) {
-        for (number, key) in (0u32..).zip(keys) {
+    /// Records the changes of one log entry, applied at `at`.
+    pub fn record(&mut self, revision: Revision, at: UnixMillis, applied: Applied) {
+        let Applied { changed, previous_exports, changed_endpoints, outcomes: _ } = applied;
+        for (number, (index, key)) in (0u32..).zip(changed.into_iter().enumerate()) {
             let viewers = match &key {
                 // All clusters can see these.
                 ItemKey::Cluster(_) | ItemKey::Bundle(_) => PastViewers::All,
@@ -181,8 +188,22 @@ impl ChangeLog {
                         .filter(|export| &export.service == service && &export.cluster == cluster),
                 ),
             };
-            self.put(Position { revision, number }, Change { key, at, viewers });
+            let endpoints = changed_endpoints.get(&index).map(|changed| {
+                let mut history = self.endpoint_history(&key);
+                history.record(revision, changed);
+                history
+            });
+            self.put(Position { revision, number }, Change { key, at, viewers, endpoints });
         }
+    }
+
+    /// The history of an export until now.
+    fn endpoint_history(&self, key: &ItemKey) -> Box<EndpointHistory> {
+        let last = self.positions.get(key);
+        let history = last.and_then(|last| self.list.get(last)?.endpoints.clone());
+        history.unwrap_or_else(|| {
+            EndpointHistory::new(last.map_or(self.complete_after, |last| last.revision)).into()
+        })
     }
 
     fn put(&mut self, position: Position, mut change: Change) {

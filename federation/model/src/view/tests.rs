@@ -56,3 +56,12 @@ fn view_survives_serialization() {
     let written = serde_json::to_string(&full()).unwrap();
     assert_eq!(serde_json::from_str::<FederationView>(&written).unwrap(), full());
 }
+
+#[test]
+fn view_saved_by_an_earlier_release_lacks_endpoint_lists() {
+    let lacks = |saved: &serde_json::Value| FederationView::deserialize(saved).unwrap().lacks_endpoint_lists;
+    let mut saved = serde_json::to_value(FederationView::default()).unwrap();
+    assert!(!lacks(&saved));
+    saved.as_object_mut().unwrap().remove("lacks_endpoint_lists");
+    assert!(lacks(&saved));
+}

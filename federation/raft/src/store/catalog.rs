@@ -121,10 +121,8 @@ impl Catalog {
             if !applied.changed.is_empty() {
                 last_change = Some(revision);
             }
-            let (changed, before) =
-                (std::mem::take(&mut applied.changed), std::mem::take(&mut applied.previous_exports));
-            changes.record(revision, state.now(), changed, &before);
-            results.push(applied);
+            results.push(Applied { outcomes: std::mem::take(&mut applied.outcomes), ..Applied::default() });
+            changes.record(revision, state.now(), applied);
         }
         let revision = inner.state.revision();
         drop(inner);

@@ -8,6 +8,7 @@
 
 mod offer;
 mod request;
+mod versions;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use federation_api::federation as wire;
 use federation_api::federation::publish_request::Message as Request;
 use federation_api::federation::publish_response::Message as Response;
 use federation_api::federation::subject::Subject;
-use federation_model::command::Registration;
+use federation_model::command::{ENDPOINT_LISTS_COMMAND_SET, Registration};
 use federation_model::state::Outcome;
 use federation_model::{ClusterId, Command, Rejection, Revision, ServiceId, State, StreamId};
 use futures::{FutureExt, stream};
@@ -26,6 +27,7 @@ use tonic::{Code, Status, Streaming};
 
 use self::offer::{CatalogEntries, MAX_OFFERED_EXPORTS};
 use self::request::{Action, Item, Refusal, Session};
+use self::versions::Versions;
 use super::{Context, ResponseStream, stopping};
 use crate::limits::usage::Change;
 use crate::limits::{ExportSize, ExportUsage, StreamSlot};
@@ -64,6 +66,9 @@ struct Publish {
     /// Exports that the agent listed on this stream and that the catalog holds; a sync point removes all
     /// others. A refused update counts as listed, so that the previous version of the export stays.
     listed: BTreeSet<ServiceId>,
+    versions: Versions,
+    /// Whether an export lost its endpoint list, because a server could not store it.
+    has_dropped_lists: bool,
     /// Revision of the last commit of this stream.
     committed: Revision,
     responses: VecDeque<wire::PublishResponse>,
@@ -89,6 +94,8 @@ pub(super) fn publish(
         superseded_at: None,
         usage: ExportUsage::open(context.limits, []),
         listed: BTreeSet::new(),
+        versions: Versions::default(),
+        has_dropped_lists: false,
         committed: Revision(0),
         responses: VecDeque::new(),
         pending: None,
@@ -111,6 +118,9 @@ impl Publish {
             if let Some(response) = self.responses.pop_front() {
                 return Ok(Some(response));
             }
+            if self.has_dropped_lists && self.stores_lists() {
+                return Err(Status::unavailable("all servers store endpoint lists now; publish again"));
+            }
             let received = match self.pending.take() {
                 Some(pending) => pending,
                 None => tokio::select! {
@@ -132,6 +142,11 @@ impl Publish {
             }
             self.process_batch(first).await?;
         }
+    }
+
+    /// Whether all servers store endpoint lists.
+    fn stores_lists(&self) -> bool {
+        self.context.node.read(|state, _| state.command_set() >= ENDPOINT_LISTS_COMMAND_SET)
     }
 
     /// Reports two agents with the same identity: another stream has opened a session since, but this one stays open. An
@@ -199,13 +214,8 @@ impl Publish {
                 return Err(context.refuse(Code::InvalidArgument, "too_many", message));
             }
             Request::Offer(offer) => Action::Offer(offer),
-            Request::Put(put) => {
-                let service = put.service.clone().and_then(|service| ServiceId::try_from(service).ok());
-                let action = request::put(session, put);
-                let action = self.check_limits(action);
-                self.listed.extend(service.filter(|service| self.usage.contains(service)));
-                action
-            }
+            Request::Put(put) => self.admit_export(request::put(session, put)),
+            Request::Patch(patch) => self.admit_export(request::patch(session, patch, &self.versions)),
             Request::Remove(remove) => {
                 let action = request::remove(session, remove);
                 if let Action::Command { command: Command::RemoveExport { service, .. }, .. } = &action {
@@ -217,12 +227,29 @@ impl Publish {
         })
     }
 
-    /// Turns a change that would exceed a limit into a refusal.
-    fn check_limits(&mut self, action: Action) -> Action {
+    /// Checks the limits for an export, and counts it as listed if the catalog has or gets a version of it.
+    fn admit_export(&mut self, mut action: Action) -> Action {
+        if !self.stores_lists() {
+            self.has_dropped_lists |= action.drop_endpoint_list();
+        }
+        let action = self.check_limits(action);
+        self.listed.extend(action.service().filter(|service| self.usage.contains(service)));
+        action
+    }
+
+    /// Turns a change that would exceed a limit into a refusal. An export that fits without its endpoint list loses the list instead.
+    fn check_limits(&mut self, mut action: Action) -> Action {
         let Some(change) = action.command().and_then(usage_change) else { return action };
         let new = matches!(&change, Change::Put(service, _) if !self.usage.contains(service));
         let memory = if new { self.context.memory.admit() } else { Ok(()) };
-        match (memory.and_then(|()| self.usage.propose(&change)), action) {
+        let admitted = memory.and_then(|()| self.usage.propose(&change));
+        if admitted.is_err() && action.drop_endpoint_list() {
+            return self.check_limits(action);
+        }
+        match (admitted, action) {
+            (Ok(()), Action::Command { item, command, .. }) => {
+                Action::Command { item, patch: self.versions.record(&command).map(Box::new), command }
+            }
             (Err(exceeded), Action::Command { item, .. }) => {
                 Action::Refused { item, refusal: exceeded.into() }
             }
@@ -269,16 +296,18 @@ impl Publish {
     async fn load_usage(&mut self) -> Result<(), Status> {
         self.catch_up().await?;
         let cluster = &self.cluster;
-        let exports: Vec<(ServiceId, ExportSize)> = self.context.node.read(|state, _| {
-            let exports = state.exports().filter(|export| &export.cluster == cluster);
-            exports.map(|export| (export.service.clone(), ExportSize::of(export))).collect()
+        let exports: Vec<_> = self.context.node.read(|state, _| {
+            let own = state.exports().filter(|export| &export.cluster == cluster);
+            own.filter_map(|export| state.export(&export.service, cluster).cloned()).collect()
         });
-        self.usage = ExportUsage::open(self.context.limits, exports);
+        let sizes = exports.iter().map(|export| (export.service.clone(), ExportSize::of(export)));
+        self.usage = ExportUsage::open(self.context.limits, sizes);
+        self.versions = Versions::new(exports);
         Ok(())
     }
 
     async fn commit(&mut self, actions: Vec<Action>) -> Result<(), Status> {
-        let commands: Vec<Command> = actions.iter().filter_map(Action::command).cloned().collect();
+        let commands: Vec<Command> = actions.iter().filter_map(Action::proposal).cloned().collect();
         let mut outcomes = Vec::new();
         if !commands.is_empty() {
             self.context.metrics.commands.inc_by(commands.len() as u64);
@@ -288,6 +317,9 @@ impl Publish {
             outcomes = committed.outcomes;
         }
         let commands = actions.iter().filter_map(Action::command).zip(&outcomes);
+        for (rejected, _) in commands.clone().filter(|(_, outcome)| outcome.is_err()) {
+            self.versions.forget(rejected);
+        }
         self.usage
             .settle(commands.filter(|(_, outcome)| outcome.is_ok()).filter_map(|(c, _)| usage_change(c)));
         let mut outcomes = outcomes.into_iter();
@@ -309,6 +341,9 @@ impl Publish {
             Ok(()) => {
                 let Item { subject, generation } = item;
                 let features = match &subject {
+                    Subject::Hello(_) if self.stores_lists() => {
+                        vec![wire::Feature::Offer.into(), wire::Feature::Patch.into()]
+                    }
                     Subject::Hello(_) => vec![wire::Feature::Offer.into()],
                     _ => Vec::new(),
                 };
@@ -385,6 +420,7 @@ impl Publish {
             let committed = self.context.node.propose(commands.to_vec()).await;
             let committed = committed.map_err(|error| self.context.refuse_uncommitted(&error))?;
             self.committed = committed.revision;
+            commands.iter().for_each(|removal| self.versions.forget(removal));
             let applied = commands.iter().zip(&committed.outcomes).filter(|(_, outcome)| outcome.is_ok());
             self.usage.settle(applied.filter_map(|(command, _)| usage_change(command)));
             let all: Outcome = committed.outcomes.into_iter().collect();

@@ -52,10 +52,10 @@ pub struct SharedWatchState {
 
 /// Where the watcher's last stream ended. Revisions are comparable only within one incarnation of the catalog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct ResumePoint {
-    pub(super) incarnation: Incarnation,
+struct ResumePoint {
+    incarnation: Incarnation,
     /// Zero: nothing received yet.
-    pub(super) revision: Revision,
+    revision: Revision,
 }
 
 struct Watch {
@@ -74,9 +74,9 @@ pub(super) fn watch(
     context: Arc<Context>,
     cluster: ClusterId,
     slot: StreamSlot,
-    resume_from: ResumePoint,
+    request: &wire::WatchRequest,
 ) -> ResponseStream<wire::WatchResponse> {
-    let opened = stream::once(Watch::open(context, cluster, slot, resume_from));
+    let opened = stream::once(Watch::open(context, cluster, slot, *request));
     let follow = |watch| {
         stream::try_unfold(watch, |mut watch: Watch| async move {
             let message = watch.next().await?;
@@ -125,14 +125,17 @@ impl Watch {
         context: Arc<Context>,
         cluster: ClusterId,
         slot: StreamSlot,
-        resume_from: ResumePoint,
+        request: wire::WatchRequest,
     ) -> Result<Self, Status> {
+        let (incarnation, revision) =
+            (Incarnation(request.resume_incarnation), Revision(request.resume_revision));
+        let resume_from = ResumePoint { incarnation, revision };
         let resume_after = resume_after(&context, resume_from).await?;
         Ok(Self {
             changes: context.node.last_change(),
             position: context.watch.lags.open(cluster.clone()),
             context,
-            feed: Feed::new(cluster, resume_after),
+            feed: Feed::new(cluster, resume_after, request.accepts_patches),
             pending: VecDeque::new(),
             delay: BatchDelay::default(),
             progress_due: Instant::now(),
@@ -195,6 +198,7 @@ impl Watch {
         let message = match event {
             Event::SnapshotBegin => Message::SnapshotBegin(wire::SnapshotBegin {}),
             Event::Upsert(item) => Message::Upsert(self.context.watch.encoder.item(item)),
+            Event::Patch(patch) => Message::Patch(patch.as_ref().into()),
             Event::Remove(key) => Message::Remove(key.into()),
             Event::SnapshotEnd(revision, incarnation) => {
                 Message::SnapshotEnd(wire::SnapshotEnd { revision: revision.0, incarnation: incarnation.0 })

@@ -12,6 +12,7 @@ use federation_kit::daemon::Process;
 use federation_kit::drain::DrainTrigger;
 use federation_kit::grpc::connect_tls;
 use federation_kit::testing::eventually;
+use federation_model::command::COMMAND_SET;
 use federation_model::{Bundle, ClusterId, ServerId, SpiffeId, TrustDomain};
 use federation_raft::{Node, Timing};
 use federation_server::config::{CaFiles, MemberConfig, VipConfig};
@@ -136,6 +137,10 @@ impl Federation {
         let bundles = SharedBundles::new(BundleSet::from_bundles([&bundle]).0);
         let federation = Self { clusterset, ca, servers, bundles, _dir: dir };
         federation.leader().await;
+        // Otherwise, this log entry could come between those of a test.
+        let is_raised =
+            |server: &RunningServer| server.node.read(|state, _| state.command_set()) == COMMAND_SET;
+        eventually(LONG, async || federation.servers.iter().all(is_raised)).await.unwrap();
         federation
     }
 

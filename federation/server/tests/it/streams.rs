@@ -76,6 +76,7 @@ impl Watcher {
         let request = wire::WatchRequest {
             resume_revision: resume.revision.0,
             resume_incarnation: resume.incarnation.0,
+            accepts_patches: true,
         };
         let stream = agent.watch(request).await?.into_inner();
         Ok(Self { stream, view: resume, snapshots: 0, received_keys: BTreeSet::new() })
@@ -96,6 +97,7 @@ impl Watcher {
                     self.received_keys.insert(item.key());
                     self.view.upsert(item);
                 }
+                Message::Patch(patch) => assert!(self.view.patch(&patch.try_into().unwrap())),
                 Message::Remove(key) => {
                     let key = ItemKey::try_from(key).unwrap();
                     self.view.remove(&key);

@@ -75,6 +75,7 @@ pub(super) fn route(server: SocketAddr, end_to_end: bool) -> IngressRoute {
         subsets: BTreeMap::new(),
         clients: ClientRules::default(),
         proxy_protocol: false,
+        traits: Default::default(),
     }
 }
 

@@ -25,9 +25,9 @@ pub(super) struct EnvoyView {
 /// Where the configuration shows whether the endpoints in `west` are ready.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum EndpointCount {
-    /// The weight of the gateway of `west`.
-    GatewayWeight,
-    /// The number of endpoints.
+    /// The number of listed endpoints behind the gateway of `west`.
+    Listed,
+    /// The number of endpoints with their own address.
     Endpoints,
 }
 
@@ -50,25 +50,16 @@ impl EnvoyView {
         let start = Instant::now();
         loop {
             let dump = self.endpoints(&service.name).await?;
-            let (current, is_current) = match self.endpoint_count {
-                EndpointCount::GatewayWeight => {
-                    let (west, all) = (weight(&dump, Some(GATEWAY_PORT)), weight(&dump, None));
-                    // `south` has as many endpoints, so both have half of the weight while all are ready.
-                    (west, west > 0 && (2 * west == all) == service.is_complete())
-                }
-                EndpointCount::Endpoints => {
-                    let count = count(&dump, TARGET_PORT);
-                    (count, count == service.ready() as u64)
-                }
+            let current = match self.endpoint_count {
+                EndpointCount::Listed => count(&dump, "/endpoint/additional_addresses/0", GATEWAY_PORT),
+                EndpointCount::Endpoints => count(&dump, "/endpoint", TARGET_PORT),
             };
-            if is_current {
+            if current == service.ready() as u64 {
                 return self.applied_at(&service.name).await;
             }
             if start.elapsed() > timeout {
                 let (name, time, ready) = (&service.name, timeout.as_millis(), service.ready());
-                bail!(
-                    "{name} has the weight or count {current} after {time} ms, with {ready} ready endpoints"
-                );
+                bail!("{name} has {current} endpoints instead of {ready} after {time} ms");
             }
             tokio::time::sleep(PAUSE).await;
         }
@@ -77,7 +68,7 @@ impl EnvoyView {
     /// When the Envoy applied the last endpoints of a service.
     async fn applied_at(&self, service: &str) -> anyhow::Result<Instant> {
         let name = match self.endpoint_count {
-            EndpointCount::GatewayWeight => format!("cluster.{NAMESPACE}/{service}_{PORT}."),
+            EndpointCount::Listed => format!("cluster.{NAMESPACE}/{service}_{PORT}."),
             EndpointCount::Endpoints => format!("cluster.outbound|{PORT}||{service}.{NAMESPACE}."),
         };
         // The filter is a regular expression, in which a dot matches any character.
@@ -104,29 +95,16 @@ impl EnvoyView {
     }
 }
 
-/// The weight of all endpoints with this port, or of all, anywhere in a dump.
-fn weight(dump: &Value, port: Option<u16>) -> u64 {
-    match (dump.pointer("/endpoint/address/socket_address/port_value").and_then(Value::as_u64), dump) {
-        // Envoy omits a weight of 1.
-        (Some(found), _) if port.is_none_or(|port| found == u64::from(port)) => {
-            dump.get("load_balancing_weight").and_then(Value::as_u64).unwrap_or(1)
-        }
-        (None, Value::Array(items)) => items.iter().map(|item| weight(item, port)).sum(),
-        (None, Value::Object(fields)) => fields.values().map(|field| weight(field, port)).sum(),
-        _ => 0,
-    }
-}
-
-/// Counts the healthy endpoints with this port, anywhere in a dump.
-fn count(dump: &Value, port: u16) -> u64 {
-    let found_port = dump.pointer("/endpoint/address/socket_address/port_value").and_then(Value::as_u64);
+/// Counts the healthy endpoints whose address below the JSON pointer `at` has this port, anywhere in a dump.
+fn count(dump: &Value, at: &str, port: u16) -> u64 {
+    let found_port = dump.pointer(&format!("{at}/address/socket_address/port_value")).and_then(Value::as_u64);
     let health = dump.get("health_status").and_then(Value::as_str);
     match dump {
         _ if found_port == Some(port.into()) => {
             u64::from(matches!(health, None | Some("HEALTHY" | "UNKNOWN")))
         }
-        Value::Array(items) => items.iter().map(|item| count(item, port)).sum(),
-        Value::Object(fields) => fields.values().map(|field| count(field, port)).sum(),
+        Value::Array(items) => items.iter().map(|item| count(item, at, port)).sum(),
+        Value::Object(fields) => fields.values().map(|field| count(field, at, port)).sum(),
         _ => 0,
     }
 }
@@ -147,7 +125,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn weights_and_healthy_endpoints_are_found() {
+    fn healthy_endpoints_are_found() {
         let endpoint = |port: u16, weight: u64| {
             json!({
                 "endpoint": {"address": {"socket_address": {"address": "10.0.0.1", "port_value": port}}},
@@ -157,11 +135,10 @@ mod tests {
         let dump = json!({"configs": [{"endpoint_config": {"endpoints": [
             {"lb_endpoints": [endpoint(1, 5)]}, {"lb_endpoints": [endpoint(2, 7)]},
         ]}}]});
-        assert_eq!((weight(&dump, Some(2)), weight(&dump, Some(3)), weight(&dump, None)), (7, 0, 12));
-        assert_eq!((count(&dump, 2), count(&dump, 3)), (1, 0));
+        assert_eq!((count(&dump, "/endpoint", 2), count(&dump, "/endpoint", 3)), (1, 0));
         let mut unhealthy = endpoint(2, 7);
         unhealthy["health_status"] = json!("UNHEALTHY");
-        assert_eq!(count(&unhealthy, 2), 0);
+        assert_eq!(count(&unhealthy, "/endpoint", 2), 0);
     }
 
     #[test]

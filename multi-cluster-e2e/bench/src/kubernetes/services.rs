@@ -42,11 +42,6 @@ impl Service {
         self.endpoints.iter().filter(|ready| **ready).count()
     }
 
-    /// Whether all endpoints are ready.
-    pub(crate) fn is_complete(&self) -> bool {
-        self.endpoints.iter().all(|ready| *ready)
-    }
-
     /// Toggles the readiness of the first endpoint.
     pub(crate) fn toggle_endpoint(&mut self) {
         if let Some(first) = self.endpoints.first_mut() {

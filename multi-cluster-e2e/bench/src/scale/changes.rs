@@ -7,7 +7,7 @@ use federation_model::ServiceId;
 
 use super::Options;
 use super::fleet::Fleet;
-use super::member::localities;
+use super::member::{endpoint_list, localities};
 
 /// One change of a service.
 #[derive(Debug, Clone)]
@@ -54,10 +54,11 @@ impl Changes {
         let Some(service) = member.services.get(service) else { return };
         let ready = ready(options.endpoints, round);
         let Ok(localities) = localities(&member.id, options.endpoints, ready) else { return };
+        let list = endpoint_list(&member.id, service, options.endpoints, ready).ok();
         let change = Change { exporter, service: service.clone(), ready, made_at: Instant::now() };
         // Recorded first, because an observer may receive it at once.
         self.made.lock().unwrap_or_else(PoisonError::into_inner).push(change);
-        member.change(service, |export| export.localities = localities);
+        member.change(service, |export| (export.localities, export.endpoint_list) = (localities, list));
     }
 }
 

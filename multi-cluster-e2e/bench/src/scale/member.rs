@@ -8,6 +8,9 @@ use federation_client::{
     Timing, join,
 };
 use federation_model::command::Registration;
+use federation_model::endpoint_list::{
+    EndpointClass, EndpointId, EndpointList, EndpointState, ListedEndpoint,
+};
 use federation_model::export::Locality;
 use federation_model::testing;
 use federation_model::{
@@ -211,8 +214,38 @@ pub(crate) fn export(
         ip_families: [IpFamily::IPv4].into(),
         scope,
         localities: localities(cluster, endpoints, endpoints)?,
+        endpoint_list: Some(endpoint_list(cluster, service, endpoints, endpoints)?),
         ..testing::export(cluster.as_str(), "demo/echo")
     })
+}
+
+/// The pods of a Deployment with sidecars, of which the first `ready` are ready.
+pub(super) fn endpoint_list(
+    cluster: &ClusterId,
+    service: &ServiceId,
+    endpoints: u32,
+    ready: u32,
+) -> anyhow::Result<EndpointList> {
+    let labels = [
+        ("app", service.name.as_str()),
+        ("version", "v1"),
+        ("pod-template-hash", "7cf88c4cc"),
+        ("isthmus.dev/sidecar", "true"),
+    ];
+    let class = Arc::new(EndpointClass {
+        identity: Some(format!("spiffe://{cluster}.lab/ns/{NAMESPACE}/sa/{}", service.name).parse()?),
+        labels: labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
+        ports: [testing::port(80).port].into(),
+    });
+    let endpoint = |number: u32| {
+        let state = if number < ready { EndpointState::Ready } else { EndpointState::NotReady };
+        let zone = Some(format!("{cluster}-{}", number % ZONES).parse()?);
+        Ok((
+            EndpointId(!u64::from(number)),
+            ListedEndpoint { state, zone, hostname: None, class: Arc::clone(&class) },
+        ))
+    };
+    (0..endpoints).map(endpoint).collect()
 }
 
 /// Spreads endpoints, of which `ready` are ready, over the zones.

@@ -85,7 +85,11 @@ impl MtlsClient {
             .context("the agent did not issue a certificate")?;
         let chain = issued.into_inner().chain.into_iter().map(CertificateDer::from).collect();
         let identity = Identity::new(chain, &key)?;
-        let watch = WatchRequest { gateway: "isthmus-lab".to_owned(), version: String::new() };
+        let watch = WatchRequest {
+            gateway: "isthmus-lab".to_owned(),
+            version: String::new(),
+            selects_endpoints: true,
+        };
         let mut configs = agent
             .watch(watch)
             .await

@@ -28,6 +28,7 @@ mod partial_partition;
 mod partial_readiness;
 mod random_faults;
 mod rehearsal;
+mod remote_endpoints;
 mod restart_without_servers;
 mod revocation;
 mod rolling_restart;

@@ -43,6 +43,7 @@ fn sent_by_lease_holders(state: &State, batch: &Batch) -> Batch {
                 (registration.cluster.clone(), &mut registration.instance)
             }
             Command::PutExport { instance, export, .. } => (export.cluster.clone(), instance),
+            Command::PatchExport { instance, patch, .. } => (patch.export.cluster.clone(), instance),
             Command::RenewLease { cluster, instance, .. }
             | Command::RemoveExport { cluster, instance, .. }
             | Command::PutBundle { cluster, instance, .. } => (cluster.clone(), instance),
@@ -66,8 +67,10 @@ fn lease_holder(state: &State, cluster: &ClusterId) -> Option<InstanceId> {
 fn without_scopes(batch: &Batch) -> Batch {
     let mut batch = batch.clone();
     for command in &mut batch.commands {
-        if let Command::PutExport { export, .. } = command {
-            export.scope = ExportScope::All;
+        match command {
+            Command::PutExport { export, .. } => export.scope = ExportScope::All,
+            Command::PatchExport { patch, .. } => patch.export.scope = ExportScope::All,
+            _ => {}
         }
     }
     batch

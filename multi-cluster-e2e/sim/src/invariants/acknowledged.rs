@@ -23,13 +23,12 @@ pub fn export(
         return Ok(());
     }
     committed(history, revision, text, |command| match command {
-        Command::PutExport { export, .. } => {
-            &export.cluster == cluster && &export.service == service && export.generation == generation
-        }
         Command::RemoveExport { cluster: owner, service: removed, generation: given, .. } => {
             owner == cluster && removed == service && *given == generation
         }
-        _ => false,
+        _ => command.export().is_some_and(|export| {
+            &export.cluster == cluster && &export.service == service && export.generation == generation
+        }),
     })
 }
 

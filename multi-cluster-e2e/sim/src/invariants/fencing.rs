@@ -22,6 +22,7 @@ pub fn entry(before: Option<&State>, revision: Revision, entry: &Entry) -> Resul
             }
             Command::RenewLease { cluster, instance, .. } => (cluster, instance),
             Command::PutExport { instance, export, .. } => (&export.cluster, instance),
+            Command::PatchExport { instance, patch, .. } => (&patch.export.cluster, instance),
             Command::RemoveExport { cluster, instance, .. }
             | Command::PutBundle { cluster, instance, .. } => (cluster, instance),
             Command::ExpireLeases => {

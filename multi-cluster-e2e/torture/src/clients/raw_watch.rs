@@ -74,8 +74,11 @@ impl Stream {
 
     async fn session(&mut self, address: &str) -> anyhow::Result<()> {
         let mut stub = self.member.client(address)?;
-        let request =
-            wire::WatchRequest { resume_revision: self.cursor.0, resume_incarnation: self.incarnation };
+        let request = wire::WatchRequest {
+            resume_revision: self.cursor.0,
+            resume_incarnation: self.incarnation,
+            accepts_patches: false,
+        };
         let mut messages = timeout(TIMING.response_timeout, stub.watch(request)).await??.into_inner();
         self.recorder.watched([Event::Connected {
             watcher: self.watcher.clone(),
@@ -134,6 +137,7 @@ impl Stream {
                 };
                 item.map(|item| Event::Upserted { watcher, item })
             }
+            Message::Patch(_) => anyhow::bail!("the server sent a patch, which this watcher does not accept"),
             Message::Remove(key) => {
                 let name = match ItemKey::try_from(key)? {
                     ItemKey::Export(service, cluster) => Some(WatchedKey::Export(Slot { service, cluster })),

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use agent_plan::listing::{EndpointLister, EndpointPod};
 use agent_plan::{ClusterFacts, LocalView, LocalViewBuilder};
 use federation_model::{FederationView, UnixMillis};
 
@@ -13,20 +14,19 @@ use crate::source::SourceState;
 pub(in crate::app) struct LocalViewCache {
     facts: ClusterFacts,
     builder: LocalViewBuilder,
+    lister: EndpointLister,
     source: Option<Arc<SourceState>>,
     view: Arc<LocalView>,
-    /// When the view changes without new input.
-    pub(in crate::app) next_change_at: Option<UnixMillis>,
 }
 
 impl LocalViewCache {
     pub(in crate::app) fn new(facts: ClusterFacts) -> Self {
         Self {
             builder: LocalViewBuilder::new(facts.clone()),
+            lister: EndpointLister::default(),
             facts,
             source: None,
             view: Arc::default(),
-            next_change_at: None,
         }
     }
 
@@ -43,11 +43,18 @@ impl LocalViewCache {
         let is_mesh_new = mesh.as_mut().is_some_and(|mesh| {
             mesh.refresh(&source.objects, is_source_new, federation, &self.facts.cluster)
         });
-        if is_source_new || is_mesh_new || self.next_change_at.is_some_and(|at| at <= now) {
+        if is_source_new || is_mesh_new {
             let mut view = self.builder.build(&source.objects, now);
-            self.next_change_at = mesh.and_then(|mesh| {
-                mesh.apply_to_exports(&mut view, &source.objects, federation, &self.facts, now)
-            });
+            match mesh {
+                Some(mesh) => mesh.apply_to_exports(
+                    &mut view,
+                    &mut self.lister,
+                    &source.objects,
+                    federation,
+                    &self.facts,
+                ),
+                None => self.lister.apply(&mut view, &self.facts.trust_domain, |_| EndpointPod::default()),
+            }
             if view != *self.view {
                 self.view = Arc::new(view);
             }

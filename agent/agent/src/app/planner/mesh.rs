@@ -1,16 +1,17 @@
-//! The planner's steps for the mesh: it adds subsets, mTLS modes and policies to the exports, and publishes the IR.
+//! The planner's steps for the mesh: it adds endpoints, subsets and policies to the exports, and publishes the IR.
 
 use std::sync::Arc;
 use std::time::Instant;
 
 use agent_plan::ingress::contents::Contents;
-use agent_plan::mesh::{self, EndToEndRollout, MeshObjects, PeerPolicies, Peers};
+use agent_plan::listing::{self, EndpointLister, EndpointPod};
+use agent_plan::mesh::{self, MeshObjects, PeerPolicies, Peers};
 use agent_plan::translate::{Input, MeshSettings, Translation, Translator};
 use agent_plan::{ClusterFacts, LocalObjects, LocalView, SourceState};
 use agent_policy::{AuthorizationPolicy, ByNamespace, RootNamespaces, SecurityPolicies};
 use agent_xds::MeshSender;
 use agent_xds::config::PublishedConfig;
-use federation_model::{ClusterId, FederationView, UnixMillis};
+use federation_model::{ClusterId, FederationView};
 use tokio::sync::watch;
 
 use crate::app::ingress::{EnvoyStates, IngressInputs};
@@ -21,7 +22,6 @@ use crate::jwks::{self, JwksByUrl};
 pub(in crate::app) struct MeshPlanner {
     root: RootNamespaces,
     translator: Translator,
-    rollout: EndToEndRollout,
     /// Services and pods; `None` until they are listed.
     objects: Option<Arc<MeshObjects>>,
     /// Their source on Kubernetes.
@@ -44,7 +44,6 @@ impl MeshPlanner {
         let planner = Self {
             root: root.clone(),
             translator: Translator::new(settings),
-            rollout: EndToEndRollout::default(),
             objects: None,
             watched,
             shared_policies: ByNamespace::new(),
@@ -101,36 +100,35 @@ impl MeshPlanner {
         has_changed
     }
 
-    /// Returns when the exports change without new input.
     pub(super) fn apply_to_exports(
-        &mut self,
+        &self,
         local: &mut LocalView,
+        lister: &mut EndpointLister,
         source: &LocalObjects,
         view: &FederationView,
         facts: &ClusterFacts,
-        now: UnixMillis,
-    ) -> Option<UnixMillis> {
-        let next_change_at = if let Some(objects) = &self.objects {
-            let peers = Peers::new(
-                objects,
-                &PeerPolicies::new(&source.peer_authentications, &self.root),
-                &facts.trust_domain,
-            );
-            mesh::add_subsets(local, &mesh::destination_rules(&source.destination_rules, &self.root), &peers);
-            self.rollout.apply(local, source, &peers, &facts.trust_domain, now)
-        } else {
-            EndToEndRollout::keep(local, source, |id| {
-                view.exports.get(id)?.get(&facts.cluster).map(AsRef::as_ref)
+    ) {
+        if let Some(objects) = &self.objects {
+            let policies = PeerPolicies::new(&source.peer_authentications, &self.root);
+            let (peers, labels) = (Peers::new(objects, &policies, &facts.trust_domain), objects.pod_labels());
+            lister.apply(local, &facts.trust_domain, |backend| EndpointPod {
+                identity: peers.identity(&backend.address).cloned(),
+                labels: labels.get(&backend.address.ip()).cloned(),
             });
-            None
-        };
+            mesh::add_subsets(
+                local,
+                &mesh::destination_rules(&source.destination_rules, &self.root),
+                &labels,
+            );
+        } else {
+            listing::keep_published(local, |id| view.exports.get(id)?.get(&facts.cluster).map(AsRef::as_ref));
+        }
         mesh::share_policies(local, source);
         let policies = SecurityPolicies {
             shared: self.shared_policies.clone(),
             ..mesh::security_policies(source, &self.root)
         };
         mesh::add_gateway_access(local, source, &policies);
-        next_change_at
     }
 
     /// Translates the resources, and publishes the result if it has changed.

@@ -190,6 +190,7 @@ fn unchanged_objects_keep_the_local_view() {
         cluster: "east".parse().unwrap(),
         trust_domain: "east.lab".parse().unwrap(),
         zone: None,
+        pod_vips: false,
     };
     let mut local_views = LocalViewCache::new(facts);
     let source = || Arc::new(SourceState { loaded: true, ..SourceState::default() });

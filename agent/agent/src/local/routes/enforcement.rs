@@ -49,12 +49,12 @@ pub(super) fn decide(
         return (ir.policies.get(&gateway.class).decide(own, call), Some("ingress"));
     }
     let remote = client.filter(|client| client.trust_domain() != own);
-    if let Some(reason) = remote.and_then(|client| denied_by_gateway(config, id, client)) {
+    if let Some(reason) = remote.and_then(|client| denied_by_gateway(config, id, &endpoint, client)) {
         return (decision(Verdict::Denied, &reason), Some("gateway"));
     }
     let Some(pod) = ir.pods.get(&endpoint.ip()) else {
         return match remote {
-            Some(_) if config.ingress.get(id).is_some_and(|route| route.end_to_end) => (
+            Some(_) if config.ingress.get(id).is_some_and(|route| route.is_end_to_end(&endpoint)) => (
                 decision(
                     Verdict::Depends,
                     "the workload or its standalone Envoy terminates mTLS and decides",
@@ -69,7 +69,8 @@ pub(super) fn decide(
         };
     };
     // A gateway that terminates mTLS sends plaintext to the pod.
-    let is_terminated = remote.is_some() && config.ingress.get(id).is_some_and(|route| !route.end_to_end);
+    let is_terminated =
+        remote.is_some() && config.ingress.get(id).is_some_and(|route| !route.is_end_to_end(&endpoint));
     let call = call(client.filter(|_| !is_terminated), app == AppProtocol::Tcp);
     let decision = match pod.id.namespace().and_then(|name| name.parse().ok()) {
         None => decision(Verdict::Denied, "unknown pod"),
@@ -98,11 +99,17 @@ fn serves_http(port: &TcpPort) -> bool {
 }
 
 /// Why the east-west gateway denies a client of another cluster.
-fn denied_by_gateway(config: &GatewayConfig, id: &ServicePortId, client: &SpiffeId) -> Option<String> {
+fn denied_by_gateway(
+    config: &GatewayConfig,
+    id: &ServicePortId,
+    endpoint: &SocketAddr,
+    client: &SpiffeId,
+) -> Option<String> {
     match (config.cluster_domains.get(client.trust_domain()), config.ingress.get(id)) {
         (None, _) => Some(format!("no cluster has the trust domain {}", client.trust_domain())),
         (Some(cluster), Some(route)) if route.scope.includes(&config.cluster, cluster) => {
-            let is_allowed = route.end_to_end || route.clients.allow(client, &config.trust_domain);
+            let is_allowed =
+                route.is_end_to_end(endpoint) || route.clients.allow(client, &config.trust_domain);
             (!is_allowed).then(|| "AuthorizationPolicies do not allow it at the gateway".to_owned())
         }
         (Some(cluster), _) => Some(format!("the service is not exported to {cluster}")),

@@ -40,6 +40,7 @@ impl Server {
             subsets: Default::default(),
             clients: Default::default(),
             proxy_protocol: false,
+            traits: Default::default(),
         };
         mesh.gateways.ingress.insert(id.clone(), route);
         mesh.add_endpoints("shop", port_name, &[listen]);

@@ -1,4 +1,4 @@
-//! What sidecars and Gateways need to know: Services, and the pods with a sidecar. Also routes, for their status.
+//! What sidecars and Gateways need to know: Services and pods. Also routes, for their status.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
@@ -63,11 +63,6 @@ impl MeshIndex {
         };
     }
 
-    /// Whether the zones of nodes matter.
-    pub(in crate::source) fn needs_nodes(&self) -> bool {
-        self.objects.services.values().any(|service| !service.hints.is_empty())
-    }
-
     pub(in crate::source) fn set_zone(&mut self, node: &Arc<str>, zone: Option<Zone>) {
         let zones = &mut self.objects.zones;
         self.objects_changed |= match zone.filter(|_| self.enabled) {
@@ -76,16 +71,20 @@ impl MeshIndex {
         };
     }
 
-    pub(in crate::source) fn set_pod(&mut self, key: ObjectKey, pod: MeshPod) {
-        self.objects_changed |= put(&mut self.objects.pods, key, Arc::new(pod));
+    pub(in crate::source) fn set_pod(&mut self, key: ObjectKey, pod: MeshPod, has_sidecar: bool) {
+        let MeshObjects { pods, pods_without_sidecar, .. } = &mut self.objects;
+        let (own, other) =
+            if has_sidecar { (pods, pods_without_sidecar) } else { (pods_without_sidecar, pods) };
+        self.objects_changed |= other.remove(&key).is_some() | put(own, key, Arc::new(pod));
     }
 
     pub(in crate::source) fn remove_pod(&mut self, key: &ObjectKey) {
-        self.objects_changed |= self.objects.pods.remove(key).is_some();
+        let MeshObjects { pods, pods_without_sidecar, .. } = &mut self.objects;
+        self.objects_changed |= pods.remove(key).or_else(|| pods_without_sidecar.remove(key)).is_some();
     }
 
     pub(in crate::source) fn pod_keys(&self) -> impl Iterator<Item = &ObjectKey> {
-        self.objects.pods.keys()
+        self.objects.pods.keys().chain(self.objects.pods_without_sidecar.keys())
     }
 
     /// Sets what the status of a route depends on; `None` for a route that needs no status, and for other objects.

@@ -1,7 +1,8 @@
-//! Pods with a sidecar.
+//! Pods: those with a sidecar, and the labels of the others, for subsets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use agent_inject::SIDECAR_LABEL;
 use agent_inject::options::inbound_ports;
 use agent_objects::{Document, Finding, ObjectKey, Resource};
 use agent_plan::mesh::MeshPod;
@@ -34,6 +35,7 @@ struct Metadata {
 struct Spec {
     service_account_name: Option<String>,
     node_name: Option<String>,
+    host_network: bool,
 }
 
 #[derive(Default, Deserialize)]
@@ -69,16 +71,13 @@ impl WatchedKind for Pods {
         false
     }
 
-    /// The label that the injection sets.
-    fn selector(&self) -> &'static str {
-        "labelSelector=isthmus.dev%2Fsidecar&"
-    }
-
     fn decode(&self, document: &Document<'_>) -> Result<Insert, Finding> {
         let Manifest { metadata, spec, status } = document.parse_fast()?;
         // The address of a finished pod can already belong to another one.
-        let is_running = !matches!(status.phase.as_str(), "Succeeded" | "Failed");
-        let addresses = status.pod_ips.iter().filter(|_| is_running).filter_map(|pod| pod.ip.parse().ok());
+        let has_own_address = !spec.host_network && !matches!(status.phase.as_str(), "Succeeded" | "Failed");
+        let has_sidecar = metadata.labels.contains_key(SIDECAR_LABEL);
+        let addresses =
+            status.pod_ips.iter().filter(|_| has_own_address).filter_map(|pod| pod.ip.parse().ok());
         let pod = MeshPod {
             namespace: document.namespace()?,
             service_account: spec.service_account_name.unwrap_or_else(|| "default".to_owned()),
@@ -90,7 +89,7 @@ impl WatchedKind for Pods {
         };
         let key = document.key().clone();
         Ok(Box::new(move |index| {
-            index.mesh.set_pod(key, pod);
+            index.mesh.set_pod(key, pod, has_sidecar);
             Touched::default()
         }))
     }

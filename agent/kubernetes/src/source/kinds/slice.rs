@@ -9,6 +9,7 @@ use agent_plan::mcs::names::{SLICE_MANAGED_BY, SLICE_MANAGED_BY_VALUE};
 use agent_plan::mcs::observed::{ObjectName, ObservedObject};
 use agent_plan::mcs::parse;
 use federation_model::ServiceId;
+use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::api::discovery::v1::{
     Endpoint, EndpointConditions, EndpointHints, EndpointPort, EndpointSlice,
 };
@@ -63,9 +64,17 @@ pub(in crate::source) struct LeanEndpoint {
     pub(in crate::source) zone: Option<Box<str>>,
     #[serde(default)]
     pub(in crate::source) hints: Option<Box<EndpointHints>>,
+    #[serde(default)]
+    pub(in crate::source) target_ref: LeanReference,
     /// Kept only for the slices of the gateways.
     #[serde(default)]
     pub(in crate::source) node_name: Option<Box<str>>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+pub(in crate::source) struct LeanReference {
+    #[serde(default)]
+    uid: Option<Box<str>>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
@@ -185,6 +194,8 @@ impl LeanSlice {
             hints: endpoint.hints.as_deref().cloned(),
             hostname: text(&endpoint.hostname),
             zone: text(&endpoint.zone),
+            target_ref: text(&endpoint.target_ref.uid)
+                .map(|uid| ObjectReference { uid: Some(uid), ..ObjectReference::default() }),
             ..Endpoint::default()
         });
         EndpointSlice {
@@ -222,6 +233,7 @@ impl LeanSlice {
             hints: endpoint.hints.clone().map(Box::new),
             hostname: text(&endpoint.hostname),
             zone: text(&endpoint.zone),
+            target_ref: LeanReference { uid: endpoint.target_ref.as_ref().and_then(|pod| text(&pod.uid)) },
             node_name: None,
         });
         Self {

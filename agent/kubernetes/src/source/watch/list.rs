@@ -42,7 +42,7 @@ pub(super) async fn list(client: &Client, kind: KindRef, path: &str) -> Result<L
     let mut items = Vec::new();
     let mut token = String::new();
     loop {
-        let mut url = format!("{path}?{}limit={PAGE}", kind.selector());
+        let mut url = format!("{path}?limit={PAGE}");
         if !token.is_empty() {
             url.push_str("&continue=");
             url.push_str(&escaped(&token));

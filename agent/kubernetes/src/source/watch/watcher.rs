@@ -177,9 +177,8 @@ impl Watcher {
     /// A streaming list, and the watch that follows in the same response.
     async fn stream(&self, path: &str, position: &mut Position) -> Result<(), End> {
         let url = format!(
-            "{path}?{}watch=1&allowWatchBookmarks=true&timeoutSeconds={}&sendInitialEvents=true\
+            "{path}?watch=1&allowWatchBookmarks=true&timeoutSeconds={}&sendInitialEvents=true\
              &resourceVersionMatch=NotOlderThan",
-            self.kind.selector(),
             watch_seconds()
         );
         let response = match open(&self.client, &url, self.shape()).await {
@@ -220,8 +219,7 @@ impl Watcher {
     /// A watch from a version.
     async fn resume(&self, path: &str, version: &str, position: &mut Position) -> Result<(), End> {
         let url = format!(
-            "{path}?{}watch=1&allowWatchBookmarks=true&timeoutSeconds={}&resourceVersion={}",
-            self.kind.selector(),
+            "{path}?watch=1&allowWatchBookmarks=true&timeoutSeconds={}&resourceVersion={}",
             watch_seconds(),
             escaped(version)
         );

@@ -159,8 +159,14 @@ fn errors_in_destination_rules_name_the_field() {
             "trafficPolicy.loadBalancer.simple: PASSTHROUGH is not supported",
         ),
         (
-            policy(json!({ "loadBalancer": { "localityLbSetting": { "enabled": true } } })),
-            "trafficPolicy.loadBalancer.localityLbSetting: is not supported",
+            policy(json!({ "loadBalancer": { "localityLbSetting": { "failoverPriority": ["app"] } } })),
+            "trafficPolicy.loadBalancer.localityLbSetting.failoverPriority[0]: \"app\" is not supported",
+        ),
+        (
+            policy(
+                json!({ "loadBalancer": { "localityLbSetting": { "distribute": [{ "from": "eu/*", "to": { "us/*": 90 } }] } } }),
+            ),
+            "trafficPolicy.loadBalancer.localityLbSetting.distribute[0].to: requires weights from 1 to 100 whose sum is 100",
         ),
         (
             policy(json!({ "loadBalancer": { "consistentHash": {} } })),

@@ -128,16 +128,7 @@ pub(crate) fn views(federation: &Federation) -> (FederationView, LocalView) {
     for spec in &federation.exports {
         let export = export(spec);
         if spec.cluster == here && !spec.withdrawn {
-            let own = LocalExport {
-                sidecars: [].into(),
-                export: Arc::new(export.clone()),
-                backends: vec![],
-                gateways_forward: false,
-                subsets: BTreeMap::new(),
-                clients: BTreeMap::new(),
-                udp_backends: Vec::new(),
-                proxy_protocol: false,
-            };
+            let own = LocalExport::new(export.clone());
             local.exports.insert(spec.service.clone(), Arc::new(own));
         }
         if !spec.not_sent {
@@ -246,6 +237,7 @@ fn export(spec: &ExportSpec) -> Export {
 fn endpoint(spec: &EndpointSpec) -> Endpoint {
     Endpoint {
         address: spec.address,
+        vip_service: None,
         hostname: spec.hostname.as_ref().map(|name| name.parse().unwrap()),
         zone: spec.zone.clone(),
         ready: !spec.not_ready,

@@ -29,18 +29,14 @@ fn access(specs: &[Value], protocol: Protocol) -> ([bool; 3], Option<String>) {
     let mut export = testing::export("east", "demo/web");
     export.ports[0].protocol = protocol;
     let [tcp, udp] = [Protocol::Tcp, Protocol::Udp].map(|of| {
-        let backend = Backend { port: 80.try_into().unwrap(), address, ready: true, zone: None };
+        let backend = Backend::new(80.try_into().unwrap(), address);
         Vec::from_iter((of == protocol).then_some(backend))
     });
     let own = LocalExport {
-        sidecars: [].into(),
-        export: Arc::new(export),
         backends: tcp,
         gateways_forward: protocol == Protocol::Udp,
-        subsets: BTreeMap::new(),
-        clients: BTreeMap::new(),
         udp_backends: udp,
-        proxy_protocol: false,
+        ..LocalExport::new(export)
     };
     let id: ServiceId = "demo/web".parse().unwrap();
     let mut view = LocalView { exports: [(id.clone(), Arc::new(own))].into(), ..LocalView::default() };

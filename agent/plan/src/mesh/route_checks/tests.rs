@@ -36,6 +36,7 @@ fn mesh(name: &str) -> MeshObjects {
         name: None,
         app: AppProtocol::Http,
         endpoints: [(address, 8080).into()].into(),
+        zones: Default::default(),
     };
     let service = MeshService {
         addresses: vec!["10.96.0.1".parse().unwrap()],

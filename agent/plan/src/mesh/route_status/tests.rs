@@ -35,6 +35,7 @@ fn mesh() -> MeshObjects {
         name: None,
         app: AppProtocol::Http,
         endpoints: BTreeSet::new(),
+        zones: Default::default(),
     };
     let service = |ports: &[u16]| {
         let ports = ports.iter().copied().map(port).collect();

@@ -34,16 +34,7 @@ fn shared(spec: Value) -> Value {
 fn decide(in_east: &[Value], in_west: &[Value]) -> [bool; 2] {
     let (east, west) = (objects(in_east), objects(in_west));
     let id: ServiceId = "shop/web".parse().unwrap();
-    let own = LocalExport {
-        sidecars: [].into(),
-        export: Arc::new(testing::export("east", "shop/web")),
-        backends: Vec::new(),
-        gateways_forward: false,
-        subsets: BTreeMap::new(),
-        clients: BTreeMap::new(),
-        udp_backends: Vec::new(),
-        proxy_protocol: false,
-    };
+    let own = LocalExport::new(testing::export("east", "shop/web"));
     let mut local = LocalView { exports: [(id.clone(), Arc::new(own))].into(), ..LocalView::default() };
     share_policies(&mut local, &east);
     let mut view = FederationView::default();

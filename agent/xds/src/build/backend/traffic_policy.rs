@@ -8,11 +8,11 @@ use agent_policy::{Balancing, TrafficPolicy};
 use cds::{LbConfig, LbPolicy, LeastRequestLbConfig, RoundRobinLbConfig, SlowStartConfig};
 use federation_model::data_plane::AppProtocol;
 
-use crate::build::cluster::{circuit_breakers, protocol};
+use crate::build::cluster::{Path, circuit_breakers, protocol};
 use crate::build::messages::duration;
 
-/// Changes a cluster as the policy says. `behind_gateway` is whether a target stands for all workloads of another cluster.
-pub(super) fn apply(policy: &TrafficPolicy, app: AppProtocol, behind_gateway: bool, cluster: &mut Cluster) {
+/// Changes a cluster as the policy says.
+pub(super) fn apply(policy: &TrafficPolicy, app: AppProtocol, path: Path, cluster: &mut Cluster) {
     if let Some(balancing) = &policy.balancing {
         cluster.lb_policy = match balancing {
             Balancing::RoundRobin => LbPolicy::RoundRobin,
@@ -26,10 +26,10 @@ pub(super) fn apply(policy: &TrafficPolicy, app: AppProtocol, behind_gateway: bo
     if let Some(limits) = &policy.limits {
         cluster.circuit_breakers = Some(circuit_breakers(limits));
         cluster.connect_timeout = limits.connect_timeout.map(duration).or(cluster.connect_timeout);
-        cluster.typed_extension_protocol_options = protocol(app, behind_gateway, limits);
+        cluster.typed_extension_protocol_options = protocol(app, path, limits);
     }
     if let (Some(outliers), Some(default)) = (&policy.outliers, cluster.outlier_detection.take()) {
-        cluster.outlier_detection = Some(outlier_detection(outliers, behind_gateway, default));
+        cluster.outlier_detection = Some(outlier_detection(outliers, path, default));
         if let (Some(percent), Some(common)) = (outliers.min_healthy_percent, &mut cluster.common_lb_config) {
             common.healthy_panic_threshold = Some(Percent { value: percent.into() });
         }
@@ -48,14 +48,14 @@ fn slow_start(time: Duration, balancing: LbPolicy) -> Option<LbConfig> {
     }
 }
 
-/// Adds responses with errors to what ejects an endpoint. They say nothing about a gateway, because they come from a workload
-/// behind it.
+/// Adds responses with errors to what ejects an endpoint. They say nothing about a gateway that is a target, because they come from
+/// one workload behind it.
 fn outlier_detection(
     outliers: &agent_policy::OutlierDetection,
-    behind_gateway: bool,
+    path: Path,
     default: OutlierDetection,
 ) -> OutlierDetection {
-    let errors = |count: Option<u32>| count.filter(|count| *count > 0 && !behind_gateway);
+    let errors = |count: Option<u32>| count.filter(|count| *count > 0 && path != Path::ToGateways);
     let enforcing = |count: Option<u32>| Some(if errors(count).is_some() { 100 } else { 0 });
     OutlierDetection {
         consecutive_5xx: errors(outliers.server_errors),

@@ -47,7 +47,7 @@ pub(super) fn upstream((&port, settings): (&NonZeroU16, &EgressListener)) -> Ups
     let cluster = Cluster {
         // These are options of TCP sockets.
         upstream_connection_options: None,
-        ..clusters::service(name(port), settings, false, &[])
+        ..clusters::service(name(port), settings, clusters::Path::Direct, &[])
     };
     let endpoints = endpoint::assignment(name(port), settings);
     Upstream {

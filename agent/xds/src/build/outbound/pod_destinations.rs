@@ -63,7 +63,7 @@ fn upstream(target: &Target) -> Upstream {
         (target.address.to_string(), EgressListener::new(AppProtocol::Undeclared, vec![target.clone()]));
     let cluster = Cluster {
         alt_stat_name: format!("local/{name}"),
-        ..cluster::service(name.clone(), &port, false, &[])
+        ..cluster::service(name.clone(), &port, cluster::Path::Direct, &[])
     };
     Upstream {
         cluster: Resource::new(&cluster),

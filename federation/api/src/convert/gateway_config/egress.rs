@@ -53,6 +53,8 @@ fn target(from: wire::Target) -> Result<Target, ConvertError> {
             WireVia::Plain(_) => Via::Plain,
             WireVia::Mtls(mtls) => via_mtls(mtls).map_err(|e| e.under("mtls"))?,
         },
+        zone: None,
+        remote: None,
     })
 }
 

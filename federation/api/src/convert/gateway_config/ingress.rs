@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use federation_model::client_rules::ClientRules;
 use federation_model::data_plane::{IngressRoute, ServicePortId};
+use federation_model::endpoint_list::EndpointId;
+use federation_model::endpoint_selector::{EndpointTraits, Tag};
 use federation_model::export::{ExportScope, MAX_NAMES};
 
 use super::{ConvertError, Problem, clients, field, service_port};
@@ -39,8 +41,19 @@ impl TryFrom<wire::IngressRoute> for (ServicePortId, IngressRoute) {
             allow: field::list("allow", from.allow, usize::MAX, allow)?,
         };
         let (endpoints, proxy_protocol) = (Arc::new(endpoints), from.proxy_protocol);
-        Ok((id, IngressRoute { scope, end_to_end, endpoints, sticky, subsets, clients, proxy_protocol }))
+        let traits = Arc::new(field::map("traits", from.traits, usize::MAX, traits)?);
+        Ok((
+            id,
+            IngressRoute { scope, end_to_end, endpoints, traits, sticky, subsets, clients, proxy_protocol },
+        ))
     }
+}
+
+fn traits(from: wire::EndpointTraits) -> Result<(SocketAddr, EndpointTraits), ConvertError> {
+    let wire::EndpointTraits { address, id, end_to_end, identity, labels } = from;
+    let labels = labels.into_iter().map(Tag).collect();
+    let traits = EndpointTraits { id: EndpointId(id), end_to_end, identity: Tag(identity), labels };
+    Ok((field::socket_address("address", &address)?, traits))
 }
 
 impl From<(&ServicePortId, &IngressRoute)> for wire::IngressRoute {
@@ -53,6 +66,13 @@ impl From<(&ServicePortId, &IngressRoute)> for wire::IngressRoute {
             name: name.clone(),
             endpoints: endpoints.iter().map(ToString::to_string).collect(),
         };
+        let traits = route.traits.iter().map(|(address, traits)| wire::EndpointTraits {
+            address: address.to_string(),
+            id: traits.id.0,
+            end_to_end: traits.end_to_end,
+            identity: traits.identity.0,
+            labels: traits.labels.iter().map(|tag| tag.0).collect(),
+        });
         Self {
             namespace: id.service.namespace.to_string(),
             service: id.service.name.to_string(),
@@ -61,6 +81,7 @@ impl From<(&ServicePortId, &IngressRoute)> for wire::IngressRoute {
             clusters,
             end_to_end: route.end_to_end,
             endpoints: route.endpoints.iter().map(ToString::to_string).collect(),
+            traits: traits.collect(),
             sticky: route.sticky,
             proxy_protocol: route.proxy_protocol,
             subsets: route.subsets.iter().map(subset).collect(),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use federation_api::federation as wire;
+use federation_api::{UNKNOWN_BASE, federation as wire};
 use federation_model::{Generation, Revision, ServiceId};
 use wire::publish_response::Message as Response;
 use wire::subject::Subject;
@@ -26,7 +26,7 @@ impl Tracker {
             }
             Some(Response::Committed(committed)) => {
                 if self.offers.is_none() && is_hello(committed.subject.as_ref()) {
-                    self.hello_accepted(committed.features.contains(&i32::from(wire::Feature::Offer)));
+                    self.hello_accepted(&committed.features);
                 }
                 let generation = Generation(committed.generation);
                 let revision = Revision(committed.revision);
@@ -81,6 +81,7 @@ impl Tracker {
             match on_servers.filter(|_| result.is_some_and(|known| known.same)) {
                 Some(generation) => {
                     entry.generation = Some(generation);
+                    self.replace_base(&id, Some((generation, export)));
                     self.rejected.remove(&QueuedItem::Export(id.clone()));
                     committed.push((id, ItemState::Committed { generation, revision }));
                 }
@@ -151,10 +152,16 @@ impl Tracker {
                 });
                 return;
             }
+            ItemState::Refused { reason, .. } if reason == UNKNOWN_BASE => {
+                self.replace_base(&id, None);
+                self.queue.push(QueuedItem::Export(id));
+                return;
+            }
             ItemState::Refused { reason, .. } => {
                 if reason == "stale_generation" {
                     entry.generation = None;
                 }
+                self.replace_base(&id, None);
                 self.rejected.insert(QueuedItem::Export(id.clone()));
             }
             _ => {}

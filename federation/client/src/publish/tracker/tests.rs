@@ -15,7 +15,11 @@ fn service(name: &str) -> ServiceId {
 /// An export whose content differs by `label`.
 fn export(name: &str, label: &str) -> Export {
     let labels = BTreeMap::from([("label".to_owned(), label.to_owned())]);
-    Export { labels, ..testing::export("east", &format!("demo/{name}")) }
+    Export {
+        labels,
+        endpoint_list: Some(Default::default()),
+        ..testing::export("east", &format!("demo/{name}"))
+    }
 }
 
 fn publication(exports: &[(&str, &str)]) -> Arc<Publication> {
@@ -68,6 +72,7 @@ fn subject(request: &Request) -> (Subject, u64) {
         Request::Hello(hello) => (Subject::Hello(hello.clone()), 0),
         Request::Bundle(bundle) => (Subject::Bundle(bundle.trust_domain.clone()), 0),
         Request::Put(put) => (Subject::Export(put.service.clone().unwrap()), put.generation),
+        Request::Patch(patch) => subject(&Request::Put(patch.export.clone().unwrap())),
         Request::Remove(remove) => (Subject::Export(remove.service.clone().unwrap()), remove.generation),
         Request::SyncPoint(point) => (Subject::SyncPoint(*point), 0),
         Request::Offer(_) => panic!("responses to offers have no subject"),
@@ -108,6 +113,7 @@ fn summary(requests: &[Request]) -> Vec<String> {
         Request::Hello(_) => "hello".to_owned(),
         Request::Bundle(_) => "bundle".to_owned(),
         Request::Put(put) => format!("put {} {}", put.service.as_ref().unwrap().name, put.labels["label"]),
+        Request::Patch(patch) => format!("patch {}", patch.export.as_ref().unwrap().labels["label"]),
         Request::Remove(remove) => format!("remove {}", remove.service.as_ref().unwrap().name),
         Request::Offer(offer) => format!("offer {}", offer.exports.len()),
         Request::SyncPoint(_) => "sync".to_owned(),
@@ -125,6 +131,23 @@ fn stream_starts_with_all_items_and_continues_with_changes() {
     assert_eq!(summary(&fixture.send_all()), ["remove b"]);
     fixture.tracker.update(publication(&[("a", "1"), ("c", "1")]));
     assert!(fixture.send_all().is_empty());
+}
+
+#[test]
+fn changes_are_patches_unless_the_server_lacks_their_base() {
+    let mut fixture = Fixture::new(&[("a", "1")]);
+    let mut accepted = committed(&fixture.next().unwrap(), 1);
+    if let Some(Response::Committed(committed)) = &mut accepted.message {
+        committed.features = vec![wire::Feature::Patch.into()];
+    }
+    fixture.tracker.handle_response(accepted).unwrap();
+    assert_eq!(summary(&fixture.send_all()), ["bundle", "put a 1", "sync"]);
+    fixture.tracker.update(publication(&[("a", "2")]));
+    let sent = fixture.send_all();
+    assert_eq!(summary(&sent), ["patch 2"]);
+    fixture.tracker.handle_response(refused(&sent[0], federation_api::UNKNOWN_BASE)).unwrap();
+    assert_eq!(summary(&fixture.send_all()), ["put a 2"]);
+    assert_eq!(fixture.state("a"), Some(ItemState::Pending));
 }
 
 #[test]
@@ -302,6 +325,7 @@ impl FakeServers {
                 return response;
             }
             Request::Offer(offer) => return self.compare(offer),
+            Request::Patch(_) => panic!("these servers do not accept patches"),
             Request::Put(put) => {
                 let name = put.service.as_ref().unwrap().name.clone();
                 self.mentioned.push(name.clone());

@@ -6,7 +6,11 @@ fn key(name: &str) -> ItemKey {
 }
 
 fn record(changes: &mut ChangeLog, revision: u64, names: &[&str]) {
-    changes.record(Revision(revision), UnixMillis(revision), names.iter().map(|name| key(name)), &[]);
+    changes.record(
+        Revision(revision),
+        UnixMillis(revision),
+        Applied { changed: names.iter().map(|name| key(name)).collect(), ..Applied::default() },
+    );
 }
 
 fn after(changes: &ChangeLog, position: Position) -> Option<Vec<(u64, ItemKey)>> {
@@ -105,19 +109,29 @@ fn only_past_viewers_get_a_removal() {
             .collect()
     };
     let scoped = |scope| Arc::new(Export { scope, ..testing::export("east", "demo/echo") });
-    let key = || [ItemKey::Export("demo/echo".parse().unwrap(), "east".parse().unwrap())];
+    let key = || ItemKey::Export("demo/echo".parse().unwrap(), "east".parse().unwrap());
+    let replacing =
+        |previous_exports| Applied { changed: vec![key()], previous_exports, ..Applied::default() };
     let mut changes = ChangeLog::new(10, Revision(0));
-    changes.record(Revision(1), UnixMillis(0), key(), &[]);
+    changes.record(Revision(1), UnixMillis(0), replacing(vec![]));
     assert!(past_viewers(&changes).is_empty());
-    changes.record(Revision(2), UnixMillis(0), key(), &[scoped(ExportScope::Clusters(names(&["west"])))]);
+    changes.record(
+        Revision(2),
+        UnixMillis(0),
+        replacing(vec![scoped(ExportScope::Clusters(names(&["west"])))]),
+    );
     assert_eq!(past_viewers(&changes), ["east", "west"]);
     // Earlier viewers may not have the removal yet.
-    changes.record(Revision(3), UnixMillis(0), key(), &[scoped(ExportScope::Clusters(names(&["south"])))]);
+    changes.record(
+        Revision(3),
+        UnixMillis(0),
+        replacing(vec![scoped(ExportScope::Clusters(names(&["south"])))]),
+    );
     assert_eq!(past_viewers(&changes), ["east", "south", "west"]);
-    changes.record(Revision(4), UnixMillis(0), key(), &[scoped(ExportScope::All)]);
+    changes.record(Revision(4), UnixMillis(0), replacing(vec![scoped(ExportScope::All)]));
     assert_eq!(past_viewers(&changes), ["east", "north", "south", "west"]);
     let many = (0..=MAX_NAMES).map(|n| format!("c{n}").parse().unwrap()).collect();
     let mut changes = ChangeLog::new(10, Revision(0));
-    changes.record(Revision(1), UnixMillis(0), key(), &[scoped(ExportScope::Clusters(many))]);
+    changes.record(Revision(1), UnixMillis(0), replacing(vec![scoped(ExportScope::Clusters(many))]));
     assert_eq!(past_viewers(&changes).len(), 4);
 }

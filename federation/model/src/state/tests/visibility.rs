@@ -145,12 +145,7 @@ fn watcher_with_change_log_sees_the_same_as_a_snapshot() {
         for (at, step) in steps.into_iter().enumerate() {
             machine.now += 2_000;
             let applied = machine.apply(step);
-            changes.record(
-                machine.state.revision(),
-                UnixMillis(machine.now),
-                applied.changed,
-                &applied.previous_exports,
-            );
+            changes.record(machine.state.revision(), UnixMillis(machine.now), applied);
             catch_up(&mut eager, &machine, &changes, "west");
             if at % 3 == 2 {
                 catch_up(&mut lazy, &machine, &changes, "west");

@@ -8,7 +8,9 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 
 use federation_model::health::{CallHealth, HealthState};
-use federation_model::{Cluster, ClusterId, Export, ExportKind, ExportScope, Import, ServiceId};
+use federation_model::{
+    Cluster, ClusterId, EndpointList, Export, ExportKind, ExportScope, Import, ServiceId, SpiffeId, Zone,
+};
 use serde::Serialize;
 
 use self::past::{CallHistory, ServiceChange, changes, history};
@@ -93,7 +95,22 @@ struct Exporter {
     scope: Option<Vec<String>>,
     end_to_end: bool,
     traffic: Option<u8>,
+    /// The first of its listed endpoints. Those that get no traffic come first.
+    endpoints: Vec<Endpoint>,
 }
+
+#[derive(Debug, Serialize)]
+struct Endpoint {
+    /// The hostname of its pod, or its id.
+    name: String,
+    state: &'static str,
+    zone: Option<Zone>,
+    identity: Option<SpiffeId>,
+    labels: BTreeMap<String, String>,
+}
+
+/// Maximum number of endpoints of one exporter.
+const MAX_ENDPOINTS: usize = 50;
 
 /// The service, with the routing of `port` or of its first port; `None` if it is not exported.
 pub(super) fn service(
@@ -178,7 +195,21 @@ fn exporter(snapshot: &DashboardSnapshot, export: &Export) -> Exporter {
         },
         end_to_end: export.mtls.is_end_to_end(),
         traffic: cluster.map(|cluster| cluster.traffic.get()),
+        endpoints: endpoints(export),
     }
+}
+
+fn endpoints(export: &Export) -> Vec<Endpoint> {
+    let mut listed: Vec<_> = export.endpoint_list.iter().flat_map(EndpointList::endpoints).collect();
+    listed.sort_by_key(|(_, endpoint)| std::cmp::Reverse(endpoint.state));
+    let shown = listed.into_iter().take(MAX_ENDPOINTS).map(|(id, endpoint)| Endpoint {
+        name: endpoint.hostname.as_ref().map_or_else(|| id.to_string(), ToString::to_string),
+        state: endpoint.state.as_str(),
+        zone: endpoint.zone.clone(),
+        identity: endpoint.class.identity.clone(),
+        labels: endpoint.class.labels.clone(),
+    });
+    shown.collect()
 }
 
 #[cfg(test)]

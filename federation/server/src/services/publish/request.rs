@@ -2,15 +2,18 @@
 //!
 //! Commands name the cluster of the caller's certificate. A message that names another cluster is refused.
 
+use federation_api::UNKNOWN_BASE;
+use federation_api::convert::export::check_size;
 use federation_api::convert::registration::registration;
 use federation_api::federation as wire;
 use federation_api::federation::subject::Subject;
 use federation_model::command::Registration;
 use federation_model::{
-    Bundle, ClusterId, Command, Export, Generation, InstanceId, Rejection, ServiceId, SessionNumber,
-    TrustDomain,
+    Bundle, ClusterId, Command, Export, ExportPatch, Generation, InstanceId, Rejection, ServiceId,
+    SessionNumber, TrustDomain,
 };
 
+use super::versions::Versions;
 use crate::limits::LimitExceeded;
 
 /// The open session of a publish stream.
@@ -42,8 +45,8 @@ pub(super) struct Refusal {
 pub(super) enum Action {
     /// Open the session, or update its registration.
     Hello { item: Item, registration: Registration },
-    /// Commit a command.
-    Command { item: Item, command: Command },
+    /// Commit a command, or in its place a patch with the same effect.
+    Command { item: Item, command: Command, patch: Option<Box<Command>> },
     /// Refuse the item; the stream continues.
     Refused { item: Item, refusal: Refusal },
     /// Compare an offer with the catalog.
@@ -69,6 +72,10 @@ impl From<LimitExceeded> for Refusal {
 }
 
 impl Session {
+    fn put_export(&self, export: Export) -> Command {
+        Command::PutExport { instance: self.instance.clone(), session: self.number, export: export.into() }
+    }
+
     /// The command that removes an export.
     pub(super) fn remove_export(&self, service: ServiceId, generation: Generation) -> Command {
         let Self { cluster, instance, number: session } = self.clone();
@@ -84,9 +91,30 @@ impl Action {
         }
     }
 
+    /// What goes into the Raft log.
+    pub(super) fn proposal(&self) -> Option<&Command> {
+        match self {
+            Self::Command { patch: Some(patch), .. } => Some(patch.as_ref()),
+            other => other.command(),
+        }
+    }
+
+    /// The service of an export or a withdrawal.
+    pub(super) fn service(&self) -> Option<ServiceId> {
+        let (Self::Command { item, .. } | Self::Refused { item, .. }) = self else { return None };
+        let Subject::Export(service) = &item.subject else { return None };
+        service.clone().try_into().ok()
+    }
+
+    /// Leaves an export with the counts of its endpoints. Returns whether it had a list.
+    pub(super) fn drop_endpoint_list(&mut self) -> bool {
+        let Self::Command { command: Command::PutExport { export, .. }, .. } = self else { return false };
+        export.endpoint_list.take().is_some()
+    }
+
     fn of<E: std::error::Error + 'static>(item: Item, command: Result<Command, E>) -> Self {
         match command {
-            Ok(command) => Self::Command { item, command },
+            Ok(command) => Self::Command { item, command, patch: None },
             Err(error) => Self::invalid(item, &error),
         }
     }
@@ -127,21 +155,41 @@ fn may_own(cluster: &ClusterId, clusterset: &TrustDomain, domain: &TrustDomain) 
     }
 }
 
-pub(super) fn put(session: &Session, mut put: wire::Export) -> Action {
-    let cluster = &session.cluster;
-    let subject = Subject::Export(put.service.clone().unwrap_or_default());
-    let item = Item { subject, generation: put.generation };
-    if !put.cluster.is_empty() && put.cluster != cluster.as_str() {
-        let message = format!("cluster {cluster} may not export for another cluster");
-        return Action::Refused {
-            item,
-            refusal: Refusal { reason: "foreign_cluster", message, exceeded: None },
-        };
+pub(super) fn put(session: &Session, put: wire::Export) -> Action {
+    match own_export(session, put) {
+        Ok((item, put)) => Action::of(item, Export::try_from(put).map(|export| session.put_export(export))),
+        Err(refused) => *refused,
     }
-    put.cluster = cluster.to_string();
-    let (instance, session) = (session.instance.clone(), session.number);
-    let export = Export::try_from(put).map(Box::new);
-    Action::of(item, export.map(|export| Command::PutExport { instance, session, export }))
+}
+
+pub(super) fn patch(session: &Session, mut patch: wire::ExportPatch, versions: &Versions) -> Action {
+    let (item, export) = match own_export(session, patch.export.take().unwrap_or_default()) {
+        Ok(checked) => checked,
+        Err(refused) => return *refused,
+    };
+    let base = Generation(patch.base_generation);
+    let patch = ExportPatch::try_from(wire::ExportPatch { export: Some(export), ..patch });
+    let Some(export) = patch.map(|patch| versions.resolve(base, &patch)).transpose() else {
+        let message =
+            format!("the server does not have generation {base} of the export; put the whole export");
+        return Action::Refused { item, refusal: Refusal { reason: UNKNOWN_BASE, message, exceeded: None } };
+    };
+    // Patches could otherwise add up to an export that no message can carry.
+    let export = export.and_then(|export| check_size(&(&export).into()).map(|()| export));
+    Action::of(item, export.map(|export| session.put_export(export)))
+}
+
+/// Sets the cluster of an export. Refuses an export that names another one.
+fn own_export(session: &Session, export: wire::Export) -> Result<(Item, wire::Export), Box<Action>> {
+    let cluster = &session.cluster;
+    let subject = Subject::Export(export.service.clone().unwrap_or_default());
+    let item = Item { subject, generation: export.generation };
+    if !export.cluster.is_empty() && export.cluster != cluster.as_str() {
+        let message = format!("cluster {cluster} may not export for another cluster");
+        let refusal = Refusal { reason: "foreign_cluster", message, exceeded: None };
+        return Err(Action::Refused { item, refusal }.into());
+    }
+    Ok((item, wire::Export { cluster: cluster.to_string(), ..export }))
 }
 
 pub(super) fn remove(session: &Session, remove: wire::RemoveExport) -> Action {

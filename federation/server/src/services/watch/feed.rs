@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 
-use federation_model::state::{ChangeLog, Position};
-use federation_model::{ClusterId, Incarnation, Item, ItemKey, Revision, State};
+use federation_model::state::{Change, ChangeLog, Position};
+use federation_model::{ClusterId, ExportPatch, Incarnation, Item, ItemKey, Revision, State};
 
 use super::snapshots::{SharedSnapshots, SnapshotReader};
 
@@ -17,6 +17,8 @@ pub(super) enum Event {
     SnapshotBegin,
     /// Adds or replaces an entry.
     Upsert(Item),
+    /// Changes an export that the watcher has.
+    Patch(Box<ExportPatch>),
     /// Removes an entry that was deleted or is no longer visible.
     Remove(ItemKey),
     /// Ends a snapshot.
@@ -30,6 +32,9 @@ pub(super) enum Event {
 pub(super) struct Feed {
     cluster: ClusterId,
     stage: Stage,
+    accepts_patches: bool,
+    /// The watcher has each entry at least as of this revision. The position does not tell: an entry that changes again moves behind it.
+    complete: Revision,
     /// Something was sent after the last [`Event::Progress`].
     progress_due: bool,
     /// Changes processed since the last call of [`Feed::take_processed`], visible or not.
@@ -57,9 +62,10 @@ pub(super) enum Next {
 
 impl Feed {
     /// A watcher that has received everything up to `resume_after`, or nothing.
-    pub(super) fn new(cluster: ClusterId, resume_after: Option<Revision>) -> Self {
+    pub(super) fn new(cluster: ClusterId, resume_after: Option<Revision>, accepts_patches: bool) -> Self {
         let stage = resume_after.map_or(Stage::New, |revision| Stage::Changes(Position::end_of(revision)));
-        Self { cluster, stage, progress_due: false, processed: 0 }
+        let complete = resume_after.unwrap_or_default();
+        Self { cluster, stage, accepts_patches, complete, progress_due: false, processed: 0 }
     }
 
     /// The position in the list of changes; `None` while a snapshot is sent.
@@ -96,6 +102,7 @@ impl Feed {
         }
         if processed < PAGE {
             out.push_back(Event::SnapshotEnd(snapshot.revision(), snapshot.incarnation()));
+            self.complete = snapshot.revision();
             let next = Stage::Changes(Position::end_of(snapshot.revision()));
             if let Stage::Snapshot(reader, _) = std::mem::replace(&mut self.stage, next) {
                 drop(snapshot);
@@ -124,7 +131,9 @@ impl Feed {
             self.processed = self.processed.saturating_add(1);
             let key = change.key();
             let event = match state.visible(&self.cluster, key) {
-                Some(item) => Event::Upsert(item),
+                Some(item) => {
+                    self.patch(&item, change).map_or(Event::Upsert(item), |patch| Event::Patch(patch.into()))
+                }
                 None if change.may_have_been_visible_to(&self.cluster) => Event::Remove(key.clone()),
                 None => continue,
             };
@@ -135,11 +144,21 @@ impl Feed {
             return Next::More;
         }
         let revision = state.revision();
+        self.complete = revision;
         self.stage = Stage::Changes(Position::end_of(revision));
         if std::mem::take(&mut self.progress_due) {
             out.push_back(Event::Progress(revision));
         }
         Next::CaughtUp(revision)
+    }
+
+    fn patch(&self, item: &Item, change: &Change) -> Option<ExportPatch> {
+        match item {
+            Item::Export(export) if self.accepts_patches => {
+                ExportPatch::of(export, change.endpoints_after(self.complete)?)
+            }
+            _ => None,
+        }
     }
 
     fn start_snapshot(

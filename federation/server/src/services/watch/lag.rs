@@ -100,7 +100,7 @@ mod tests {
             let at = UnixMillis(revision * 1_000);
             let batch = Batch { at, commands: vec![Command::RegisterCluster(registration)] };
             let applied = state.apply(Revision(revision), &batch);
-            changes.record(Revision(revision), at, applied.changed, &applied.previous_exports);
+            changes.record(Revision(revision), at, applied);
         }
         let now = || lags.now(&state, &changes, UnixMillis(5_000));
         first.set(Some(Position::end_of(Revision(2))));

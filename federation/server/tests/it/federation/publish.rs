@@ -69,7 +69,7 @@ async fn stream_without_changes_commits_only_its_hello() {
     let mut second = Publisher::open(federation.agent(1, "east")).await.unwrap();
     let opened = second.request(Request::Hello(hello("east", '1'))).await.unwrap();
     let Response::Committed(opened) = opened else { panic!("{opened:?}") };
-    assert_eq!(opened.features, [i32::from(wire::Feature::Offer)]);
+    assert_eq!(opened.features, [wire::Feature::Offer, wire::Feature::Patch].map(i32::from));
     let all = ["a", "b", "c"].map(|name| offered(name, hash_of(export(name, 9, &[]))));
     let compared = second.request(offer(all.to_vec())).await.unwrap();
     let Response::Compared(compared) = compared else { panic!("{compared:?}") };

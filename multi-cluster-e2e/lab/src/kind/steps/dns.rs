@@ -1,5 +1,5 @@
 //! CoreDNS of every cluster answers names of exported services: A with the same VIP everywhere, SRV with the port,
-//! and the pods of a headless service, each with a name of its own. Other names do not exist.
+//! and the pods of a headless service, each with a name of its own that other clusters can reach. Other names do not exist.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::ensure;
 
 use crate::kind::caller::PodAccess;
-use crate::kind::context::{EAST, KindContext, SOUTH, host};
+use crate::kind::context::{CHANGE_TIMEOUT, EAST, KindContext, SOUTH, host};
 use crate::samples::NAMESPACE;
 use crate::wait::{Condition, wait_until};
 
@@ -51,14 +51,19 @@ pub(in crate::kind) async fn run(context: &KindContext) -> anyhow::Result<String
         lab.kubectl(SOUTH, &["-n", NAMESPACE, "get", "pods", "-l", "app=nodes", "-o", jsonpath]).await?;
     let mut pods: Vec<IpAddr> = pods.split_whitespace().map(str::parse).collect::<Result<_, _>>()?;
     pods.sort();
-    let nodes = lab.dig(EAST, PodAccess::Exec, &host("nodes"), "A").await?;
+    let nodes = lab.dig(SOUTH, PodAccess::Exec, &host("nodes"), "A").await?;
     let mut found = nodes.addresses();
     found.sort();
     ensure!(found == pods, "A {}: expected the pods {pods:?}, got {}", host("nodes"), nodes.brief());
-    let pod_name = format!("nodes-0.{SOUTH}.{}", host("nodes"));
-    let pod = lab.dig(EAST, PodAccess::Exec, &pod_name, "A").await?;
-    let is_pod = matches!(pod.addresses().as_slice(), [address] if pods.contains(address));
-    ensure!(is_pod, "A {pod_name}: expected one of {pods:?}, got {}", pod.brief());
+    for pod in ["nodes-0", "nodes-1"] {
+        let url = format!("http://{pod}.{SOUTH}.{}:8080/", host("nodes"));
+        let poll = || async {
+            let answer = lab.curl(EAST, PodAccess::Exec, &url, 1).await?.remove(0).answer;
+            Ok(answer.map_or_else(Condition::NotMet, Condition::Met))
+        };
+        let (answer, _) = wait_until(&format!("{url} to answer"), CHANGE_TIMEOUT, poll).await?;
+        ensure!(answer.pod == pod, "{url} was answered by {}", answer.pod);
+    }
 
     let unknown = lab.dig(EAST, PodAccess::Exec, &host("nosuch"), "A").await?;
     ensure!(unknown.is_nxdomain(), "A {}: expected NXDOMAIN, got {}", host("nosuch"), unknown.brief());
@@ -67,7 +72,7 @@ pub(in crate::kind) async fn run(context: &KindContext) -> anyhow::Result<String
     ensure!(!local.addresses().is_empty(), "A {local_name}: expected an address, got {}", local.brief());
     Ok(format!(
         "echo resolves to {} in {}, with port 80 in its SRV record; the headless service nodes resolves to its {} pods, \
-         also by pod name; an unknown name returns NXDOMAIN; names in cluster.local still resolve",
+         and {EAST} reaches each by its name; an unknown name returns NXDOMAIN; names in cluster.local still resolve",
         vips.iter().map(ToString::to_string).collect::<String>(),
         lab.clusters.join(", "),
         pods.len()

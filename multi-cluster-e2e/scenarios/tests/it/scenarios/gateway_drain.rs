@@ -15,7 +15,10 @@ use multi_cluster_e2e_scenarios::failover::{Proxy, request_spec};
 use multi_cluster_e2e_scenarios::{TIMEOUT, start_small_lab};
 
 /// Starts a second gateway and adds it to the agent's configuration. Returns its listener and HTTP addresses.
-async fn start_second_gateway(lab: &Lab, west: &LabCluster) -> anyhow::Result<(SocketAddr, SocketAddr)> {
+pub(super) async fn start_second_gateway(
+    lab: &Lab,
+    west: &LabCluster,
+) -> anyhow::Result<(SocketAddr, SocketAddr)> {
     let mut ports = Ports::new(PortChoice::Random);
     let (listen, http) = (ports.pick(west.gateway.ip(), 0)?, ports.pick(west.gateway_http.ip(), 0)?);
     let (dir, name) = (lab.layout().cluster("west"), "west-gateway-2");

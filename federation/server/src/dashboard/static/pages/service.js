@@ -30,6 +30,7 @@ export function view(data) {
     data.access.length > 0 && h("section", null, h("h2", null, "Authorization"), data.access.map(access)),
     data.failures.length > 0 && failures(data.failures),
     exporters(data.exporters),
+    data.exporters.some((exporter) => exporter.endpoints.length > 0) && endpoints(data.exporters),
     data.changes.length > 0 && changes(data.changes),
   ];
 }
@@ -160,6 +161,29 @@ const access = ({ from, rules: rows }) =>
   );
 
 const latencyRange = ([min, max]) => (min === max ? `${millis(min)} ms` : `${millis(min)}–${millis(max)} ms`);
+
+function endpoints(exporters) {
+  const rows = exporters.flatMap(({ cluster, endpoints }) => endpoints.map((endpoint) => ({ cluster, ...endpoint })));
+  const total = exporters.reduce((sum, exporter) => sum + exporter.total, 0);
+  return h(
+    "section",
+    null,
+    h("h2", null, rows.length < total ? `${rows.length} of ${total} endpoints` : "Endpoints"),
+    table({
+      name: "endpoints",
+      rows,
+      attributes: ({ cluster, name }) => ({ "data-key": `${cluster}/${name}` }),
+      columns: [
+        { title: "Cluster", cell: ({ cluster }) => cluster },
+        { title: "Endpoint", head: true, cell: ({ name }) => h("code", null, name) },
+        { title: "State", cell: ({ state }) => state },
+        { title: "Zone", kind: "secondary", cell: ({ zone }) => zone ?? "–" },
+        { title: "Sidecar", kind: "secondary", cell: ({ identity }) => identity ?? "–" },
+        { title: "Labels", kind: "secondary", cell: ({ labels }) => Object.entries(labels).map((label) => label.join("=")).join(", ") },
+      ],
+    }),
+  );
+}
 
 function exporters(all) {
   const columns = [["Cluster"], ["Ready endpoints"], ["Last heartbeat"], ["Exported to"], ["mTLS ends at", "secondary"], ["Exported since", "secondary"]];

@@ -3,14 +3,16 @@ use std::collections::BTreeSet;
 use federation_model::command::Registration;
 use federation_model::testing;
 use federation_model::{
-    Batch, Command, Export, ExportScope, FederationView, Generation, InstanceId, ServiceId, SessionNumber,
-    UnixMillis,
+    Batch, Command, EndpointId, Export, ExportScope, FederationView, Generation, InstanceId, ServiceId,
+    SessionNumber, UnixMillis,
 };
 use proptest::prelude::*;
 
 use super::*;
 
 const CAPACITY: usize = 600;
+/// It does not accept patches.
+const OLD_WATCHER: usize = 0;
 
 fn cluster(number: usize) -> ClusterId {
     format!("c{number}").parse().unwrap()
@@ -51,11 +53,14 @@ impl Catalog {
         let batch = Batch { at: UnixMillis(1), commands: vec![command] };
         let applied = self.state.apply(revision, &batch);
         assert_eq!(applied.outcomes, [Ok(())]);
-        self.changes.record(revision, batch.at, applied.changed, &applied.previous_exports);
+        self.changes.record(revision, batch.at, applied);
     }
 
     fn put(&mut self, exporter: usize, number: usize, scope: ExportScope) {
         self.generation += 1;
+        // Each version adds one endpoint and removes another. Some have no list.
+        let endpoints =
+            (0..3).map(|age| (EndpointId((self.generation + age) % 5), testing::listed_endpoint(&[])));
         let export = Export {
             service: service(number),
             generation: Generation(self.generation),
@@ -63,6 +68,7 @@ impl Catalog {
             traffic_distribution: Some(self.generation.to_string()),
             scope,
             localities: Vec::new(),
+            endpoint_list: (!self.generation.is_multiple_of(7)).then(|| endpoints.collect()),
             ..testing::export(cluster(exporter).as_str(), "demo/echo")
         };
         self.apply(Command::PutExport {
@@ -108,7 +114,7 @@ impl Watcher {
     fn new(number: usize) -> Self {
         Self {
             number,
-            feed: Feed::new(cluster(number), None),
+            feed: Feed::new(cluster(number), None, number != OLD_WATCHER),
             pending: VecDeque::new(),
             view: FederationView::default(),
             snapshots: 0,
@@ -138,6 +144,7 @@ impl Watcher {
                     self.received_keys.insert(item.key());
                     self.view.upsert(item);
                 }
+                Event::Patch(patch) => assert!(self.view.patch(&patch) && self.number != OLD_WATCHER),
                 Event::Remove(key) => {
                     self.view.remove(&key);
                     self.received_keys.insert(key);
@@ -241,6 +248,19 @@ fn slow_watcher_receives_repeated_changes_as_one() {
     assert_eq!(watcher.pending.len(), 2, "{:?}", watcher.pending);
     watcher.catch_up(&catalog);
     assert_eq!((watcher.snapshots, watcher.view), (1, catalog.expected_view(1)));
+}
+
+#[test]
+fn watcher_receives_only_the_changed_endpoints() {
+    let mut catalog = Catalog::new(2);
+    catalog.put(0, 1, ExportScope::All);
+    let mut watcher = Watcher::new(1);
+    watcher.catch_up(&catalog);
+    catalog.put(0, 1, ExportScope::All);
+    watcher.read(&catalog);
+    let Some(Event::Patch(patch)) = watcher.pending.front() else { panic!("{:?}", watcher.pending) };
+    let listed = patch.export.endpoint_list.iter().flat_map(|list| list.endpoints().keys());
+    assert_eq!((listed.collect(), &patch.removed), (vec![&EndpointId(4)], &[EndpointId(1)].into()));
 }
 
 #[test]

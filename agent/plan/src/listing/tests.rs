@@ -1,0 +1,76 @@
+use federation_model::endpoint_list::EndpointState;
+use federation_model::testing::{self, parse};
+
+use super::*;
+
+const SIDECAR: &str = "spiffe://east.lab/ns/demo/sa/web";
+
+/// Pods with an even address have a sidecar.
+fn pod(backend: &Backend) -> EndpointPod {
+    let labels = [("app", "web"), ("owner", "team-a")].map(|(key, value)| (key.to_owned(), value.to_owned()));
+    let has_sidecar = backend.address.ip().to_string().ends_with(['0', '2', '4', '6', '8']);
+    EndpointPod { identity: has_sidecar.then(|| parse(SIDECAR)), labels: Some(Arc::new(labels.into())) }
+}
+
+fn export(ready: &[u16], unready: &[u16]) -> LocalExport {
+    let backend =
+        |host: &u16| Backend::new(parse("80"), parse(&format!("10.1.{}.{}:8080", host / 250, host % 250)));
+    let unready =
+        unready.iter().map(|host| Backend { ready: false, state: EndpointState::NotReady, ..backend(host) });
+    let backends = ready.iter().map(backend).chain(unready).collect();
+    LocalExport { backends, ..LocalExport::new(testing::export("east", "demo/web")) }
+}
+
+fn view(own: LocalExport) -> LocalView {
+    LocalView { exports: [(parse("demo/web"), own.into())].into(), ..LocalView::default() }
+}
+
+fn listed(own: LocalExport) -> Arc<LocalExport> {
+    let mut view = view(own);
+    EndpointLister::default().apply(&mut view, &parse("east.lab"), pod);
+    view.exports.into_values().next().unwrap()
+}
+
+#[test]
+fn clients_accept_a_sidecar_before_its_pod_is_ready() {
+    let mode = |own: LocalExport| {
+        let own = listed(own);
+        (own.export.mtls.is_end_to_end(), own.sidecars.len(), own.gateways_forward)
+    };
+    assert_eq!(mode(export(&[1], &[])), (false, 0, false));
+    assert_eq!(mode(export(&[1], &[2])), (true, 1, false));
+    assert_eq!(mode(export(&[1, 2], &[])), (true, 1, false));
+    assert_eq!(mode(export(&[2], &[1])), (true, 1, true));
+    let annotated = LocalExport { is_mtls_automatic: false, ..export(&[2], &[]) };
+    assert_eq!(mode(annotated), (false, 0, false));
+}
+
+#[test]
+fn annotation_restricts_the_labels_that_leave_the_cluster() {
+    let labels = |listed_labels| -> Vec<String> {
+        let own = listed(LocalExport { listed_labels, ..export(&[1], &[]) });
+        let endpoints = own.export.endpoint_list.as_ref().unwrap().endpoints();
+        endpoints.values().flat_map(|endpoint| endpoint.class.labels.keys().cloned()).collect()
+    };
+    assert_eq!(labels(None), ["app", "owner"]);
+    assert_eq!(labels(Some(["app".to_owned()].into())), ["app"]);
+}
+
+#[test]
+fn large_export_has_only_counts() {
+    let has_list = |count: usize| {
+        let hosts: Vec<u16> = (0..).take(count).collect();
+        listed(export(&hosts, &[])).export.endpoint_list.is_some()
+    };
+    assert!(has_list(MAX_LISTED_ENDPOINTS));
+    assert!(!has_list(MAX_LISTED_ENDPOINTS + 1));
+}
+
+#[test]
+fn restarted_agent_keeps_the_modes_until_it_knows_the_pods() {
+    for ready in [&[1][..], &[2], &[1, 2]] {
+        let (before, mut after) = (listed(export(ready, &[])), view(export(ready, &[])));
+        keep_published(&mut after, |_| Some(&before.export));
+        assert_eq!(after.exports.values().next(), Some(&before));
+    }
+}
