@@ -36,7 +36,7 @@ pub use route_status::RouteStatuses;
 pub use routing::destination_rules;
 pub(crate) use routing::{routing, routing_resources};
 pub use shared_policies::{share_policies, shared_policies};
-pub use sidecar_pods::sidecar_pods;
+pub use sidecar_pods::{PodExports, pod_exports, sidecar_pods};
 pub use subsets::add_subsets;
 
 use crate::derive::{cluster_ip_ports, service_backends};

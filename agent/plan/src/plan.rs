@@ -67,6 +67,8 @@ pub struct FailoverContext {
     pub inputs: Arc<FailoverInputs>,
     /// Gateways whose last probe failed. They are tried last.
     pub unreachable: BTreeSet<SocketAddr>,
+    /// Whether no server has confirmed the view for some seconds.
+    pub is_disconnected: bool,
     /// The clusterset's time.
     pub now: UnixMillis,
 }

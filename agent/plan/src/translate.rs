@@ -29,7 +29,7 @@ pub(crate) use self::catalog::catalog;
 use self::gateways::GatewayPlanner;
 use crate::ingress::contents::{Contents, Reference};
 use crate::ingress::{EnvoyState, Ingresses};
-use crate::mesh::{self, MeshObjects, PeerPolicies, Peers, PodLabels};
+use crate::mesh::{self, MeshObjects, PeerPolicies, Peers, PodExports, PodLabels};
 
 /// The mesh-wide settings of the agent.
 #[derive(Debug, Clone, Default)]
@@ -84,7 +84,7 @@ pub struct Translation {
 pub struct Translator {
     settings: MeshSettings,
     routing: Memo<LocalObjects, Routing>,
-    workloads: Memo<(Arc<MeshObjects>, Table<PeerAuthentication>), Workloads>,
+    workloads: Memo<(Arc<MeshObjects>, Table<PeerAuthentication>, PodExports), Workloads>,
     catalog: Memo<(Services, Arc<Routing>), Catalog>,
     backends: Memo<BackendInput, Backends>,
     port_routes: MemoTable<BackendId, RouteInput, Routes>,
@@ -182,14 +182,15 @@ impl Translator {
     }
 
     fn workloads(&mut self, Input { objects, mesh, federation, .. }: Input<'_>) -> Arc<Workloads> {
-        self.workloads.get((mesh.clone(), objects.peer_authentications.clone()), |(mesh, policies)| {
+        let key = (mesh.clone(), objects.peer_authentications.clone(), mesh::pod_exports(mesh, federation));
+        self.workloads.get(key, |(mesh, policies, exports)| {
             let policies = PeerPolicies::new(policies, &self.settings.root);
             let peers = Peers::new(mesh, &policies, &federation.trust_domain);
             Workloads {
                 ports: mesh::ports(mesh, &peers, &federation.cluster).into(),
                 pods: peers.0.into(),
                 labels: mesh.pod_labels(),
-                sidecars: mesh::sidecar_pods(mesh, &policies).into(),
+                sidecars: mesh::sidecar_pods(mesh, &policies, exports).into(),
             }
         })
     }

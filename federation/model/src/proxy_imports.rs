@@ -57,6 +57,8 @@ pub struct RemoteEndpoint {
     pub hostname: Option<PortName>,
     /// Its identity and labels.
     pub class: Arc<EndpointClass>,
+    /// Whether changes of the list do not arrive at present, so that the pod may be unready or terminating.
+    pub is_outdated: bool,
 }
 
 impl RemoteEndpoint {

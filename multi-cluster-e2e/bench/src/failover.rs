@@ -1,8 +1,8 @@
 //! Failover time and failed requests when one of two clusters fails, hangs or is drained under load.
 //!
 //! Half of the clients make up to five attempts for each request, the others only one, with a timeout of three seconds
-//! each. Failover is complete when the last request that had a failed attempt or was slow has finished. Proxies restart
-//! before each trial, because they remember earlier failures.
+//! each. Failover is complete when the last request that had a failed attempt or was slow has finished. Requests have
+//! moved when the last of these was sent. Proxies restart before each trial, because they remember earlier failures.
 
 mod lab;
 mod trial;
@@ -65,7 +65,16 @@ fn results(case: &str, fault: Fault, trials: &[Trial]) -> Vec<BenchResult> {
             BenchResult::lower_is_better("failover", case, metric, "ms", value, times.count())
         };
         let p99 = result("p99", 99).with_target(millis(target));
-        results.extend([result("p50", 50), p99, result("max", 100)]);
+        let moves: Samples = trials.iter().map(|trial| trial.move_time).collect();
+        let moved = BenchResult::lower_is_better(
+            "failover",
+            case,
+            "moved-max",
+            "ms",
+            moves.percentile_ms(100),
+            moves.count(),
+        );
+        results.extend([result("p50", 50), p99, result("max", 100), moved.with_target(millis(target))]);
     }
     let count = |metric, of: fn(&Trial) -> u32| {
         let sum = trials.iter().map(of).map(f64::from).sum();
@@ -90,6 +99,7 @@ mod tests {
     fn results_have_the_targets_of_the_fault() {
         let trial = |failover_ms| Trial {
             failover_time: Duration::from_millis(failover_ms),
+            move_time: Duration::from_millis(failover_ms / 2),
             failed_with_retries: 0,
             failed_in_flight: 2,
             failed_later: 1,
@@ -100,6 +110,7 @@ mod tests {
             ("p50", 100.0, None),
             ("p99", 300.0, Some(false)),
             ("max", 300.0, None),
+            ("moved-max", 150.0, Some(true)),
             ("lost-retry", 0.0, Some(true)),
             ("in-flight", 4.0, None),
             ("lost-later", 2.0, Some(false)),

@@ -4,6 +4,7 @@
 
 pub mod bench_result;
 pub mod dns;
+pub mod envoy;
 pub mod failover;
 pub mod gateway;
 pub mod idle;

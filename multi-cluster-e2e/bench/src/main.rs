@@ -9,7 +9,8 @@ use clap::{Parser, Subcommand, ValueEnum};
 use multi_cluster_e2e_bench::bench_result::BenchResult;
 use multi_cluster_e2e_bench::kubernetes::{self, Options};
 use multi_cluster_e2e_bench::{
-    bench_result, dns, failover, gateway, idle, machine, plan, propagation, raft, scale, sidecars, trust,
+    bench_result, dns, envoy, failover, gateway, idle, machine, plan, propagation, raft, scale, sidecars,
+    trust,
 };
 
 /// Many objects are allocated on one thread and freed on another, for which the allocator of glibc takes locks.
@@ -37,6 +38,7 @@ Examples:
                                         the same, compared with istiod
   isthmus-bench plan                    time to plan one change in a clusterset of 250 clusters
   isthmus-bench failover -n 50          failover time and failed requests
+  isthmus-bench envoy --baseline DIR    CPU time of an Envoy per remote request, compared with the build in DIR
   isthmus-bench gateway --rounds 5      resource usage of a gateway, compared with HAProxy
   isthmus-bench dns --services 5000     queries per second of CPU time, compared with unbound and CoreDNS
   isthmus-bench raft --writers 16,256   writes to three servers, compared with etcd
@@ -97,6 +99,18 @@ enum Benchmark {
         /// Only these faults.
         #[arg(long, value_enum, value_delimiter = ',')]
         fault: Vec<failover::Fault>,
+    },
+    /// CPU time of a client's Envoy for each request to another cluster.
+    Envoy {
+        /// Number of measurements.
+        #[arg(long, default_value_t = 9)]
+        rounds: usize,
+        /// Number of requests on each of eight connections in a measurement.
+        #[arg(long, default_value_t = 2_000)]
+        requests: u32,
+        /// Compare with the binaries in this directory, for example those of the last release.
+        #[arg(long, value_name = "DIR")]
+        baseline: Option<PathBuf>,
     },
     /// Resource usage of a gateway that relays TLS connections, compared with HAProxy.
     Gateway {
@@ -214,6 +228,9 @@ fn run(arguments: &Arguments) -> anyhow::Result<()> {
             }
             &Benchmark::Plan { clusters, services, samples } => plan::measure(clusters, services, samples),
             Benchmark::Failover { trials, rate, fault } => failover::measure(*trials, *rate, fault).await,
+            Benchmark::Envoy { rounds, requests, baseline } => {
+                envoy::measure(*rounds, *requests, baseline.clone()).await
+            }
             &Benchmark::Gateway { rounds, seconds, idle } => gateway::measure(rounds, seconds, idle).await,
             &Benchmark::Dns { rounds, seconds, services } => dns::measure(rounds, seconds, services).await,
             &Benchmark::DnsServer { address, services } => {

@@ -37,6 +37,11 @@ fn failover() -> anyhow::Result<()> {
 }
 
 #[test]
+fn envoy() -> anyhow::Result<()> {
+    run(&["envoy", "--rounds", "1", "--requests", "2"])
+}
+
+#[test]
 fn raft() -> anyhow::Result<()> {
     run(&["raft", "--writers", "2", "--watchers", "0", "--seconds", "1"])
 }

@@ -16,6 +16,11 @@ pub struct Binaries {
 }
 
 impl Binaries {
+    /// The build in `dir`.
+    pub fn new(dir: PathBuf) -> Self {
+        Self { dir }
+    }
+
     /// Searches the directory of this executable and its parent, because cargo puts tests into `deps`.
     pub fn locate() -> anyhow::Result<Self> {
         let exe = std::env::current_exe().context("cannot find the path of this program")?;

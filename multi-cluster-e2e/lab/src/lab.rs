@@ -74,7 +74,7 @@ impl Lab {
 
     /// Plans a lab without starting its daemons.
     pub(crate) fn prepare(spec: &LabSpec, layout: Layout) -> anyhow::Result<Self> {
-        let binaries = Binaries::locate()?;
+        let binaries = spec.binaries.clone().map_or_else(Binaries::locate, Ok)?;
         for program in ["isthmus-server", "isthmus-agent", "isthmus-gateway"] {
             binaries.program(program)?;
         }

@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use anyhow::{Context, ensure};
 use federation_model::ClusterId;
 
+use crate::binaries::Binaries;
 use crate::layout::Layout;
 use crate::loopback::LoopbackBlock;
 use crate::ports::{PortChoice, Ports};
@@ -31,6 +32,8 @@ pub struct LabSpec {
     pub wan: WanSpec,
     /// Which ports to try first.
     pub ports: PortChoice,
+    /// The build to run, for example of another release. `None`: that of this executable.
+    pub binaries: Option<Binaries>,
 }
 
 impl Default for LabSpec {
@@ -38,7 +41,7 @@ impl Default for LabSpec {
     fn default() -> Self {
         let clusters = ["east", "west", "south"].iter().filter_map(|id| id.parse().ok()).collect();
         let (trust, wan) = (Trust::Separate, WanSpec::default());
-        Self { servers: 3, clusters, envoy: false, trust, wan, ports: PortChoice::Defaults }
+        Self { servers: 3, clusters, envoy: false, trust, wan, ports: PortChoice::Defaults, binaries: None }
     }
 }
 

@@ -16,6 +16,11 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::control::probes::{ProbeReports, Probes, best_measurements, next_expiry, unreachable_gateways};
 
+/// Time without a message from a server after which the view counts as outdated. Servers send one each second, and an election is shorter.
+const DISCONNECTED_AFTER: Duration = Duration::from_secs(5);
+/// How often a disconnected agent checks whether it is connected again.
+const RECONNECT_CHECK: Duration = Duration::from_secs(1);
+
 /// The time of the clusterset: the last time received from the leader plus the time since then. The local time before
 /// the first message from a server.
 #[derive(Debug, Clone)]
@@ -40,6 +45,8 @@ pub(super) struct PeerHealthTracker {
     clock: ClustersetClock,
     policies: Policies,
     inputs: watch::Sender<Arc<FailoverInputs>>,
+    started: Instant,
+    is_disconnected: bool,
 }
 
 impl PeerHealthTracker {
@@ -48,7 +55,14 @@ impl PeerHealthTracker {
         clock: ClustersetClock,
         inputs: watch::Sender<Arc<FailoverInputs>>,
     ) -> Self {
-        Self { reports: probes.subscribe(), clock, policies: Policies::default(), inputs }
+        Self {
+            reports: probes.subscribe(),
+            clock,
+            policies: Policies::default(),
+            inputs,
+            started: Instant::now(),
+            is_disconnected: false,
+        }
     }
 
     pub(super) fn now(&self) -> UnixMillis {
@@ -74,18 +88,33 @@ impl PeerHealthTracker {
             self.inputs.send_replace(Arc::new(FailoverInputs { links, policies: effective }));
         }
         let unreachable = unreachable_gateways(&self.reports.borrow(), Instant::now());
-        FailoverContext { inputs: Arc::clone(&self.inputs.borrow()), unreachable, now }
+        self.is_disconnected = self.disconnected_at() <= Instant::now();
+        FailoverContext {
+            inputs: Arc::clone(&self.inputs.borrow()),
+            unreachable,
+            is_disconnected: self.is_disconnected,
+            now,
+        }
     }
 
-    /// Waits for a new report, for the expiry of a report, or until the clusterset's time is `deadline`.
+    /// When the agent counts as disconnected, unless a server sends a message before.
+    fn disconnected_at(&self) -> Instant {
+        let last_message_at = self.clock.0.get().and_then(|client| client.watch.borrow().last_message_at);
+        last_message_at.unwrap_or(self.started) + DISCONNECTED_AFTER
+    }
+
+    /// Waits for a new report, for the expiry of a report, until the clusterset's time is `deadline`, or until the connection to the
+    /// servers may have changed.
     pub(super) async fn changed(&mut self, deadline: Option<UnixMillis>) {
         let expiry = next_expiry(&self.reports.borrow(), Instant::now());
         let wait = deadline.map(|at| Duration::from_millis(at.since(self.clock.now())));
+        let check_at =
+            if self.is_disconnected { Instant::now() + RECONNECT_CHECK } else { self.disconnected_at() };
         tokio::select! {
+            () = sleep_until(check_at) => {}
             Ok(()) = self.reports.changed() => {}
             () = async { sleep_until(expiry.unwrap_or_else(Instant::now)).await }, if expiry.is_some() => {}
             () = async { sleep(wait.unwrap_or_default()).await }, if wait.is_some() => {}
-            else => std::future::pending().await,
         }
     }
 }

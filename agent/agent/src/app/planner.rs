@@ -82,6 +82,7 @@ struct PlanInputs {
     trust: Arc<ClusterTrust>,
     failover: Arc<FailoverInputs>,
     unreachable: BTreeSet<SocketAddr>,
+    is_disconnected: bool,
 }
 
 impl PlanInputs {
@@ -91,6 +92,7 @@ impl PlanInputs {
             && Arc::ptr_eq(&self.trust, &other.trust)
             && Arc::ptr_eq(&self.failover, &other.failover)
             && self.unreachable == other.unreachable
+            && self.is_disconnected == other.is_disconnected
     }
 }
 
@@ -127,6 +129,7 @@ impl Planner {
                 trust,
                 failover: Arc::clone(&failover.inputs),
                 unreachable: failover.unreachable.clone(),
+                is_disconnected: failover.is_disconnected,
             };
             let due = replan_at.is_some_and(|at| at <= failover.now);
             let changed = !planned.as_ref().is_some_and(|planned| planned.is_same(&inputs));

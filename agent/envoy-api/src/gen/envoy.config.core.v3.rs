@@ -300,6 +300,8 @@ pub struct HttpProtocolOptions {
     pub idle_timeout: ::core::option::Option<::prost_types::Duration>,
     #[prost(message, optional, tag = "2")]
     pub max_headers_count: ::core::option::Option<u32>,
+    #[prost(message, optional, tag = "3")]
+    pub max_connection_duration: ::core::option::Option<::prost_types::Duration>,
     #[prost(message, optional, tag = "7")]
     pub max_response_headers_kb: ::core::option::Option<u32>,
     #[prost(

@@ -4,13 +4,32 @@ use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use federation_model::data_plane::{AppProtocol, ServicePortId};
+use federation_model::data_plane::{AppProtocol, GatewayConfig, ServicePortId};
 use federation_model::sidecars::{SidecarPod, Topology};
 
 use super::{MeshObjects, MeshPod, PeerPolicies};
 
+/// The ports of exports without a Service of their own, by the address of their pod.
+pub type PodExports = BTreeMap<IpAddr, Vec<ServicePortId>>;
+
+/// Finds the exports of single StatefulSet pods.
+pub fn pod_exports(objects: &MeshObjects, federation: &GatewayConfig) -> PodExports {
+    let mut exports = PodExports::new();
+    for (id, route) in federation.ingress.iter().filter(|(id, _)| !objects.services.contains_key(&id.service))
+    {
+        for endpoint in route.endpoints.iter() {
+            exports.entry(endpoint.ip()).or_default().push(id.clone());
+        }
+    }
+    exports
+}
+
 /// The pods with a sidecar, by `namespace/name`.
-pub fn sidecar_pods(objects: &MeshObjects, policies: &PeerPolicies<'_>) -> BTreeMap<String, Arc<SidecarPod>> {
+pub fn sidecar_pods(
+    objects: &MeshObjects,
+    policies: &PeerPolicies<'_>,
+    exports: &PodExports,
+) -> BTreeMap<String, Arc<SidecarPod>> {
     let mut served: HashMap<IpAddr, Vec<_>> = HashMap::new();
     for (id, service) in &objects.services {
         for port in &service.ports {
@@ -31,6 +50,13 @@ pub fn sidecar_pods(objects: &MeshObjects, policies: &PeerPolicies<'_>) -> BTree
                 .map(Topology::Node)
                 .into_iter()
                 .chain(zone.map(Topology::Zone))
+                .collect(),
+            services: pod
+                .addresses
+                .iter()
+                .filter_map(|address| exports.get(address))
+                .flatten()
+                .cloned()
                 .collect(),
             ..SidecarPod::default()
         };

@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use federation_model::failover::Caller;
 use federation_model::{
-    Cluster, ClusterId, FailoverInputs, FederationView, Revoked, SharedMap, SpiffeId, TrustDomain, UnixMillis,
+    Cluster, ClusterId, FailoverInputs, FederationView, Lease, Revoked, SharedMap, SpiffeId, TrustDomain,
+    UnixMillis,
 };
 
 use super::{FailoverContext, PlanConfig};
@@ -21,6 +22,7 @@ pub(super) struct PlanContext {
     pub(super) clusters: SharedMap<ClusterId, Cluster>,
     pub(super) inputs: Arc<FailoverInputs>,
     pub(super) unreachable: BTreeSet<SocketAddr>,
+    is_disconnected: bool,
     /// Revoked identities of all trust domains.
     pub(super) revoked: BTreeSet<SpiffeId>,
 }
@@ -36,11 +38,18 @@ impl PlanContext {
             revoked: revoked.collect(),
             inputs: Arc::clone(&failover.inputs),
             unreachable: failover.unreachable.clone(),
+            is_disconnected: failover.is_disconnected,
             cluster: config.cluster.clone(),
             trust_domain: config.trust_domain.clone(),
             vip_view: config.vip_view.clone(),
             clusters: view.clusters.clone(),
         }
+    }
+
+    /// Whether changes in this cluster do not arrive at present.
+    pub(super) fn is_outdated(&self, cluster: &ClusterId) -> bool {
+        self.is_disconnected
+            || self.clusters.get(cluster).is_none_or(|it| matches!(it.lease, Lease::Expired { .. }))
     }
 
     /// The clusters whose record or link differs from `before`. Only services that they export need a new plan.
@@ -51,6 +60,7 @@ impl PlanContext {
         let same = self.cluster == before.cluster
             && self.trust_domain == before.trust_domain
             && self.vip_view == before.vip_view
+            && self.is_disconnected == before.is_disconnected
             && self.revoked == before.revoked
             && self.inputs.policies == before.inputs.policies
             && place(self) == place(before);

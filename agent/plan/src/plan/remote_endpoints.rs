@@ -32,6 +32,7 @@ pub(super) fn targets(
             gateways: order(gateways, *id, context),
             hostname,
             class,
+            is_outdated: context.is_outdated(&gateway.cluster),
         };
         let target = Target::new(remote.placeholder(), gateway.cluster.clone(), gateway.via.clone());
         Target { zone, remote: Some(remote.into()), ..target }

@@ -36,6 +36,9 @@ const IDLE_TIMEOUT: Duration = Duration::from_millis(1_500);
 const MAX_HTTP2_REQUESTS: u32 = 50;
 /// The same for HTTP/1.1, where parallel requests use several connections anyway.
 const MAX_HTTP1_REQUESTS: u32 = 1_000;
+/// Time after which an HTTP connection to an endpoint of an outdated list gets no more requests. The gateway selects a ready pod for the
+/// next one. It is shorter than the usual `preStop` delay of 5 s or more.
+const OUTDATED_CONNECTION_DURATION: Duration = Duration::from_secs(2);
 /// With this ratio, Envoy opens the next HTTP/2 connection two requests before it is needed, so that no request waits for
 /// the handshake.
 const HTTP2_PRECONNECT_RATIO: f64 = 3.0;
@@ -47,6 +50,8 @@ pub(super) enum Path {
     Direct,
     /// Possibly east-west gateways. The proxy selects the endpoint.
     ThroughGateways,
+    /// The same, but the proxy may not learn that an endpoint has become unready.
+    ThroughGatewaysWithOutdatedList,
     /// East-west gateways, of which at least one selects an endpoint for each connection.
     ToGateways,
 }
@@ -54,9 +59,11 @@ pub(super) enum Path {
 impl Path {
     /// The path to the targets of a port of an imported service.
     pub(super) fn of_import(port: &EgressListener, has_gateway_target: bool) -> Self {
+        let is_outdated = |target: &Target| target.remote.as_ref().is_some_and(|remote| remote.is_outdated);
         match port.targets().any(|target| target.via != Via::Plain) {
             false => Self::Direct,
             true if has_gateway_target => Self::ToGateways,
+            true if port.targets().any(is_outdated) => Self::ThroughGatewaysWithOutdatedList,
             true => Self::ThroughGateways,
         }
     }
@@ -233,6 +240,8 @@ pub(super) fn protocol(
         common_http_protocol_options: Some(CommonHttpProtocolOptions {
             idle_timeout: limits.idle_timeout.or(idle_timeout).map(duration),
             max_requests_per_connection: limits.requests_per_connection.or(max_requests),
+            max_connection_duration: (path == Path::ThroughGatewaysWithOutdatedList)
+                .then(|| duration(OUTDATED_CONNECTION_DURATION)),
             max_headers_count: Some(MAX_HEADERS),
             max_response_headers_kb: Some(MAX_HEADERS_KB),
             ..CommonHttpProtocolOptions::default()

@@ -93,6 +93,8 @@ async fn drain(lab: &Lab, percent: u32) -> anyhow::Result<()> {
 pub(super) struct Trial {
     /// Time from the fault to the end of the last affected request.
     pub(super) failover_time: Duration,
+    /// Time from the fault until no new request is affected.
+    pub(super) move_time: Duration,
     /// Failed requests of clients that retry.
     pub(super) failed_with_retries: u32,
     /// Failed requests of clients without retries that started before the fault.
@@ -103,12 +105,13 @@ pub(super) struct Trial {
 
 impl fmt::Display for Trial {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { failover_time, failed_with_retries, failed_in_flight, failed_later } = self;
+        let Self { failover_time, move_time, failed_with_retries, failed_in_flight, failed_later } = self;
         write!(
             f,
-            "failover in {} ms; failed: {failed_with_retries} with retries, {failed_in_flight} in flight, \
-             {failed_later} later",
-            failover_time.as_millis()
+            "failover in {} ms, of new requests in {} ms; failed: {failed_with_retries} with retries, \
+             {failed_in_flight} in flight, {failed_later} later",
+            failover_time.as_millis(),
+            move_time.as_millis()
         )
     }
 }
@@ -127,13 +130,13 @@ pub(super) async fn run(lab: &FailoverLab, proxy: Proxy, fault: Fault) -> anyhow
     for journal in [&retrying, &single] {
         wait_records(journal, journal.len(), "requests to leave west", failover_is_complete).await?;
     }
-    let failover_time = injection.failover_time(&[retrying.since(0), single.since(0)].concat());
+    let until_failover = [retrying.since(0), single.since(0)].concat();
     fault.repair(&lab.lab).await?;
     if fault == Fault::Drained {
         let returned = |records: &[RequestRecord]| records.iter().any(is_from_west);
         wait_records(&single, single.len(), "requests to return to west", returned).await?;
     }
-    Ok(injection.evaluate(failover_time, &retrying.stop().await, &single.stop().await))
+    Ok(injection.evaluate(&until_failover, &retrying.stop().await, &single.stop().await))
 }
 
 fn is_from_west(record: &RequestRecord) -> bool {
@@ -184,9 +187,18 @@ impl Injection {
         affected.map(|record| record.ended - self.start).max().unwrap_or_default()
     }
 
+    /// Time from the start until the first request after the last affected one was sent. While all clients wait for a
+    /// response, none is sent.
+    fn move_time(&self, records: &[RequestRecord]) -> Duration {
+        let affected = records.iter().filter(|record| record.ended > self.start && is_affected(record));
+        let Some(last) = affected.map(|record| record.started).max() else { return Duration::ZERO };
+        let next = records.iter().map(|record| record.started).filter(|started| *started > last).min();
+        next.unwrap_or(last).saturating_duration_since(self.start)
+    }
+
     fn evaluate(
         &self,
-        failover_time: Duration,
+        until_failover: &[RequestRecord],
         retrying: &[RequestRecord],
         single: &[RequestRecord],
     ) -> Trial {
@@ -195,7 +207,8 @@ impl Injection {
             u32::try_from(failed.count()).unwrap_or(u32::MAX)
         };
         Trial {
-            failover_time,
+            failover_time: self.failover_time(until_failover),
+            move_time: self.move_time(until_failover),
             failed_with_retries: count_failed(retrying, &|_| true),
             failed_in_flight: count_failed(single, &|record| record.started <= self.end),
             failed_later: count_failed(single, &|record| record.started > self.end),
@@ -228,10 +241,14 @@ mod tests {
         let single =
             [record(90, 110, 1, None), record(101, 120, 1, None), record(120, 230, 0, Some("south"))];
         let injection = Injection { start: at(95), end: at(100) };
-        let failover_time = injection.failover_time(&[&retrying[..], &single].concat());
-        assert_eq!(failover_time, Duration::from_millis(135));
-        let expected = Trial { failover_time, failed_with_retries: 0, failed_in_flight: 1, failed_later: 1 };
-        assert_eq!(injection.evaluate(failover_time, &retrying, &single), expected);
+        let expected = Trial {
+            failover_time: Duration::from_millis(135),
+            move_time: Duration::from_millis(105),
+            failed_with_retries: 0,
+            failed_in_flight: 1,
+            failed_later: 1,
+        };
+        assert_eq!(injection.evaluate(&[&retrying[..], &single].concat(), &retrying, &single), expected);
         let later = Injection { start: at(300), end: at(300) };
         assert_eq!(later.failover_time(&retrying), Duration::ZERO);
     }

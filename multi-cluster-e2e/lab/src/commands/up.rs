@@ -13,7 +13,6 @@ use multi_cluster_e2e_lab::lab::{Lab, Progress};
 use multi_cluster_e2e_lab::layout::{Keep, Layout};
 use multi_cluster_e2e_lab::overview;
 use multi_cluster_e2e_lab::plan::LabSpec;
-use multi_cluster_e2e_lab::ports::PortChoice;
 use multi_cluster_e2e_lab::state::LabState;
 use multi_cluster_e2e_lab::topology::Trust;
 use multi_cluster_e2e_lab::wan::WanSpec;
@@ -111,7 +110,7 @@ pub(crate) async fn run_lab(
         envoy: options.envoy,
         trust: options.trust,
         wan: WanSpec::join(options.wan.clone()),
-        ports: PortChoice::Defaults,
+        ..LabSpec::default()
     };
     let lab: Arc<Lab> = tokio::select! {
         lab = Lab::up(&spec, layout.clone(), progress) => lab?,

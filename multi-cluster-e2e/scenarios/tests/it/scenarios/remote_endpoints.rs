@@ -32,6 +32,8 @@ async fn envoy_balances_remote_pods_also_during_a_rollout_without_servers() -> a
     lab.stop("server-1", true).await?;
     let new = Pod::start("new", 4).await?;
     export(&lab, "west", &[&new])?;
+    // The former pods still respond on open connections, as terminating ones do.
+    wait_answered_by(&lab, &[&new]).await?;
     drop((a, b, c));
     wait_answered_by(&lab, &[&new]).await?;
     lab.down().await
