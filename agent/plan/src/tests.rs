@@ -6,4 +6,5 @@ mod fixture;
 mod golden;
 mod invariants;
 mod namespaces;
+mod pod_vips;
 mod render;

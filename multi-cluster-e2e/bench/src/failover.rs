@@ -50,13 +50,14 @@ async fn run(lab: &FailoverLab, trials: u32, faults: &[Fault]) -> anyhow::Result
                 eprintln!("{proxy} {fault} {number}/{trials}: {trial}");
                 finished.push(trial);
             }
-            results.extend(self::results(&format!("{proxy}/{fault}"), fault, &finished));
+            results.extend(self::results(*proxy, fault, &finished));
         }
     }
     Ok(results)
 }
 
-fn results(case: &str, fault: Fault, trials: &[Trial]) -> Vec<BenchResult> {
+fn results(proxy: Proxy, fault: Fault, trials: &[Trial]) -> Vec<BenchResult> {
+    let case = &format!("{proxy}/{fault}");
     let mut results = Vec::new();
     if let Some(target) = fault.target() {
         let times: Samples = trials.iter().map(|trial| trial.failover_time).collect();
@@ -74,7 +75,9 @@ fn results(case: &str, fault: Fault, trials: &[Trial]) -> Vec<BenchResult> {
             moves.percentile_ms(100),
             moves.count(),
         );
-        results.extend([result("p50", 50), p99, result("max", 100), moved.with_target(millis(target))]);
+        results.extend([result("p50", 50), p99, result("max", 100)]);
+        // A gateway selects a target only for new connections, and the clients keep theirs.
+        results.extend((proxy == Proxy::Envoy).then(|| moved.with_target(millis(target))));
     }
     let count = |metric, of: fn(&Trial) -> u32| {
         let sum = trials.iter().map(of).map(f64::from).sum();
@@ -104,7 +107,7 @@ mod tests {
             failed_in_flight: 2,
             failed_later: 1,
         };
-        let results = results("gateway/killed", Fault::GatewayKilled, &[trial(100), trial(300)]);
+        let results = results(Proxy::Envoy, Fault::GatewayKilled, &[trial(100), trial(300)]);
         let values: Vec<_> = results.iter().map(|result| (result.metric, result.ours, result.met)).collect();
         let expected = [
             ("p50", 100.0, None),
@@ -116,6 +119,6 @@ mod tests {
             ("lost-later", 2.0, Some(false)),
         ];
         assert_eq!(values, expected);
-        assert_eq!(self::results("gateway/drain", Fault::Drained, &[trial(0)]).len(), 3);
+        assert_eq!(self::results(Proxy::Gateway, Fault::Drained, &[trial(0)]).len(), 3);
     }
 }

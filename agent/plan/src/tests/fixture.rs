@@ -25,6 +25,10 @@ pub(super) struct Clusterset {
 
 impl Clusterset {
     pub(super) fn new(clusters: &[(&str, &str)]) -> Self {
+        Self::with_facts(clusters, facts)
+    }
+
+    pub(super) fn with_facts(clusters: &[(&str, &str)], facts: fn(&str) -> ClusterFacts) -> Self {
         let mut clusterset = Self { view: FederationView::default(), locals: BTreeMap::new() };
         clusterset.view.revision = Revision(100);
         for (index, (name, yaml)) in clusters.iter().enumerate() {

@@ -1,7 +1,8 @@
 //! Every page in Chromium: its texts, its layout, and no script errors or violations of the Content-Security-Policy.
 
 use federation_api::federation::{self as wire, DrainRequest, OpenDashboardRequest, publish_request};
-use federation_model::{Command, Operator, Traffic};
+use federation_model::endpoint_list::{EndpointState, ListedEndpoint};
+use federation_model::{Command, EndpointId, Export, Operator, SessionNumber, Traffic, testing};
 use serde_json::Value;
 use tokio::task::AbortHandle;
 
@@ -153,6 +154,24 @@ async fn rules_of_client_clusters_are_listed() -> anyhow::Result<()> {
     dashboard.federation.agent(0, "oslo").measure(request).await?;
     let texts = ["HTTP routes", &rule.conditions, &rule.action, &rule.source];
     browser.open(&dashboard.url("services/shop/cart"), &texts).await?;
+    assert_eq!(browser.take_errors(), [""; 0]);
+    dashboard.end().await;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn endpoints_are_listed_with_their_state() -> anyhow::Result<()> {
+    let Some(mut browser) = Browser::start().await? else { return Ok(()) };
+    let dashboard = TestDashboard::new().await;
+    let endpoint = ListedEndpoint {
+        state: EndpointState::Terminating,
+        ..testing::listed_endpoint(&[("track", "<b>new")])
+    };
+    let endpoint_list = Some([(EndpointId(1), endpoint)].into_iter().collect());
+    let export = Export { endpoint_list, ..testing::export("oslo", "demo/listed") }.into();
+    let put = Command::PutExport { instance: instance('0').parse()?, session: SessionNumber(0), export };
+    dashboard.federation.servers[0].node.propose(vec![put]).await?;
+    browser.open(&dashboard.url("services/demo/listed"), &["terminating", "track=<b>new"]).await?;
     assert_eq!(browser.take_errors(), [""; 0]);
     dashboard.end().await;
     Ok(())
