@@ -130,7 +130,7 @@ impl Servers {
         wait_until(&format!("server {id} to be live"), READY_TIMEOUT, poll).await?;
         let (number, api, raft) = (id.to_string(), api.proxy.to_string(), raft.proxy.to_string());
         // The CLI must give up first, because it reports the cause.
-        let timeout = (READY_TIMEOUT.as_secs() - 10).to_string();
+        let timeout = format!("{}s", READY_TIMEOUT.as_secs() - 10);
         self.run_isthmus(&[
             "members",
             "add",
