@@ -10,7 +10,7 @@ SEEDS ?= 1000
 LAB := $(addprefix -p ,federation-server federation-cli agent-agent east-west-gateway-gateway multi-cluster-e2e-lab)
 
 .DEFAULT_GOAL := help
-.PHONY: help lab test e2e programs rust-tests lab-check default-failover kind-check kind-e2e check torture bench sim setup envoy kubernetes prometheus chromium build fmt lint deny clean kind kind-down images conformance gateway-conformance interop
+.PHONY: help lab test e2e programs rust-tests lab-check default-failover kind-check kind-e2e check torture bench sim setup envoy kubernetes prometheus chromium build fmt lint deny clean kind kind-down images conformance gateway-conformance interop upgrade
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-19s %s\n", $$1, $$2 }' Makefile
@@ -106,6 +106,9 @@ gateway-conformance: ## Run the Gateway API conformance suite on a kind cluster,
 interop: ## Test SPIFFE federation with a SPIRE server in both directions: make interop SPIRE=PATH
 	$(CARGO) build --locked --workspace --example spire
 	$(TARGET)/debug/examples/spire "$(SPIRE)"
+
+upgrade: envoy programs ## Run the binaries of an earlier release beside the current ones: make upgrade PREVIOUS=DIR
+	@multi-cluster-e2e/upgrade.sh "$(PREVIOUS)" $(TARGET)/debug
 
 fmt: ## Format the sources
 	$(CARGO) fmt --all

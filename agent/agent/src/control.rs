@@ -12,6 +12,7 @@
 
 pub mod authorized_service;
 pub mod authorizer;
+mod config_encoder;
 pub mod connection_limit;
 pub mod gateways;
 pub mod listener;

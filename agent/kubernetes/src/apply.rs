@@ -27,6 +27,7 @@
 //! reject, fail and hang. Tests with a real API server are in `multi-cluster-e2e`.
 
 mod controller;
+mod duty_cycle;
 mod event_queue;
 mod event_recorder;
 pub mod gateway_api_status;

@@ -11,12 +11,12 @@ use federation_kit::backoff::Backoff;
 use federation_kit::build_info;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::chain;
-use federation_kit::files::FileError;
 use federation_kit::readiness::ReadinessGate;
 use tokio::sync::watch;
 
 pub mod agent_connection;
 pub mod agent_status;
+mod apply;
 mod call_reporter;
 mod certificate;
 mod probe_reporter;
@@ -37,7 +37,6 @@ use agent_connection::AgentClient;
 use agent_status::SessionError;
 use call_reporter::CallReporter;
 use probe_reporter::ProbeReporter;
-use validate::{ValidConfig, validate};
 
 /// Minimum and maximum delay between connection attempts to the agent.
 const RECONNECT_DELAY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(3));
@@ -160,18 +159,6 @@ impl ConfigSource {
         }
     }
 
-    fn restore_configuration(&mut self) {
-        let restored = match self.store.load_configuration() {
-            Ok(Some(message)) => validate(message).map_err(|error| chain(&error).to_string()),
-            Ok(None) => return,
-            Err(error) => Err(chain(&error).to_string()),
-        };
-        match restored {
-            Ok(valid) => self.apply(valid),
-            Err(error) => tracing::warn!(error, "ignoring invalid configuration on disk"),
-        }
-    }
-
     async fn session(&mut self, backoff: &mut Backoff) -> Result<std::convert::Infallible, SessionError> {
         // During a CA rotation, the configuration contains the new CA before the CA file does.
         let own = self.proxy.current().and_then(|applied| applied.own_bundle().cloned());
@@ -180,7 +167,7 @@ impl ConfigSource {
         let ca_replaced = connection.ca_replaced();
         tokio::pin!(ca_replaced);
         let (gateway, version) = (self.name.clone(), build_info::version().to_owned());
-        let request = wire::WatchRequest { gateway, version, selects_endpoints: true };
+        let request = wire::WatchRequest { gateway, version, selects_endpoints: true, accepts_patches: true };
         let mut stream = client.watch(request).await.map_err(SessionError::Watch)?.into_inner();
         let mut reported = None;
         let mut probe_reporter = ProbeReporter::new(&self.name, &self.links);
@@ -195,7 +182,7 @@ impl ConfigSource {
                     if !self.agent_status.send_replace(AgentStatus { connected: true, problem: None }).connected {
                         tracing::info!("connected to the agent");
                     }
-                    self.handle_message(message).await;
+                    self.handle_message(message).await?;
                 }
                 () = renewal_due => {}
                 () = &mut ca_replaced => return Err(SessionError::CaReplaced),
@@ -209,46 +196,6 @@ impl ConfigSource {
             self.renew_if_due(&mut client).await;
             self.report(&mut client, &mut reported).await?;
         }
-    }
-
-    async fn handle_message(&mut self, message: wire::GatewayConfig) {
-        let version = message.version.clone();
-        let received = message.clone();
-        match validate(message) {
-            Ok(mut valid) => {
-                if let Err(error) = self.store_configuration(received).await {
-                    valid.problems.push(format!("cannot write the configuration to disk: {}", chain(&error)));
-                    tracing::error!(error = %chain(&error), "cannot write the configuration to disk");
-                }
-                self.apply(valid);
-            }
-            Err(error) => {
-                self.proxy.metrics.record_configuration(false);
-                let problem = chain(&error).to_string();
-                tracing::warn!(version, error = problem, "configuration rejected, keeping the last one");
-                self.last_result = Some(ApplyResult { version, applied: false, problems: vec![problem] });
-            }
-        }
-    }
-
-    async fn store_configuration(&self, message: wire::GatewayConfig) -> Result<(), FileError> {
-        let store = self.store.clone();
-        match tokio::task::spawn_blocking(move || store.save_configuration(&message)).await {
-            Ok(written) => written,
-            // The process ends, or the writer panicked, which is logged.
-            Err(_cancelled) => Ok(()),
-        }
-    }
-
-    fn apply(&mut self, valid: ValidConfig) {
-        let ValidConfig { applied, bundles, problems } = valid;
-        for problem in &problems {
-            tracing::warn!(problem, "ignoring invalid part of the configuration");
-        }
-        self.last_result = Some(ApplyResult { version: applied.version.clone(), applied: true, problems });
-        self.proxy.apply(applied, bundles);
-        self.proxy.metrics.record_configuration(true);
-        self.gates.configuration = None;
     }
 
     /// Reports the result of the last configuration after the egress listeners have been updated, and again when the

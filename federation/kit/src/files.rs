@@ -55,6 +55,19 @@ pub fn write_atomic(path: &Path, bytes: &[u8], mode: u32) -> Result<(), FileErro
         .map_err(FileError::at("flush directory", directory))
 }
 
+/// Appends `bytes` to an existing file, and flushes it.
+///
+/// # Errors
+/// When the file cannot be written. It may then end with a part of `bytes`, as after a crash.
+pub fn append(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
+    let append = || {
+        let mut file = OpenOptions::new().append(true).open(path)?;
+        file.write_all(bytes)?;
+        file.sync_data()
+    };
+    append().map_err(FileError::at("append to", path))
+}
+
 /// Reads `path`, which may have at most `max` bytes.
 ///
 /// # Errors

@@ -9,18 +9,16 @@ use federation_api::convert::ConvertError;
 use federation_api::convert::measurements::calls_from_wire;
 use federation_api::gateway as wire;
 use federation_model::CaId;
-use federation_model::data_plane::GatewayConfig;
 use federation_model::measurements::MAX_CALLS;
 use federation_trust::{CertificateIssuer, csr, infra};
 use futures::future::BoxFuture;
 use futures::{FutureExt, Stream, future, stream};
-use prost::Message;
-use sha2::{Digest, Sha256};
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 use wire::gateway_control_server::GatewayControl;
 
 use super::authorizer::AuthorizedCall;
+use super::config_encoder::ConfigEncoder;
 use super::gateways::{GatewayWatch, Gateways, MAX_NAME_BYTES};
 use super::probes::Probes;
 
@@ -65,6 +63,7 @@ struct Watch {
     /// Whether the final status was sent.
     ended: bool,
     record: GatewayWatch,
+    encoder: ConfigEncoder,
 }
 
 impl Watch {
@@ -83,7 +82,7 @@ impl Watch {
             }
             next = self.config.next() => next,
         }?;
-        let message = to_wire(&next.config);
+        let message = self.encoder.encode(next.config);
         self.record.sent(&message.version, next.sequence);
         Some((Ok(message), self))
     }
@@ -116,7 +115,8 @@ impl GatewayControl for GatewayControlService {
             Some(call) => call.clone().revoked().boxed(),
             None => future::pending().boxed(),
         };
-        let wire::WatchRequest { gateway, version, selects_endpoints } = request.into_inner();
+        let wire::WatchRequest { gateway, version, selects_endpoints, accepts_patches } =
+            request.into_inner();
         let name = check_name(gateway)?;
         if version.len() > MAX_NAME_BYTES {
             return Err(Status::invalid_argument(format!("version: more than {MAX_NAME_BYTES} bytes")));
@@ -126,8 +126,8 @@ impl GatewayControl for GatewayControlService {
             .gateways
             .open_watch(&name, version, selects_endpoints)
             .ok_or_else(too_many_gateways)?;
-        let watch =
-            Watch { config: self.config.clone(), stop: self.stop.clone(), revoked, ended: false, record };
+        let (config, encoder) = (self.config.clone(), ConfigEncoder::new(accepts_patches));
+        let watch = Watch { config, stop: self.stop.clone(), revoked, ended: false, record, encoder };
         Ok(Response::new(Box::pin(stream::unfold(watch, Watch::next))))
     }
 
@@ -179,15 +179,6 @@ impl GatewayControl for GatewayControlService {
         self.reports.calls.add(calls);
         Ok(Response::new(wire::CalledResponse {}))
     }
-}
-
-/// Converts a configuration. Its version is a hash of the encoded message, which has no maps: equal configurations
-/// have equal versions.
-fn to_wire(config: &GatewayConfig) -> wire::GatewayConfig {
-    let mut message = wire::GatewayConfig::from(config);
-    let hash = Sha256::digest(message.encode_to_vec());
-    message.version = hash.iter().take(16).map(|byte| format!("{byte:02x}")).collect();
-    message
 }
 
 fn check_name(name: String) -> Result<String, Status> {

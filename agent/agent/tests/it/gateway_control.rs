@@ -3,6 +3,7 @@
 use std::time::SystemTime;
 
 use agent_agent::control::GatewayStatus;
+use federation_api::convert::gateway_config::patch;
 use federation_api::gateway::gateway_control_client::GatewayControlClient;
 use federation_api::gateway::{IssueRequest, ReportRequest, WatchRequest};
 use federation_kit::grpc::connect_local;
@@ -42,6 +43,54 @@ async fn invalid_certificate_requests_are_rejected() {
         let status = client(&agent).issue(IssueRequest { csr }).await.unwrap_err();
         assert_eq!(status.code(), Code::InvalidArgument, "{status}");
         assert!(status.message().starts_with("csr: "), "{status}");
+    }
+}
+
+type Change<'a> = &'a dyn Fn(&mut GatewayConfig);
+
+#[tokio::test]
+async fn patches_lead_to_the_same_configuration_and_version() {
+    let (east, west) = (Ca::new("east"), Ca::new("west"));
+    let agent = LocalApiServer::start(&east).await;
+    let mut expected = config([("east", &east), ("west", &west)]);
+    agent.config.set(expected.clone());
+    let watch = async |gateway: &str, accepts_patches| {
+        let request = WatchRequest { gateway: gateway.to_owned(), accepts_patches, ..Default::default() };
+        let mut stream = client(&agent).watch(request).await.unwrap().into_inner();
+        (stream.message().await.unwrap().unwrap(), stream)
+    };
+    let ((_, mut old), (first, mut new)) = (watch("old", false).await, watch("new", true).await);
+    let (mut version, mut patched) = (first.version.clone(), GatewayConfig::try_from(first).unwrap());
+
+    let set = |config: &mut GatewayConfig, service: &str, gateway: &str| {
+        let port = port(service, 80);
+        let groups = [vec![gateway_target(gateway.parse().unwrap(), "west", &port)]];
+        config.egress.insert(port, egress("240.240.0.1", AppProtocol::Http, groups));
+    };
+    // Each change, and whether it is sent as a patch.
+    let changes: [(Change<'_>, bool); 6] = [
+        (&|config| set(config, "demo/b", "192.0.2.1:15443"), true),
+        (&|config| set(config, "demo/a", "192.0.2.1:15443"), true),
+        (&|config| set(config, "demo/b", "192.0.2.2:15443"), true),
+        (&|config| drop(config.egress.pop_first()), false),
+        (&|config| drop(config.bundles.pop_last()), false),
+        (&|config| set(config, "demo/b", "192.0.2.1:15443"), true),
+    ];
+    for (change, is_patch) in changes {
+        change(&mut expected);
+        agent.config.set(expected.clone());
+        let whole = within_deadline(old.message()).await.unwrap().unwrap();
+        let message = within_deadline(new.message()).await.unwrap().unwrap();
+        assert_eq!((&message.version, whole.base_version.as_str()), (&whole.version, ""));
+        let base_version = std::mem::replace(&mut version, whole.version);
+        assert_ne!(version, base_version);
+        patched = if is_patch {
+            assert_eq!((&message.base_version, message.egress.len()), (&base_version, 1));
+            patch::apply(&patched, message).unwrap()
+        } else {
+            message.try_into().unwrap()
+        };
+        assert_eq!(patched, expected);
     }
 }
 

@@ -24,7 +24,7 @@ fn with<T>(authorization: &str, message: T) -> Request<T> {
 }
 
 fn watch() -> WatchRequest {
-    WatchRequest { gateway: "isthmus-gateway-0".to_owned(), version: String::new(), selects_endpoints: true }
+    WatchRequest { gateway: "isthmus-gateway-0".to_owned(), selects_endpoints: true, ..Default::default() }
 }
 
 async fn rejection(call: impl Future<Output = Result<(), Status>>) -> Status {

@@ -19,6 +19,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
+use super::duty_cycle::DutyCycle;
 use super::event_queue::EventQueue;
 use super::metrics::Metrics;
 use super::observed_cache::ObservedCache;
@@ -51,6 +52,9 @@ pub struct Controller {
     capabilities: Capabilities,
     /// Whether there are changes since the last reconcile.
     stale: bool,
+    /// Whether the input is among them.
+    input_changed: bool,
+    duty_cycle: DutyCycle,
     /// When the first of the changes that are not written yet arrived.
     unsettled_since: Option<Instant>,
 }
@@ -86,6 +90,8 @@ impl Controller {
             status: watch::Sender::default(),
             capabilities: Capabilities::default(),
             stale: false,
+            input_changed: false,
+            duty_cycle: DutyCycle::new(Instant::now()),
             unsettled_since: None,
         }
     }
@@ -116,7 +122,7 @@ impl Controller {
                     Err(_) => observed_open = false,
                 },
                 changed = self.input.changed(), if input_open => match changed {
-                    Ok(()) => self.reconcile(),
+                    Ok(()) => (self.stale, self.input_changed) = (true, true),
                     Err(_) => input_open = false,
                 },
                 Some(write) = self.writes.join_next() => self.finish_write(write),
@@ -128,7 +134,7 @@ impl Controller {
             while let Some(write) = self.writes.try_join_next() {
                 self.finish_write(write);
             }
-            if self.stale && self.queue.ready() < ENOUGH_READY {
+            if self.next_reconcile().is_some_and(|at| at <= Instant::now()) {
                 self.reconcile();
             }
         }
@@ -155,6 +161,12 @@ impl Controller {
         self.stale = true;
     }
 
+    /// When to reconcile; `None` if there is no need.
+    fn next_reconcile(&self) -> Option<Instant> {
+        let is_needed = self.input_changed || (self.stale && self.queue.ready() < ENOUGH_READY);
+        is_needed.then(|| self.duty_cycle.next_start())
+    }
+
     /// Computes the missing writes from the current state and queues them.
     fn reconcile(&mut self) {
         if self.observed.has_changed().unwrap_or(false) {
@@ -171,7 +183,8 @@ impl Controller {
         let actions = diff(&desired, observed);
         self.events.set_unmanaged(unmanaged_objects(&desired, observed), observed);
         self.queue.replace(actions, start);
-        self.stale = false;
+        (self.stale, self.input_changed) = (false, false);
+        self.duty_cycle.record(start, Instant::now());
         self.metrics.reconciled(start.elapsed());
     }
 
@@ -231,7 +244,7 @@ impl Controller {
     }
 
     fn deadline(&self) -> Option<Instant> {
-        self.queue.deadline().into_iter().chain(self.cache.deadline()).min()
+        [self.queue.deadline(), self.cache.deadline(), self.next_reconcile()].into_iter().flatten().min()
     }
 
     /// Updates `/status` and the metrics.

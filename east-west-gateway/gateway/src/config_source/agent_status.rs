@@ -27,6 +27,8 @@ pub(super) enum SessionError {
     StreamClosed,
     #[error("the agent rejected the status report {}", describe(.0))]
     Report(tonic::Status),
+    #[error("the agent sent a patch of a configuration that was rejected")]
+    UnknownBase,
     #[error("the agent's CA was replaced")]
     CaReplaced,
 }

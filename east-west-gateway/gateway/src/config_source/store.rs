@@ -1,6 +1,8 @@
 //! The gateway's files: the last good configuration, and the certificate with its key.
 //!
 //! The agent can provide both again. An invalid file is therefore logged, ignored, and replaced later.
+//!
+//! The configuration file has a header, a whole configuration, and its patches. Each message is prefixed with its length.
 
 use std::path::{Path, PathBuf};
 
@@ -9,10 +11,16 @@ use federation_kit::files::{self, FileError};
 use federation_trust::{Identity, TrustError};
 use prost::Message;
 
+use crate::applied_config::AppliedConfig;
+
 /// Readable only by the gateway's user, because one file contains a private key.
 const MODE: u32 = 0o600;
 /// First line of the configuration file. The number changes with the format.
-const HEADER: &[u8] = b"isthmus-gateway configuration 1\n";
+const HEADER: &[u8] = b"isthmus-gateway configuration 2\n";
+/// Format 1 has one message without a length.
+const HEADER_1: &[u8] = b"isthmus-gateway configuration 1\n";
+/// Maximum size of the patches in the file, in bytes. It bounds the time of a start.
+const MAX_PATCHES: usize = 256 * 1024;
 /// The header without the format number.
 const HEADER_NAME: &[u8] = b"isthmus-gateway configuration ";
 /// Start of the private key in the identity file.
@@ -57,33 +65,62 @@ pub enum StoreError {
 pub struct Store {
     configuration: PathBuf,
     identity: PathBuf,
+    /// Bytes of patches that may still be appended. 0 unless the last write of this process succeeded.
+    room: usize,
 }
 
 impl Store {
     /// Opens the data directory and creates it if necessary.
     pub fn open(data_dir: &Path) -> Result<Self, FileError> {
         files::create_private_dir(data_dir)?;
-        Ok(Self { configuration: data_dir.join("configuration"), identity: data_dir.join("identity.pem") })
+        Ok(Self {
+            configuration: data_dir.join("configuration"),
+            identity: data_dir.join("identity.pem"),
+            room: 0,
+        })
     }
 
-    /// Stores a configuration.
-    pub fn save_configuration(&self, config: &wire::GatewayConfig) -> Result<(), FileError> {
-        let mut bytes = HEADER.to_vec();
-        bytes.extend(config.encode_to_vec());
-        files::write_atomic(&self.configuration, &bytes, MODE)
+    /// Stores `applied`, which results from `patch` if there is one.
+    pub fn save_configuration(
+        &mut self,
+        applied: &AppliedConfig,
+        patch: Option<&wire::GatewayConfig>,
+    ) -> Result<(), FileError> {
+        let room = std::mem::take(&mut self.room);
+        self.room = match patch.map(Message::encode_length_delimited_to_vec) {
+            Some(patch) if patch.len() <= room => {
+                files::append(&self.configuration, &patch)?;
+                room - patch.len()
+            }
+            _ => {
+                let whole =
+                    wire::GatewayConfig { version: applied.version.clone(), ..(&applied.config).into() };
+                let bytes = [HEADER, &whole.encode_length_delimited_to_vec()].concat();
+                files::write_atomic(&self.configuration, &bytes, MODE)?;
+                MAX_PATCHES
+            }
+        };
+        Ok(())
     }
 
-    /// Loads the stored configuration, if there is one.
-    pub fn load_configuration(&self) -> Result<Option<wire::GatewayConfig>, StoreError> {
+    /// Loads the stored configuration and its patches. The list is empty if there is no file.
+    pub fn load_configuration(&self) -> Result<Vec<wire::GatewayConfig>, StoreError> {
         let path = &self.configuration;
-        let max_bytes = MAX_LOCAL_MESSAGE_BYTES as u64 + HEADER.len() as u64;
-        let Some(bytes) = if_exists(files::read_bounded(path, max_bytes))? else { return Ok(None) };
-        match bytes.strip_prefix(HEADER) {
-            Some(message) => wire::GatewayConfig::decode(message)
-                .map(Some)
-                .map_err(|source| StoreError::Damaged { path: path.clone(), source }),
-            None if bytes.starts_with(HEADER_NAME) => Err(StoreError::Version(path.clone())),
-            None => Err(StoreError::UnknownFormat(path.clone())),
+        let max_bytes = (MAX_LOCAL_MESSAGE_BYTES + 2 * MAX_PATCHES) as u64;
+        let Some(bytes) = if_exists(files::read_bounded(path, max_bytes))? else { return Ok(Vec::new()) };
+        let damaged = |source| StoreError::Damaged { path: path.clone(), source };
+        if let Some(mut rest) = bytes.strip_prefix(HEADER) {
+            let whole = wire::GatewayConfig::decode_length_delimited(&mut rest).map_err(damaged)?;
+            // A crash can leave a part of the last patch, which was never applied.
+            let next = || wire::GatewayConfig::decode_length_delimited(&mut rest).ok();
+            let patches = std::iter::from_fn(next).take_while(|patch| !patch.base_version.is_empty());
+            Ok(std::iter::once(whole).chain(patches).collect())
+        } else if let Some(whole) = bytes.strip_prefix(HEADER_1) {
+            Ok(vec![wire::GatewayConfig::decode(whole).map_err(damaged)?])
+        } else if bytes.starts_with(HEADER_NAME) {
+            Err(StoreError::Version(path.clone()))
+        } else {
+            Err(StoreError::UnknownFormat(path.clone()))
         }
     }
 
@@ -117,38 +154,4 @@ fn if_exists(read: Result<Vec<u8>, FileError>) -> Result<Option<Vec<u8>>, FileEr
 }
 
 #[cfg(test)]
-mod tests {
-    use std::os::unix::fs::PermissionsExt;
-
-    use super::*;
-
-    #[test]
-    fn stored_configuration_is_restored_and_damage_detected() {
-        let directory = tempfile::tempdir().unwrap();
-        let store = Store::open(directory.path()).unwrap();
-        assert!(store.load_configuration().unwrap().is_none());
-        let config = wire::GatewayConfig { version: "abc".to_owned(), ..Default::default() };
-        store.save_configuration(&config).unwrap();
-        assert_eq!(store.load_configuration().unwrap(), Some(config));
-
-        let path = directory.path().join("configuration");
-        assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
-        std::fs::write(&path, "isthmus-gateway configuration 9\n").unwrap();
-        assert!(matches!(store.load_configuration(), Err(StoreError::Version(_))));
-        std::fs::write(&path, "something else").unwrap();
-        assert!(matches!(store.load_configuration(), Err(StoreError::UnknownFormat(_))));
-        std::fs::write(&path, [HEADER, &[0xff, 0xff]].concat()).unwrap();
-        assert!(matches!(store.load_configuration(), Err(StoreError::Damaged { .. })));
-    }
-
-    #[test]
-    fn identity_file_needs_certificate_and_key() {
-        let directory = tempfile::tempdir().unwrap();
-        let store = Store::open(directory.path()).unwrap();
-        assert!(store.load_identity().unwrap().is_none());
-        for text in ["", KEY_START, "\u{fffd}"] {
-            std::fs::write(directory.path().join("identity.pem"), text).unwrap();
-            assert!(matches!(store.load_identity(), Err(StoreError::Identity { .. })), "{text}");
-        }
-    }
-}
+mod tests;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use federation_api::convert::ConvertError;
+use federation_api::convert::gateway_config::patch;
 use federation_api::gateway as wire;
 use federation_model::data_plane::GatewayConfig;
 use federation_trust::BundleSet;
@@ -18,6 +19,9 @@ pub enum InvalidConfig {
     /// The version is empty or too long.
     #[error("version has {0} bytes; 1 to {MAX_VERSION} are allowed")]
     Version(usize),
+    /// The message is a patch of another configuration than the current one.
+    #[error("patch does not apply to the current configuration")]
+    Base,
     /// A field is invalid.
     #[error("configuration is invalid")]
     Field(#[from] ConvertError),
@@ -35,13 +39,20 @@ pub struct ValidConfig {
     pub problems: Vec<String>,
 }
 
-/// Validates a configuration message.
-pub fn validate(message: wire::GatewayConfig) -> Result<ValidConfig, InvalidConfig> {
+/// Validates a whole configuration, or a patch of `current`.
+pub fn validate(
+    message: wire::GatewayConfig,
+    current: Option<&AppliedConfig>,
+) -> Result<ValidConfig, InvalidConfig> {
     let version = message.version.clone();
     if version.is_empty() || version.len() > MAX_VERSION {
         return Err(InvalidConfig::Version(version.len()));
     }
-    let config = GatewayConfig::try_from(message)?;
+    let config = match current {
+        _ if message.base_version.is_empty() => GatewayConfig::try_from(message)?,
+        Some(base) if base.version == message.base_version => patch::apply(&base.config, message)?,
+        _ => return Err(InvalidConfig::Base),
+    };
     let (bundles, invalid) = BundleSet::from_bundles(config.bundles.values());
     let problems =
         invalid.into_iter().map(|(domain, error)| format!("bundle of {domain}: {error}")).collect();

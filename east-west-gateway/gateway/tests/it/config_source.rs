@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+use east_west_gateway_gateway::config_source::Store;
+use federation_api::convert::gateway_config::patch;
+use federation_api::gateway as wire;
 use federation_kit::testing::eventually;
 
 use crate::backends;
@@ -53,6 +56,39 @@ async fn gateway_serves_without_agent_after_restart() {
         std::fs::metadata(data.join(name)).unwrap().permissions().mode() & 0o777
     };
     assert_eq!((mode("identity.pem"), mode("configuration")), (0o600, 0o600));
+}
+
+#[tokio::test]
+async fn patch_is_applied_and_survives_a_restart() {
+    let pki = TestPki::new();
+    let backend = backends::after_end("west").await;
+    let base = pki.config("west");
+    let agent = FakeAgent::start(&pki, "v1", &base).await;
+    let (address, directory) = (agent.address.clone(), tempfile::tempdir().unwrap());
+    let gateway = TestGateway::start(&address, directory.path()).await;
+    gateway.ready().await;
+
+    let mut config = base.clone();
+    config.ingress.insert(port("demo/echo", 80), route(&["*"], false, &[backend.address]));
+    let patch_of = |base_version: &str| wire::GatewayConfig {
+        version: "v2".to_owned(),
+        base_version: base_version.to_owned(),
+        ..patch::between(&base, &config)
+    };
+    agent.send_message(patch_of("v0"));
+    let refused =
+        async || gateway.page("/status").await.contains("patch of a configuration that was rejected");
+    eventually(DEADLINE, refused).await.unwrap();
+    agent.send_message(patch_of("v1"));
+    gateway.wait_applied("v2").await;
+    assert_serves(&pki, &gateway).await;
+
+    agent.kill().await;
+    gateway.stop(Duration::from_secs(5)).await;
+    assert_eq!(Store::open(directory.path()).unwrap().load_configuration().unwrap().len(), 2);
+    let gateway = TestGateway::start(&address, directory.path()).await;
+    gateway.ready().await;
+    assert_serves(&pki, &gateway).await;
 }
 
 #[tokio::test]

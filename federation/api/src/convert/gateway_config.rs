@@ -4,6 +4,7 @@
 mod clients;
 mod egress;
 mod ingress;
+pub mod patch;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -38,6 +39,7 @@ impl From<&GatewayConfig> for wire::GatewayConfig {
     fn from(from: &GatewayConfig) -> Self {
         Self {
             version: String::new(),
+            base_version: String::new(),
             cluster: from.cluster.to_string(),
             trust_domain: from.trust_domain.to_string(),
             bundles: from.bundles.values().map(Into::into).collect(),

@@ -22,6 +22,9 @@ pub struct WatchRequest {
     /// Whether its clients can name an endpoint in the SNI.
     #[prost(bool, tag = "3")]
     pub selects_endpoints: bool,
+    /// Whether it understands `GatewayConfig.base_version`.
+    #[prost(bool, tag = "4")]
+    pub accepts_patches: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GatewayConfig {
@@ -49,6 +52,9 @@ pub struct GatewayConfig {
     pub udp_ingress: ::prost::alloc::vec::Vec<IngressRoute>,
     #[prost(message, repeated, tag = "10")]
     pub udp_egress: ::prost::alloc::vec::Vec<EgressListener>,
+    /// If set, the message is a patch of the configuration with this version. It has only new and changed routes and listeners.
+    #[prost(string, tag = "11")]
+    pub base_version: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PeerCluster {
@@ -485,7 +491,7 @@ pub mod gateway_control_client {
                 .insert(GrpcMethod::new("isthmus.gateway.v1.GatewayControl", "Issue"));
             self.inner.unary(req, path, codec).await
         }
-        /// Streams the gateway's whole configuration, now and after every change.
+        /// Streams the gateway's configuration, now and after every change.
         pub async fn watch(
             &mut self,
             request: impl tonic::IntoRequest<super::WatchRequest>,
@@ -602,7 +608,7 @@ pub mod gateway_control_server {
             >
             + std::marker::Send
             + 'static;
-        /// Streams the gateway's whole configuration, now and after every change.
+        /// Streams the gateway's configuration, now and after every change.
         async fn watch(
             &self,
             request: tonic::Request<super::WatchRequest>,

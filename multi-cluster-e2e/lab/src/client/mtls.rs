@@ -89,6 +89,7 @@ impl MtlsClient {
             gateway: "isthmus-lab".to_owned(),
             version: String::new(),
             selects_endpoints: true,
+            accepts_patches: false,
         };
         let mut configs = agent
             .watch(watch)

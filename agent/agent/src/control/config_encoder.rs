@@ -1,0 +1,82 @@
+//! Turns successive configurations into the messages for one gateway.
+
+use std::num::Wrapping;
+use std::sync::Arc;
+
+use federation_api::convert::gateway_config::patch;
+use federation_api::gateway as wire;
+use federation_model::data_plane::GatewayConfig;
+use prost::Message;
+use sha2::{Digest, Sha256};
+
+/// Sends patches where it can. Equal configurations have equal versions, whichever messages led to them.
+#[derive(Debug)]
+pub(super) struct ConfigEncoder {
+    accepts_patches: bool,
+    base: Option<(Arc<GatewayConfig>, ContentHash)>,
+}
+
+impl ConfigEncoder {
+    pub(super) fn new(accepts_patches: bool) -> Self {
+        Self { accepts_patches, base: None }
+    }
+
+    /// The message that follows the last one.
+    pub(super) fn encode(&mut self, config: Arc<GatewayConfig>) -> wire::GatewayConfig {
+        let base = self.base.take().filter(|(base, _)| patch::is_possible(base, &config));
+        let (message, hash) = if let Some((base, hash)) = base {
+            let (changed, replaced) = (patch::between(&base, &config), patch::between(&config, &base));
+            let routes = hash.routes + hash_routes(&changed) - hash_routes(&replaced);
+            (wire::GatewayConfig { base_version: hash.version(), ..changed }, ContentHash { routes, ..hash })
+        } else {
+            let message = wire::GatewayConfig::from(&*config);
+            let hash = ContentHash::of(&message);
+            (message, hash)
+        };
+        self.base = self.accepts_patches.then_some((config, hash));
+        wire::GatewayConfig { version: hash.version(), ..message }
+    }
+}
+
+/// The hash of a configuration, in two parts.
+#[derive(Debug, Clone, Copy)]
+struct ContentHash {
+    /// The sum of the hashes of the routes and listeners, so that a patch needs to hash only those that it changes.
+    routes: Wrapping<u128>,
+    /// The hash of all other fields.
+    rest: u128,
+}
+
+impl ContentHash {
+    fn of(message: &wire::GatewayConfig) -> Self {
+        let rest = wire::GatewayConfig {
+            cluster: message.cluster.clone(),
+            trust_domain: message.trust_domain.clone(),
+            bundles: message.bundles.clone(),
+            cluster_domains: message.cluster_domains.clone(),
+            peers: message.peers.clone(),
+            ..wire::GatewayConfig::default()
+        };
+        Self { routes: hash_routes(message), rest: hash(&[&rest.encode_to_vec()]) }
+    }
+
+    fn version(self) -> String {
+        format!("{:032x}", hash(&[&self.routes.0.to_be_bytes(), &self.rest.to_be_bytes()]))
+    }
+}
+
+/// The messages have no maps, so equal ones have equal encodings.
+fn hash_routes(message: &wire::GatewayConfig) -> Wrapping<u128> {
+    fn sum(field: &str, entries: &[impl Message]) -> Wrapping<u128> {
+        entries.iter().map(|entry| Wrapping(hash(&[field.as_bytes(), &entry.encode_to_vec()]))).sum()
+    }
+    sum("ingress", &message.ingress)
+        + sum("egress", &message.egress)
+        + sum("udp_ingress", &message.udp_ingress)
+        + sum("udp_egress", &message.udp_egress)
+}
+
+fn hash(parts: &[&[u8]]) -> u128 {
+    let digest = parts.iter().fold(Sha256::new(), Digest::chain_update).finalize();
+    digest.first_chunk().copied().map_or(0, u128::from_be_bytes)
+}
