@@ -107,7 +107,7 @@ impl Network {
         let address = record
             .map(|record| self.member(target, record))
             .or_else(|| self.configured.get(&target).cloned());
-        Peer { target, address, network: self.clone() }
+        Peer { target, address, network: self.clone(), max_entries: usize::MAX }
     }
 
     /// Forwards commands to `leader`. Here and below, the configured address is used if `record` is missing.
@@ -182,6 +182,9 @@ pub(crate) struct Peer {
     target: ServerId,
     address: Option<Member>,
     network: Network,
+    /// Limits the entries of an append request. Its timeout is one heartbeat, and openraft repeats it unchanged, so a
+    /// server with a slow link or CPU would never catch up.
+    max_entries: usize,
 }
 
 impl Peer {
@@ -233,18 +236,34 @@ impl RaftNetwork<TypeConfig> for Peer {
     /// Waits until the committed entries are on this server's disk, before followers learn that they are committed.
     async fn append_entries(
         &mut self,
-        request: AppendRequest,
+        mut request: AppendRequest,
         option: RPCOption,
     ) -> RaftResult<AppendEntriesResponse<u64>> {
         if let Some(committed) = request.leader_commit {
             let durable = self.network.durability.wait_for(committed.index).await;
             durable.map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))?;
         }
-        let response = self.raft_call(Rpc::Append, RPCTypes::AppendEntries, &request, &option).await;
-        if let Ok(AppendEntriesResponse::HigherVote(higher)) = &response {
-            self.network.step_down_for(*higher).await;
+        let (max_entries, is_partial) = (self.max_entries, request.entries.len() > self.max_entries);
+        request.entries.truncate(max_entries);
+        let count = request.entries.len();
+        if count > 0 {
+            // Lowered in advance, because openraft drops this future at the timeout.
+            self.max_entries = count.div_ceil(2);
         }
-        response
+        let response = self.raft_call(Rpc::Append, RPCTypes::AppendEntries, &request, &option).await;
+        if !matches!(response, Err(RPCError::Timeout(_))) {
+            self.max_entries = max_entries.max(count + count.div_ceil(4));
+        }
+        match response? {
+            AppendEntriesResponse::Success if is_partial => {
+                Ok(AppendEntriesResponse::PartialSuccess(request.entries.last().map(|entry| entry.log_id)))
+            }
+            AppendEntriesResponse::HigherVote(higher) => {
+                self.network.step_down_for(higher).await;
+                Ok(AppendEntriesResponse::HigherVote(higher))
+            }
+            response => Ok(response),
+        }
     }
 
     async fn vote(&mut self, request: VoteRequest, option: RPCOption) -> RaftResult<VoteResponse<u64>> {

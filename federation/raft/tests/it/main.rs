@@ -5,3 +5,4 @@ mod disk_space;
 mod harness;
 mod members;
 mod replication;
+mod slow_link;
