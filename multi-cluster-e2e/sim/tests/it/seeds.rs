@@ -70,8 +70,10 @@ fn violated_by(defect: Defect) -> &'static [Property] {
 const fn first_seed(defect: Defect) -> u64 {
     match defect {
         Defect::LeaderAcknowledgesEarly => 15,
-        Defect::FollowerAcknowledgesEarly => 230,
+        Defect::FollowerAcknowledgesEarly => 243,
         Defect::VoteNotWritten => 4,
+        Defect::LostDataTakesPart => 7,
+        Defect::NoFencing => 3,
         _ => 0,
     }
 }
