@@ -10,6 +10,8 @@ use tokio::time::Instant;
 const PARTS: u32 = 10;
 /// How much idle time is credited, so that the few reconciles after a single change are not delayed.
 const CREDIT: Duration = Duration::from_millis(500);
+/// Limits the pause after one reconcile, during which the process may have been suspended.
+const MAX_PAUSE: Duration = Duration::from_secs(2);
 
 /// A token bucket for time.
 #[derive(Debug)]
@@ -29,7 +31,7 @@ impl DutyCycle {
 
     /// Records a reconcile.
     pub(super) fn record(&mut self, start: Instant, end: Instant) {
-        self.next_start = self.next_start.max(full_credit(start)) + (end - start) * PARTS;
+        self.next_start = self.next_start.max(full_credit(start)) + ((end - start) * PARTS).min(MAX_PAUSE);
     }
 }
 
@@ -59,5 +61,13 @@ mod tests {
             assert_eq!(delays[..5], [Duration::ZERO; 5]);
             assert_eq!(delays[19], 9 * work);
         }
+    }
+
+    #[test]
+    fn suspended_process_continues_at_once() {
+        let start = Instant::now();
+        let (mut duty_cycle, end) = (DutyCycle::new(start), start + Duration::from_secs(30));
+        duty_cycle.record(start, end);
+        assert!(duty_cycle.next_start() <= end);
     }
 }
