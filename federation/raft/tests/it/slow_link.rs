@@ -7,6 +7,7 @@ use federation_model::ServerId;
 use federation_raft::Member;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::time::MissedTickBehavior;
 
 use crate::harness::{Group, TIMEOUT, token, tokens};
 
@@ -16,9 +17,11 @@ async fn relay(mut client: TcpStream, server: String) -> std::io::Result<((), u6
     let ((mut requests, mut to_client), (mut responses, mut to_server)) = (client.split(), server.split());
     let forward = async {
         let mut buffer = [0; 1_000];
+        let mut rate = tokio::time::interval(Duration::from_millis(10));
+        rate.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while let count @ 1.. = requests.read(&mut buffer).await? {
             to_server.write_all(&buffer[..count]).await?;
-            tokio::time::sleep(Duration::from_millis(10)).await;
+            rate.tick().await;
         }
         Ok(())
     };
