@@ -1,21 +1,24 @@
 //! Assembles the agent from its parts. It serves the last known good view of the federation until it reaches a
 //! server.
 //!
-//! Reading order: `agent` (start) → `source` → `planner` → `federation` (join, publish, watch) → `kubernetes`.
+//! Reading order: `agent` (start) → `source` → `planner` → `federation` (join, publish, watch) → `kubernetes` → `leadership` and `replicas`.
 
 mod agent;
 mod api_server;
+mod ca_files;
 mod cluster_dns;
 mod endpoint_lists;
 mod federation;
 mod gateway_hosts;
 mod ingress;
 mod kubernetes;
+mod leadership;
 mod measuring;
 mod mesh;
 mod peer_health;
 mod planner;
 mod publish_states;
+mod replicas;
 mod route_checks;
 mod sidecars;
 mod source;
@@ -98,6 +101,10 @@ On Kubernetes, instead of [source] and [[gateways]]:
   listen = "0.0.0.0:15012"
   gateway_accounts = ["isthmus-system/isthmus-gateway"]
   ca_config_map = "isthmus-ca"
+
+  [replicas]                               # several agents for this cluster; the holder of a Lease writes
+  listen = "0.0.0.0:15013"                 # for the other replicas
+  name = "agent-1"                         # default: POD_NAME
 
   [sidecars]                               # sidecars for pods
   proxy_image = "envoyproxy/envoy:distroless-v1.40.0"

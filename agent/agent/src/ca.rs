@@ -12,7 +12,7 @@ mod shared_key;
 pub mod source;
 pub mod store;
 
-pub use manager::CaManager;
+pub use manager::{CaManager, CaReplication};
 pub use rotation::{CaRotation, ClusterTrust};
 pub use source::{CaSource, SigningCommand};
 pub use store::{CaError, StoredCa};

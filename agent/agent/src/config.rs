@@ -7,6 +7,7 @@ pub mod environment;
 pub mod kubernetes;
 mod problems;
 mod raw;
+pub mod replicas;
 pub mod sidecars;
 #[cfg(test)]
 mod tests;
@@ -28,6 +29,7 @@ use crate::local::workloads::Workload;
 
 pub use environment::Environment;
 pub use kubernetes::{AccountName, ControlConfig, KubernetesConfig};
+pub use replicas::ReplicaConfig;
 pub use sidecars::SidecarConfig;
 
 /// A valid configuration.
@@ -151,6 +153,11 @@ impl Config {
         let raw: raw::Raw = federation_kit::config::parse(path, text)?;
         raw.validate(text, environment)
             .map_err(|problems| ConfigProblem::Values { path: path.to_owned(), problems })
+    }
+
+    /// The configuration of this replica, unless the agent runs alone.
+    pub fn replica(&self) -> Option<&ReplicaConfig> {
+        self.kubernetes()?.replica.as_ref()
     }
 
     /// The Kubernetes configuration, if the API server is the source.

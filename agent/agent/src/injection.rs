@@ -1,8 +1,9 @@
 //! The admission webhooks: one adds sidecars to new pods, and one validates resources.
 //!
-//! Reading order: [`review`] and [`validation`] (request to response; pure) → [`certificate`] → [`server`].
+//! Reading order: [`review`] and [`validation`] (request to response; pure) → [`certificate`] → [`registration`] → [`server`].
 
 pub mod certificate;
+pub mod registration;
 pub mod review;
 pub mod server;
 pub mod validation;

@@ -15,7 +15,7 @@
 //!
 //! Reading order: [`config`] → [`app`] (start and planning) → [`source`] → [`federation`] (joining, publication) →
 //! [`control`] → [`ca`] → [`local`] (data directory, status, metrics) → [`commands`] (`check`, `coredns`, `capture`) → [`node_capture`] →
-//! [`jwks`].
+//! [`jwks`] → [`replicas`].
 //!
 //! Tests: unit tests beside the modules; `tests/it` runs whole agents over real sockets.
 
@@ -29,4 +29,5 @@ pub mod injection;
 pub mod jwks;
 pub mod local;
 pub mod node_capture;
+pub mod replicas;
 pub mod source;

@@ -2,7 +2,7 @@
 //!
 //! Reading order: [`data_dir`] → [`identity_files`] and [`identity_mirror`] (files that must survive the loss of the
 //! directory) → [`agent_certificate`] and [`workloads`] (certificates) → [`egress_ports`] → [`status`] with
-//! [`kubernetes_status`] → [`metrics`] with [`kubernetes_metrics`] and [`exported_port_metrics`].
+//! [`kubernetes_status`] and [`replica_status`] → [`metrics`] with [`kubernetes_metrics`] and [`exported_port_metrics`].
 
 pub mod agent_certificate;
 pub mod data_dir;
@@ -13,6 +13,7 @@ pub mod identity_mirror;
 pub mod kubernetes_metrics;
 pub mod kubernetes_status;
 pub mod metrics;
+pub mod replica_status;
 pub mod routes;
 pub mod status;
 pub mod workloads;

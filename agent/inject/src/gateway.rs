@@ -1,5 +1,6 @@
 //! The objects that run the Envoys of a Gateway.
 
+mod availability;
 mod drain;
 mod services;
 
@@ -64,7 +65,7 @@ pub fn resource_name(gateway: &str) -> String {
 }
 
 impl GatewayPods {
-    /// The ServiceAccount, the Deployment and the Services. There is no Service without ports.
+    /// The ServiceAccount, the Deployment, the Services and the PodDisruptionBudget. There is no Service without ports.
     pub fn objects(&self, settings: &Settings) -> Vec<Value> {
         let metadata = self.metadata(resource_name(&self.name));
         let account = ServiceAccount {
@@ -73,7 +74,11 @@ impl GatewayPods {
             ..Default::default()
         };
         let deployment = Deployment { metadata, spec: Some(self.deployment(settings)), status: None };
-        [json!(account), json!(deployment)].into_iter().chain(self.services()).collect()
+        [json!(account), json!(deployment)]
+            .into_iter()
+            .chain(self.services())
+            .chain(self.disruption_budget())
+            .collect()
     }
 
     /// Labels are shorter than names. Those for Istio Gateways differ from the names of other Gateways.
@@ -106,7 +111,6 @@ impl GatewayPods {
         }
     }
 
-    /// The number of pods is not set, so that others can scale the Deployment.
     fn deployment(&self, settings: &Settings) -> DeploymentSpec {
         let mut metadata = self.common_metadata();
         metadata.labels.get_or_insert_default().insert("isthmus.dev/inject".into(), "disabled".into());
@@ -121,9 +125,10 @@ impl GatewayPods {
             volumes: Some(vec![containers::volume(settings)]),
             security_context: Some(PodSecurityContext { sysctls: Some(vec![sysctl]), ..Default::default() }),
             termination_grace_period_seconds: Some(drain::SECONDS.into()),
-            ..Default::default()
+            ..self.placement()
         };
         DeploymentSpec {
+            replicas: self.is_replicated().then(|| self.exposure.replicas.get().into()),
             selector: LabelSelector { match_labels: Some(self.selector()), match_expressions: None },
             template: PodTemplateSpec { metadata: Some(metadata), spec: Some(spec) },
             ..Default::default()

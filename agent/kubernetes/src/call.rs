@@ -26,6 +26,8 @@ const MAX_MESSAGE: usize = 1024;
 pub(crate) const APPLY: &str = "application/apply-patch+yaml";
 /// Media type of a JSON merge patch (RFC 7396).
 pub(crate) const MERGE: &str = "application/merge-patch+json";
+/// Media type of a patch that merges lists by the keys of their entries.
+pub(crate) const STRATEGIC: &str = "application/strategic-merge-patch+json";
 /// Media type of other bodies.
 pub(crate) const JSON: &str = "application/json";
 

@@ -1,7 +1,6 @@
-//! Publishes text in a key of a ConfigMap: the CA certificates that gateways trust.
+//! Publishes files in a ConfigMap: the CA certificates that gateways trust.
 //!
-//! The ConfigMap is written by server-side apply, and only if the text differs. Other keys and field managers are not
-//! affected.
+//! The ConfigMap is written by server-side apply, and only if a file differs.
 
 use std::collections::BTreeMap;
 
@@ -36,37 +35,35 @@ struct ConfigMap {
     data: BTreeMap<String, String>,
 }
 
-/// Sets `key` of the ConfigMap to `text`. Creates a missing ConfigMap, and keeps other keys. Returns whether a write
-/// was needed.
+/// Sets the keys in `files`, with one write. Creates a missing ConfigMap, and keeps the keys of other field managers. Returns whether
+/// a write was needed.
 ///
 /// # Errors
-/// [`ConfigMapError`]. After a failed connection the text may have been written or not.
+/// [`ConfigMapError`]. After a failed connection the files may have been written or not.
 pub async fn publish(
     client: &Client,
     namespace: &str,
     name: &str,
-    key: &str,
-    text: &str,
+    files: &BTreeMap<&str, String>,
 ) -> Result<bool, ConfigMapError> {
-    if text.len() > MAX_TEXT {
-        return Err(ConfigMapError::TooLarge { size: text.len() });
+    let size = files.values().map(String::len).sum();
+    if size > MAX_TEXT {
+        return Err(ConfigMapError::TooLarge { size });
     }
     let path = format!("/api/v1/namespaces/{namespace}/configmaps/{name}");
     let current = call::get(client, &path).await.map_err(RequestError::from)?;
     if current.status != StatusCode::NOT_FOUND {
         let current: ConfigMap = current.require_success()?.object().map_err(RequestError::from)?;
-        if current.data.get(key).is_some_and(|current| current == text) {
+        if files.iter().all(|(key, text)| current.data.get(*key) == Some(text)) {
             return Ok(false);
         }
     }
-    // Each key has its own field manager, because an apply removes keys that the same manager applied before.
-    let manager = format!("{FIELD_MANAGER}-{key}");
-    let path = format!("{path}?fieldManager={manager}&force=true");
+    let path = format!("{path}?fieldManager={FIELD_MANAGER}&force=true");
     let body = json!({
         "apiVersion": "v1",
         "kind": "ConfigMap",
         "metadata": {"name": name, "namespace": namespace},
-        "data": {key: text},
+        "data": files,
     });
     call::patch(client, &path, call::APPLY, &body).await.map_err(RequestError::from)?.require_success()?;
     Ok(true)

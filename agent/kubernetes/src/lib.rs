@@ -5,6 +5,8 @@
 //! - [`permissions`]: the RBAC rules that the agent needs.
 //! - [`source`]: watches, and the objects that they deliver.
 //! - [`apply`]: writes the objects that `agent_plan::mcs` desires.
+//! - [`lease`] and [`system_pods`]: the leader among the replicas, and the pods of agents and gateways.
+//! - [`changes`]: watches of single objects.
 //! - [`references`]: the Secrets and ConfigMaps that Gateways use.
 //! - [`secrets`], [`config_map`], [`tokens`], [`coredns`] and [`webhook_ca`]: the agent's identity, the published CA
 //!   certificates, reviews of service-account tokens, CoreDNS' stub zone, and the certificate of the agent's webhook.
@@ -20,9 +22,11 @@ mod error_status;
 mod events;
 
 pub mod apply;
+pub mod changes;
 pub mod config_map;
 pub mod connect;
 pub mod coredns;
+pub mod lease;
 pub mod missing_sidecars;
 pub mod node_pods;
 pub mod permissions;
@@ -30,6 +34,7 @@ pub mod pod_events;
 pub mod references;
 pub mod secrets;
 pub mod source;
+pub mod system_pods;
 pub mod tokens;
 pub mod webhook_ca;
 

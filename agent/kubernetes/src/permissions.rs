@@ -9,7 +9,7 @@ use k8s_openapi::api::authorization::v1::{
 use kube::api::PostParams;
 use kube::{Api, Client};
 
-use self::Scope::{Cluster, Ingress, KubeSystem, OwnNamespace, Sidecars};
+use self::Scope::{Cluster, Ingress, KubeSystem, OwnNamespace, Replicas, Sidecars};
 use crate::connect::ApiServerError;
 
 /// Maximum number of concurrent access reviews.
@@ -40,6 +40,8 @@ pub enum Scope {
     Cluster,
     /// In the agent's own namespace: a Role.
     OwnNamespace,
+    /// In the agent's own namespace, if it has replicas: a Role of its own.
+    Replicas,
     /// In `kube-system`, if the agent configures CoreDNS: a Role.
     KubeSystem,
     /// In all namespaces, if there are sidecars: a ClusterRole of its own.
@@ -54,6 +56,15 @@ pub const IDENTITY_SECRET: &str = "isthmus-agent";
 pub const CA_CONFIG_MAP: &str = "isthmus-ca";
 /// The Secret with the join token.
 pub const JOIN_SECRET: &str = "isthmus-join";
+/// The Lease of the leader among the replicas.
+pub const LEASE: &str = "isthmus-agent";
+/// The Secret with the certificates of the webhooks.
+pub const WEBHOOK_SECRET: &str = "isthmus-webhook";
+/// The Secrets with the last valid state: two generations of up to four parts.
+pub const STATE_SECRETS: [[&str; 4]; 2] = [
+    ["isthmus-state-a0", "isthmus-state-a1", "isthmus-state-a2", "isthmus-state-a3"],
+    ["isthmus-state-b0", "isthmus-state-b1", "isthmus-state-b2", "isthmus-state-b3"],
+];
 
 const READ: &[&str] = &["get", "list", "watch"];
 const WRITE: &[&str] = &["get", "list", "watch", "create", "patch", "delete"];
@@ -62,8 +73,10 @@ const GATEWAY_API: &str = "gateway.networking.k8s.io";
 const MCS: &str = "multicluster.x-k8s.io";
 const NETWORKING: &str = "networking.istio.io";
 const SECURITY: &str = "security.istio.io";
+const COORDINATION: &str = "coordination.k8s.io";
 const ADMISSION: &str = "admissionregistration.k8s.io";
 
+const ELECTION: &str = "elects the leader among the replicas";
 const WEBHOOK_CA: &str = "publishes the certificate of the webhook";
 const GATEWAY_CA: &str = "publishes the CA certificates for gateways";
 const SIDECAR_CA: &str = "publishes the CA certificates for sidecars";
@@ -152,14 +165,35 @@ pub const RULES: &[Rule] = &[
     rule(OwnNamespace, "", "configmaps", &["create"], GATEWAY_CA),
     rule(OwnNamespace, "", "configmaps", &["get", "update", "patch"], GATEWAY_CA).named(CA_CONFIG_MAP),
     rule(OwnNamespace, "", "services", &["get"], "reads the address of the agent's DNS, for CoreDNS"),
+    rule(Replicas, COORDINATION, "leases", &["create"], ELECTION),
+    rule(Replicas, COORDINATION, "leases", &["get", "watch", "update"], ELECTION).named(LEASE),
+    rule(Replicas, "", "pods", &["list", "watch"], "finds the other replicas and the gateways"),
+    rule(
+        Replicas,
+        "",
+        "pods/status",
+        &["patch"],
+        "removes unresponsive agents and gateways from their Services",
+    ),
+    rule(Replicas, "", "secrets", &["watch"], "follows the agent's identity").named(IDENTITY_SECRET),
+    rule(Replicas, "", "secrets", &["get", "watch", "patch"], "shares the certificate of the webhook")
+        .named(WEBHOOK_SECRET),
+    state_rule(STATE_SECRETS[0][0]),
+    state_rule(STATE_SECRETS[0][1]),
+    state_rule(STATE_SECRETS[0][2]),
+    state_rule(STATE_SECRETS[0][3]),
+    state_rule(STATE_SECRETS[1][0]),
+    state_rule(STATE_SECRETS[1][1]),
+    state_rule(STATE_SECRETS[1][2]),
+    state_rule(STATE_SECRETS[1][3]),
     rule(Sidecars, "", "pods", READ, "reads the labels of pods, and which have a sidecar"),
     rule(Sidecars, GATEWAY_API, "httproutes/status", &["patch"], ROUTE_STATUS),
     rule(Sidecars, GATEWAY_API, "grpcroutes/status", &["patch"], ROUTE_STATUS),
     rule(Sidecars, "", "configmaps", &["create"], SIDECAR_CA),
-    rule(Sidecars, "", "configmaps", &["get", "update", "patch"], SIDECAR_CA).named(CA_CONFIG_MAP),
-    rule(Sidecars, ADMISSION, "mutatingwebhookconfigurations", &["get", "patch"], WEBHOOK_CA)
+    rule(Sidecars, "", "configmaps", &["get", "watch", "update", "patch"], SIDECAR_CA).named(CA_CONFIG_MAP),
+    rule(Sidecars, ADMISSION, "mutatingwebhookconfigurations", &["get", "watch", "patch"], WEBHOOK_CA)
         .named("isthmus-sidecars"),
-    rule(Sidecars, ADMISSION, "validatingwebhookconfigurations", &["get", "patch"], WEBHOOK_CA)
+    rule(Sidecars, ADMISSION, "validatingwebhookconfigurations", &["get", "watch", "patch"], WEBHOOK_CA)
         .named("isthmus-validation"),
     rule(
         Sidecars,
@@ -182,6 +216,13 @@ pub const RULES: &[Rule] = &[
         "deployments",
         &["get", "list", "create", "patch", "delete"],
         "runs the Envoys of Gateways",
+    ),
+    rule(
+        Ingress,
+        "policy",
+        "poddisruptionbudgets",
+        &["get", "create", "patch", "delete"],
+        "keeps Envoys of Gateways during a drain",
     ),
     rule(
         Ingress,
@@ -219,6 +260,10 @@ const fn rule(
     Rule { group, resource, verbs, scope, name: None, purpose }
 }
 
+const fn state_rule(name: &'static str) -> Rule {
+    rule(Replicas, "", "secrets", &["get", "patch"], "stores the last valid state").named(name)
+}
+
 impl Rule {
     const fn named(self, name: &'static str) -> Self {
         Self { name: Some(name), ..self }
@@ -252,7 +297,7 @@ impl std::fmt::Display for Rule {
         }
         let place = match self.scope {
             Cluster | Sidecars | Ingress => "the whole cluster",
-            OwnNamespace => "the agent's namespace",
+            OwnNamespace | Replicas => "the agent's namespace",
             KubeSystem => "kube-system",
         };
         write!(f, " in {place}: {}", self.purpose)
@@ -276,7 +321,7 @@ pub async fn missing_permissions(
 ) -> Result<Vec<MissingPermission>, ApiServerError> {
     let applies = |scope: Scope| match scope {
         Cluster | OwnNamespace => true,
-        KubeSystem | Sidecars | Ingress => optional.contains(&scope),
+        Replicas | KubeSystem | Sidecars | Ingress => optional.contains(&scope),
     };
     let rules = RULES.iter().filter(|rule| applies(rule.scope));
     let reviews = futures::stream::iter(rules.map(|rule| missing_verbs(client, own, rule)));
@@ -310,7 +355,7 @@ async fn is_allowed(
     };
     let namespace = match rule.scope {
         Cluster | Sidecars | Ingress => None,
-        OwnNamespace => Some(own.to_string()),
+        OwnNamespace | Replicas => Some(own.to_string()),
         KubeSystem => Some("kube-system".to_owned()),
     };
     let review = SelfSubjectAccessReview {

@@ -1,4 +1,4 @@
-//! Stores the agent's identity in a Secret, so that it survives the pod.
+//! Stores the agent's identity and state in Secrets, so that they survive its pods.
 //!
 //! Keys of other field managers are kept. The content does not appear in logs or errors, and is wiped from memory when
 //! dropped, apart from the buffers of the HTTP client.
@@ -9,15 +9,17 @@ use std::fmt;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::{Method, StatusCode};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Client;
 use serde::Deserialize;
 use zeroize::{Zeroize as _, Zeroizing};
 
 use crate::apply::FIELD_MANAGER;
 use crate::call::{self, CallError, Response};
+use crate::changes::Changes;
 
 /// Maximum size of all keys and values together, in bytes. The API server allows 1 MiB.
-pub const MAX_SECRET: usize = 512 << 10;
+pub const MAX_SECRET: usize = 1_000 << 10;
 
 /// The keys and values of a Secret.
 pub type Entries = BTreeMap<String, Zeroizing<Vec<u8>>>;
@@ -75,8 +77,19 @@ pub enum SecretError {
     },
 }
 
+/// A Secret as it was read.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct Versioned {
+    /// Its content.
+    pub entries: Entries,
+    /// Its `resourceVersion`; `None` if it does not exist.
+    pub version: Option<String>,
+}
+
 #[derive(Deserialize)]
 struct Stored {
+    #[serde(default)]
+    metadata: ObjectMeta,
     #[serde(default)]
     data: Option<BTreeMap<String, String>>,
 }
@@ -92,10 +105,19 @@ impl SecretStore {
     /// # Errors
     /// [`SecretError`], also if the API server cannot be reached.
     pub async fn load(&self) -> Result<Option<Entries>, SecretError> {
+        let Versioned { entries, version } = self.load_versioned().await?;
+        Ok(version.map(|_| entries))
+    }
+
+    /// The same with the version, for [`Self::replace`].
+    ///
+    /// # Errors
+    /// [`SecretError`].
+    pub async fn load_versioned(&self) -> Result<Versioned, SecretError> {
         let response =
             call::get(&self.client, &self.path()).await.map_err(|error| self.unreachable(error))?;
         if response.status == StatusCode::NOT_FOUND {
-            return Ok(None);
+            return Ok(Versioned::default());
         }
         if !response.status.is_success() {
             return Err(self.rejected(&response));
@@ -109,7 +131,7 @@ impl SecretStore {
             entries.insert(key, Zeroizing::new(value));
         }
         self.check_size(&entries)?;
-        Ok(Some(entries))
+        Ok(Versioned { entries, version: Some(stored.metadata.resource_version.unwrap_or_default()) })
     }
 
     /// Writes `entries`. Keys of an earlier `save` that are missing now are removed; keys of other field managers are
@@ -118,29 +140,65 @@ impl SecretStore {
     /// # Errors
     /// [`SecretError`]. The previous content then remains, unless only the response was lost.
     pub async fn save(&self, entries: &Entries) -> Result<(), SecretError> {
-        self.check_size(entries)?;
         let path = format!("{}?fieldManager={FIELD_MANAGER}&force=true", self.path());
-        let body = self.body(entries)?;
-        let response = call::call(&self.client, Method::PATCH, &path, call::APPLY, call::JSON, body);
+        self.write(Method::PATCH, &path, call::APPLY, self.body(entries, &Versioned::default())?).await
+    }
+
+    /// Writes `entries`, and removes the other keys of `read`, unless the Secret has changed since it was read.
+    ///
+    /// # Errors
+    /// [`SecretError`], with the status 409 after a change.
+    pub async fn replace(&self, read: &Versioned, entries: &Entries) -> Result<(), SecretError> {
+        let (method, path, content_type) = match read.version {
+            Some(_) => (Method::PATCH, self.path(), call::MERGE),
+            None => (Method::POST, self.collection(), call::JSON),
+        };
+        let path = format!("{path}?fieldManager={FIELD_MANAGER}");
+        self.write(method, &path, content_type, self.body(entries, read)?).await
+    }
+
+    /// Watches the Secret.
+    pub fn changes(&self) -> Changes {
+        Changes::of_name(self.client.clone(), &self.collection(), &self.name)
+    }
+
+    async fn write(
+        &self,
+        method: Method,
+        path: &str,
+        content_type: &'static str,
+        body: Vec<u8>,
+    ) -> Result<(), SecretError> {
+        let response = call::call(&self.client, method, path, content_type, call::JSON, body);
         let response = response.await.map_err(|error| self.unreachable(error))?;
         if response.status.is_success() { Ok(()) } else { Err(self.rejected(&response)) }
     }
 
     fn path(&self) -> String {
-        format!("/api/v1/namespaces/{}/secrets/{}", self.namespace, self.name)
+        format!("{}/{}", self.collection(), self.name)
+    }
+
+    fn collection(&self) -> String {
+        format!("/api/v1/namespaces/{}/secrets", self.namespace)
     }
 
     /// Renders the body by hand: a JSON value would leave copies in memory, and so would a growing buffer. The HTTP
     /// client takes the buffer and does not wipe it.
-    fn body(&self, entries: &Entries) -> Result<Vec<u8>, SecretError> {
+    fn body(&self, entries: &Entries, replaced: &Versioned) -> Result<Vec<u8>, SecretError> {
+        self.check_size(entries)?;
         let quoted = |text: &str| serde_json::Value::from(text).to_string();
         let mut body = String::with_capacity(2 * MAX_SECRET);
         body.push_str(r#"{"apiVersion":"v1","kind":"Secret","type":"Opaque","metadata":{"name":"#);
         body.push_str(&quoted(&self.name));
         body.push_str(r#","namespace":"#);
         body.push_str(&quoted(&self.namespace));
+        if let Some(version) = &replaced.version {
+            body.push_str(r#","resourceVersion":"#);
+            body.push_str(&quoted(version));
+        }
         body.push_str(r#","labels":{"app.kubernetes.io/managed-by":"isthmus"}},"data":{"#);
-        for (index, (key, value)) in entries.iter().enumerate() {
+        let removed = replaced.entries.keys().filter(|key| !entries.contains_key(*key));
+        for (index, key) in entries.keys().chain(removed).enumerate() {
             let valid_length = (1..=253).contains(&key.len());
             if !valid_length
                 || !key.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
@@ -151,11 +209,15 @@ impl SecretStore {
             if index > 0 {
                 body.push(',');
             }
-            body.push('"');
-            body.push_str(key);
-            body.push_str("\":\"");
-            STANDARD.encode_string(value.as_slice(), &mut body);
-            body.push('"');
+            body.push_str(&quoted(key));
+            match entries.get(key) {
+                Some(value) => {
+                    body.push_str(":\"");
+                    STANDARD.encode_string(value.as_slice(), &mut body);
+                    body.push('"');
+                }
+                None => body.push_str(":null"),
+            }
         }
         body.push_str("}}");
         Ok(body.into_bytes())
@@ -186,6 +248,12 @@ impl fmt::Display for SecretStore {
     /// `namespace/name`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}/{}", self.namespace, self.name)
+    }
+}
+
+impl fmt::Debug for Versioned {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Versioned").field("version", &self.version).finish_non_exhaustive()
     }
 }
 

@@ -12,6 +12,7 @@ mod tests;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use futures::FutureExt;
 use http::Method;
@@ -20,6 +21,7 @@ use serde::Deserialize;
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::Semaphore;
+use tokio::time::timeout;
 
 use crate::call::{self, truncate};
 use cache::{CachedReview, ReviewCache, ReviewOutcome};
@@ -28,6 +30,8 @@ use cache::{CachedReview, ReviewCache, ReviewOutcome};
 const MAX_TOKEN: usize = 16 << 10;
 /// Maximum number of concurrent reviews, so that many invalid tokens do not overload the API server.
 const MAX_CONCURRENT: usize = 16;
+/// How long the review of a token that was valid may take before the last result is used.
+const STALE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A service account.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -66,9 +70,12 @@ pub enum TokenError {
         /// The length in bytes.
         size: usize,
     },
-    /// The API server rejects it: it is expired, invalid, of another cluster, or of a deleted pod.
+    /// The API server rejects it: it is invalid, of another cluster, or of a deleted pod.
     #[error("the API server rejects the token: {0}")]
     Refused(String),
+    /// The API server rejects it, and its lifetime has ended.
+    #[error("the token has expired")]
+    Expired,
     /// The token is valid for another audience.
     #[error("the token is not for the audience {0:?}")]
     Audience(String),
@@ -83,7 +90,7 @@ pub enum TokenError {
 impl TokenError {
     /// Whether the API server has reviewed the token, so that the result may be cached.
     fn is_reviewed(&self) -> bool {
-        matches!(self, Self::Refused(_) | Self::Audience(_) | Self::NotAServiceAccount)
+        matches!(self, Self::Refused(_) | Self::Expired | Self::Audience(_) | Self::NotAServiceAccount)
     }
 }
 
@@ -96,7 +103,8 @@ struct ReviewRejected {
     message: String,
 }
 
-/// Reviews tokens and caches up to 1,024 results: valid tokens until they expire, at most 60 s; invalid ones for 5 s.
+/// Reviews tokens and caches the results: valid tokens until they expire, at most 60 s; invalid ones for 5 s. While the API server
+/// is down, a token that was valid stays so until it expires.
 /// Concurrent reviews of the same token share one request. Clones share the cache.
 #[derive(Clone)]
 pub struct TokenReviewer {
@@ -123,33 +131,57 @@ impl TokenReviewer {
         let key = key(token, audience);
         // Not in the `match` expression, which would hold the lock for all arms.
         let cached = self.cache().find(&key);
-        let review = match cached {
-            CachedReview::Finished(result) => return result,
-            CachedReview::Pending(review) => review,
-            CachedReview::None => {
-                let new = self.clone().start(token.to_owned(), audience.to_owned()).boxed().shared();
-                // If another caller has started a review since `find`, that one is used.
-                self.cache().insert_pending(key, new)
+        let review = || self.clone().share_review(key, token.to_owned(), audience.to_owned());
+        // The reviews in the background end with their requests. Only tokens that were valid start one.
+        match cached {
+            CachedReview::Finished(result) => result,
+            CachedReview::None => review().await,
+            CachedReview::Due(account) => {
+                tokio::spawn(review());
+                Ok(account)
             }
-        };
+            CachedReview::Stale(account) => match timeout(STALE_TIMEOUT, tokio::spawn(review())).await {
+                Ok(Ok(result)) if !matches!(result, Err(TokenError::Unavailable(_))) => result,
+                _ => {
+                    self.cache().extend(&key);
+                    Ok(account)
+                }
+            },
+        }
+    }
+
+    /// Starts a review, or waits for the pending one.
+    async fn share_review(
+        self,
+        key: cache::Key,
+        token: String,
+        audience: String,
+    ) -> Result<ServiceAccount, TokenError> {
+        let new = self.clone().start(token, audience).boxed().shared();
+        let review = self.cache().insert_pending(key, new);
         // All waiting callers drive the shared review. If one is cancelled the others continue; after the last it is
         // dropped.
         let mut waiter = ReviewWaiter { cache: Arc::clone(&self.cache), key, review };
-        let ReviewOutcome { result, cache_for } = (&mut waiter.review).await;
-        self.cache().finish(key, &result, cache_for);
-        result
+        let outcome = (&mut waiter.review).await;
+        self.cache().finish(key, outcome.clone());
+        outcome.result
     }
 
     async fn start(self, token: String, audience: String) -> ReviewOutcome {
         // `acquire` cannot fail, because the semaphore is never closed.
         let _permit = self.requests.acquire().await;
         let remaining = expiry::remaining(&token);
-        let result = self.request(token, audience).await;
+        let result = match self.request(token, audience).await {
+            Err(TokenError::Refused(_)) if remaining.is_some_and(|time| time.is_zero()) => {
+                Err(TokenError::Expired)
+            }
+            result => result,
+        };
         let cache_for = match &result {
             Ok(_) => Some(remaining.unwrap_or(cache::MAX_VALID).min(cache::MAX_VALID)),
             Err(error) => error.is_reviewed().then_some(cache::INVALID),
         };
-        ReviewOutcome { result, cache_for }
+        ReviewOutcome { result, cache_for, remaining: remaining.unwrap_or_default() }
     }
 
     async fn request(&self, token: String, audience: String) -> Result<ServiceAccount, TokenError> {

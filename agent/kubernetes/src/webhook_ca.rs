@@ -1,14 +1,14 @@
 //! Tells the API server with which certificate an admission webhook identifies itself.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use kube::Client;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::apply::FIELD_MANAGER;
 use crate::call::{self, RequestError};
-
-/// Media type of a patch that merges lists by the names of their entries.
-const STRATEGIC: &str = "application/strategic-merge-patch+json";
+use crate::changes::Changes;
 
 const API: &str = "/apis/admissionregistration.k8s.io/v1";
 
@@ -32,24 +32,40 @@ struct ClientConfig {
     ca_bundle: String,
 }
 
-/// Sets the CA certificates, in base64, of all webhooks of a configuration (`resource/name`). Other fields stay as they are,
-/// because cloud providers add selectors. Returns whether a write was needed.
+/// The collections and names of the agent's webhook configurations.
+pub const CONFIGURATIONS: [(&str, &str); 2] = [
+    ("mutatingwebhookconfigurations", "isthmus-sidecars"),
+    ("validatingwebhookconfigurations", "isthmus-validation"),
+];
+
+/// Watches one of [`CONFIGURATIONS`].
+pub fn changes(client: &Client, (collection, name): (&str, &str)) -> Changes {
+    Changes::of_name(client.clone(), &format!("{API}/{collection}"), name)
+}
+
+/// Replaces the CA certificates (PEM) of each webhook in one of [`CONFIGURATIONS`] by what `update` makes of them. Other fields stay
+/// as they are, because cloud providers add selectors. Returns whether a write was needed.
 ///
 /// # Errors
 /// [`RequestError`].
-pub async fn publish(client: &Client, name: &str, ca_bundle: &str) -> Result<bool, RequestError> {
-    let path = format!("{API}/{name}");
+pub async fn publish(
+    client: &Client,
+    (collection, name): (&str, &str),
+    update: &(dyn Fn(&str) -> String + Sync),
+) -> Result<bool, RequestError> {
+    let path = format!("{API}/{collection}/{name}");
     let current: Configuration = call::get(client, &path).await?.require_success()?.object()?;
-    let outdated =
-        current.webhooks.into_iter().filter(|webhook| webhook.client_config.ca_bundle != ca_bundle);
-    let webhooks: Vec<Value> = outdated
-        .map(|webhook| json!({ "name": webhook.name, "clientConfig": { "caBundle": ca_bundle } }))
-        .collect();
+    let outdated = |Webhook { name, client_config: ClientConfig { ca_bundle } }| {
+        let pem = STANDARD.decode(&ca_bundle).unwrap_or_default();
+        let updated = STANDARD.encode(update(&String::from_utf8_lossy(&pem)));
+        (updated != ca_bundle).then(|| json!({ "name": name, "clientConfig": { "caBundle": updated } }))
+    };
+    let webhooks: Vec<Value> = current.webhooks.into_iter().filter_map(outdated).collect();
     if webhooks.is_empty() {
         return Ok(false);
     }
     let path = format!("{path}?fieldManager={FIELD_MANAGER}");
-    call::patch(client, &path, STRATEGIC, &json!({ "webhooks": webhooks })).await?.require_success()?;
+    call::patch(client, &path, call::STRATEGIC, &json!({ "webhooks": webhooks })).await?.require_success()?;
     Ok(true)
 }
 

@@ -3,7 +3,8 @@
 //!
 //! A port stays the same as long as its import exists, because connections and the nodes' rules refer to it. The
 //! preferred port is a hash of the service port, so that most ports survive the loss of the saved file. At startup,
-//! ports are also recovered from the cluster's derived EndpointSlices.
+//! ports are also recovered from the cluster's derived EndpointSlices. Only the leader assigns ports; other replicas follow these
+//! slices, so that no gateway has another port than the one that kube-proxy uses.
 
 mod range;
 mod saved;
@@ -81,6 +82,17 @@ impl EgressPorts {
                 self.insert(id, port);
             }
         }
+    }
+
+    /// Replaces the assignment by the ports that are in use. Returns whether it changed.
+    pub fn follow(&mut self, in_use: BTreeMap<ServicePortId, NonZeroU16>) -> bool {
+        let mut next = Self::new(self.range);
+        next.adopt(in_use);
+        let has_changed = *self != next;
+        if has_changed {
+            *self = next;
+        }
+        has_changed
     }
 
     /// The assigned ports. The pointer stays the same while nothing changes.

@@ -3,8 +3,8 @@
 //!
 //! - It sends nothing before the first configuration, because an empty response deletes what an Envoy still serves.
 //! - It sends only changed resources, and never mixes the CA certificates of two trust domains.
-//! - Sidecars get the cluster of a service when a client connects to it, so their memory does not depend on the number of
-//!   services.
+//! - With many services, sidecars get the cluster of one when their workload connects to it ([`used_clusters`]), so their memory
+//!   does not depend on the number of services.
 //!
 //! Reading order: [`node`] (Envoy's metadata) → [`config`] → [`resource`] (names and versions) → [`build`]
 //! (configuration to resources; pure) → [`session`] (protocol; pure) → [`status`] → [`server`] (streams) →
@@ -29,6 +29,7 @@ mod role;
 pub mod server;
 pub mod session;
 pub mod status;
+pub mod used_clusters;
 pub mod workload;
 
 pub use calls::CallCollector;
@@ -39,4 +40,5 @@ pub use plain_text::{PlainTextClients, PlainTextLog};
 pub use resource::{ResourceType, Snapshot};
 pub use server::{AdsService, XdsServer};
 pub use status::{NodeStatus, XdsStatus};
+pub use used_clusters::UsedClusters;
 pub use workload::Workload;

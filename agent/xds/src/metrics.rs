@@ -2,13 +2,17 @@
 
 use std::time::Duration;
 
-use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue};
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet, EncodeLabelValue, EncodeMetric};
+use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
 
 use super::session::Acknowledgement;
+use super::status::XdsStatus;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, EncodeLabelValue)]
 #[allow(non_camel_case_types, reason = "the names are the label's values, which are lower case")]
@@ -57,5 +61,21 @@ impl XdsMetrics {
             Acknowledgement::Nack { kind, .. } => (kind, Verdict::rejected),
         };
         self.verdicts.get_or_create(&Labels { r#type: kind.short_name(), verdict }).inc();
+    }
+}
+
+/// `isthmus_xds_proxies{state}`, computed for each scrape.
+#[derive(Debug)]
+pub(super) struct ProxyCollector(pub(super) XdsStatus);
+
+impl Collector for ProxyCollector {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> std::fmt::Result {
+        let help = "Connected Envoys. Outdated: they have not accepted their configuration for 30 s";
+        let mut family = encoder.encode_descriptor("isthmus_xds_proxies", help, None, MetricType::Gauge)?;
+        let (all, outdated) = self.0.count_outdated(Duration::from_secs(30));
+        for (state, count) in [("current", all - outdated), ("outdated", outdated)] {
+            ConstGauge::new(count as u64).encode(family.encode_family(&[("state", state)])?)?;
+        }
+        Ok(())
     }
 }

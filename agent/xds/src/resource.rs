@@ -38,6 +38,8 @@ pub struct Resources {
     always: Option<Arc<BTreeSet<String>>>,
     /// Resources for one Envoy that it gets only when it subscribes to their names.
     requested: ByName,
+    /// Further names that the wildcard subscription of one Envoy includes.
+    preloaded: Arc<[String]>,
     /// The hash of the shared resources.
     shared_version: Arc<str>,
     changes: Option<Arc<Changes>>,
@@ -84,7 +86,9 @@ impl Resources {
         };
         let of_one = [&self.own, &self.requested, &previous.own, &previous.requested];
         let of_one = of_one.into_iter().flat_map(BTreeMap::keys);
-        Some(shared.into_iter().flat_map(|changes| &changes.names).chain(of_one))
+        let preloaded =
+            self.preloaded.iter().take_while(|_| !Arc::ptr_eq(&self.preloaded, &previous.preloaded));
+        Some(shared.into_iter().flat_map(|changes| &changes.names).chain(of_one).chain(preloaded))
     }
 
     /// Resources for all Envoys. A wildcard subscription includes only those in `always`.
@@ -121,6 +125,21 @@ impl Resources {
         }
     }
 
+    /// Includes more of the on-demand resources in the wildcard subscription of one Envoy.
+    pub(crate) fn preload(&mut self, names: Arc<[String]>) {
+        if !names.is_empty() {
+            self.version =
+                hash(std::iter::once(self.version.as_bytes()).chain(names.iter().map(String::as_bytes)))
+                    .into();
+            self.preloaded = names;
+        }
+    }
+
+    /// Whether all Envoys can have the resource.
+    pub(crate) fn is_shared(&self, name: &str) -> bool {
+        self.shared.contains_key(name)
+    }
+
     /// The hash of all resources.
     pub fn version(&self) -> &str {
         &self.version
@@ -147,7 +166,9 @@ impl Resources {
         let is_listed =
             |(name, _): &(&String, &Resource)| self.lists_shared(name) && !self.requested.contains_key(*name);
         let requested = self.requested.iter().filter(|(name, _)| self.always_lists(name));
-        self.shared.iter().filter(is_listed).chain(&self.own).chain(requested)
+        let preloaded = self.preloaded.iter().filter(|name| !self.always_lists(name));
+        let preloaded = preloaded.filter_map(|name| Some((name, self.get(name)?)));
+        self.shared.iter().filter(is_listed).chain(&self.own).chain(requested).chain(preloaded)
     }
 
     /// Whether a wildcard subscription includes the resource.
@@ -155,6 +176,7 @@ impl Resources {
         self.own.contains_key(name)
             || (self.lists_shared(name) && self.shared.contains_key(name))
             || (self.always_lists(name) && self.requested.contains_key(name))
+            || (self.preloaded.iter().any(|preloaded| preloaded == name) && self.get(name).is_some())
     }
 
     fn always_lists(&self, name: &str) -> bool {

@@ -14,9 +14,10 @@ use tokio_util::sync::CancellationToken;
 pub use self::grpc::AdsService;
 use crate::build::Encoder;
 use crate::config::{ConfigReceiver, MeshReceiver};
-use crate::metrics::XdsMetrics;
+use crate::metrics::{ProxyCollector, XdsMetrics};
 use crate::open_connections::OpenConnections;
 use crate::status::XdsStatus;
+use crate::used_clusters::UsedClusters;
 
 /// The aggregated discovery service (ADS), with both protocol variants.
 #[derive(Debug, Clone)]
@@ -31,6 +32,7 @@ pub struct XdsServer {
     metrics: XdsMetrics,
     encoder: Arc<Mutex<Encoder>>,
     connections: OpenConnections,
+    used: UsedClusters,
 }
 
 impl XdsServer {
@@ -43,6 +45,7 @@ impl XdsServer {
         registry: &mut Registry,
     ) -> Self {
         let metrics = XdsMetrics::register(registry);
+        registry.register_collector(Box::new(ProxyCollector(status.clone())));
         Self {
             config,
             mesh: None,
@@ -53,12 +56,18 @@ impl XdsServer {
             metrics,
             encoder: Arc::default(),
             connections: OpenConnections::default(),
+            used: UsedClusters::default(),
         }
     }
 
     /// Where the statistics of sidecars report their open connections.
     pub fn open_connections(&self) -> OpenConnections {
         self.connections.clone()
+    }
+
+    /// The clusters that workloads have requested.
+    pub fn used_clusters(&self) -> UsedClusters {
+        self.used.clone()
     }
 
     /// Also serves sidecars and ingress gateways.

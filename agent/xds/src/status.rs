@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 
 use super::session::Acknowledgement;
 
 /// Maximum number of connected Envoys.
-pub const MAX_NODES: usize = 4_096;
+pub const MAX_NODES: usize = 16_384;
 
 /// The status of one Envoy.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -26,6 +26,8 @@ pub struct NodeStatus {
     pub applied_sequence: u64,
     /// Whether it has accepted everything that was sent.
     pub synced: bool,
+    /// Since when it has not.
+    pub outdated_since: Option<Instant>,
     /// The version of Envoy, if known.
     pub version: Option<String>,
     /// When it connected.
@@ -70,6 +72,18 @@ impl XdsStatus {
     /// The current status of all connected Envoys.
     pub fn nodes(&self) -> Nodes {
         copy_nodes(&self.0.borrow())
+    }
+
+    /// The number of connected Envoys, and of those whose configuration has been outdated for at least `time`.
+    pub(crate) fn count_outdated(&self, time: Duration) -> (usize, usize) {
+        let nodes = &self.0.borrow().nodes;
+        let is_outdated = |entry: &&Entry| entry.status.outdated_since.is_some_and(|at| at.elapsed() >= time);
+        (nodes.len(), nodes.values().filter(is_outdated).count())
+    }
+
+    /// Whether all connected Envoys have accepted all resources of a configuration, or of a later one.
+    pub fn have_applied(&self, sequence: u64) -> bool {
+        self.0.borrow().nodes.values().all(|entry| entry.status.applied_sequence >= sequence)
     }
 
     /// Waits until `condition` holds, and returns the status that meets it.
@@ -124,6 +138,8 @@ impl StreamStatus {
             let before = (entry.status.applied_sequence, entry.status.synced);
             entry.status.applied_sequence = applied_sequence.unwrap_or(before.0);
             entry.status.synced = applied_sequence.is_some();
+            let since = entry.status.outdated_since;
+            entry.status.outdated_since = (!entry.status.synced).then(|| since.unwrap_or_else(Instant::now));
             match acknowledgement {
                 Some(Acknowledgement::Ack { kind, version }) => {
                     entry.status.rejecting.remove(kind.short_name());

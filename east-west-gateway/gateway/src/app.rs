@@ -11,6 +11,7 @@ use federation_kit::daemon::Process;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::{Exit, Failure, OrExit};
 use federation_kit::expiry::ExpiryMetrics;
+use federation_kit::file_limit::raise_file_limit;
 use prometheus_client::registry::Registry;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -18,7 +19,6 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use crate::config::Config;
 use crate::config_source::{AgentEndpoint, ConfigSource, ConfigSourceParts, ReadinessGates, Store};
 use crate::egress::{Egress, EgressOptions, EgressState, socket};
-use crate::file_limit;
 use crate::listen::Protocol;
 use crate::listen::threads::Listeners;
 use crate::metrics::Metrics;
@@ -83,7 +83,8 @@ impl Gateway {
         let options = EgressOptions {
             enabled: config.egress.enabled,
             listen,
-            max_listeners: file_limit::max_listeners(file_limit::raise_file_limit()),
+            // The other half is for connections.
+            max_listeners: usize::try_from(raise_file_limit() / 2).unwrap_or(usize::MAX),
         };
         let listeners_bound = process.readiness.register("the egress listeners");
         let egress = Egress::new(Arc::clone(&proxy), options, Some(listeners_bound));

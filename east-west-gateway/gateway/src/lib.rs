@@ -16,7 +16,6 @@ pub mod config_source;
 pub mod datagrams;
 pub mod dial;
 pub mod egress;
-pub mod file_limit;
 pub mod health;
 pub mod listen;
 pub mod memory;

@@ -46,19 +46,42 @@ pub(crate) async fn run(context: Option<&str>, arguments: &[&str]) -> Result<Str
     Err(Failure::new(kind, format!("kubectl {} failed: {}", arguments.join(" "), error.trim())))
 }
 
-/// Requests a page of the cluster's agent through the API server.
-pub(crate) async fn agent_page(cluster: &KubectlArgs, path: &str) -> Result<String, Failure> {
+/// The pods of the cluster's agent: the ready ones, or all if none is ready.
+async fn agents(cluster: &KubectlArgs) -> Result<Vec<String>, Failure> {
     let (context, namespace) = (cluster.context.as_deref(), cluster.system_namespace.as_str());
     let selector = "app.kubernetes.io/name=isthmus-agent";
-    let find =
-        ["--namespace", namespace, "get", "pods", "-l", selector, "-o", "jsonpath={.items[*].metadata.name}"];
-    let found = run(context, &find).await?;
-    let agent = found.split_whitespace().next().ok_or_else(|| {
-        Failure::new(Kind::NotFound, format!("no agent runs in the namespace {namespace}"))
-            .hint("select another cluster or namespace with --context and --system-namespace")
-    })?;
-    let path = format!("/api/v1/namespaces/{namespace}/pods/{agent}:{AGENT_PORT}/proxy/{path}");
-    run(context, &["get", "--raw", &path]).await
+    let columns = r#"jsonpath={range .items[*]}{.metadata.name} {.status.conditions[?(@.type=="Ready")].status}{"\n"}{end}"#;
+    let found =
+        run(context, &["--namespace", namespace, "get", "pods", "-l", selector, "-o", columns]).await?;
+    let has_ready = found.lines().any(|line| line.ends_with(" True"));
+    let usable = found.lines().filter(|line| !has_ready || line.ends_with(" True"));
+    Ok(usable.filter_map(|line| Some(line.split_whitespace().next()?.to_owned())).collect())
+}
+
+async fn page(cluster: &KubectlArgs, pod: &str, path: &str) -> Result<String, Failure> {
+    let path =
+        format!("/api/v1/namespaces/{}/pods/{pod}:{AGENT_PORT}/proxy/{path}", cluster.system_namespace);
+    run(cluster.context.as_deref(), &["get", "--raw", &path]).await
+}
+
+fn no_agent(cluster: &KubectlArgs) -> Failure {
+    Failure::new(Kind::NotFound, format!("no agent runs in the namespace {}", cluster.system_namespace))
+        .hint("select another cluster or namespace with --context and --system-namespace")
+}
+
+/// Requests a page of one replica of the cluster's agent through the API server.
+pub(crate) async fn agent_page(cluster: &KubectlArgs, path: &str) -> Result<String, Failure> {
+    page(cluster, agents(cluster).await?.first().ok_or_else(|| no_agent(cluster))?, path).await
+}
+
+/// Requests a page of each replica. Each one knows only its own proxies.
+pub(crate) async fn agent_pages(cluster: &KubectlArgs, path: &str) -> Result<Vec<(String, String)>, Failure> {
+    let mut pages = Vec::new();
+    for pod in agents(cluster).await? {
+        let page = page(cluster, &pod, path).await?;
+        pages.push((pod, page));
+    }
+    if pages.is_empty() { Err(no_agent(cluster)) } else { Ok(pages) }
 }
 
 /// Forwards a free port to a port of a pod, including those on its loopback interface.

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
+use federation_kit::channel::run_while;
 use federation_kit::drain::DrainWatcher;
 use federation_model::measurements::Measurements;
 use federation_model::{FailoverInputs, FederationView, Revision, TrustDomain};
@@ -86,6 +87,7 @@ pub struct AgentClient {
     measurer: Option<Measurer>,
     counts: Option<CountExchange>,
     saver: Option<Saver>,
+    is_leader: watch::Receiver<bool>,
 }
 
 /// A task of the client panicked.
@@ -149,9 +151,17 @@ impl AgentClient {
             },
             saver: store.map(|store| Saver { store, view: view.clone(), timing, lock: Arc::default() }),
             watcher: Watcher { connector: connector.clone(), view: view_sender, status: watch_sender },
-            renewer: Renewer { connector, identity, bundles, clusterset, renewed: renewed_sender },
+            renewer: Renewer {
+                connector,
+                identity,
+                bundles,
+                clusterset,
+                lease: lease.clone(),
+                renewed: renewed_sender,
+            },
             measurer: None,
             counts: None,
+            is_leader: watch::channel(true).1,
         };
         (client, AgentHandle { view, watch, publish, lease, renewed })
     }
@@ -174,6 +184,12 @@ impl AgentClient {
         self
     }
 
+    /// Only watches while `is_leader` is false, because another replica speaks for the cluster.
+    #[must_use]
+    pub fn with_leadership(self, is_leader: watch::Receiver<bool>) -> Self {
+        Self { is_leader, ..self }
+    }
+
     /// Runs until `drain` starts, then saves the last view.
     ///
     /// # Errors
@@ -181,15 +197,27 @@ impl AgentClient {
     pub async fn run(self, drain: DrainWatcher) -> Result<(), TaskPanicked> {
         // Dropping the set aborts all tasks.
         let mut tasks = JoinSet::new();
-        tasks.spawn(self.publisher.run());
+        // Starts the task again in each term as the leader. A macro, because a closure cannot lend `$task` to a `Send` future.
+        macro_rules! spawn_for_leader {
+            ($task:ident $(, $after_term:expr)?) => {
+                let mut is_leader = self.is_leader.clone();
+                tasks.spawn(async move {
+                    while run_while(&mut is_leader, |leads| *leads, $task.run()).await.is_none() {
+                        $($after_term;)?
+                    }
+                });
+            };
+        }
+        let (mut publisher, mut reporter, mut renewer) = (self.publisher, self.reporter, self.renewer);
+        spawn_for_leader!(publisher, publisher.status.send_replace(PublishStatus::default()));
         tasks.spawn(self.watcher.run());
-        tasks.spawn(self.reporter.run());
-        tasks.spawn(self.renewer.run());
-        if let Some(measurer) = self.measurer {
-            tasks.spawn(measurer.run());
+        spawn_for_leader!(reporter, reporter.status.send_replace(LeaseStatus::default()));
+        spawn_for_leader!(renewer);
+        if let Some(mut measurer) = self.measurer {
+            spawn_for_leader!(measurer);
         }
         if let Some(counts) = self.counts {
-            tasks.spawn(counts.run());
+            spawn_for_leader!(counts);
         }
         if let Some(saver) = self.saver.clone() {
             tasks.spawn(saver.run());

@@ -65,7 +65,7 @@ pub(crate) struct CountExchange {
 }
 
 impl CountExchange {
-    pub(crate) async fn run(self) {
+    pub(crate) async fn run(&self) {
         let mut connections = self.connector.connections();
         let (mut needed, mut succeeded) = (self.counts.needed.subscribe(), false);
         // The sender exists as long as `self`.

@@ -18,7 +18,7 @@ pub(crate) struct Measurer {
 
 impl Measurer {
     /// Sends each report once. A report that no server accepted is lost; the next one contains newer measurements.
-    pub(crate) async fn run(mut self) {
+    pub(crate) async fn run(&mut self) {
         let mut connections = self.connector.connections();
         let mut succeeded = false;
         loop {

@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use federation_api::federation as wire;
 use federation_kit::backoff::Backoff;
+use federation_kit::channel::wait_until;
 use federation_model::{Bundle, TrustDomain};
 use federation_trust::{BundleSet, Identity, PrivateKey, SharedBundles, SharedIdentity};
 use rand::Rng;
@@ -13,6 +14,10 @@ use tokio::sync::watch;
 use crate::connect::{Connector, call, federation_stub, first_response};
 use crate::error::ClientError;
 use crate::join::{check_bundle, check_certificate};
+use crate::report::LeaseStatus;
+
+/// Minimum time between renewals because of changed CAs.
+const MIN_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The result of a renewal, for saving it to disk.
 #[derive(Debug, Clone)]
@@ -25,21 +30,32 @@ pub struct RenewedIdentity {
     pub servers: Vec<String>,
 }
 
-/// Renews a certificate with a new key after half of its lifetime.
+/// Renews a certificate with a new key after half of its lifetime, and when the CAs of the clusterset change.
 #[derive(Debug)]
 pub(crate) struct Renewer {
     pub(crate) connector: Connector,
     pub(crate) identity: SharedIdentity,
     pub(crate) bundles: SharedBundles,
     pub(crate) clusterset: TrustDomain,
+    pub(crate) lease: watch::Receiver<LeaseStatus>,
     pub(crate) renewed: watch::Sender<Option<Arc<RenewedIdentity>>>,
 }
 
 impl Renewer {
-    pub(crate) async fn run(self) {
-        let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(300));
+    pub(crate) async fn run(&mut self) {
+        let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
         while let Some(identity) = self.identity.get() {
-            tokio::time::sleep(delay_until_renewal(&identity)).await;
+            let has_other_cas = |lease: &LeaseStatus| {
+                !lease.authorities.is_empty()
+                    && lease.authorities != self.bundles.load().ca_ids(&self.clusterset)
+            };
+            let cas_changed = async {
+                // Servers disagree while they are restarted one by one.
+                tokio::time::sleep(MIN_INTERVAL).await;
+                wait_until(&mut self.lease, has_other_cas).await;
+            };
+            // Either reason starts a renewal.
+            let _ = tokio::time::timeout(delay_until_renewal(&identity), cas_changed).await;
             match self.renew(&identity).await {
                 Ok(renewed) => {
                     backoff.reset();

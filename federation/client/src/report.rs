@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use federation_api::federation as wire;
-use federation_model::{FailoverInputs, FederationView, UnixMillis};
+use federation_model::{CaId, FailoverInputs, FederationView, UnixMillis};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use tokio_stream::wrappers::ReceiverStream;
@@ -23,6 +23,8 @@ pub struct LeaseStatus {
     pub until: Option<UnixMillis>,
     /// When the last response was received.
     pub last_message_at: Option<Instant>,
+    /// The CAs of the clusterset, the signing one first. Empty if the server does not name them.
+    pub authorities: Vec<CaId>,
     /// Why the last renewal failed, if it did.
     pub problem: Option<String>,
 }
@@ -40,7 +42,7 @@ pub(crate) struct Reporter {
 }
 
 impl Reporter {
-    pub(crate) async fn run(mut self) {
+    pub(crate) async fn run(&mut self) {
         let mut connections = self.connector.connections();
         let mut succeeded = false;
         loop {
@@ -81,6 +83,11 @@ impl Reporter {
             self.status.send_replace(LeaseStatus {
                 until: Some(UnixMillis(response.lease_until_unix_millis)),
                 last_message_at: Some(Instant::now()),
+                authorities: response
+                    .authorities
+                    .into_iter()
+                    .filter_map(|id| id.try_into().ok().map(CaId))
+                    .collect(),
                 problem: None,
             });
             tokio::select! {

@@ -27,6 +27,7 @@ use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::drain::{self, DrainTrigger, DrainWatcher, Drained};
 use crate::exit::{Exit, Failure, OrExit};
+use crate::file_limit::raise_file_limit;
 use crate::readiness::Readiness;
 use crate::tasks::Tasks;
 use crate::telemetry::{self, LogArgs};
@@ -144,6 +145,7 @@ impl Daemon {
             return Ok(());
         }
         telemetry::init(&args.log).or_exit(Exit::Internal)?;
+        raise_file_limit();
         let runtime =
             tokio::runtime::Builder::new_multi_thread().enable_all().build().or_exit(Exit::Internal)?;
         let result = runtime.block_on(self.run_until_stopped(

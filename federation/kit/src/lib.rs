@@ -16,6 +16,7 @@ pub mod daemon;
 pub mod drain;
 pub mod exit;
 pub mod expiry;
+pub mod file_limit;
 pub mod files;
 pub mod grpc;
 pub mod metrics;

@@ -13,6 +13,8 @@ use crate::ids::{ClusterId, ServiceId, UnixMillis};
 
 /// Maximum number of gateways in a report.
 pub const MAX_GATEWAYS: usize = 64;
+/// Maximum number of agent replicas in a report.
+pub const MAX_AGENTS: usize = 16;
 /// Maximum number of services and target clusters in a report.
 pub const MAX_CALLS: usize = 20_000;
 
@@ -28,6 +30,8 @@ pub const MAX_RULES: usize = 200;
 pub struct Measurements {
     /// Version of the agent.
     pub version: String,
+    /// The replicas of the agent, by name. Empty if it runs alone.
+    pub agents: BTreeMap<String, AgentReplica>,
     /// Links and failover policies.
     pub inputs: Arc<FailoverInputs>,
     /// Links to other clusters, as measured. Those in `inputs` are rounded, so that jitter does not change the routing.
@@ -53,6 +57,17 @@ pub struct Measurements {
     pub rules: BTreeMap<(ServiceId, NonZeroU16), Vec<RouteRule>>,
     /// The authorization policies for the pods of exported services. At most [`MAX_RULES`].
     pub access: BTreeMap<ServiceId, Vec<RouteRule>>,
+}
+
+/// A replica of the agent.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+pub struct AgentReplica {
+    /// Its version.
+    pub version: String,
+    /// Whether it holds the Lease.
+    pub is_leader: bool,
+    /// Number of Envoys that are connected to it.
+    pub envoys: u32,
 }
 
 /// A routing rule, as text.

@@ -77,8 +77,8 @@ impl Listeners {
         let api_tls = ServerTls {
             identity: trust.identity(),
             bundles: trust.bundles(),
-            // A joining agent has no certificate yet. A certificate that is presented is always verified.
-            client_auth: ClientAuth::Optional,
+            // A joining agent has no certificate yet, and that of a returning one has expired. `authz` verifies each call.
+            client_auth: ClientAuth::OptionalOrRenewable,
             authorize: Arc::new(AllowAll),
             alpn: vec![b"h2".to_vec()],
         };

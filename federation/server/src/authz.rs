@@ -8,8 +8,9 @@ use federation_kit::grpc::TlsPeer;
 use federation_model::{ClusterId, UnixMillis};
 use federation_trust::infra::{Role, role};
 use federation_trust::svid::lifetime_of;
-use federation_trust::verify::{VerifiedPeer, verify_peer};
-use rustls::pki_types::UnixTime;
+use federation_trust::verify::{VerifiedPeer, verify_for_renewal, verify_peer};
+use federation_trust::{BundleSet, PeerError};
+use rustls::pki_types::{CertificateDer, UnixTime};
 use tonic::{Code, Extensions, Status};
 
 use crate::services::Context;
@@ -34,7 +35,15 @@ pub struct Caller {
 
 /// Requires an agent; returns its cluster.
 pub fn require_agent(context: &Context, extensions: &Extensions) -> Result<(ClusterId, Caller), Status> {
-    let caller = authenticate(context, extensions)?;
+    as_agent(context, authenticate(context, extensions, verify_peer)?)
+}
+
+/// Requires an agent whose certificate is valid or can still be renewed; returns its cluster.
+pub fn require_renewing_agent(context: &Context, extensions: &Extensions) -> Result<ClusterId, Status> {
+    as_agent(context, authenticate(context, extensions, verify_for_renewal)?).map(|(cluster, _)| cluster)
+}
+
+fn as_agent(context: &Context, caller: Caller) -> Result<(ClusterId, Caller), Status> {
     match &caller.role {
         Role::Agent(cluster) => Ok((cluster.clone(), caller)),
         _ => Err(context.refuse(Code::PermissionDenied, "not_an_agent", "only agents may use this RPC")),
@@ -43,18 +52,20 @@ pub fn require_agent(context: &Context, extensions: &Extensions) -> Result<(Clus
 
 /// Requires an operator; returns its name.
 pub fn require_operator(context: &Context, extensions: &Extensions) -> Result<(String, Caller), Status> {
-    let caller = authenticate(context, extensions)?;
+    let caller = authenticate(context, extensions, verify_peer)?;
     match &caller.role {
         Role::Admin(name) => Ok((name.clone(), caller)),
         _ => Err(context.refuse(Code::PermissionDenied, "not_an_admin", "only operators may use this RPC")),
     }
 }
 
-fn authenticate(context: &Context, extensions: &Extensions) -> Result<Caller, Status> {
+type Verify = fn(&[CertificateDer<'_>], &BundleSet, UnixTime) -> Result<VerifiedPeer, PeerError>;
+
+fn authenticate(context: &Context, extensions: &Extensions, verify: Verify) -> Result<Caller, Status> {
     let refuse =
         |reason| context.refuse(Code::Unauthenticated, reason, "a valid client certificate is required");
     let connection = extensions.get::<TlsPeer>().ok_or_else(|| refuse("no_certificate"))?;
-    let peer = verify_peer(&connection.chain, &context.trust.bundles().load(), UnixTime::now());
+    let peer = verify(&connection.chain, &context.trust.bundles().load(), UnixTime::now());
     let peer = peer.map_err(|error| refuse(error.reason()))?;
     let issued = connection
         .chain

@@ -76,6 +76,8 @@ pub struct CaFiles {
     pub cert: PathBuf,
     /// Private key.
     pub key: PathBuf,
+    /// Certificates of CAs that are trusted but do not sign: the next or the previous one during a rotation.
+    pub trusted: Option<PathBuf>,
 }
 
 /// A server of the group.

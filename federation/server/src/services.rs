@@ -258,7 +258,7 @@ impl Federation for FederationService {
         &self,
         request: Request<wire::RenewRequest>,
     ) -> Result<Response<wire::RenewResponse>, Status> {
-        let (cluster, _) = authz::require_agent(&self.0, request.extensions())?;
+        let cluster = authz::require_renewing_agent(&self.0, request.extensions())?;
         renew::renew(&self.0, &cluster, &request.into_inner()).map(Response::new)
     }
 

@@ -5,7 +5,9 @@ use std::time::{Duration, SystemTime};
 
 use federation_kit::exit::{Exit, Failure, OrExit, chain};
 use federation_kit::files::read_bounded;
+use federation_model::bundle::CaCertificate;
 use federation_model::{Bundle, ClusterId, ServerId, State, TrustDomain, UnixMillis};
+use federation_trust::bundle_set::bundle_from_pem;
 use federation_trust::csr::{VerifiedCsr, verify_csr};
 use federation_trust::lifetime::system_time;
 use federation_trust::pem::text_of_file;
@@ -48,12 +50,24 @@ impl Trust {
         };
         let (cert, key) = (read(&config.ca.cert)?, read(&config.ca.key)?);
         let ca = DomainCa::load(&config.clusterset, &cert, &key).or_exit(Exit::Usage)?;
-        Self::new(config.id, ca).or_exit(Exit::Usage)
+        let Some(path) = &config.ca.trusted else {
+            return Self::new(config.id, ca, Vec::new()).or_exit(Exit::Usage);
+        };
+        let invalid = |error: &(dyn std::error::Error + 'static)| {
+            Failure::new(Exit::Usage, format!("ca.trusted: {}: {}", path.display(), chain(error)))
+        };
+        let trusted = bundle_from_pem(&config.clusterset, &read(path)?).map_err(|error| invalid(&error))?;
+        if let Some((_, error)) = BundleSet::from_bundles([&trusted]).1.first() {
+            return Err(invalid(error));
+        }
+        Self::new(config.id, ca, trusted.authorities).or_exit(Exit::Usage)
     }
 
-    /// Issues the server certificate with `ca`.
-    pub fn new(server: ServerId, ca: DomainCa) -> Result<Self, TrustError> {
-        let bundle = Bundle::new(ca.domain().clone(), vec![ca.ca_certificate()], 1, REFRESH_HINT);
+    /// Issues the server certificate with `ca`. Certificates of the CAs in `trusted` are accepted as well.
+    pub fn new(server: ServerId, ca: DomainCa, mut trusted: Vec<CaCertificate>) -> Result<Self, TrustError> {
+        trusted.retain(|other| *other != ca.ca_certificate());
+        trusted.insert(0, ca.ca_certificate());
+        let bundle = Bundle::new(ca.domain().clone(), trusted, 1, REFRESH_HINT);
         let (set, unusable) = BundleSet::from_bundles([&bundle]);
         for (domain, error) in unusable {
             tracing::error!(%domain, error = %chain(&error), "the certificate of the clusterset CA is not usable");

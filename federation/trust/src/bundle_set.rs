@@ -167,6 +167,11 @@ impl Domain {
 }
 
 impl BundleSet {
+    /// The ids of the CAs of a trust domain, in the order of its bundle.
+    pub fn ca_ids(&self, domain: &TrustDomain) -> Vec<CaId> {
+        self.get(domain).unwrap_or_default().iter().map(Anchor::id).collect()
+    }
+
     /// Creates the set from the valid CA certificates of all bundles, and returns the problems with the others. If a
     /// bundle has no valid CA certificate, its trust domain is known, but no peer of it is trusted.
     pub fn from_bundles<'a>(

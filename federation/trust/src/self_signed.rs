@@ -4,11 +4,14 @@ use std::sync::Arc;
 
 use rcgen::CertificateParams;
 use rustls::sign::CertifiedKey;
+use zeroize::Zeroizing;
 
 use crate::error::TrustError;
 use crate::identity::certified_key;
 use crate::key::PrivateKey;
 use crate::lifetime::Lifetime;
+use crate::pem::read_certificates;
+use crate::svid::lifetime_of;
 
 /// A self-signed certificate and its key.
 #[derive(Debug, Clone)]
@@ -17,6 +20,9 @@ pub struct SelfSigned {
     pub pem: String,
     /// For the server.
     pub key: Arc<CertifiedKey>,
+    /// When it is valid.
+    pub lifetime: Lifetime,
+    private_key: PrivateKey,
 }
 
 impl SelfSigned {
@@ -29,7 +35,23 @@ impl SelfSigned {
         let mut params = CertificateParams::new([name.to_owned()]).map_err(TrustError::Issue)?;
         (params.not_before, params.not_after) = lifetime.dates()?;
         let certificate = params.self_signed(&*key.pair()).map_err(TrustError::Issue)?;
-        let key = certified_key(vec![certificate.der().clone()], &key)?;
-        Ok(Self { pem: certificate.pem(), key: Arc::new(key) })
+        Self::from_pem(&certificate.pem(), &key.to_pem())
+    }
+
+    /// Reads a certificate and its key.
+    ///
+    /// # Errors
+    /// If one of them is invalid, or they do not match.
+    pub fn from_pem(certificate: &str, key: &str) -> Result<Self, TrustError> {
+        let (chain, private_key) = (read_certificates(certificate)?, PrivateKey::from_pem(key)?);
+        let lifetime =
+            lifetime_of(chain.first().ok_or(TrustError::NoCertificate)?).map_err(TrustError::Svid)?;
+        let key = Arc::new(certified_key(chain, &private_key)?);
+        Ok(Self { pem: certificate.to_owned(), key, lifetime, private_key })
+    }
+
+    /// The private key as PEM.
+    pub fn key_pem(&self) -> Zeroizing<String> {
+        self.private_key.to_pem()
     }
 }

@@ -46,6 +46,8 @@ pub enum ClientAuth {
     Required,
     /// Clients may connect without a certificate, for example to exchange a join token for one.
     Optional,
+    /// Like `Optional`, with [`verify_for_renewal`](crate::verify::verify_for_renewal). Each request must be authenticated again.
+    OptionalOrRenewable,
 }
 
 /// Settings for [`client_config`].

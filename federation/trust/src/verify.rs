@@ -1,6 +1,8 @@
 //! Verifies a peer's certificate chain: the X509-SVID rules, then an RFC 5280 path to a CA of the leaf's own trust
 //! domain.
 
+use std::time::Duration;
+
 use federation_model::bundle::CaCertificate;
 use federation_model::{Bundle, CaId, Serial, SpiffeId, TrustDomain};
 use rustls_pki_types::{CertificateDer, UnixTime};
@@ -11,12 +13,15 @@ use webpki::{
 };
 
 use crate::bundle_set::{Anchor, BundleSet};
+use crate::infra::{Role, role};
 use crate::peer_error::PeerError;
 use crate::provider::provider;
-use crate::svid::{Svid, parse_certificate};
+use crate::svid::{Svid, lifetime_of, parse_certificate};
 
 /// Maximum number of certificates that a peer may present, including the leaf.
 pub const MAX_CHAIN: usize = 8;
+/// How long after its expiry the certificate of an agent can be renewed, so that a cluster that was off needs no new token.
+pub const RENEWAL_GRACE: Duration = Duration::from_secs(90 * 86_400);
 
 /// The identity of a peer whose certificate chain was verified.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,6 +50,29 @@ pub fn verify_peer(
     let ca_id = verify_path(leaf, intermediates, anchors, domain, now)?;
     let peer = VerifiedPeer { id, ca_id, serial };
     if bundles.revokes(&peer) { Err(PeerError::Revoked) } else { Ok(peer) }
+}
+
+/// Like [`verify_peer`], but the certificate of an agent may have expired up to [`RENEWAL_GRACE`] ago. Such a certificate is good
+/// only for its renewal.
+///
+/// # Errors
+/// See [`verify_peer`].
+pub fn verify_for_renewal(
+    chain: &[CertificateDer<'_>],
+    bundles: &BundleSet,
+    now: UnixTime,
+) -> Result<VerifiedPeer, PeerError> {
+    let (leaf, _) = split(chain)?;
+    let id = Svid::parse(leaf)?.id;
+    let not_after = u64::try_from(lifetime_of(leaf)?.not_after).unwrap_or_default();
+    let is_agent = matches!(role(&id, Some(id.trust_domain())), Role::Agent(_));
+    let is_in_grace = now.as_secs().checked_sub(not_after).is_some_and(|ago| ago <= RENEWAL_GRACE.as_secs());
+    let at = if is_agent && is_in_grace {
+        UnixTime::since_unix_epoch(Duration::from_secs(not_after))
+    } else {
+        now
+    };
+    verify_peer(chain, bundles, at)
 }
 
 /// Verifies a chain against the one CA certificate with this SHA-256, which the peer must present. The CA may sign for

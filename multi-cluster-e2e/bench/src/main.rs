@@ -178,6 +178,15 @@ enum Benchmark {
         #[arg(long, default_value_t = 0)]
         calls: usize,
     },
+    /// Memory, CPU and recovery time of two agent replicas, one of which is killed.
+    Replicas {
+        /// Number of sidecars.
+        #[arg(long, default_value_t = 5_000)]
+        sidecars: usize,
+        /// Number of services.
+        #[arg(long, default_value_t = 2_000)]
+        services: usize,
+    },
     /// Time until all sidecars of a cluster have a change, and resource usage of their agent.
     Sidecars {
         /// Number of sidecars.
@@ -244,6 +253,9 @@ fn run(arguments: &Arguments) -> anyhow::Result<()> {
                 let options =
                     scale::Options { clusters, services, endpoints, changes, seconds, scope, calls };
                 scale::measure(&options).await
+            }
+            &Benchmark::Replicas { sidecars, services } => {
+                sidecars::replicas::measure(sidecars, services).await
             }
             &Benchmark::Sidecars { sidecars, services, samples } => {
                 sidecars::measure(sidecars, services, samples).await

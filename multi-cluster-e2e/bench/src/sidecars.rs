@@ -12,6 +12,7 @@
 
 mod cluster;
 mod proxy;
+pub mod replicas;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -49,7 +50,7 @@ const TARGET_RESTART: f64 = 10_000.0;
 /// If a program is missing, or the setup fails.
 pub async fn measure(sidecars: usize, services: usize, samples: usize) -> anyhow::Result<Vec<BenchResult>> {
     ensure!(sidecars > 0 && services > 0 && samples > 0, "--sidecars, --services and -n must be at least 1");
-    let cluster = MeshCluster::start().await?;
+    let cluster = MeshCluster::start("").await?;
     let measured = interruptible(run(&cluster, sidecars, services, samples)).await;
     let measured = measured.map_err(|error| cluster.with_log(&error));
     cluster.stop().await?;
@@ -68,7 +69,8 @@ async fn run(
     let pods = cluster.create_pods(&services, sidecars).await?;
     let called = cluster.addresses(services.iter().take(CALLED)).await?;
     let (applied, mut changes) = Changes::new(sidecars);
-    let connect = cluster.connector().await?;
+    let connect = cluster.connector(cluster.control).await?;
+    let agent = cluster.agent.agent_name();
     let _tasks: Vec<_> = pods
         .into_iter()
         .enumerate()
@@ -76,7 +78,7 @@ async fn run(
         .collect();
     changes.wait(Part::Everything, Instant::now()).await.context("connecting the sidecars")?;
 
-    let before = cluster.agent_cpu()?;
+    let before = cluster.cpu(&agent)?;
     eprintln!("measuring {samples} endpoint changes");
     let mut endpoint = Samples::default();
     for index in 0..samples {
@@ -87,7 +89,7 @@ async fn run(
         cluster.update_endpoints(service).await?;
         endpoint.add(changes.wait(Part::Endpoint, start).await?);
     }
-    let cpu = (cluster.agent_cpu()? - before) / u32::try_from(samples)?;
+    let cpu = (cluster.cpu(&agent)? - before) / u32::try_from(samples)?;
     eprintln!("writing {} rules, and measuring {samples} changes of them", services.len());
     cluster.create_rules(&services).await?;
     let mut rule = Samples::default();
@@ -139,7 +141,7 @@ async fn run(
         percentile("service", "p50", &service, 50),
         percentile("service", "p99", &service, 99).with_target(TARGET_SERVICE),
         result("restart", "all", "ms", millis(restart), 1).with_target(TARGET_RESTART),
-        result("agent", "rss", "MB", cluster.agent_megabytes()?, 1),
+        result("agent", "rss", "MB", cluster.megabytes(&agent)?, 1),
     ])
 }
 

@@ -69,6 +69,11 @@ fn sidecars() -> anyhow::Result<()> {
 }
 
 #[test]
+fn replicas() -> anyhow::Result<()> {
+    run(&["replicas", "--sidecars", "4", "--services", "2"])
+}
+
+#[test]
 fn trust() -> anyhow::Result<()> {
     run(&["trust", "-n", "5"])
 }

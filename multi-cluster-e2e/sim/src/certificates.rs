@@ -39,7 +39,7 @@ impl Certificates {
         let (cert, key) = (ca.cert_pem(), ca.key_pem());
         let server = |id: usize| -> anyhow::Result<_> {
             let ca = DomainCa::load(&clusterset, &cert, &key)?;
-            Ok(Arc::new(Trust::new(ServerId(u64::try_from(id)?), ca)?))
+            Ok(Arc::new(Trust::new(ServerId(u64::try_from(id)?), ca, Vec::new())?))
         };
         let servers: Result<Vec<_>, _> = (1..=servers).map(server).collect();
         let bundle = Bundle::new(clusterset.clone(), vec![ca.ca_certificate()], 1, 0);

@@ -1,6 +1,7 @@
 //! The agent process: [`Agent::bind`] opens the data directory and the listeners, [`Agent::run`] starts the tasks.
 
 mod bind;
+mod identity;
 
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
@@ -26,17 +27,20 @@ use super::endpoint_lists;
 use super::federation::FederationTask;
 use super::gateway_hosts::GatewayHosts;
 use super::kubernetes::KubernetesTasks;
+use super::leadership::Leadership;
 use super::measuring::Measuring;
 use super::peer_health::{ClustersetClock, PeerHealthTracker};
 use super::planner::{LocalViewCache, MeshPlanner, Planner, own_gateways};
+use super::replicas::ReplicaTasks;
 use super::route_checks::RouteCheckTask;
 use super::source::Source;
-use super::trust_rollout::{self, TrustRolloutTracker};
-use crate::ca::CaManager;
+use super::trust_rollout::{self, ClusterConfirmation, TrustRolloutTracker};
+use crate::ca::{CaManager, CaReplication};
 use crate::config::Config;
 use crate::control::LocalApi;
 use crate::federation::publication;
 use crate::local::DataDir;
+use crate::local::identity_mirror::IdentityMirror;
 use crate::local::metrics::Metrics;
 use crate::local::status::StatusPage;
 use crate::source::SourceState;
@@ -60,6 +64,10 @@ pub struct Agent {
     source: Source,
     source_state: watch::Receiver<Arc<SourceState>>,
     kubernetes: Option<KubernetesTasks>,
+    replicas: Option<ReplicaTasks>,
+    /// Set if the agent has replicas.
+    shared_identity: Option<IdentityMirror>,
+    leadership: Leadership,
     mesh: Option<MeshPlanner>,
     route_checks: Option<RouteCheckTask>,
     ir: Option<MeshReceiver>,
@@ -80,7 +88,6 @@ pub struct Agent {
 #[derive(Debug)]
 struct ReadinessGates {
     source: ReadinessGate,
-    membership: ReadinessGate,
     view: ReadinessGate,
 }
 
@@ -130,9 +137,10 @@ impl Agent {
         tasks.spawn_fallible("dns", self.dns.run(drain.signaled()));
         let (probes, calls) = (self.local_api.probes(), self.local_api.calls());
         tasks.spawn_fallible("local api", self.local_api.run(drain.signaled()));
+        let distributed_cas = self.kubernetes.as_ref().and_then(KubernetesTasks::distributed_cas);
         let (mut kubernetes, updates) = match self.kubernetes {
             Some(kubernetes) => {
-                let (planner, updates) = kubernetes.start(&self.config, process).await?;
+                let (planner, updates) = kubernetes.start(&self.config, &self.leadership, process).await?;
                 (Some(planner), Some(updates))
             }
             None => (None, None),
@@ -166,7 +174,7 @@ impl Agent {
         let had_view = self.view.borrow().revision != Revision(0);
 
         let trust_rollout = TrustRolloutTracker::new();
-        let (confirmed_trust, confirmed_trust_seen) = watch::channel(Revision(0));
+        let (confirmed_trust, trusted) = watch::channel(Revision(0));
         let confirm_rollouts = trust_rollout::confirm_rollouts(
             trust_rollout.target(),
             self.status.gateways.clone(),
@@ -176,12 +184,27 @@ impl Agent {
         );
         tasks.spawn("trust rollout", confirm_rollouts);
         let trust = self.ca_manager.trust();
+        let replicas = self.replicas.zip(updates.as_ref());
+        let replicas = replicas.map(|(tasks, updates)| {
+            tasks.start(trusted.clone(), updates.view_confirmed.subscribe(), process)
+        });
+        let confirmation = ClusterConfirmation {
+            own: trusted,
+            trust: trust.clone(),
+            distributed_cas,
+            replicas: replicas.clone(),
+            confirmed: watch::Sender::default(),
+        };
+        let confirmed_trust_seen = confirmation.confirmed.subscribe();
+        self.leadership.spawn_writer(process, "trust confirmation", move |_| confirmation.clone().run());
         for workload in self.config.workloads.iter().cloned() {
             let issuer = Arc::clone(&self.issuer) as _;
             tasks
                 .spawn("workload certificate", workload.maintain_files(issuer, trust.clone(), drain.clone()));
         }
-        tasks.spawn("CA manager", self.ca_manager.run(self.view.subscribe(), drain.clone()));
+        let (role, may_publish) = (self.leadership.role.subscribe(), self.leadership.may_publish.clone());
+        let replication = CaReplication { role, mirror: self.shared_identity, may_publish };
+        tasks.spawn("CA manager", self.ca_manager.run(self.view.subscribe(), replication, drain.clone()));
 
         let planner = Planner {
             config: Arc::clone(&self.config),
@@ -197,6 +220,7 @@ impl Agent {
             kubernetes,
             gateway_hosts,
             lists_endpoints,
+            leadership: self.leadership.clone(),
             publication,
             local: self.local,
             dns: self.dns_table,
@@ -226,6 +250,7 @@ impl Agent {
                 source: self.status.source.clone(),
                 routes: self.status.route_problems.clone(),
             },
+            replicas,
             reports,
         };
         tasks.spawn("measurements", measuring.run(drain.clone()));
@@ -243,11 +268,11 @@ impl Agent {
             request_counts: self.request_counts,
             client: self.client,
             join_problem: self.join_problem,
+            leadership: self.leadership,
             updates,
         };
         let applied = AppliedRevisions { view: applied_seen, trust: confirmed_trust_seen };
         federation.start(publication_seen, applied, process).await?;
-        drop(self.gates.membership);
         Ok(())
     }
 }

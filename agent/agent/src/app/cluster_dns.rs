@@ -27,6 +27,8 @@ pub(super) struct ClusterDns {
     pub(super) service: ServiceId,
     /// How to load the stub zone; `None`: an operator adds it.
     pub(super) manage: Option<RestartPolicy>,
+    /// Whether this replica may change the configuration.
+    pub(super) writes: watch::Receiver<bool>,
     /// Whether the agent runs in a pod, and can ask the cluster's DNS.
     pub(super) in_pod: bool,
     /// Why pods cannot resolve names under `clusterset.local`.
@@ -45,7 +47,7 @@ impl std::fmt::Debug for ApiClient {
 
 impl ClusterDns {
     /// Checks and repairs until the drain.
-    pub(super) async fn run(self, drain: DrainWatcher) {
+    pub(super) async fn run(mut self, drain: DrainWatcher) {
         let mut last_success = Instant::now();
         loop {
             let found = match self.configure().await {
@@ -64,13 +66,14 @@ impl ClusterDns {
             self.report(found);
             tokio::select! {
                 () = tokio::time::sleep(CHECK_INTERVAL) => {}
+                Ok(()) = self.writes.changed() => {}
                 () = drain.wait() => return,
             }
         }
     }
 
     async fn configure(&self) -> Result<(), CoreDnsError> {
-        let Some(restart) = self.manage else { return Ok(()) };
+        let Some(restart) = self.manage.filter(|_| *self.writes.borrow()) else { return Ok(()) };
         let address = coredns::service_address(&self.client.0, &self.service).await?;
         let edited = coredns::apply(&self.client.0, address, restart).await?;
         if edited.change != CorefileChange::None {

@@ -3,6 +3,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use agent_kubernetes::lease::Role;
 use federation_client::last_known_good::Store;
 use federation_client::{
     AgentClient, AgentConfig, AgentHandle, AppliedRevisions, Publication, RenewedIdentity, RequestCounts,
@@ -10,6 +11,7 @@ use federation_client::{
 };
 use federation_kit::backoff::Backoff;
 use federation_kit::build_info;
+use federation_kit::channel::run_while;
 use federation_kit::daemon::Process;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::{Exit, Failure, OrExit, chain};
@@ -19,6 +21,7 @@ use federation_trust::{BundleSet, SharedBundles, SharedIdentity};
 use tokio::sync::{mpsc, watch};
 
 use super::kubernetes::FederationUpdates;
+use super::leadership::Leadership;
 use super::publish_states;
 use crate::config::Config;
 use crate::federation::{Membership, joining};
@@ -47,6 +50,7 @@ pub(super) struct FederationTask {
     pub(super) client: Arc<OnceLock<AgentHandle>>,
     /// Receives the reason while the agent cannot join.
     pub(super) join_problem: watch::Sender<Option<String>>,
+    pub(super) leadership: Leadership,
     /// Set on Kubernetes only.
     pub(super) updates: Option<FederationUpdates>,
 }
@@ -71,10 +75,11 @@ impl FederationTask {
             tracing::warn!(%error, "cannot use the server addresses from the federation; using the configured ones");
         }
         self.identity.set(membership.identity.clone());
+        let bundles = SharedBundles::new(BundleSet::from_bundles([&membership.bundle]).0);
         let config = AgentConfig {
             servers: self.config.servers.clone(),
             identity: self.identity.clone(),
-            bundles: SharedBundles::new(BundleSet::from_bundles([&membership.bundle]).0),
+            bundles: bundles.clone(),
             clusterset: self.config.clusterset.clone(),
             store: Some(self.store),
             view: (**self.view.borrow()).clone(),
@@ -84,17 +89,31 @@ impl FederationTask {
         };
         let (client, handle) = AgentClient::new(config, publication, applied).or_exit(Exit::Internal)?;
         let client = client.with_measurements(self.measurements).with_counts(self.request_counts);
+        let client = client.with_leadership(self.leadership.publishes.subscribe());
         let (tasks, drain) = (&process.tasks, &process.drain);
         let (states, confirmed) =
             self.updates.map(|updates| (updates.publish_states, updates.view_confirmed)).unzip();
         tasks.spawn("views", forward_views(handle.clone(), self.view, confirmed, drain.clone()));
-        let tokens =
-            joining::follow_new_tokens(Arc::clone(&self.data), self.config, self.identity, drain.clone());
-        tasks.spawn("join tokens", tokens);
+        let (data, config, identity) = (Arc::clone(&self.data), Arc::clone(&self.config), self.identity);
+        let restored =
+            follow_restores(Arc::clone(&data), Arc::clone(&config), identity.clone(), bundles, drain.clone());
+        tasks.spawn("membership of the leader", restored);
+        tasks.spawn(
+            "displaced leader",
+            self.leadership.clone().resign_when_displaced(handle.publish.clone(), drain.clone()),
+        );
+        self.leadership.spawn_writer(process, "join tokens", move |drain| {
+            joining::follow_new_tokens(Arc::clone(&data), Arc::clone(&config), identity.clone(), drain)
+        });
         let save = save_renewals(handle.renewed.clone(), self.data, drain.clone());
         tasks.spawn("renewed certificates", save);
         if let Some(states) = states {
-            let forward = publish_states::forward(handle.publish.clone(), states, drain.clone());
+            let forward = publish_states::forward(
+                handle.publish.clone(),
+                (handle.view.clone(), self.config.cluster.clone()),
+                states,
+                drain.clone(),
+            );
             tasks.spawn("publish states", forward);
         }
         tasks.spawn("connection metrics", update_metrics(handle.clone(), self.metrics, drain.clone()));
@@ -104,9 +123,28 @@ impl FederationTask {
         Ok(())
     }
 
+    /// The leader joins. Other replicas wait for its membership.
+    async fn ensure_member(&self) -> Result<Membership, Failure> {
+        let (mut role, mut restores) = (self.leadership.role.subscribe(), self.data.identity_restores());
+        loop {
+            if role.borrow_and_update().writes() {
+                if let Some(joined) = run_while(&mut role, Role::writes, self.join()).await {
+                    return joined;
+                }
+            } else if let Some(membership) = joining::valid_membership(&self.data, &self.config)? {
+                return Ok(membership);
+            } else {
+                tokio::select! {
+                    Ok(()) = role.changed() => {}
+                    Ok(()) = restores.changed() => {}
+                }
+            }
+        }
+    }
+
     /// Retries if the agent has a view to serve. On Kubernetes it also waits for a valid token, because the Secret
     /// with the token may be created later.
-    async fn ensure_member(&self) -> Result<Membership, Failure> {
+    async fn join(&self) -> Result<Membership, Failure> {
         let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
         loop {
             let error = match joining::ensure_member(&self.data, &self.config).await {
@@ -153,6 +191,33 @@ async fn forward_views(
         });
         if let Some(confirmed) = &confirmed {
             confirmed.send_if_modified(|last| !std::mem::replace(last, is_confirmed) && is_confirmed);
+        }
+    }
+}
+
+/// Uses each membership that the leader stores.
+async fn follow_restores(
+    data: Arc<DataDir>,
+    config: Arc<Config>,
+    identity: SharedIdentity,
+    bundles: SharedBundles,
+    drain: DrainWatcher,
+) {
+    let mut restores = data.identity_restores();
+    loop {
+        match joining::valid_membership(&data, &config) {
+            Ok(Some(membership)) => {
+                bundles.set(BundleSet::from_bundles([&membership.bundle]).0);
+                identity.set(membership.identity);
+                // Invalid addresses were reported at the start, or by the leader.
+                let _ = config.servers.set(membership.servers);
+            }
+            Ok(None) => {}
+            Err(error) => tracing::error!(error = %chain(&error), "cannot use the membership of the leader"),
+        }
+        tokio::select! {
+            Ok(()) = restores.changed() => {}
+            () = drain.wait() => return,
         }
     }
 }

@@ -16,6 +16,7 @@ use federation_kit::daemon::Process;
 use federation_kit::drain::DrainWatcher;
 use tokio::sync::watch;
 
+use super::leadership::Leadership;
 use super::mesh::{Translations, next};
 
 pub(super) type EnvoyStates = BTreeMap<ObjectKey, EnvoyState>;
@@ -39,17 +40,18 @@ pub(super) struct IngressTask {
 }
 
 impl IngressTask {
-    pub(super) fn start(self, client: Client, Process { tasks, drain, .. }: &Process) {
+    pub(super) fn start(self, client: Client, leadership: &Leadership, process: &Process) {
+        let (tasks, drain) = (&process.tasks, &process.drain);
         let (references, pods) = (watch::Sender::default(), watch::Sender::default());
         let IngressInputs { contents, envoys } = self.inputs.clone();
         tasks.spawn(
             "ingress certificates",
             references::run(client.clone(), references.subscribe(), contents, drain.clone()),
         );
-        tasks.spawn(
-            "ingress pods",
-            gateway_pods::run(client, pods.subscribe(), self.source.clone(), envoys, drain.clone()),
-        );
+        let (desired, source) = (pods.subscribe(), self.source.clone());
+        leadership.spawn_writer(process, "ingress pods", move |drain| {
+            gateway_pods::run(client.clone(), desired.clone(), source.clone(), envoys.clone(), drain)
+        });
         tasks.spawn("ingress gateways", self.follow(references, pods, drain.clone()));
     }
 

@@ -7,24 +7,27 @@ use std::sync::Arc;
 use agent_kubernetes::apply::Controller;
 use agent_kubernetes::apply::gateway_api_status;
 use agent_kubernetes::apply::validation_errors::{self, ProblemFeeds};
+use agent_kubernetes::permissions::IDENTITY_SECRET;
 use agent_kubernetes::tokens::TokenReviewer;
 use agent_plan::PlanConfig;
 use agent_plan::egress_ports::{EgressPorts, SavedPorts};
-use agent_plan::mcs::input::PublishState;
 use agent_plan::mcs::{CatalogBuilder, Input};
 use agent_xds::MeshReceiver;
 use federation_kit::daemon::Process;
 use federation_kit::exit::{Exit, Failure, OrExit, chain};
 use federation_model::FederationView;
+use federation_model::bundle::CaCertificate;
 use federation_trust::CertificateIssuer;
 use prometheus_client::registry::Registry;
 use tokio::sync::watch;
 
 use super::api_server::ApiServer;
+use super::ca_files::CaFiles;
 use super::cluster_dns::{ApiClient, ClusterDns};
+use super::leadership::Leadership;
 use super::mesh::Translations;
 use super::planner::{KubernetesOutputs, KubernetesPlanner};
-use super::publish_states::PublishStates;
+use super::publish_states::{PublishStates, last_published};
 use super::sidecars::SidecarTasks;
 use super::source::KubernetesFeeds;
 use super::token_reviewer::ApiServerReviewer;
@@ -33,7 +36,6 @@ use crate::config::{Config, ControlConfig, KubernetesConfig};
 use crate::control::{RequestLimits, TlsListener};
 use crate::federation::joining;
 use crate::local::agent_certificate::AgentCertificate;
-use crate::local::identity_files::StoredIdentity;
 use crate::local::identity_mirror::IdentityMirror;
 use crate::local::kubernetes_metrics::KubernetesMetrics;
 use crate::local::kubernetes_status::KubernetesStatus;
@@ -62,8 +64,7 @@ pub(super) struct KubernetesTasks {
 #[derive(Debug)]
 struct TlsTasks {
     certificate: AgentCertificate,
-    ca_config_map: String,
-    trust: watch::Receiver<Arc<ClusterTrust>>,
+    ca_files: CaFiles,
 }
 
 /// What the MCS controller needs to know about the federation besides the view.
@@ -81,7 +82,8 @@ pub(super) struct Parts<'a> {
     pub(super) config: &'a Config,
     pub(super) kubernetes: &'a KubernetesConfig,
     pub(super) api: ApiServer,
-    pub(super) stored_identity: StoredIdentity,
+    pub(super) mirror: IdentityMirror,
+    pub(super) leadership: &'a Leadership,
     pub(super) data: &'a Arc<DataDir>,
     pub(super) feeds: KubernetesFeeds,
     pub(super) plan: &'a PlanConfig,
@@ -92,8 +94,8 @@ pub(super) struct Parts<'a> {
 
 impl KubernetesTasks {
     pub(super) fn new(parts: Parts<'_>, registry: &mut Registry) -> Self {
-        let Parts { config, kubernetes, api, stored_identity, data, feeds, plan, view, .. } = parts;
-        let mirror = IdentityMirror::new(Arc::clone(data), api.identity_store(), stored_identity, registry);
+        let Parts { config, kubernetes, api, mirror, leadership, data, feeds, plan, view, .. } = parts;
+        mirror.register(registry);
         let loaded = egress_ports::load(data, kubernetes.egress_ports);
         let ports_known = loaded.is_some();
         let ports = loaded.unwrap_or_else(|| EgressPorts::new(kubernetes.egress_ports));
@@ -101,15 +103,18 @@ impl KubernetesTasks {
         let (save_ports, saved_ports) = watch::channel(None);
         let (ports_problem, ports_problem_seen) = watch::channel(None);
         let (view_confirmed, view_confirmed_seen) = watch::channel(false);
-        let (publish_states, publish_states_seen) = watch::channel(last_published(config, view));
+        let (publish_states, publish_states_seen) = watch::channel(last_published(view, &config.cluster));
         let controller = kubernetes
             .write
             .then(|| Controller::new(api.client(), feeds.observed.clone(), controller_input_seen, registry));
+        let controller =
+            controller.map(|controller| controller.with_leadership(leadership.writes.subscribe()));
         let (dns_problem, dns_problem_seen) = watch::channel(None);
         let cluster_dns = ClusterDns {
             client: ApiClient(api.client()),
             service: kubernetes.dns_service.clone(),
             manage: kubernetes.coredns,
+            writes: leadership.writes.subscribe(),
             in_pod: kubernetes.kubeconfig.is_none(),
             problem: dns_problem,
         };
@@ -134,6 +139,7 @@ impl KubernetesTasks {
             last_saved: ports_known.then(|| ports.ports()),
             ports,
             ports_known,
+            follows_ports: false,
             gateways_known: false,
             objects_complete: false,
             catalogs: CatalogBuilder::default(),
@@ -178,9 +184,21 @@ impl KubernetesTasks {
             accounts: control.accounts.clone(),
             mesh,
         };
+        let ca_files = CaFiles {
+            api: self.api.clone(),
+            config_map: control.ca_config_map.clone(),
+            trust,
+            sidecars: sidecars.as_ref().map(|sidecars| (sidecars.namespaces(), sidecars.settings())),
+            distributed: watch::Sender::default(),
+        };
         self.sidecars = sidecars;
-        self.tls = Some(TlsTasks { certificate, ca_config_map: control.ca_config_map.clone(), trust });
+        self.tls = Some(TlsTasks { certificate, ca_files });
         Ok(listener)
+    }
+
+    /// The CAs in the files of all pods, if pods connect to the agent.
+    pub(super) fn distributed_cas(&self) -> Option<watch::Receiver<Vec<CaCertificate>>> {
+        self.tls.as_ref().map(|tls| tls.ca_files.distributed.subscribe())
     }
 
     pub(super) fn status(&self) -> KubernetesStatus {
@@ -197,26 +215,26 @@ impl KubernetesTasks {
     pub(super) async fn start(
         self,
         config: &Config,
+        leadership: &Leadership,
         process: &Process,
     ) -> Result<(KubernetesPlanner, FederationUpdates), Failure> {
-        let Self { api, data, mut mirror, sidecars, .. } = self;
+        let Self { api, data, mirror, sidecars, .. } = self;
         let (tasks, drain) = (&process.tasks, &process.drain);
         if let Some(feeds) = self.gateway_api_status {
-            tasks.spawn("status of Gateways", gateway_api_status::run(api.client(), feeds, drain.clone()));
+            let client = api.client();
+            let task = move |drain| gateway_api_status::run(client.clone(), feeds.clone(), drain);
+            leadership.spawn_writer(process, "status of Gateways", task);
         }
         if let Some(feeds) = self.problems {
-            tasks.spawn("validation errors", validation_errors::run(api.client(), feeds, drain.clone()));
-        }
-        if let Some(TlsTasks { certificate, ca_config_map, trust }) = self.tls {
-            tasks.spawn("agent certificate", certificate.run(trust.clone(), drain.clone()));
-            let namespaces = sidecars.as_ref().map(SidecarTasks::namespaces);
-            let namespaces = namespaces.unwrap_or_else(|| watch::channel(BTreeSet::new()).1);
             let client = api.client();
-            let settings = sidecars.as_ref().map(SidecarTasks::settings);
-            let publish = api.publish_ca(ca_config_map, trust, (namespaces, settings), drain.clone());
-            tasks.spawn("CA for gateways", publish);
+            let task = move |drain| validation_errors::run(client.clone(), feeds.clone(), drain);
+            leadership.spawn_writer(process, "validation errors", task);
+        }
+        if let Some(TlsTasks { certificate, ca_files }) = self.tls {
+            tasks.spawn("agent certificate", certificate.run(ca_files.trust.clone(), drain.clone()));
+            leadership.spawn_writer(process, "CA for gateways", move |_| ca_files.clone().run());
             if let Some(sidecars) = sidecars {
-                sidecars.start(client, self.pods_without_sidecar, process);
+                sidecars.start(&api, leadership, self.pods_without_sidecar, process);
             }
         }
         if joining::prepare(&data, config)?
@@ -225,7 +243,10 @@ impl KubernetesTasks {
             tracing::warn!(error = %chain(&error), "joining the federation without a copy of the key");
         }
         tasks.spawn("cluster DNS", self.cluster_dns.run(drain.clone()));
-        tasks.spawn_fallible("identity mirror", mirror.run(drain.clone()));
+        tasks.spawn_fallible(
+            "identity mirror",
+            mirror.run(config.replica().map(|_| api.secret(IDENTITY_SECRET).changes()), drain.clone()),
+        );
         if let Some(controller) = self.controller {
             tasks.spawn("MCS controller", controller.run(drain.clone()));
         }
@@ -245,10 +266,4 @@ fn empty_input(config: &Config, plan: &PlanConfig) -> Input {
         gateways: Default::default(),
         listen_ports: Arc::default(),
     }
-}
-
-/// Exports in the last known view are committed until the servers report otherwise.
-fn last_published(config: &Config, view: &FederationView) -> PublishStates {
-    let own = view.exports.iter().filter(|(_, exporters)| exporters.contains_key(&config.cluster));
-    Arc::new(own.map(|(id, _)| (id.clone(), PublishState::Committed)).collect())
 }

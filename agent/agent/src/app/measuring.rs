@@ -11,9 +11,11 @@ use federation_kit::build_info;
 use federation_kit::drain::DrainWatcher;
 use federation_model::FailoverInputs;
 use federation_model::measurements::{GatewayState, MAX_PODS, MAX_PROXIES, Measurements, ProxyState};
+use tokio::sync::mpsc::error::SendTimeoutError;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::replicas::Replicas;
 use crate::control::probes::{Probes, link_samples};
 use crate::control::{GatewayStatus, Gateways};
 use crate::local::routes;
@@ -38,6 +40,7 @@ pub(super) struct Measuring {
     /// For the routes and policies that the dashboard shows.
     pub(super) ir: Option<MeshReceiver>,
     pub(super) problems: ProblemFeeds,
+    pub(super) replicas: Option<Replicas>,
     pub(super) reports: mpsc::Sender<Measurements>,
 }
 
@@ -68,6 +71,7 @@ impl Measuring {
             let ir = self.ir.as_ref().and_then(|mesh| Some(mesh.borrow().clone()?.ir));
             let measurements = Measurements {
                 version: build_info::version().to_owned(),
+                agents: BTreeMap::new(),
                 inputs: Arc::clone(&inputs),
                 links: link_samples(&self.probes.subscribe().borrow(), Instant::now()),
                 gateways: gateway_states(&statuses),
@@ -81,7 +85,15 @@ impl Measuring {
                 rules: ir.as_deref().map(routes::reported).unwrap_or_default(),
                 access: ir.as_deref().map(routes::reported_access).unwrap_or_default(),
             };
-            if self.reports.send(measurements).await.is_err() {
+            let of_cluster = match &self.replicas {
+                Some(replicas) => replicas.merge(measurements),
+                None => Some(measurements),
+            };
+            // The client takes no reports after the end of a term, or without a server.
+            if let Some(measurements) = of_cluster
+                && let Err(SendTimeoutError::Closed(_)) =
+                    self.reports.send_timeout(measurements, INTERVAL).await
+            {
                 return;
             }
         }

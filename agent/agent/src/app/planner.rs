@@ -30,6 +30,7 @@ pub(super) use local_view::LocalViewCache;
 pub(super) use mesh::MeshPlanner;
 
 use super::gateway_hosts::GatewayHosts;
+use super::leadership::Leadership;
 use super::peer_health::PeerHealthTracker;
 use super::trust_rollout::{TrustRolloutTracker, is_rotation_in_progress};
 use crate::ca::ClusterTrust;
@@ -58,6 +59,7 @@ pub(super) struct Planner {
     pub(super) gateway_hosts: GatewayHosts,
     /// Whether the published exports list their endpoints.
     pub(super) lists_endpoints: watch::Receiver<bool>,
+    pub(super) leadership: Leadership,
     /// To the federation.
     pub(super) publication: watch::Sender<Arc<Publication>>,
     /// To the status page.
@@ -106,8 +108,12 @@ impl Planner {
         let mut planned: Option<PlanInputs> = None;
         // When to re-plan without new input.
         let mut replan_at: Option<UnixMillis> = None;
+        let (mut role, mut may_publish) =
+            (self.leadership.role.subscribe(), self.leadership.may_publish.subscribe());
         loop {
             let started = Instant::now();
+            // Read before the trust configuration, which a new leader updates first.
+            let publishes = *may_publish.borrow_and_update();
             let source = Arc::clone(&self.source.borrow_and_update());
             // Read before the view, so that a view is never taken for confirmed too early.
             let view_confirmed = self.kubernetes.as_mut().is_some_and(KubernetesPlanner::is_view_confirmed);
@@ -115,12 +121,14 @@ impl Planner {
             let local = self.local_views.get(&source, &view, self.mesh.as_mut(), self.peer_health.now());
             let trust = self.apply_trust();
             let failover = self.peer_health.update(&source.objects.policies);
-            if self.publish(&view, &local) {
+            if self.publish(&view, &local) | send_if_changed(&self.leadership.publishes, publishes) {
                 // Lets the publisher, which was woken on this thread, run before planning.
                 yield_now().await;
             }
             self.metrics.source_changed(&source);
-            if self.update_namespaces(&source) {
+            let has_new_ports =
+                self.kubernetes.as_mut().is_some_and(|kubernetes| kubernetes.follow_ports(publishes));
+            if self.update_namespaces(&source) || has_new_ports {
                 planned = None;
             }
             let inputs = PlanInputs {
@@ -151,7 +159,12 @@ impl Planner {
             if let Some(kubernetes) = &mut self.kubernetes {
                 kubernetes.update_controller(&self.plan_config, &view, &local, view_confirmed);
             }
+            let writes = role.borrow_and_update().writes() && publishes;
+            send_if_changed(&self.leadership.writes, writes);
+            self.metrics.set_leader(writes);
             tokio::select! {
+                Ok(()) = role.changed() => {}
+                Ok(()) = may_publish.changed() => {}
                 Ok(()) = self.source.changed() => {}
                 Some(()) = OptionFuture::from(self.mesh.as_mut().map(MeshPlanner::changed)) => {}
                 Ok(()) = self.view.changed() => {}

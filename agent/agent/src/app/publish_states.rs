@@ -8,27 +8,35 @@ use agent_plan::mcs::input::PublishState;
 use federation_client::{ItemState, PublishStatus};
 use federation_kit::channel::send_if_changed;
 use federation_kit::drain::DrainWatcher;
-use federation_model::ServiceId;
+use federation_model::{ClusterId, FederationView, ServiceId};
 use tokio::sync::watch;
 
 /// Publish states by service.
 pub(super) type PublishStates = Arc<BTreeMap<ServiceId, PublishState>>;
 
+/// The exports of `cluster` in a view count as committed until the servers report otherwise.
+pub(super) fn last_published(view: &FederationView, cluster: &ClusterId) -> PublishStates {
+    let own = view.exports.iter().filter(|(_, exporters)| exporters.contains_key(cluster));
+    Arc::new(own.map(|(id, _)| (id.clone(), PublishState::Committed)).collect())
+}
+
 /// Forwards every change until the drain.
 pub(super) async fn forward(
     mut published: watch::Receiver<PublishStatus>,
+    (mut view, cluster): (watch::Receiver<Arc<FederationView>>, ClusterId),
     states: watch::Sender<PublishStates>,
     drain: DrainWatcher,
 ) {
     loop {
-        let next = {
+        let own = {
             let status = published.borrow_and_update();
-            // Until the first synchronization, the states of the last run remain.
             let started = status.synced.is_some() || !status.exports.is_empty();
-            if started { next_states(&states.borrow(), &status.exports) } else { (**states.borrow()).clone() }
+            started.then(|| Arc::new(next_states(&states.borrow(), &status.exports)))
         };
-        send_if_changed(&states, Arc::new(next));
+        let is_publishing = own.is_some();
+        send_if_changed(&states, own.unwrap_or_else(|| last_published(&view.borrow_and_update(), &cluster)));
         tokio::select! {
+            Ok(()) = view.changed(), if !is_publishing => {}
             changed = published.changed() => if changed.is_err() { return },
             () = drain.wait() => return,
         }
@@ -91,7 +99,12 @@ mod tests {
         let (status, published) = watch::channel(PublishStatus::default());
         let (states, mut receiver) = watch::channel(PublishStates::default());
         let (trigger, drain) = federation_kit::drain::channel();
-        let task = tokio::spawn(forward(published, states, drain));
+        let task = tokio::spawn(forward(
+            published,
+            (watch::channel(Arc::default()).1, "east".parse().unwrap()),
+            states,
+            drain,
+        ));
         status.send_modify(|status| status.exports = items(refused()));
         let received = receiver.wait_for(|states| !states.is_empty()).await.unwrap().clone();
         assert_eq!(received.len(), 1);

@@ -3,37 +3,31 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
-use agent_inject::{SETTINGS_FILE, Settings, bootstrap};
+use agent_inject::Settings;
+use agent_kubernetes::missing_sidecars;
+use agent_kubernetes::permissions::WEBHOOK_SECRET;
 use agent_kubernetes::pod_events::{self, PodWithoutSidecar};
-use agent_kubernetes::{Client, missing_sidecars, webhook_ca};
 use agent_plan::SourceState;
-use base64::Engine;
-use base64::prelude::BASE64_STANDARD;
-use federation_kit::backoff::Backoff;
 use federation_kit::channel::send_if_changed;
 use federation_kit::daemon::Process;
 use federation_kit::drain::DrainWatcher;
-use federation_kit::exit::{Exit, Failure, OrExit, chain};
+use federation_kit::exit::Failure;
 use federation_model::Namespace;
-use futures::future::join_all;
 use prometheus_client::registry::Registry;
 use tokio::sync::{mpsc, watch};
 
+use super::api_server::ApiServer;
 use super::ingress::IngressTask;
+use super::leadership::Leadership;
 use super::mesh::{MeshChannels, Translations, next};
 use crate::config::{Config, KubernetesConfig, SidecarConfig};
 use crate::injection::InjectionServer;
-use crate::injection::certificate::{RENEWAL, WebhookCertificate};
+use crate::injection::certificate::WebhookCertificate;
+use crate::injection::registration::Registration;
 
 /// The Service of the agent, in its namespace.
 const SERVICE: &str = "isthmus-agent";
-/// The configurations of the webhooks.
-const WEBHOOKS: [&str; 2] =
-    ["mutatingwebhookconfigurations/isthmus-sidecars", "validatingwebhookconfigurations/isthmus-validation"];
-/// How often the webhook's certificate is checked in the API server.
-const CHECK_INTERVAL: Duration = Duration::from_secs(300);
 /// Maximum number of Events that wait for the API server. More are dropped.
 const MAX_EVENTS: usize = 64;
 
@@ -47,6 +41,9 @@ pub(super) struct SidecarTasks {
     system: Namespace,
     webhook: InjectionServer,
     settings: Settings,
+    /// The DNS name of the agent's Service.
+    service: String,
+    has_replicas: bool,
     certificate: WebhookCertificate,
     without_sidecar: mpsc::Receiver<PodWithoutSidecar>,
     ingress: Option<IngressTask>,
@@ -66,7 +63,7 @@ impl SidecarTasks {
         registry: &mut Registry,
     ) -> Result<Self, Failure> {
         let service = format!("{SERVICE}.{}.svc", kubernetes.namespace);
-        let certificate = WebhookCertificate::create(&service).or_exit(Exit::Internal)?;
+        let certificate = WebhookCertificate::default();
         let ca_config_map = kubernetes.control.as_ref().map(|control| control.ca_config_map.clone());
         let settings = Settings {
             cluster: config.cluster.clone(),
@@ -94,6 +91,8 @@ impl SidecarTasks {
             namespaces: watch::Sender::default(),
             webhook,
             settings,
+            service,
+            has_replicas: kubernetes.replica.is_some(),
             certificate,
             without_sidecar,
             ingress,
@@ -110,13 +109,26 @@ impl SidecarTasks {
         self.settings.clone()
     }
 
-    pub(super) fn start(self, client: Client, missing: watch::Sender<BTreeSet<String>>, process: &Process) {
-        let (tasks, drain) = (&process.tasks, &process.drain);
-        let search =
-            missing_sidecars::run(client.clone(), self.settings, self.system, missing, drain.clone());
-        tasks.spawn("pods without sidecar", search);
+    pub(super) fn start(
+        self,
+        api: &ApiServer,
+        leadership: &Leadership,
+        missing: watch::Sender<BTreeSet<String>>,
+        process: &Process,
+    ) {
+        let (tasks, drain, client) = (&process.tasks, &process.drain, api.client());
+        let (settings, system, for_search) = (self.settings, self.system, client.clone());
+        leadership.spawn_writer(process, "pods without sidecar", move |drain| {
+            missing_sidecars::run(
+                for_search.clone(),
+                settings.clone(),
+                system.clone(),
+                missing.clone(),
+                drain,
+            )
+        });
         if let Some(ingress) = self.ingress {
-            ingress.start(client.clone(), process);
+            ingress.start(client.clone(), leadership, process);
         }
         tasks.spawn(
             "namespaces with proxies",
@@ -124,7 +136,14 @@ impl SidecarTasks {
         );
         tasks.spawn_fallible("injection", self.webhook.run(client.clone(), drain.clone()));
         tasks.spawn("sidecar events", pod_events::run(client.clone(), self.without_sidecar));
-        tasks.spawn("webhook certificate", maintain_certificate(client, self.certificate, drain.clone()));
+        let registration = Registration {
+            name: self.service,
+            secret: self.has_replicas.then(|| api.secret(WEBHOOK_SECRET)),
+            certificate: self.certificate,
+            is_leader: leadership.writes.subscribe(),
+            ready: self.has_replicas.then(|| process.readiness.register("certificate of the webhook")),
+        };
+        tasks.spawn("webhook certificate", registration.run(client, drain.clone()));
     }
 }
 
@@ -139,53 +158,4 @@ async fn follow_namespaces(
             translation.mesh.pods.values().map(|pod| pod.namespace.clone()).chain(of_gateways).collect();
         send_if_changed(&namespaces, all);
     }
-}
-
-/// Tells the API server the webhook's certificate, and replaces it before it expires.
-async fn maintain_certificate(client: Client, certificate: WebhookCertificate, drain: DrainWatcher) {
-    let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(60));
-    let mut renew_at = tokio::time::Instant::now() + RENEWAL;
-    // The API server trusts the next certificate before it is used.
-    let mut next = None;
-    loop {
-        if next.is_none() && tokio::time::Instant::now() >= renew_at {
-            next = certificate
-                .next()
-                .inspect_err(
-                    |error| tracing::error!(error = %chain(error), "cannot renew the webhook's certificate"),
-                )
-                .ok();
-        }
-        let next_pem = next.as_ref().map_or("", |next: &federation_trust::self_signed::SelfSigned| &next.pem);
-        let bundle = BASE64_STANDARD.encode(certificate.pem() + next_pem);
-        let results = join_all(WEBHOOKS.map(|name| webhook_ca::publish(&client, name, &bundle))).await;
-        let wait = match results
-            .into_iter()
-            .try_fold(false, |any, result| result.map(|written| any || written))
-        {
-            Ok(written) => {
-                backoff.reset();
-                if let Some(next) = next.take_if(|_| !written) {
-                    certificate.replace(next);
-                    renew_at = tokio::time::Instant::now() + RENEWAL;
-                }
-                CHECK_INTERVAL
-            }
-            Err(error) => {
-                tracing::warn!(error = %chain(&error), "cannot configure the admission webhooks, retrying");
-                backoff.next_delay()
-            }
-        };
-        tokio::select! {
-            () = tokio::time::sleep(wait) => {}
-            () = drain.wait() => return,
-        }
-    }
-}
-
-/// The files in the ConfigMap with the CA certificates: what sidecars and `isthmus inject` need.
-pub(super) fn config_map_files(pem: String, settings: Option<&Settings>) -> Vec<(&'static str, String)> {
-    let settings = settings.and_then(|settings| serde_json::to_string(settings).ok());
-    let settings = settings.map(|settings| (SETTINGS_FILE, settings));
-    std::iter::once(("ca.pem", pem)).chain(bootstrap::secret_files()).chain(settings).collect()
 }

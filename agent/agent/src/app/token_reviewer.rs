@@ -29,6 +29,7 @@ impl ReviewToken for ApiServerReviewer {
 fn to_review_error(error: TokenError) -> TokenReviewError {
     match &error {
         TokenError::Unavailable(_) => TokenReviewError::Unavailable(Box::new(error)),
+        TokenError::Expired => TokenReviewError::Expired,
         TokenError::Size { .. }
         | TokenError::Refused(_)
         | TokenError::Audience(_)

@@ -3,6 +3,8 @@
 //! A CA rotation advances when all clusters confirm its last step, so an early confirmation breaks connections.
 //! Without a rotation there is nothing to confirm.
 
+mod cluster;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -12,6 +14,7 @@ use federation_model::rotation::Progress;
 use federation_model::{Bundle, CaId, FederationView, Revision, TrustDomain};
 use tokio::sync::watch;
 
+pub(super) use self::cluster::ClusterConfirmation;
 use crate::ca::ClusterTrust;
 use crate::control::{GatewayStatus, Gateways};
 
@@ -105,7 +108,9 @@ impl RolloutTarget {
         if gateway.open_watches == 0 {
             return gateway.disconnected_at.is_none_or(|at| at.elapsed() > RECONNECT_TIME);
         }
-        gateway.applied_sequence >= self.sequence && gateway.ca == Some(self.signing_ca)
+        // Another replica confirms for its own gateways.
+        let is_remote = gateway.open_watches == gateway.remote_watches;
+        is_remote || gateway.applied_sequence >= self.sequence && gateway.ca == Some(self.signing_ca)
     }
 }
 
@@ -130,9 +135,9 @@ pub(super) async fn confirm_rollouts(
             };
             let reached = async {
                 gateways.wait_for(|all| all.values().all(|gateway| target.is_reached_by(gateway))).await;
-                proxies
-                    .wait_for(|all| all.values().all(|proxy| proxy.applied_sequence >= target.sequence))
-                    .await;
+                while !proxies.have_applied(target.sequence) {
+                    tokio::time::sleep(CHECK_INTERVAL / 20).await;
+                }
             };
             // The end of `RECONNECT_TIME` causes no event, so the condition is checked periodically.
             if tokio::time::timeout(CHECK_INTERVAL, reached).await.is_err() {

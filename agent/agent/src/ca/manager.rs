@@ -1,14 +1,15 @@
 //! Performs the actions that [`CaRotation`] requests, and publishes the trust configuration to the rest of the agent.
 
+mod task;
+
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use federation_kit::channel::send_if_changed;
-use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::chain;
 use federation_model::rotation::{RotationTarget, Step};
-use federation_model::{Bundle, CaId, FederationView, TrustDomain};
+use federation_model::{Bundle, CaId, TrustDomain};
 use federation_trust::DomainCa;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -18,6 +19,8 @@ use super::shared_key::SharedKeyCheck;
 use super::source::CaSource;
 use super::store::{self, CaError, CaPem, CaSlot, StoredCa};
 use crate::local::DataDir;
+
+pub use task::CaReplication;
 
 /// How often the configured CA files are checked and failed actions are retried.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -105,35 +108,6 @@ impl CaManager {
         self.problem.subscribe()
     }
 
-    /// Follows the rotation in the federation until the drain.
-    pub async fn run(mut self, mut view: watch::Receiver<Arc<FederationView>>, drain: DrainWatcher) {
-        let mut next_check = Instant::now();
-        loop {
-            let published = view.borrow_and_update().bundles.get(&self.domain).cloned();
-            let mut replace = false;
-            if Instant::now() >= next_check {
-                replace = self.should_replace();
-                self.shared_key.check(&view.borrow(), &self.domain);
-                next_check = Instant::now() + CHECK_INTERVAL;
-            }
-            let wait = self.advance(published.as_ref(), replace).await.unwrap_or(CHECK_INTERVAL);
-            let trust = self.rotation.trust(published.as_ref(), unix_seconds());
-            self.trust.send_if_modified(|last| {
-                let changed = last.bundle != trust.bundle || last.rotation != trust.rotation;
-                if changed {
-                    *last = Arc::new(trust);
-                }
-                changed
-            });
-            let wake_at = next_check.min(Instant::now() + wait);
-            tokio::select! {
-                changed = view.changed() => if changed.is_err() { return },
-                () = tokio::time::sleep_until(wake_at) => {}
-                () = drain.wait() => return,
-            }
-        }
-    }
-
     /// Performs the next action. Returns how long to wait if the action must be delayed. File access blocks here: the
     /// files are small and rarely written.
     async fn advance(&mut self, published: Option<&Bundle>, replace: bool) -> Option<Duration> {
@@ -211,12 +185,14 @@ impl CaManager {
                 .ok_or_else(|| CaError::NotReplaced(cert.clone()))?,
         };
         tracing::info!(ca = %next.id(), "starting a CA rotation");
+        let _lock = self.data.lock_identity();
         CaSlot::Next.store(&self.data, next)
     }
 
     /// Removes the CA that is no longer in use.
     fn finish(&mut self, target: RotationTarget) -> Result<(), CaError> {
         let Some(next) = self.rotation.next.clone() else { return Ok(()) };
+        let _lock = self.data.lock_identity();
         let remaining = match target {
             RotationTarget::New => store::promote(&self.data, &next)?,
             RotationTarget::Old => {

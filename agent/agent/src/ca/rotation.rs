@@ -6,7 +6,7 @@ use std::sync::Arc;
 use federation_model::bundle::MAX_RETIRED;
 use federation_model::rotation::{Progress, RotationTarget, Step};
 use federation_model::{Bundle, CaId};
-use federation_trust::DomainCa;
+use federation_trust::{BundleSet, DomainCa};
 
 use super::store::StoredCa;
 
@@ -31,7 +31,7 @@ pub struct ClusterTrust {
     pub bundle: Bundle,
     /// Issues certificates.
     pub signing_ca: Arc<DomainCa>,
-    /// The progress of the rotation that this configuration is based on.
+    /// The progress of the rotation that this configuration is based on. `None` while the key of the new CA is missing.
     pub rotation: Option<Progress>,
 }
 
@@ -77,14 +77,23 @@ impl CaRotation {
         [Some(&self.current), self.next.as_ref()].into_iter().flatten().map(|stored| stored.ca.id()).collect()
     }
 
+    /// Replaces the CAs by those that another replica has stored.
+    pub fn reload(&mut self, current: StoredCa, next: Option<StoredCa>) {
+        (self.current, self.next) = (current, next);
+    }
+
     /// The CA that signs, and the other one. The next CA signs only after all clusters trust it.
-    fn signer(&self, progress: Option<Progress>) -> (&StoredCa, Option<&StoredCa>) {
+    fn signer(&self, published: Option<&Bundle>) -> (&StoredCa, Option<&StoredCa>) {
         let Some(next) = &self.next else { return (&self.current, None) };
-        match progress {
+        let is_trusted =
+            |ca: &StoredCa| published.is_some_and(|bundle| bundle.authorities.contains(&ca.anchor));
+        match published.and_then(|published| published.rotation) {
             Some(Progress {
                 step: Step::Distributed | Step::Active | Step::Retiring,
                 target: RotationTarget::New,
             }) => (next, Some(&self.current)),
+            // The leader has finished the rotation, and its files have not arrived yet.
+            _ if is_trusted(next) && !is_trusted(&self.current) => (next, Some(&self.current)),
             _ => (&self.current, Some(next)),
         }
     }
@@ -96,7 +105,14 @@ impl CaRotation {
     pub fn trust(&mut self, published: Option<&Bundle>, now: u64) -> ClusterTrust {
         let progress = published.and_then(|published| published.rotation);
         self.retired.extend(published.iter().flat_map(|published| &published.retired));
-        let (signer, other) = self.signer(progress);
+        if let Some(published) =
+            published.filter(|_| progress.is_some_and(|progress| progress.step == Step::Retiring))
+            && self.next.is_none()
+        {
+            // The process that removed the other CA may have ended before it published that.
+            self.retired.extend(BundleSet::from_bundles([published]).0.ca_ids(&published.trust_domain));
+        }
+        let (signer, other) = self.signer(published);
         let authorities: Vec<_> =
             std::iter::once(signer).chain(other).map(|stored| stored.anchor.clone()).collect();
         let domain = signer.ca.domain().clone();
@@ -114,7 +130,10 @@ impl CaRotation {
         };
         let signing_ca = Arc::clone(&signer.ca);
         self.last_bundle = Some(bundle.clone());
-        ClusterTrust { bundle, signing_ca, rotation: progress }
+        let is_incoming_known =
+            published.and_then(|published| published.incoming).is_none_or(|id| ids.contains(&id));
+        let is_finished = progress.is_some_and(|progress| progress.step == Step::Retiring);
+        ClusterTrust { bundle, signing_ca, rotation: progress.filter(|_| is_incoming_known || is_finished) }
     }
 }
 

@@ -11,6 +11,8 @@ pub struct Environment {
     pub pod_ips: Option<String>,
     /// `POD_NAMESPACE`: `metadata.namespace`.
     pub pod_namespace: Option<String>,
+    /// `POD_NAME`: `metadata.name`.
+    pub pod_name: Option<String>,
 }
 
 /// `POD_IPS` contains an invalid address.
@@ -22,7 +24,7 @@ impl Environment {
     /// Reads the variables of this process. Empty variables are ignored.
     pub fn from_process() -> Self {
         let read = |name| std::env::var(name).ok().filter(|value| !value.trim().is_empty());
-        Self { pod_ips: read("POD_IPS"), pod_namespace: read("POD_NAMESPACE") }
+        Self { pod_ips: read("POD_IPS"), pod_namespace: read("POD_NAMESPACE"), pod_name: read("POD_NAME") }
     }
 
     /// The IP families of the pod, the primary one first; empty if `POD_IPS` is not set.

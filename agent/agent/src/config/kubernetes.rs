@@ -15,6 +15,7 @@ use serde::Deserialize;
 
 use super::environment::Environment;
 use super::problems::Problems;
+use super::replicas::ReplicaConfig;
 use super::sidecars::SidecarConfig;
 
 /// The default system namespace.
@@ -50,6 +51,8 @@ pub struct KubernetesConfig {
     pub control: Option<ControlConfig>,
     /// Sidecars for pods; `None`: there are none.
     pub sidecars: Option<SidecarConfig>,
+    /// This replica; `None`: the agent runs alone, and needs no Lease.
+    pub replica: Option<ReplicaConfig>,
 }
 
 /// The configuration of gateway control over TLS.
@@ -196,6 +199,7 @@ pub(super) fn parse(
         egress_ports: egress_ports?.unwrap_or_default(),
         control: control?,
         sidecars: None,
+        replica: None,
     })
 }
 

@@ -9,11 +9,12 @@ use federation_client::Servers;
 use federation_model::TrustDomain;
 use serde::Deserialize;
 
-use super::Config;
 use super::environment::Environment;
 use super::kubernetes::{RawControl, RawGatewayPorts, RawKubernetes};
 use super::problems::Problems;
+use super::replicas::{self, RawReplicas};
 use super::sidecars::RawSidecars;
+use super::{Config, SourceConfig};
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -40,6 +41,7 @@ pub(super) struct Raw {
     gateway: Option<RawGatewayPorts>,
     control: Option<RawControl>,
     sidecars: Option<RawSidecars>,
+    replicas: Option<RawReplicas>,
     #[serde(default)]
     ca: Ca,
     #[serde(default)]
@@ -146,8 +148,17 @@ impl Raw {
         let (gateways, named_gateways) = values::gateways(problems, &self.gateways);
         let families = values::families(problems, self.ip_families, environment);
         let vip_view = values::vip_view(problems, self.vip_view, &families);
-        let source =
+        let mut source =
             values::source(problems, self.source, (self.control, self.gateway, self.sidecars), environment);
+        match (self.replicas, &mut source) {
+            (Some(raw), Some(SourceConfig::Kubernetes(config))) => {
+                config.replica = replicas::parse(raw, environment, problems)
+            }
+            (Some(_), Some(SourceConfig::Files(_))) => {
+                problems.add("replicas", "is supported only with [source.kubernetes]")
+            }
+            _ => {}
+        }
         let (cluster, clusterset) = (cluster?, clusterset?);
         let trust_domain = match own_domain? {
             Some(domain) => Some(domain),
@@ -159,7 +170,7 @@ impl Raw {
         }
         let workloads = values::workloads(problems, &trust_domain, self.workloads);
         if self.local.mesh
-            && matches!(&source, Some(super::SourceConfig::Kubernetes(config)) if config.sidecars.is_none())
+            && matches!(&source, Some(SourceConfig::Kubernetes(config)) if config.sidecars.is_none())
         {
             problems.add("local.mesh", "requires the table [sidecars] on Kubernetes");
         }

@@ -33,7 +33,8 @@ fn examples_in_help_are_valid() {
 
     let (common, _) = example.split_once("  [source]\n").unwrap();
     let (_, tables) = on_kubernetes.split_once(":\n").unwrap();
-    let config = Config::parse(Path::new("agent.toml"), &format!("{common}{tables}")).unwrap();
+    let pod = Environment { pod_ips: Some("10.0.0.7".to_owned()), ..Environment::default() };
+    let config = Config::parse_in(Path::new("agent.toml"), &format!("{common}{tables}"), &pod).unwrap();
     let kubernetes = config.kubernetes().unwrap();
     assert_eq!(kubernetes.gateway_service.to_string(), "isthmus-system/isthmus-gateway");
     assert_eq!(kubernetes.egress_ports.to_string(), "16000-24999");
@@ -49,8 +50,11 @@ join.servers = ['127.0.0.1:7400']
 
 #[test]
 fn pod_environment_provides_kubernetes_defaults() {
-    let pod =
-        |ips: &str| Environment { pod_ips: Some(ips.to_owned()), pod_namespace: Some("mesh".to_owned()) };
+    let pod = |ips: &str| Environment {
+        pod_ips: Some(ips.to_owned()),
+        pod_namespace: Some("mesh".to_owned()),
+        pod_name: None,
+    };
     let text = format!("{KUBERNETES}[source.kubernetes]\n[control]\n");
     let parse = |text: &str, ips: &str| Config::parse_in(Path::new("a"), text, &pod(ips));
     let config = parse(&text, "fd00::1, 10.0.0.7,10.0.0.8").unwrap();

@@ -31,6 +31,8 @@ pub enum CallRefusal {
     NoToken,
     /// The token is invalid.
     InvalidToken,
+    /// The token has expired.
+    ExpiredToken,
     /// The account of the token has no access.
     OtherAccount,
     /// The token could not be verified.
@@ -39,14 +41,15 @@ pub enum CallRefusal {
 
 impl CallRefusal {
     /// All reasons.
-    pub const ALL: [Self; 4] =
-        [Self::NoToken, Self::InvalidToken, Self::OtherAccount, Self::ReviewUnavailable];
+    pub const ALL: [Self; 5] =
+        [Self::NoToken, Self::InvalidToken, Self::ExpiredToken, Self::OtherAccount, Self::ReviewUnavailable];
 
     /// The label value.
     pub const fn label(self) -> &'static str {
         match self {
             Self::NoToken => "no_token",
             Self::InvalidToken => "bad_token",
+            Self::ExpiredToken => "expired_token",
             Self::OtherAccount => "other_account",
             Self::ReviewUnavailable => "not_judged",
         }
@@ -59,6 +62,7 @@ impl CallRefusal {
                 Status::unauthenticated("a service-account token is required: authorization: Bearer")
             }
             Self::InvalidToken => Status::unauthenticated("the token is not accepted"),
+            Self::ExpiredToken => Status::unauthenticated("the token has expired"),
             Self::OtherAccount => Status::permission_denied("this service account has no access"),
             Self::ReviewUnavailable => Status::unavailable("the token cannot be verified now; retry later"),
         }
@@ -131,6 +135,7 @@ impl CallAuthorizer {
                 tracing::warn!(%account, "denied an east-west gateway request: the service account has no access");
                 Err(CallRefusal::OtherAccount)
             }
+            Err(TokenReviewError::Expired) => Err(CallRefusal::ExpiredToken),
             Err(error @ TokenReviewError::Invalid(_)) => {
                 tracing::debug!(error = %chain(&error), "denied an east-west gateway request");
                 Err(CallRefusal::InvalidToken)
@@ -161,6 +166,8 @@ impl AuthorizedCall {
             tokio::time::sleep(REVIEW_INTERVAL).await;
             match self.authorizer.verify(&self.token).await {
                 Ok(_) | Err(CallRefusal::ReviewUnavailable) => {}
+                // Every stream outlives its token. The client connects again with the next one.
+                Err(reason @ CallRefusal::ExpiredToken) => return reason.status(),
                 Err(reason) => return self.authorizer.refuse(reason),
             }
         }

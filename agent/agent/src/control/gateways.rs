@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use federation_api::replica::ConnectedGateway;
 use federation_model::CaId;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -32,6 +33,8 @@ pub struct GatewayStatus {
     pub problems: Vec<String>,
     /// Number of open watch streams.
     pub open_watches: usize,
+    /// Those among them that other replicas serve.
+    pub remote_watches: usize,
     /// When the last watch stream ended; `None` while one is open.
     pub disconnected_at: Option<Instant>,
     /// The sequence ([`agent_xds::ConfigSender::set`]) of the last configuration that it reported as applied.
@@ -67,6 +70,7 @@ impl Default for Gateways {
 pub struct GatewayWatch {
     gateways: Gateways,
     name: String,
+    is_remote: bool,
 }
 
 impl Gateways {
@@ -110,7 +114,22 @@ impl Gateways {
             status.open_watches += 1;
             status.disconnected_at = None;
         });
-        accepted.then(|| GatewayWatch { gateways: self.clone(), name: name.to_owned() })
+        accepted.then(|| GatewayWatch { gateways: self.clone(), name: name.to_owned(), is_remote: false })
+    }
+
+    /// Records a gateway that another replica serves. Returns `None` if there are too many gateways.
+    pub(crate) fn open_remote_watch(&self, gateway: ConnectedGateway) -> Option<GatewayWatch> {
+        let ConnectedGateway { name, version, selects_endpoints, config_version, problems } = gateway;
+        let accepted = self.update(&name, |status| {
+            if status.open_watches == status.remote_watches {
+                (status.program_version, status.selects_endpoints) = (version, selects_endpoints);
+                (status.version, status.problems) = (Some(config_version), problems);
+            }
+            status.open_watches += 1;
+            status.remote_watches += 1;
+            status.disconnected_at = None;
+        });
+        accepted.then(|| GatewayWatch { gateways: self.clone(), name, is_remote: true })
     }
 
     fn update(&self, name: &str, change: impl FnOnce(&mut GatewayStatus)) -> bool {
@@ -164,6 +183,7 @@ impl Drop for GatewayWatch {
     fn drop(&mut self) {
         self.gateways.update(&self.name, |status| {
             status.open_watches = status.open_watches.saturating_sub(1);
+            status.remote_watches = status.remote_watches.saturating_sub(self.is_remote.into());
             status.disconnected_at = (status.open_watches == 0).then(Instant::now);
         });
     }

@@ -10,7 +10,7 @@ use agent_envoy_api::envoy::service::metrics::v3::metrics_service_server::Metric
 use agent_envoy_api::envoy::service::ratelimit::v3::rate_limit_service_server::RateLimitServiceServer;
 use agent_xds::{
     AdsService, CallCollector, ConfigReceiver, EnvoyStats, MeshReceiver, PlainTextClients, PlainTextLog,
-    XdsServer, XdsStatus,
+    UsedClusters, XdsServer, XdsStatus,
 };
 use federation_api::MAX_LOCAL_MESSAGE_BYTES;
 use federation_api::gateway::gateway_control_server::GatewayControlServer;
@@ -90,6 +90,18 @@ impl LocalApi {
     #[must_use]
     pub fn with_mesh(self, mesh: MeshReceiver, limits: RequestLimits) -> Self {
         Self { xds: self.xds.with_standalone_mesh(mesh), limits: Some(limits), ..self }
+    }
+
+    /// Sends gateways only the imports that have a port assigned.
+    #[must_use]
+    pub fn with_assigned_ports(mut self) -> Self {
+        self.control.has_assigned_ports = true;
+        self
+    }
+
+    /// The clusters that the sidecars of each workload use.
+    pub fn used_clusters(&self) -> UsedClusters {
+        self.xds.used_clusters()
     }
 
     /// Also listens for gateways over TLS. Call it at most once, before [`LocalApi::run`].

@@ -26,9 +26,14 @@ pub struct Probes(Arc<watch::Sender<ProbeReports>>);
 pub type ProbeReports = BTreeMap<String, ProbeReport>;
 
 /// The measurements of one gateway.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct ProbeReport {
-    received_at: Instant,
+    /// When it arrived.
+    pub(crate) received_at: Instant,
+    /// The replica that it came from; `None` if it came from the gateway.
+    pub(crate) replica: Option<String>,
+    /// The report as it arrived, for other replicas.
+    pub(crate) message: Vec<wire::ProbedCluster>,
     clusters: BTreeMap<ClusterId, LinkMeasurement>,
     /// Number of probes of each cluster since the gateway started, and of the failed ones.
     totals: BTreeMap<ClusterId, [u64; 2]>,
@@ -52,10 +57,11 @@ impl Probes {
     ///
     /// # Errors
     /// If the report is invalid.
-    pub(super) fn record(
+    pub(crate) fn record(
         &self,
         gateway: &str,
         clusters: Vec<wire::ProbedCluster>,
+        replica: Option<&str>,
     ) -> Result<(), InvalidProbeReport> {
         if clusters.len() > MAX_LINKS {
             return Err(InvalidProbeReport::TooMany(clusters.len()));
@@ -67,6 +73,7 @@ impl Probes {
         let unreachable =
             clusters.iter().filter(|probed| probed.answers).flat_map(|probed| &probed.unreachable);
         let unreachable = unreachable.filter_map(|address| address.parse().ok()).collect();
+        let (message, replica) = (clusters.clone(), replica.map(str::to_owned));
         let clusters = clusters.into_iter().map(to_measurement).collect::<Result<_, _>>()?;
         let now = Instant::now();
         self.0.send_modify(|reports| {
@@ -74,7 +81,7 @@ impl Probes {
             if reports.len() < MAX_GATEWAYS || reports.contains_key(gateway) {
                 reports.insert(
                     gateway.to_owned(),
-                    ProbeReport { received_at: now, clusters, totals, unreachable },
+                    ProbeReport { received_at: now, replica, message, clusters, totals, unreachable },
                 );
             }
         });
@@ -177,15 +184,15 @@ mod tests {
             best_measurements(&probes.subscribe().borrow(), Instant::now()).get(&west).cloned()
         };
         assert_eq!(best(&probes), None);
-        probes.record("a", vec![probed("west", false, 0)]).unwrap();
+        probes.record("a", vec![probed("west", false, 0)], None).unwrap();
         assert!(!best(&probes).unwrap().reachable);
-        probes.record("b", vec![probed("west", true, 900)]).unwrap();
-        probes.record("c", vec![probed("west", true, 300)]).unwrap();
+        probes.record("b", vec![probed("west", true, 900)], None).unwrap();
+        probes.record("c", vec![probed("west", true, 300)], None).unwrap();
         let nearest = best(&probes).unwrap();
         assert_eq!((nearest.reachable, nearest.round_trip.unwrap().p50), (true, Duration::from_micros(300)));
 
         tokio::time::advance(REPORT_LIFETIME / 2).await;
-        probes.record("a", vec![probed("west", false, 0)]).unwrap();
+        probes.record("a", vec![probed("west", false, 0)], None).unwrap();
         tokio::time::advance(REPORT_LIFETIME / 2).await;
         assert!(!best(&probes).unwrap().reachable, "the reports of b and c have expired");
         let expiry = || next_expiry(&probes.subscribe().borrow(), Instant::now());
@@ -198,9 +205,9 @@ mod tests {
     fn invalid_probe_report_is_rejected() {
         let probes = Probes::default();
         let many = vec![probed("west", true, 1); MAX_LINKS + 1];
-        assert_eq!(probes.record("a", many), Err(InvalidProbeReport::TooMany(MAX_LINKS + 1)));
+        assert_eq!(probes.record("a", many, None), Err(InvalidProbeReport::TooMany(MAX_LINKS + 1)));
         let unnamed = vec![probed("", true, 1)];
-        assert!(matches!(probes.record("a", unnamed), Err(InvalidProbeReport::Cluster(_))));
+        assert!(matches!(probes.record("a", unnamed, None), Err(InvalidProbeReport::Cluster(_))));
         assert!(probes.subscribe().borrow().is_empty());
     }
 }

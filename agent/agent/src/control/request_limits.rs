@@ -1,9 +1,10 @@
 //! Tells Envoys whether a global rate limit is reached. Speaks Envoy's protocol for rate limits.
 //!
-//! The agent counts the requests to its cluster. For limits of all clusters, the federation servers pass the counts on.
+//! The leader counts the requests to its cluster. For limits of all clusters, the federation servers pass the counts on.
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use agent_envoy_api::envoy::config::core::v3::HeaderValue;
 use agent_envoy_api::envoy::extensions::common::ratelimit::v3::RateLimitDescriptor;
@@ -12,14 +13,22 @@ use agent_envoy_api::envoy::service::ratelimit::v3::rate_limit_service_server::R
 use agent_envoy_api::envoy::service::ratelimit::v3::{RateLimitRequest, RateLimitResponse};
 use agent_policy::{LimitScope, RequestLimit, SecurityPolicies};
 use agent_xds::{MeshReceiver, Workload};
+use federation_api::replica::{CountRequest, Limit};
 use federation_client::RequestCounts;
 use federation_kit::drain::DrainWatcher;
 use federation_model::UnixMillis;
-use federation_model::request_counts::{Counted, Counter};
+use federation_model::request_counts::{Counted, Counter, RequestCount};
 use prometheus_client::metrics::counter::Counter as Metric;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
-use tonic::{Request, Response, Status};
+use tokio::sync::watch;
+use tokio::time::timeout;
+use tonic::{Code as StatusCode, Request, Response, Status};
+
+use crate::replicas::LeaderLink;
+
+/// How long a request waits for the leader before this replica counts it.
+const LEADER_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The time, which should be the same in all clusters.
 pub type Clock = Arc<dyn Fn() -> UnixMillis + Send + Sync>;
@@ -30,6 +39,8 @@ pub struct RequestLimits {
     mesh: MeshReceiver,
     counts: RequestCounts,
     clock: Clock,
+    /// The connection to the leader, if another replica leads.
+    leader: LeaderLink,
     requests: Family<[(&'static str, &'static str); 1], Metric>,
 }
 
@@ -45,7 +56,13 @@ impl RequestLimits {
             "Requests with a global rate limit, by result. Unknown: the request count was unavailable",
             requests.clone(),
         );
-        Self { mesh, counts, clock, requests }
+        Self { mesh, counts, clock, leader: watch::channel(None).1, requests }
+    }
+
+    /// Lets the leader count the requests of this replica.
+    #[must_use]
+    pub fn with_leader(self, leader: LeaderLink) -> Self {
+        Self { leader, ..self }
     }
 
     /// Keeps the connection for counts open while a limit for all clusters exists.
@@ -70,7 +87,11 @@ impl RequestLimits {
     }
 
     /// `caller`: the namespace of the pod that asks.
-    fn decide(&self, descriptors: &[RateLimitDescriptor], caller: Option<&str>) -> Result<Counted, Status> {
+    fn find_limits(
+        &self,
+        descriptors: &[RateLimitDescriptor],
+        caller: Option<&str>,
+    ) -> Result<Vec<Limit>, Status> {
         let (now, mesh) = ((self.clock)(), self.mesh.borrow().clone());
         let Some(mesh) = mesh else { return Err(Status::unavailable("the policies are not known yet")) };
         let mut limits = Vec::new();
@@ -83,14 +104,45 @@ impl RequestLimits {
             // A policy that was just deleted limits nothing.
             let Some(limit) = find(&mesh.ir.policies.all, id, caller) else { continue };
             let is_shared = limit.scope == LimitScope::ClusterSet;
-            if is_shared && limit.is_strict && !self.counts.is_current() {
-                return Err(Status::unavailable("the requests to other clusters are not known"));
-            }
             let interval = u64::try_from(limit.interval.as_millis()).unwrap_or(u64::MAX);
             let counter = Counter::new(id, value("client"), interval, now);
-            limits.push((counter, limit.requests.get().into(), is_shared));
+            let count = RequestCount { counter, requests: limit.requests.get().into() };
+            limits.push(Limit { count: Some((&count).into()), is_shared, is_strict: limit.is_strict });
         }
-        Ok(self.counts.count(&limits, now))
+        Ok(limits)
+    }
+
+    /// Without a leader, each replica applies the limits to its own requests.
+    async fn decide(&self, limits: Vec<Limit>) -> Result<Counted, Status> {
+        let leader = self.leader.borrow().clone();
+        if let Some(mut leader) = leader {
+            match timeout(LEADER_TIMEOUT, leader.count(CountRequest { limits: limits.clone() })).await {
+                Ok(Ok(response)) => {
+                    let until = response.into_inner().denied_until_unix_millis;
+                    return Ok(until.map_or(Counted::Allowed, |until| Counted::Refused(UnixMillis(until))));
+                }
+                Ok(Err(status)) if status.code() == StatusCode::ResourceExhausted => {
+                    return Ok(Counted::Full);
+                }
+                _ => {}
+            }
+        }
+        self.count_locally(limits)
+    }
+
+    /// Counts a request in this replica, unless a limit is reached.
+    pub(crate) fn count_locally(&self, limits: Vec<Limit>) -> Result<Counted, Status> {
+        let convert = |Limit { count, is_shared, is_strict }| {
+            if is_shared && is_strict && !self.counts.is_current() {
+                return Err(Status::unavailable("the requests to other clusters are not known"));
+            }
+            let count = count.and_then(|count| RequestCount::try_from(count).ok());
+            let RequestCount { counter, requests } =
+                count.ok_or_else(|| Status::invalid_argument("limits.count"))?;
+            Ok((counter, requests, is_shared))
+        };
+        let limits: Vec<_> = limits.into_iter().map(convert).collect::<Result<_, _>>()?;
+        Ok(self.counts.count(&limits, (self.clock)()))
     }
 }
 
@@ -110,7 +162,8 @@ impl RateLimitService for RequestLimits {
         request: Request<RateLimitRequest>,
     ) -> Result<Response<RateLimitResponse>, Status> {
         let caller = request.extensions().get::<Workload>().map(|workload| workload.namespace.as_str());
-        let decision = self.decide(&request.get_ref().descriptors, caller);
+        let decision =
+            async { self.decide(self.find_limits(&request.get_ref().descriptors, caller)?).await }.await;
         let response = match decision.inspect_err(|_| self.count("unknown"))? {
             Counted::Allowed => {
                 self.count("allowed");

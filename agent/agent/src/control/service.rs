@@ -9,6 +9,7 @@ use federation_api::convert::ConvertError;
 use federation_api::convert::measurements::calls_from_wire;
 use federation_api::gateway as wire;
 use federation_model::CaId;
+use federation_model::data_plane::GatewayConfig;
 use federation_model::measurements::MAX_CALLS;
 use federation_trust::{CertificateIssuer, csr, infra};
 use futures::future::BoxFuture;
@@ -29,6 +30,8 @@ pub struct GatewayControlService {
     issuer: Arc<dyn CertificateIssuer>,
     reports: GatewayReports,
     stop: CancellationToken,
+    /// Whether gateways listen on assigned ports instead of the VIPs.
+    pub(super) has_assigned_ports: bool,
 }
 
 /// Where the reports of the gateways are collected.
@@ -50,7 +53,7 @@ impl GatewayControlService {
         reports: GatewayReports,
         stop: CancellationToken,
     ) -> Self {
-        Self { config, issuer, reports, stop }
+        Self { config, issuer, reports, stop, has_assigned_ports: false }
     }
 }
 
@@ -64,6 +67,18 @@ struct Watch {
     ended: bool,
     record: GatewayWatch,
     encoder: ConfigEncoder,
+    has_assigned_ports: bool,
+}
+
+/// Removes the imports that have no port yet. A gateway would listen on their VIPs.
+fn without_unassigned(config: Arc<GatewayConfig>) -> Arc<GatewayConfig> {
+    if config.egress.values().chain(config.udp_egress.values()).all(|port| port.listen_port.is_some()) {
+        return config;
+    }
+    let mut config = Arc::unwrap_or_clone(config);
+    config.egress.retain(|_, port| port.listen_port.is_some());
+    config.udp_egress.retain(|_, port| port.listen_port.is_some());
+    Arc::new(config)
 }
 
 impl Watch {
@@ -82,7 +97,8 @@ impl Watch {
             }
             next = self.config.next() => next,
         }?;
-        let message = self.encoder.encode(next.config);
+        let config = if self.has_assigned_ports { without_unassigned(next.config) } else { next.config };
+        let message = self.encoder.encode(config);
         self.record.sent(&message.version, next.sequence);
         Some((Ok(message), self))
     }
@@ -127,7 +143,8 @@ impl GatewayControl for GatewayControlService {
             .open_watch(&name, version, selects_endpoints)
             .ok_or_else(too_many_gateways)?;
         let (config, encoder) = (self.config.clone(), ConfigEncoder::new(accepts_patches));
-        let watch = Watch { config, stop: self.stop.clone(), revoked, ended: false, record, encoder };
+        let (stop, has_assigned_ports) = (self.stop.clone(), self.has_assigned_ports);
+        let watch = Watch { config, stop, revoked, ended: false, record, encoder, has_assigned_ports };
         Ok(Response::new(Box::pin(stream::unfold(watch, Watch::next))))
     }
 
@@ -162,7 +179,7 @@ impl GatewayControl for GatewayControlService {
         request: Request<wire::ProbedRequest>,
     ) -> Result<Response<wire::ProbedResponse>, Status> {
         let wire::ProbedRequest { gateway, clusters } = request.into_inner();
-        let recorded = self.reports.probes.record(&check_name(gateway)?, clusters);
+        let recorded = self.reports.probes.record(&check_name(gateway)?, clusters, None);
         recorded.map_err(|error| Status::invalid_argument(error.to_string()))?;
         Ok(Response::new(wire::ProbedResponse {}))
     }

@@ -20,7 +20,7 @@ use super::token_review::ReviewToken;
 use crate::config::AccountName;
 
 /// Maximum number of open connections. Further ones wait in the accept queue. A gateway or sidecar needs one.
-pub const MAX_CONNECTIONS: usize = 4_096;
+pub const MAX_CONNECTIONS: usize = 16_384;
 /// Maximum number of concurrent requests on a connection.
 pub const MAX_CALLS: u32 = 16;
 /// Maximum size of a request, in bytes. Reports are the largest requests.

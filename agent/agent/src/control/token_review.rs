@@ -29,7 +29,10 @@ pub struct TokenOwner {
 /// A token was not accepted. The error never contains the token.
 #[derive(Debug, thiserror::Error)]
 pub enum TokenReviewError {
-    /// The token is malformed or expired, has another audience, or does not belong to a service account.
+    /// The lifetime of the token has ended.
+    #[error("token has expired")]
+    Expired,
+    /// The token is malformed, has another audience, or does not belong to a service account.
     #[error("token is invalid")]
     Invalid(#[source] Box<dyn Error + Send + Sync>),
     /// The token could not be verified; a retry may succeed.

@@ -36,7 +36,7 @@ pub enum JoinError {
         "this agent has not joined yet and join.token_file is not set; create a token with `isthmus token create`"
     )]
     NoToken,
-    /// The certificate expired while the agent was not running, and no token is configured.
+    /// The certificate expired too long ago for a renewal, and there is no new token.
     #[error(
         "the certificate of this agent has expired; create a token with `isthmus token create` and set join.token_file"
     )]
@@ -128,17 +128,25 @@ pub fn prepare(data: &DataDir, config: &Config) -> Result<bool, JoinError> {
     }
 }
 
-/// The stored membership, if its certificate is valid.
-fn valid_membership(data: &DataDir, config: &Config) -> Result<Option<Membership>, JoinError> {
+/// The stored membership, if its certificate is valid or can be renewed. Blocking.
+///
+/// # Errors
+/// If the file is unreadable or invalid.
+pub fn valid_membership(data: &DataDir, config: &Config) -> Result<Option<Membership>, JoinError> {
     let found = Membership::load(data, &config.clusterset, &config.cluster)?;
-    Ok(found.filter(|found| found.is_valid_at(SystemTime::now())))
+    Ok(found.filter(|found| found.is_usable_at(SystemTime::now())))
 }
 
 /// The token in the token file, if it was not used before.
 fn new_token(data: &DataDir, config: &Config) -> Option<JoinTokenText> {
     let token = read_token(config.token_file.as_ref()?, config).ok()?;
+    (!is_used(data, &token)?).then_some(token)
+}
+
+/// `None` if the last used token is unknown.
+fn is_used(data: &DataDir, token: &JoinTokenText) -> Option<bool> {
     let used = files::read_bounded(&data.file(USED_TOKEN_FILE), MAX_TOKEN_BYTES).ok()?;
-    (used != hash(&token).as_bytes()).then_some(token)
+    Some(used == hash(token).as_bytes())
 }
 
 fn hash(token: &JoinTokenText) -> String {
@@ -163,11 +171,14 @@ pub async fn ensure_member(data: &DataDir, config: &Config) -> Result<Membership
             joined => joined,
         };
     }
+    let expired = Membership::load(data, &config.clusterset, &config.cluster)?.is_some();
     let Some(path) = &config.token_file else {
-        let expired = Membership::load(data, &config.clusterset, &config.cluster)?.is_some();
         return Err(if expired { JoinError::Expired } else { JoinError::NoToken });
     };
     let token = read_token(path, config)?;
+    if expired && is_used(data, &token) == Some(true) {
+        return Err(JoinError::Expired);
+    }
     let joined = join_with_retries(&config.servers, &token, &join_key(data)?).await?;
     store_joined(data, config, &token, joined)
 }

@@ -8,6 +8,7 @@ use federation_client::{JoinedCluster, RenewedIdentity};
 use federation_model::{Bundle, ClusterId, TrustDomain};
 use federation_trust::bundle_set::{bundle_from_pem, bundle_to_pem};
 use federation_trust::infra::agent_id;
+use federation_trust::verify::verify_for_renewal;
 use federation_trust::{BundleSet, Identity, TrustError};
 use rustls::pki_types::UnixTime;
 use serde::{Deserialize, Serialize};
@@ -77,7 +78,7 @@ impl Membership {
     /// Loads the membership; `None` if the agent never joined. Blocking.
     ///
     /// # Errors
-    /// If the file is unreadable or invalid. Expired certificates are not an error: see [`Membership::is_valid_at`].
+    /// If the file is unreadable or invalid. Expired certificates are not an error: see [`Membership::is_usable_at`].
     pub fn load(
         data: &DataDir,
         clusterset: &TrustDomain,
@@ -117,11 +118,11 @@ impl Membership {
         Ok(())
     }
 
-    /// Whether the certificate is valid at `now` and signed by a CA of the bundle.
-    pub fn is_valid_at(&self, now: SystemTime) -> bool {
+    /// Whether the certificate is signed by a CA of the bundle, and is valid at `now` or can still be renewed.
+    pub fn is_usable_at(&self, now: SystemTime) -> bool {
         let (bundles, _) = BundleSet::from_bundles([&self.bundle]);
         let since = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or(Duration::ZERO);
-        self.identity.verify(&bundles, UnixTime::since_unix_epoch(since)).is_ok()
+        verify_for_renewal(self.identity.chain(), &bundles, UnixTime::since_unix_epoch(since)).is_ok()
     }
 }
 

@@ -5,6 +5,7 @@ mod error;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use federation_kit::exit::chain;
 use federation_kit::files::{self, FileError};
@@ -29,6 +30,9 @@ pub struct DataDir {
     instance: InstanceId,
     /// Increases when an identity file changes.
     identity_changes: watch::Sender<u64>,
+    /// Signals that identity files were replaced by those of another replica.
+    identity_restores: watch::Sender<()>,
+    identity_lock: Mutex<()>,
     _lock: DirectoryLock,
 }
 
@@ -110,7 +114,14 @@ impl DataDir {
                 instance
             }
         };
-        Ok(Self { path: path.to_owned(), instance, identity_changes: watch::Sender::new(0), _lock: lock })
+        Ok(Self {
+            path: path.to_owned(),
+            instance,
+            identity_changes: watch::Sender::new(0),
+            identity_restores: watch::Sender::new(()),
+            identity_lock: Mutex::new(()),
+            _lock: lock,
+        })
     }
 
     /// Whether an agent has used the directory before. Blocking.
@@ -130,6 +141,39 @@ impl DataDir {
             }
         }
         Ok(files)
+    }
+
+    /// Held while several identity files that belong together are read or written.
+    pub(crate) fn lock_identity(&self) -> MutexGuard<'_, ()> {
+        self.identity_lock.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Takes over the files in which `copy` differs from its earlier version `base`, and returns all files. Blocking.
+    ///
+    /// # Errors
+    /// If a file cannot be read or written.
+    pub(crate) fn merge_identity(
+        &self,
+        base: &IdentityFiles,
+        copy: &IdentityFiles,
+    ) -> Result<IdentityFiles, DataDirError> {
+        let _lock = self.lock_identity();
+        let own = self.identity_files()?;
+        let is_newer = |name: &&str| copy.get(*name) != base.get(*name) && copy.get(*name) != own.get(*name);
+        for name in NAMES.into_iter().filter(is_newer) {
+            let path = self.file(name);
+            match copy.get(name) {
+                Some(bytes) => files::write_atomic(&path, bytes, 0o600)?,
+                None => remove_if_present(&path).map_err(|source| DataDirError::Remove { path, source })?,
+            }
+            self.identity_restores.send_replace(());
+        }
+        self.identity_files()
+    }
+
+    /// Changes whenever identity files were taken over from another replica.
+    pub fn identity_restores(&self) -> watch::Receiver<()> {
+        self.identity_restores.subscribe()
     }
 
     /// Whether `files` belong to this installation or to none.

@@ -3,11 +3,12 @@
 //!
 //! They must survive the loss of the data directory, for example when a pod is replaced. On Kubernetes, a Secret
 //! holds a copy. The copy replaces the files at start; afterwards [`identity_mirror`](super::identity_mirror) copies
-//! every change.
+//! every change in both directions.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
+use agent_kubernetes::secrets::Versioned;
 use futures::future::BoxFuture;
 use zeroize::Zeroizing;
 
@@ -36,6 +37,9 @@ pub enum IdentityStoreError {
     /// The agent has no permission. Retrying helps only after an operator grants it.
     #[error("no permission to access the copy of the identity files")]
     Denied(#[source] Box<dyn std::error::Error + Send + Sync>),
+    /// Another replica wrote first.
+    #[error("the copy of the identity files has changed")]
+    Conflict,
     /// Any other error.
     #[error("cannot access the copy of the identity files")]
     Failed(#[source] Box<dyn std::error::Error + Send + Sync>),
@@ -43,11 +47,15 @@ pub enum IdentityStoreError {
 
 /// Stores a copy of the identity files outside of the data directory.
 pub trait IdentityFileStore: fmt::Debug + Send + Sync + 'static {
-    /// Loads the copy; `None` if there is none. An unreachable store is an error.
-    fn load(&self) -> BoxFuture<'_, Result<Option<IdentityFiles>, IdentityStoreError>>;
+    /// Loads the copy, which is empty if there is none. An unreachable store is an error.
+    fn load(&self) -> BoxFuture<'_, Result<Versioned, IdentityStoreError>>;
 
-    /// Replaces the copy.
-    fn save<'a>(&'a self, files: &'a IdentityFiles) -> BoxFuture<'a, Result<(), IdentityStoreError>>;
+    /// Replaces the copy, unless it has changed since it was `read`.
+    fn replace<'a>(
+        &'a self,
+        read: &'a Versioned,
+        files: &'a IdentityFiles,
+    ) -> BoxFuture<'a, Result<(), IdentityStoreError>>;
 }
 
 /// The copy as it was found at start.

@@ -24,6 +24,7 @@ pub struct Metrics {
     names: Gauge,
     revision: Gauge,
     connected: Gauge,
+    leader: Gauge,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -60,7 +61,17 @@ impl Metrics {
                 "Federation revision that the agent has applied",
             ),
             connected: register(registry, "connected", "1 if the agent is connected to a federation server"),
+            leader: register(
+                registry,
+                "leader",
+                "1 if this replica holds the Lease, or if the agent runs alone",
+            ),
         }
+    }
+
+    /// Records whether this replica writes.
+    pub fn set_leader(&self, writes: bool) {
+        self.leader.set(writes.into());
     }
 
     /// Updates the number of problems in the source.

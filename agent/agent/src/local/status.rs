@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::kubernetes_status::KubernetesStatus;
+use super::replica_status::ReplicaStatus;
 use crate::ca::ClusterTrust;
 use crate::control::Gateways;
 use crate::source::{Problem, Severity, SourceState};
@@ -47,6 +48,8 @@ pub struct StatusPage {
     pub xds: XdsStatus,
     /// Set on Kubernetes only.
     pub kubernetes: Option<KubernetesStatus>,
+    /// Set if the agent has replicas.
+    pub replica: Option<ReplicaStatus>,
 }
 
 impl StatusPage {
@@ -70,6 +73,9 @@ impl StatusPage {
         });
         if let Some(kubernetes) = &self.kubernetes {
             merge(&mut page, json!({"kubernetes": kubernetes.render()}));
+        }
+        if let Some(replica) = &self.replica {
+            merge(&mut page, json!({"replica": replica.render()}));
         }
         page
     }
@@ -117,13 +123,25 @@ impl StatusPage {
     fn exports(&self, local: &LocalView, view: &FederationView) -> Vec<Value> {
         let published =
             self.client.get().map(|client| client.publish.borrow().exports.clone()).unwrap_or_default();
+        let is_follower = self.replica.as_ref().is_some_and(|replica| !replica.role.borrow().publishes());
         let invalid = local.invalid.iter().filter(|(service, _)| !local.exports.contains_key(*service));
         let invalid = invalid.map(|(service, invalid)| {
             json!({"service": service.to_string(), "state": "invalid", "reason": invalid.to_string(),
                    "revision": null})
         });
         let valid = local.exports.iter().map(|(service, own)| {
-            let mut export = item_state(published.get(service).unwrap_or(&ItemState::Pending));
+            let of_leader = view
+                .exports
+                .get(service)
+                .and_then(|exporters| exporters.get(&self.plan.cluster))
+                .filter(|_| is_follower);
+            let of_leader = of_leader.map(|export| ItemState::Committed {
+                generation: export.generation,
+                revision: view.revision,
+            });
+            let mut export = item_state(
+                of_leader.as_ref().or_else(|| published.get(service)).unwrap_or(&ItemState::Pending),
+            );
             let (ready, total) = (own.export.ready(), own.export.total());
             merge(&mut export, json!({"service": service.to_string(), "ready": ready, "total": total}));
             let error = local.invalid.get(service);

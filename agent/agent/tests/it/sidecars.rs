@@ -3,8 +3,9 @@
 use agent_envoy_api::envoy::service::discovery::v3::aggregated_discovery_service_client::AggregatedDiscoveryServiceClient;
 use agent_envoy_api::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
 use agent_xds::ResourceType;
+use agent_xds::used_clusters::MAX_PRELOADED;
 use federation_kit::testing::eventually;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Status, Streaming};
@@ -97,13 +98,57 @@ async fn sidecars_without_a_valid_token_are_rejected() {
     }
 }
 
+/// As many Services as a sidecar gets ahead.
+fn many_services() -> Vec<Value> {
+    (1..=MAX_PRELOADED)
+        .flat_map(|number| service(&format!("s{number}"), &format!("10.97.0.{number}"), ("http", 80), &[]))
+        .collect()
+}
+
+#[tokio::test]
+async fn clusters_that_were_sent_ahead_stay_up_to_date_in_a_larger_mesh() {
+    let east = Ca::new("east");
+    let agent = start(&east, ANY).await;
+    let apply = |resources: &[_]| {
+        publish(&agent.mesh, &[resources, &many_services()].concat(), config([("east", &east)]))
+    };
+    apply(&[]);
+    let mut sidecar = Sidecar::connect(&agent, &east, &["workload"]).await.unwrap();
+    assert_eq!(sidecar.next().await.iter().filter(|name| name.starts_with("10.97.")).count(), MAX_PRELOADED);
+    let rule = json!({"host": "s7", "trafficPolicy": {"loadBalancer": {"simple": "RANDOM"}}});
+    apply(
+        &[service("web", "10.96.0.1", ("http", 80), &[]), vec![resource("DestinationRule", "s7", rule)]]
+            .concat(),
+    );
+    assert_eq!(sidecar.next().await, ["10.97.0.7:80"]);
+}
+
+#[tokio::test]
+async fn sidecars_get_the_clusters_that_their_workload_has_used() {
+    let east = Ca::new("east");
+    let agent = start(&east, ANY).await;
+    let resources = [service("web", "10.96.0.1", ("http", 80), &[]), many_services()].concat();
+    publish(&agent.mesh, &resources, config([("east", &east)]));
+    let connect = async |token| {
+        let mut sidecar = Sidecar::connect(&agent, &east, &[token]).await.unwrap();
+        let has_web = sidecar.next().await.contains(&"10.96.0.1:80".to_owned());
+        (sidecar, has_web)
+    };
+    let ((mut first, _), (mut running, had_web)) = (connect("workload").await, connect("workload").await);
+    first.subscribe(ResourceType::Cluster, &["10.96.0.1:80"]).await;
+    assert_eq!((had_web, running.next().await), (false, vec!["10.96.0.1:80".to_owned()]));
+    assert_eq!((connect("workload").await.1, connect("gateway").await.1), (true, false));
+}
+
 #[tokio::test]
 async fn sidecar_gets_clusters_when_it_needs_them() {
     let east = Ca::new("east");
     let agent = start(&east, ANY).await;
     agent.api.config.set(config([("east", &east)]));
     let web = |endpoint: &str| service("web", "10.96.0.1", ("http", 80), &[endpoint.parse().unwrap()]);
-    let apply = |resources: &[_]| publish(&agent.mesh, resources, config([("east", &east)]));
+    let apply = |resources: &[_]| {
+        publish(&agent.mesh, &[resources, &many_services()].concat(), config([("east", &east)]))
+    };
     // A response before the Services are known would delete what the sidecar uses. The agent lists a stream before it could respond.
     let mut sidecar = Sidecar::connect(&agent, &east, &["workload"]).await.unwrap();
     eventually(DEADLINE, async || !agent.api.status.nodes().is_empty()).await.unwrap();
@@ -200,6 +245,6 @@ async fn stream_ends_when_its_token_becomes_invalid() {
     let mut sidecar = Sidecar::connect(&agent, &east, &["workload"]).await.unwrap();
     sidecar.next().await;
     agent.reviewer.0.lock().unwrap().clear();
-    let ended = eventually(DEADLINE * 60, async || sidecar.responses.message().await.is_err());
+    let ended = eventually(DEADLINE * 60, async || matches!(sidecar.responses.message().await, Ok(None)));
     ended.await.unwrap();
 }

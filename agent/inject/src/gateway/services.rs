@@ -4,6 +4,7 @@
 //! rely on that, so their other ports stay inside the cluster here too.
 
 use std::collections::BTreeSet;
+use std::num::NonZeroU16;
 
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -29,7 +30,7 @@ pub enum ServiceType {
     ClusterIP,
 }
 
-/// How clients reach ingress gateways.
+/// How clients reach ingress gateways, and how their pods are scheduled.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Exposure {
@@ -37,11 +38,20 @@ pub struct Exposure {
     pub service_type: ServiceType,
     /// The ports of Istio Gateways that are reachable from outside of the cluster.
     pub published_ports: BTreeSet<u16>,
+    /// The number of pods of a new Gateway.
+    pub replicas: NonZeroU16,
+    /// The PriorityClass of the pods.
+    pub priority_class: Option<String>,
 }
 
 impl Default for Exposure {
     fn default() -> Self {
-        Self { service_type: ServiceType::default(), published_ports: [80, 443].into() }
+        Self {
+            service_type: ServiceType::default(),
+            published_ports: [80, 443].into(),
+            replicas: NonZeroU16::MIN,
+            priority_class: None,
+        }
     }
 }
 
@@ -56,7 +66,7 @@ type Port = (u16, u16, bool);
 
 impl GatewayPods {
     pub(super) fn services(&self) -> Vec<Value> {
-        let Exposure { service_type, published_ports } = &self.exposure;
+        let Exposure { service_type, published_ports, .. } = &self.exposure;
         let is_internal = INTERNAL.iter().any(|word| self.name.contains(word));
         let publishes_all = self.uid.is_some() || *service_type == ServiceType::ClusterIP;
         let is_published =

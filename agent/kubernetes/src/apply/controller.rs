@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use agent_plan::mcs::observed::Capabilities;
 use agent_plan::mcs::{Action, Input, Object, ObservedObjects, desired_objects, diff, unmanaged_objects};
-use federation_kit::channel::send_if_changed;
+use federation_kit::channel::{send_if_changed, wait_until};
 use federation_kit::drain::DrainWatcher;
 use futures::FutureExt;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -43,6 +43,8 @@ pub struct Controller {
     client: Client,
     observed: watch::Receiver<Arc<ObservedObjects>>,
     input: watch::Receiver<Arc<Input>>,
+    /// Whether this replica writes.
+    is_leader: watch::Receiver<bool>,
     cache: ObservedCache,
     queue: WorkQueue,
     writes: JoinSet<FinishedWrite>,
@@ -83,6 +85,7 @@ impl Controller {
             client,
             observed,
             input,
+            is_leader: watch::channel(true).1,
             cache,
             queue: WorkQueue::default(),
             writes: JoinSet::new(),
@@ -94,6 +97,12 @@ impl Controller {
             duty_cycle: DutyCycle::new(Instant::now()),
             unsettled_since: None,
         }
+    }
+
+    /// Writes only while `is_leader` is true.
+    #[must_use]
+    pub fn with_leadership(self, is_leader: watch::Receiver<bool>) -> Self {
+        Self { is_leader, ..self }
     }
 
     /// The current status. It is updated while the controller runs.
@@ -112,6 +121,14 @@ impl Controller {
         self.take_observed();
         self.reconcile();
         loop {
+            if !*self.is_leader.borrow_and_update() {
+                self.queue.replace(Vec::new(), Instant::now());
+                self.update_status();
+                tokio::select! {
+                    () = wait_until(&mut self.is_leader, |leads| *leads) => self.reconcile(),
+                    () = drain.wait() => break,
+                }
+            }
             self.start_writes();
             self.update_status();
             let deadline = self.deadline();
@@ -125,6 +142,7 @@ impl Controller {
                     Ok(()) => (self.stale, self.input_changed) = (true, true),
                     Err(_) => input_open = false,
                 },
+                Ok(()) = self.is_leader.changed() => {}
                 Some(write) = self.writes.join_next() => self.finish_write(write),
                 () = tokio::time::sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => {
                     self.wake();

@@ -13,7 +13,7 @@ use agent_plan::ingress::{EnvoyState, GatewayAddress};
 use federation_kit::backoff::Backoff;
 use federation_kit::channel::send_if_changed;
 use federation_kit::drain::DrainWatcher;
-use http::Method;
+use http::{Method, StatusCode};
 use kube::Client;
 use serde_json::{Value, json};
 use tokio::sync::watch;
@@ -33,7 +33,8 @@ const PENDING: (Duration, Duration) = (Duration::from_millis(500), Duration::fro
 /// The same after a change in the cluster, such as a pod that is ready now.
 const AFTER_CHANGE: Duration = Duration::from_millis(300);
 /// The resources, in the order in which they are deleted.
-const RESOURCES: [(&str, &str); 3] = [
+const RESOURCES: [(&str, &str); 4] = [
+    ("PodDisruptionBudget", "/apis/policy/v1/namespaces/{}/poddisruptionbudgets"),
     ("Service", "/api/v1/namespaces/{}/services"),
     ("Deployment", "/apis/apps/v1/namespaces/{}/deployments"),
     ("ServiceAccount", "/api/v1/namespaces/{}/serviceaccounts"),
@@ -160,8 +161,18 @@ async fn apply(client: &Client, objects: &[Value]) -> Result<EnvoyState, String>
                 ));
             }
         }
-        let path = format!("{path}?fieldManager={FIELD_MANAGER}&force=true");
-        match call::patch(client, &path, call::APPLY, object).await {
+        // The number of pods is set only once, and not by the apply, so that others can scale the Deployment.
+        let mut object = object.clone();
+        let replicas = object.get_mut("spec").and_then(|spec| spec.as_object_mut()?.remove("replicas"));
+        let apply = format!("{path}?fieldManager={FIELD_MANAGER}&force=true");
+        let mut result = call::patch(client, &apply, call::APPLY, &object).await;
+        if let Some(replicas) =
+            replicas.filter(|_| result.as_ref().is_ok_and(|it| it.status == StatusCode::CREATED))
+        {
+            result =
+                call::patch(client, &path, call::MERGE, &json!({ "spec": { "replicas": replicas } })).await;
+        }
+        match result {
             Ok(response) if response.status.is_success() => {
                 let current: Value = response.object().map_err(|error| describe(error.to_string()))?;
                 match kind {

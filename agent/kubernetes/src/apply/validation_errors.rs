@@ -38,7 +38,7 @@ type ResourceKey = (&'static Resource, ObjectKey);
 type Problems = BTreeMap<ResourceKey, Vec<Problem>>;
 
 /// Where errors are found.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct ProblemFeeds {
     /// Resources that cannot be read.
     pub source: watch::Receiver<Arc<SourceState>>,

@@ -21,7 +21,7 @@ fn secrets_are_never_listed() {
             assert_eq!(rule.verbs, ["get"], "{rule}");
             continue;
         }
-        assert_eq!(rule.scope, OwnNamespace, "{rule}");
+        assert!(matches!(rule.scope, OwnNamespace | Replicas), "{rule}");
         assert!(rule.name.is_some() || rule.verbs == ["create"], "{rule}");
     }
 }

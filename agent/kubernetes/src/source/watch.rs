@@ -8,7 +8,7 @@
 //!
 //! The rules here:
 //! - Only a complete list replaces the known objects. They stay whatever fails.
-//! - Only 410 or a new API path cause a new list. Otherwise a watch resumes at the last `resourceVersion`.
+//! - Only a version that the server does not have, or a new API path, cause a new list. Otherwise a watch resumes at the last `resourceVersion`.
 //! - A streaming list (KEP-3157) is requested first. API servers without them are asked for pages.
 //! - Failed requests are repeated with backoff and jitter, or as `Retry-After` says; after 403 every 30 seconds.
 //! - Every wait has a timeout, and every line a maximum length.

@@ -15,10 +15,14 @@ pub(super) type PendingReview = Shared<BoxFuture<'static, ReviewOutcome>>;
 
 /// Maximum time for which a valid token is cached. A token of a deleted pod may be accepted for this long.
 pub(super) const MAX_VALID: Duration = Duration::from_secs(60);
+/// The same while the API server is down.
+const MAX_STALE: Duration = Duration::from_secs(3_600);
 /// How long an invalid token is cached.
 pub(super) const INVALID: Duration = Duration::from_secs(5);
 /// Maximum number of finished reviews, and of pending ones.
-pub(super) const MAX_ENTRIES: usize = 1024;
+pub(super) const MAX_ENTRIES: usize = 16_384;
+/// A token that is in use is reviewed again this long before its entry expires, so that no request waits.
+const REFRESH_AHEAD: Duration = Duration::from_secs(10);
 
 /// A finished review.
 #[derive(Clone)]
@@ -26,34 +30,53 @@ pub(super) struct ReviewOutcome {
     pub(super) result: Result<ServiceAccount, TokenError>,
     /// How long to cache the result; `None` if the API server did not review the token.
     pub(super) cache_for: Option<Duration>,
+    /// Time until the token expires; zero if it is unknown.
+    pub(super) remaining: Duration,
+}
+
+struct FinishedReview {
+    result: Result<ServiceAccount, TokenError>,
+    refresh_at: Instant,
+    expires: Instant,
+    token_expires: Instant,
 }
 
 /// A lookup in the cache.
 pub(super) enum CachedReview {
     /// The review is finished.
     Finished(Result<ServiceAccount, TokenError>),
-    /// The review is pending.
-    Pending(PendingReview),
-    /// There is no entry.
+    /// The token is valid, and the caller must start its next review.
+    Due(ServiceAccount),
+    /// The token was valid at its last review and has not expired.
+    Stale(ServiceAccount),
+    /// There is no result.
     None,
 }
 
 /// Holds at most [`MAX_ENTRIES`] reviews of each kind.
 #[derive(Default)]
 pub(super) struct ReviewCache {
-    finished: HashMap<Key, (Instant, Result<ServiceAccount, TokenError>)>,
+    finished: HashMap<Key, FinishedReview>,
     pending: HashMap<Key, PendingReview>,
 }
 
 impl ReviewCache {
     pub(super) fn find(&mut self, key: &Key) -> CachedReview {
-        if let Some((expires, result)) = self.finished.get(key) {
-            if Instant::now() < *expires {
-                return CachedReview::Finished(result.clone());
+        let now = Instant::now();
+        match self.finished.get_mut(key) {
+            Some(FinishedReview { result: Ok(account), refresh_at, expires, .. })
+                if (*refresh_at..*expires).contains(&now) =>
+            {
+                *refresh_at = *expires;
+                return CachedReview::Due(account.clone());
             }
-            self.finished.remove(key);
+            Some(review) if now < review.expires => return CachedReview::Finished(review.result.clone()),
+            Some(FinishedReview { result: Ok(account), token_expires, .. }) if now < *token_expires => {
+                return CachedReview::Stale(account.clone());
+            }
+            _ => drop(self.finished.remove(key)),
         }
-        self.pending.get(key).map_or(CachedReview::None, |review| CachedReview::Pending(review.clone()))
+        CachedReview::None
     }
 
     /// Adds a pending review, and returns the one to wait for: an existing one of the same token, if there is one. If
@@ -79,28 +102,32 @@ impl ReviewCache {
     }
 
     /// Stores a result. All waiting callers call this; only the first call has an effect.
-    pub(super) fn finish(
-        &mut self,
-        key: Key,
-        result: &Result<ServiceAccount, TokenError>,
-        cache_for: Option<Duration>,
-    ) {
+    pub(super) fn finish(&mut self, key: Key, ReviewOutcome { result, cache_for, remaining }: ReviewOutcome) {
         if self.pending.remove(&key).is_none() {
             return;
         }
         let Some(cache_for) = cache_for.filter(|duration| !duration.is_zero()) else { return };
         let now = Instant::now();
         if self.finished.len() >= MAX_ENTRIES {
-            self.finished.retain(|_, (expires, _)| now < *expires);
-        }
-        if self.finished.len() >= MAX_ENTRIES {
             // Invalid tokens are evicted first, so that a client with many of them cannot evict valid ones.
-            let first = self.finished.iter().min_by_key(|(_, (expires, result))| (result.is_ok(), *expires));
+            let first =
+                self.finished.iter().min_by_key(|(_, review)| (review.result.is_ok(), review.expires));
             if let Some(first) = first.map(|(key, _)| *key) {
                 self.finished.remove(&first);
             }
         }
-        self.finished.insert(key, (now + cache_for, result.clone()));
+        let refresh_at = now + cache_for.checked_sub(REFRESH_AHEAD).unwrap_or(cache_for);
+        let token_expires = now + remaining.min(MAX_STALE);
+        self.finished
+            .insert(key, FinishedReview { result, refresh_at, expires: now + cache_for, token_expires });
+    }
+
+    /// Keeps a stale result for a short time, so that not every request waits for an API server that is down.
+    pub(super) fn extend(&mut self, key: &Key) {
+        if let Some(review) = self.finished.get_mut(key).filter(|review| review.result.is_ok()) {
+            review.expires = review.token_expires.min(Instant::now() + REFRESH_AHEAD);
+            review.refresh_at = review.expires;
+        }
     }
 
     #[cfg(test)]

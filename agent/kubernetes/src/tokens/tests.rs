@@ -71,7 +71,7 @@ async fn failed_review_is_not_cached() {
 async fn concurrent_callers_share_a_review_and_may_be_cancelled() {
     let (fake, reviewer) = reviewer();
     fake.set_latency(Duration::from_secs(1));
-    let cancelled = tokio::time::timeout(Duration::from_millis(500), reviewer.review("opaque", AUDIENCE));
+    let cancelled = timeout(Duration::from_millis(500), reviewer.review("opaque", AUDIENCE));
     let (cancelled, one, other) =
         tokio::join!(cancelled, reviewer.review("opaque", AUDIENCE), reviewer.review("opaque", AUDIENCE),);
     assert!(cancelled.is_err() && one.is_ok() && other.is_ok());
@@ -79,8 +79,7 @@ async fn concurrent_callers_share_a_review_and_may_be_cancelled() {
     // Cancelled callers leave no entries behind.
     for index in 0..100 {
         let token = format!("t{index}");
-        let cancelled =
-            tokio::time::timeout(Duration::from_millis(1), reviewer.review(&token, AUDIENCE)).await;
+        let cancelled = timeout(Duration::from_millis(1), reviewer.review(&token, AUDIENCE)).await;
         assert!(cancelled.is_err());
     }
     assert_eq!(lock(&reviewer.cache).len(), (1, 0));
@@ -92,11 +91,36 @@ async fn invalid_tokens_do_not_evict_valid_ones() {
     let (fake, reviewer) = reviewer();
     reviewer.review("opaque", AUDIENCE).await.unwrap();
     fake.set_latency(Duration::ZERO);
-    for index in 0..2000 {
+    for index in 0..cache::MAX_ENTRIES + 100 {
         let _ = reviewer.review(&format!("bad{index}"), AUDIENCE).await;
     }
     assert!(lock(&reviewer.cache).len().0 <= cache::MAX_ENTRIES);
     let requests = fake.calls().len();
     reviewer.review("opaque", AUDIENCE).await.unwrap();
     assert_eq!(fake.calls().len(), requests);
+}
+
+#[tokio::test(start_paused = true)]
+async fn known_token_stays_valid_during_an_outage_until_it_expires() {
+    let (fake, reviewer) = reviewer();
+    let token = expiry::token_that_expires_in(Duration::from_secs(600));
+    reviewer.review(&token, AUDIENCE).await.unwrap();
+    fake.inject("tokenreviews", usize::MAX, Fault::Respond(500, "{}".into(), None));
+    tokio::time::sleep(Duration::from_secs(300)).await;
+    reviewer.review(&token, AUDIENCE).await.unwrap();
+    assert!(matches!(reviewer.review("opaque", AUDIENCE).await, Err(TokenError::Unavailable(_))));
+    tokio::time::sleep(Duration::from_secs(301)).await;
+    assert!(matches!(reviewer.review(&token, AUDIENCE).await, Err(TokenError::Unavailable(_))));
+}
+
+#[tokio::test(start_paused = true)]
+async fn token_in_use_is_reviewed_in_the_background() {
+    let (fake, reviewer) = reviewer();
+    reviewer.review("opaque", AUDIENCE).await.unwrap();
+    fake.set_latency(Duration::from_millis(500));
+    for _ in 0..150 {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        assert!(reviewer.review("opaque", AUDIENCE).now_or_never().unwrap().is_ok());
+    }
+    assert_eq!(fake.calls().len(), 3);
 }

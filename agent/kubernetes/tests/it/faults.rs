@@ -210,3 +210,30 @@ async fn invalid_object_keeps_its_last_version_and_is_reported() {
     api.delete(SERVICES, "demo", "other");
     source.until(|state| state.problems.is_empty()).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn streaming_list_with_an_error_event_falls_back_to_pages() {
+    let api = FakeApi::start().await;
+    api.export("echo");
+    let unsupported =
+        json!({"type": "ERROR", "object": {"code": 500, "message": "RequestWatchProgress is disabled"}});
+    api.inject(SERVICES, 1, Fault::stream(format!("{unsupported}\n")));
+    let source = Running::start(&api).await;
+    source.until(|state| !state.objects.services.is_empty()).await;
+    assert_eq!(api.count("/api/v1/services?limit="), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn too_large_resource_version_starts_a_new_list() {
+    let api = FakeApi::start().await;
+    api.export("echo");
+    let source = Running::start(&api).await;
+    source.sees("echo", "10.0.0.1").await;
+    let lists = api.count("sendInitialEvents");
+    let behind = json!({"type": "ERROR", "object": {"code": 504, "message": "Timeout: Too large resource version: 9, current: 2"}});
+    api.inject(SLICES, 1, Fault::stream(format!("{behind}\n")));
+    api.cut();
+    api.put(SLICES, slice("echo", "10.0.0.2"));
+    source.sees("echo", "10.0.0.2").await;
+    assert_eq!(api.count("sendInitialEvents"), lists + 1);
+}

@@ -1,7 +1,7 @@
 //! The listener of a sidecar for connections of its application, which are redirected to it.
 //!
 //! It hardly grows with the number of services: the cluster of a connection has the name of its original destination,
-//! and Envoy requests it from the agent when it is used first.
+//! and Envoy requests one that it did not get ahead when it is used first.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};

@@ -19,6 +19,7 @@ use super::backend::{self, Upstream};
 use super::virtual_host::VirtualHost;
 use super::{capture, endpoint};
 use crate::resource::{ByName, Resource, ResourceType, Resources, Snapshot};
+use crate::used_clusters::MAX_PRELOADED;
 
 type ScopeInput = (Arc<Catalog>, Arc<Vec<Arc<ExternalPort>>>, Arc<PodRanges>);
 type ClientKey = (Option<Namespace>, BTreeMap<String, String>);
@@ -100,7 +101,9 @@ impl OutboundBuilder {
             let [mut clusters, endpoints] =
                 backend::by_type(upstreams.iter().flat_map(|(_, all)| all.iter()));
             clusters.extend(fixed);
-            [Resources::on_demand(clusters, eager.clone()), Resources::on_demand(endpoints, BTreeSet::new())]
+            let is_small = ir.backends.keys().filter(|id| id.subset.is_none()).count() <= MAX_PRELOADED;
+            let eager = if is_small { clusters.keys().cloned().collect() } else { eager.clone() };
+            [Resources::on_demand(clusters, eager), Resources::on_demand(endpoints, BTreeSet::new())]
         });
         let [clusters, endpoints] = resources.as_ref();
         self.shared.resources_mut(ResourceType::Cluster).advance(clusters);

@@ -1,9 +1,11 @@
 //! Selects the resources of one Envoy.
 
 use std::cell::LazyCell;
-use std::sync::PoisonError;
+use std::net::SocketAddr;
+use std::sync::{Arc, PoisonError};
 
 use agent_policy::Verdict;
+use tokio::sync::watch;
 
 use super::XdsServer;
 use super::feed::Current;
@@ -11,14 +13,17 @@ use crate::build::{PodDestinations, deny_all};
 use crate::credential::Credential;
 use crate::node::NodeInfo;
 use crate::open_connections::ConnectionMonitor;
-use crate::resource::{ResourceType, Snapshot};
+use crate::resource::{ResourceType, Resources, Snapshot};
 use crate::role::Role;
 use crate::session::Session;
+use crate::used_clusters::ClusterNames;
 
 /// What the resources of an Envoy depend on, apart from the configuration.
 pub(super) struct Proxy {
     pub(super) node: NodeInfo,
     pub(super) destinations: PodDestinations,
+    /// For a sidecar: its workload, and the clusters that the sidecars of that workload have requested.
+    pub(super) used: Option<(String, watch::Receiver<ClusterNames>)>,
     pub(super) credential: Credential,
     pub(super) connections: ConnectionMonitor,
     /// The version of the filters for its policies.
@@ -38,6 +43,15 @@ impl Proxy {
 }
 
 impl XdsServer {
+    /// Remembers the services that a request names. Addresses of pods change too often.
+    pub(super) fn record_used(&self, proxy: &Proxy, clusters: &Resources, requested: &[String]) {
+        let Some((workload, _)) = proxy.used.as_ref().filter(|_| !requested.is_empty()) else { return };
+        let is_service = |name: &&String| {
+            clusters.is_shared(name) || (clusters.get(name).is_some() && name.parse::<SocketAddr>().is_err())
+        };
+        self.used.record(workload, &requested.iter().filter(is_service).cloned().collect::<Vec<_>>());
+    }
+
     /// Encodes the resources of one Envoy, and closes its connections that are now denied.
     pub(super) fn build_snapshot(&self, current: &Current, proxy: &mut Proxy) -> Snapshot {
         let Proxy { node, destinations, credential, connections, .. } = proxy;
@@ -47,6 +61,9 @@ impl XdsServer {
             None => encoder().encode_imports(&current.config.config, node),
         };
         snapshot.add(ResourceType::Secret, credential.secrets.clone());
+        if let Some((_, names)) = &mut proxy.used {
+            snapshot.resources_mut(ResourceType::Cluster).preload(Arc::clone(&names.borrow_and_update()));
+        }
         if let Some(ir) = &current.ir {
             let role = Role::new(ir, node);
             let filters = snapshot.resources(ResourceType::Extension);

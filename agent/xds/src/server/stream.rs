@@ -17,7 +17,7 @@ use super::snapshot::Proxy;
 use crate::build::PodDestinations;
 use crate::credential::Credential;
 use crate::node::NodeInfo;
-use crate::resource::ResourceType;
+use crate::resource::{ResourceType, Snapshot};
 use crate::session::{Acknowledgement, Outcome, Session};
 use crate::status::StreamStatus;
 use crate::workload::Workload;
@@ -44,6 +44,7 @@ struct OpenStream<S: Session> {
     version: u64,
     sequence: u64,
     proxy: Proxy,
+    snapshot: Arc<Snapshot>,
     session: S,
     status: StreamStatus,
     queue: VecDeque<S::Response>,
@@ -60,9 +61,7 @@ impl<S: Session> AdsStream<S> {
             let result = tokio::select! {
                 biased;
                 () = stop.cancelled() => None,
-                Some(()) = OptionFuture::from(revoked) => {
-                    Some(Err(Status::unauthenticated("the token is no longer valid")))
-                }
+                Some(()) = OptionFuture::from(revoked) => None,
                 result = self.handle_event() => result,
             };
             match result? {
@@ -105,6 +104,8 @@ impl<S: Session> AdsStream<S> {
                         if open.proxy.observe::<S>(&request) {
                             self.server.update(open, false);
                         }
+                        let clusters = open.snapshot.resources(ResourceType::Cluster);
+                        self.server.record_used(&open.proxy, clusters, S::requested_clusters(&request));
                         let outcome = open.session.on_request(request);
                         self.server.handle_outcome(open, outcome);
                     }
@@ -113,6 +114,9 @@ impl<S: Session> AdsStream<S> {
                         self.server.update(open, false);
                     }
                     () = open.proxy.connections.reported() => self.server.update(open, false),
+                    Some(Ok(())) = OptionFuture::from(open.proxy.used.as_mut().map(|(_, names)| names.changed())) => {
+                        self.server.update(open, false);
+                    }
                     () = renewal => self.server.update(open, true),
                 }
                 Some(Ok(None))
@@ -172,8 +176,14 @@ impl XdsServer {
         tracing::info!(node = node.id, "Envoy connected");
         let credential = Credential::issue(&*self.issuer, &node, &current.config.config.trust_domain);
         let connections = self.connections.monitor(&node.id);
+        let used = workload.filter(|_| !node.meta.gateway).map(|workload| {
+            let name = format!("{}/{}", workload.namespace, workload.service_account);
+            let clusters = self.used.subscribe(&name);
+            (name, clusters)
+        });
         let mut proxy = Proxy {
             node,
+            used,
             destinations: PodDestinations::default(),
             credential,
             connections,
@@ -181,12 +191,22 @@ impl XdsServer {
             is_fail_closed: false,
         };
         proxy.observe::<S>(&request);
-        let snapshot = self.build_snapshot(&current, &mut proxy);
-        let mut session = S::new(Arc::new(snapshot));
+        let snapshot = Arc::new(self.build_snapshot(&current, &mut proxy));
+        self.record_used(&proxy, snapshot.resources(ResourceType::Cluster), S::requested_clusters(&request));
+        let mut session = S::new(Arc::clone(&snapshot));
         let outcome = session.on_request(request);
         let (version, sequence, queue) = (current.version, current.config.sequence, VecDeque::new());
-        let mut open =
-            OpenStream { feed, version, sequence, proxy, session, status, queue, pending_since: None };
+        let mut open = OpenStream {
+            feed,
+            version,
+            sequence,
+            proxy,
+            snapshot,
+            session,
+            status,
+            queue,
+            pending_since: None,
+        };
         self.handle_outcome(&mut open, outcome);
         Some(Ok(open))
     }
@@ -236,11 +256,11 @@ impl XdsServer {
         if renew || !open.proxy.credential.is_current(&*self.issuer, trust_domain) {
             open.proxy.credential.renew(&*self.issuer, &open.proxy.node, trust_domain);
         }
-        let snapshot = Arc::new(self.build_snapshot(&current, &mut open.proxy));
+        open.snapshot = Arc::new(self.build_snapshot(&current, &mut open.proxy));
         // A renewed certificate alone is no configuration change.
         let is_new_config = std::mem::replace(&mut open.version, current.version) != current.version;
         open.sequence = current.config.sequence;
-        let responses = open.session.on_snapshot(snapshot);
+        let responses = open.session.on_snapshot(Arc::clone(&open.snapshot));
         if is_new_config && !responses.is_empty() {
             open.pending_since.get_or_insert(current.config.published_at);
         }

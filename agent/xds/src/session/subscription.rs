@@ -25,15 +25,16 @@ impl Subscription {
         !std::mem::replace(&mut self.started, true)
     }
 
-    /// Whether the resource is subscribed to.
+    /// Whether the resource is subscribed to. One that the wildcard no longer lists stays up to date, because Envoy still uses it.
     pub(super) fn contains(&self, name: &str, current: &Resources) -> bool {
-        self.names.contains(name) || (self.wildcard && current.lists(name))
+        self.names.contains(name) || (self.wildcard && (self.held.contains_key(name) || current.lists(name)))
     }
 
     /// Subscribed resources whose current version Envoy does not have.
     pub(super) fn outdated(&self, current: &Resources) -> BTreeSet<String> {
         let listed = self.wildcard.then(|| current.listed()).into_iter().flatten();
-        let named = self.names.iter().filter_map(|name| Some((name, current.get(name)?)));
+        let held = self.held.keys().take_while(|_| self.wildcard);
+        let named = self.names.iter().chain(held).filter_map(|name| Some((name, current.get(name)?)));
         let outdated = listed.chain(named).filter(|(name, resource)| !self.holds(name, resource));
         outdated.map(|(name, _)| name.clone()).collect()
     }

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use federation_model::calls::{CallStats, Latencies};
 use federation_model::failover_inputs::MAX_LINKS;
 use federation_model::measurements::{
-    GatewayState, LinkSample, MAX_CALLS, MAX_GATEWAYS, MAX_PODS, MAX_PROXIES, MAX_RULES, Measurements,
-    ProxyState, RouteRule,
+    AgentReplica, GatewayState, LinkSample, MAX_AGENTS, MAX_CALLS, MAX_GATEWAYS, MAX_PODS, MAX_PROXIES,
+    MAX_RULES, Measurements, ProxyState, RouteRule,
 };
 use federation_model::{ClusterId, ServiceId};
 
@@ -28,6 +28,7 @@ impl TryFrom<wire::Measurements> for Measurements {
     fn try_from(from: wire::Measurements) -> Result<Self, ConvertError> {
         Ok(Self {
             version: field::bounded("version", from.version, MAX_TEXT_BYTES)?,
+            agents: field::map("agents", from.agents, MAX_AGENTS, agent_from_wire)?,
             inputs: Arc::new(field::nested("outlook", from.outlook)?),
             links: field::map("links", from.links, MAX_LINKS, link_from_wire)?,
             gateways: field::map("gateways", from.gateways, MAX_GATEWAYS, gateway_state)?,
@@ -96,6 +97,7 @@ impl From<&Measurements> for wire::Measurements {
         Self {
             cluster: String::new(),
             version: from.version.clone(),
+            agents: from.agents.iter().map(agent_to_wire).collect(),
             outlook: Some(from.inputs.as_ref().into()),
             links: from.links.iter().map(link_to_wire).collect(),
             gateways: from.gateways.iter().map(gateway).collect(),
@@ -110,6 +112,17 @@ impl From<&Measurements> for wire::Measurements {
             access: from.access.iter().map(access).collect(),
         }
     }
+}
+
+fn agent_from_wire(from: wire::AgentReplica) -> Result<(String, AgentReplica), ConvertError> {
+    let wire::AgentReplica { name, version, is_leader, envoys } = from;
+    let version = field::bounded("version", version, MAX_TEXT_BYTES)?;
+    Ok((field::bounded("name", name, MAX_TEXT_BYTES)?, AgentReplica { version, is_leader, envoys }))
+}
+
+fn agent_to_wire((name, agent): (&String, &AgentReplica)) -> wire::AgentReplica {
+    let AgentReplica { version, is_leader, envoys } = agent.clone();
+    wire::AgentReplica { name: name.clone(), version, is_leader, envoys }
 }
 
 fn rule_from_wire(from: wire::RouteRule) -> Result<RouteRule, ConvertError> {

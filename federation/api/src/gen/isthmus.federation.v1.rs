@@ -635,6 +635,21 @@ pub struct Measurements {
     /// Security policies that are not enforced as written, each with the cause. Long lists are cut.
     #[prost(string, repeated, tag = "14")]
     pub policy_problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The leader and the replicas that are connected to it. Empty if the agent has no replicas.
+    #[prost(message, repeated, tag = "15")]
+    pub agents: ::prost::alloc::vec::Vec<AgentReplica>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AgentReplica {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub version: ::prost::alloc::string::String,
+    #[prost(bool, tag = "3")]
+    pub is_leader: bool,
+    /// Number of Envoys that are connected to it.
+    #[prost(uint32, tag = "4")]
+    pub envoys: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AccessRules {
@@ -1162,11 +1177,14 @@ pub struct ReportRequest {
     #[prost(message, optional, tag = "5")]
     pub outlook: ::core::option::Option<Outlook>,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReportResponse {
     /// When the lease expires unless it is renewed.
     #[prost(uint64, tag = "1")]
     pub lease_until_unix_millis: u64,
+    /// The CAs of the clusterset as SHA-256 of name and key, the signing one first. An agent with others renews its certificate.
+    #[prost(bytes = "vec", repeated, tag = "2")]
+    pub authorities: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MeasureRequest {
@@ -1320,7 +1338,7 @@ pub mod federation_client {
                 .insert(GrpcMethod::new("isthmus.federation.v1.Federation", "Join"));
             self.inner.unary(req, path, codec).await
         }
-        /// Exchanges a valid certificate for a new one with the same identity.
+        /// Exchanges a certificate for a new one with the same identity. It may have expired up to 90 days ago.
         pub async fn renew(
             &mut self,
             request: impl tonic::IntoRequest<super::RenewRequest>,
@@ -1487,7 +1505,7 @@ pub mod federation_server {
             &self,
             request: tonic::Request<super::JoinRequest>,
         ) -> std::result::Result<tonic::Response<super::JoinResponse>, tonic::Status>;
-        /// Exchanges a valid certificate for a new one with the same identity.
+        /// Exchanges a certificate for a new one with the same identity. It may have expired up to 90 days ago.
         async fn renew(
             &self,
             request: tonic::Request<super::RenewRequest>,

@@ -18,6 +18,7 @@ const PROTOS: [&str; 5] = [
 ];
 /// Generated separately, because it refers to messages of the others.
 const GATEWAY_PROTO: [&str; 1] = ["isthmus/gateway/v1/gateway.proto"];
+const REPLICA_PROTO: [&str; 1] = ["isthmus/replica/v1/replica.proto"];
 
 fn crate_dir() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
@@ -26,7 +27,10 @@ fn crate_dir() -> PathBuf {
 fn generate(out: &Path) -> anyhow::Result<()> {
     let config = tonic_prost_build::configure;
     generate_files(out, &PROTOS, config())?;
-    generate_files(out, &GATEWAY_PROTO, config().extern_path(".isthmus.federation.v1", "crate::federation"))
+    let config = || config().extern_path(".isthmus.federation.v1", "crate::federation");
+    // This also writes a file for the imported gateway service, which the next call replaces.
+    generate_files(out, &REPLICA_PROTO, config().extern_path(".isthmus.gateway.v1", "crate::gateway"))?;
+    generate_files(out, &GATEWAY_PROTO, config())
 }
 
 fn generate_files(out: &Path, protos: &[&str], config: tonic_prost_build::Builder) -> anyhow::Result<()> {
@@ -94,7 +98,7 @@ fn all_proto_files_are_compiled() -> anyhow::Result<()> {
         }
     }
     found.sort();
-    let mut listed = [&PROTOS[..], &GATEWAY_PROTO[..]].concat();
+    let mut listed = [&PROTOS[..], &GATEWAY_PROTO[..], &REPLICA_PROTO[..]].concat();
     listed.sort_unstable();
     assert_eq!(found, listed);
     Ok(())

@@ -17,7 +17,9 @@ use federation_model::endpoint_list::{EndpointClass, EndpointState, ListedEndpoi
 use federation_model::endpoint_selector::{EndpointTraits, Tag};
 use federation_model::export::{InternalTrafficPolicy, Locality, Protocol, SessionAffinity, SharedPolicy};
 use federation_model::link::{Link, Percentiles};
-use federation_model::measurements::{GatewayState, LinkSample, Measurements, ProxyState, RouteRule};
+use federation_model::measurements::{
+    AgentReplica, GatewayState, LinkSample, Measurements, ProxyState, RouteRule,
+};
 use federation_model::policy::{Order, Scope};
 use federation_model::recovery::RampUp;
 use federation_model::rotation::{Progress, RotationTarget, Step};
@@ -513,6 +515,8 @@ pub(crate) fn measurements() -> impl Strategy<Value = Measurements> {
             Measurements {
                 links,
                 version: "2".to_owned(),
+                agents: [("a".to_owned(), AgentReplica { version: "3".to_owned(), is_leader: true, envoys })]
+                    .into(),
                 inputs: Arc::new(inputs),
                 gateways,
                 envoys,

@@ -106,14 +106,18 @@ async fn check(
 }
 
 /// Requests a page that only agents with sidecars have.
-pub(super) async fn page(cluster: &KubectlArgs, path: &str) -> Result<String, Failure> {
-    kubectl::agent_page(cluster, path).await.map_err(|failure| match failure.kind() {
+async fn page(cluster: &KubectlArgs, path: &str) -> Result<String, Failure> {
+    kubectl::agent_page(cluster, path).await.map_err(explain_missing_page)
+}
+
+pub(super) fn explain_missing_page(failure: Failure) -> Failure {
+    match failure.kind() {
         Kind::NotFound if !failure.cause().contains("no agent runs") => {
             let cause = "the agent of the cluster has an older release, or no sidecars";
             Failure::new(Kind::Refused, cause).hint("sidecars enforce policies: docs/guides/sidecars.md")
         }
         _ => failure,
-    })
+    }
 }
 
 fn parse<'p, T: Deserialize<'p>>(page: &'p str) -> Result<T, Failure> {

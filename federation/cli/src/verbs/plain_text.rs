@@ -77,8 +77,15 @@ struct PodIp {
 
 /// Asks the agent of the cluster, and the API server for the names of pods.
 pub async fn fetch(cluster: &KubectlArgs) -> Result<PlainText, Failure> {
-    let page = authz::page(cluster, "plain-text").await?;
-    let mut found: PlainText = serde_json::from_str(&page).map_err(|error| proxy::other_version(&error))?;
+    let mut connections: Vec<Connection> = Vec::new();
+    for (_, page) in kubectl::agent_pages(cluster, "plain-text").await.map_err(authz::explain_missing_page)? {
+        connections.append(&mut serde_json::from_str(&page).map_err(|error| proxy::other_version(&error))?);
+    }
+    // A sidecar can have reported to several replicas.
+    connections
+        .sort_by(|a, b| (&a.client, &a.pod, a.port, a.seconds).cmp(&(&b.client, &b.pod, b.port, b.seconds)));
+    connections.dedup_by(|a, b| (&a.client, &a.pod, a.port) == (&b.client, &b.pod, b.port));
+    let mut found = PlainText(connections);
     if !found.0.is_empty() {
         let pods = kubectl::run(cluster.context.as_deref(), &["get", "pods", "-A", "-o", "json"]).await?;
         let Pods { items } = serde_json::from_str(&pods).map_err(|error| proxy::other_version(&error))?;

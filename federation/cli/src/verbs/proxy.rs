@@ -43,6 +43,21 @@ pub struct Proxies {
     pub proxies: Vec<Proxy>,
     /// Running pods (`namespace/pod`) that are labeled for a sidecar but have none.
     pub pods_without_sidecar: Vec<String>,
+    /// The replicas of the agent.
+    pub agents: Vec<Agent>,
+}
+
+/// One replica of the agent.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Agent {
+    /// The name of its pod.
+    pub name: String,
+    /// `leader`, `unconfirmed_leader` or `follower`.
+    pub role: String,
+    /// Whether it leads, or is connected to the leader.
+    pub reaches_leader: bool,
+    /// Number of its Envoys.
+    pub proxies: usize,
 }
 
 /// One Envoy.
@@ -51,6 +66,9 @@ pub struct Proxy {
     /// `namespace/pod`, or its node id.
     #[serde(alias = "node")]
     pub name: String,
+    /// The pod of the agent that it is connected to.
+    #[serde(default)]
+    pub agent: String,
     /// The version of Envoy, if known.
     #[serde(default)]
     pub version: Option<String>,
@@ -70,6 +88,13 @@ pub struct Proxy {
 struct AgentStatus {
     xds: Vec<Proxy>,
     kubernetes: KubernetesStatus,
+    replica: Option<ReplicaStatus>,
+}
+
+#[derive(Deserialize)]
+struct ReplicaStatus {
+    role: String,
+    reaches_leader: bool,
 }
 
 #[derive(Deserialize)]
@@ -78,12 +103,22 @@ struct KubernetesStatus {
     pods_without_sidecar: Vec<String>,
 }
 
-/// Asks the agent of the cluster.
+/// Asks all replicas of the cluster's agent.
 pub(super) async fn status(cluster: &KubectlArgs) -> Result<Proxies, Failure> {
-    let status = kubectl::agent_page(cluster, "status").await?;
-    let AgentStatus { xds: proxies, kubernetes } =
-        serde_json::from_str(&status).map_err(|error| other_version(&error))?;
-    Ok(Proxies { proxies, pods_without_sidecar: kubernetes.pods_without_sidecar })
+    let mut all = Proxies { proxies: Vec::new(), pods_without_sidecar: Vec::new(), agents: Vec::new() };
+    for (name, page) in kubectl::agent_pages(cluster, "status").await? {
+        let AgentStatus { xds, kubernetes, replica } =
+            serde_json::from_str(&page).map_err(|error| other_version(&error))?;
+        let alone = || ReplicaStatus { role: "leader".to_owned(), reaches_leader: true };
+        let ReplicaStatus { role, reaches_leader } = replica.unwrap_or_else(alone);
+        if role != "follower" {
+            all.pods_without_sidecar = kubernetes.pods_without_sidecar;
+        }
+        all.agents.push(Agent { name: name.clone(), role, reaches_leader, proxies: xds.len() });
+        all.proxies.extend(xds.into_iter().map(|proxy| Proxy { agent: name.clone(), ..proxy }));
+    }
+    all.proxies.sort_by(|a, b| a.name.cmp(&b.name));
+    Ok(all)
 }
 
 pub(super) fn other_version(error: &serde_json::Error) -> Failure {
@@ -116,7 +151,13 @@ impl Report for Proxies {
                 proxy.last_error.clone().unwrap_or_default(),
             ]);
         }
-        let mut text = table.to_text();
+        let mut agents = Table::new(&["AGENT", "ROLE", "PROXIES"]);
+        for Agent { name, role, reaches_leader, proxies } in &self.agents {
+            let role =
+                if *reaches_leader { role.replace('_', " ") } else { format!("{role}, reaches no leader") };
+            agents.row([name.clone(), role, proxies.to_string()]);
+        }
+        let mut text = format!("{}\n{}", table.to_text(), agents.to_text());
         for pod in &self.pods_without_sidecar {
             // Writing to a String cannot fail.
             let _ =

@@ -30,7 +30,7 @@ pub(crate) struct Publisher {
 }
 
 impl Publisher {
-    pub(crate) async fn run(mut self) {
+    pub(crate) async fn run(&mut self) {
         let publication = Arc::clone(&self.publication.borrow_and_update());
         let mut tracker = Tracker::new(publication, self.version.clone(), self.status.clone());
         let mut connections = self.connector.connections();
@@ -56,6 +56,7 @@ impl Publisher {
             self.status.send_modify(|status| {
                 status.server = None;
                 status.problem = Some(problem);
+                status.is_displaced = error.is_displaced();
             });
         }
     }
@@ -81,6 +82,7 @@ impl Publisher {
         self.status.send_modify(|status| {
             status.server = Some(server.to_owned());
             status.problem = None;
+            status.is_displaced = false;
         });
         let (min, max) = timing.rejected_backoff;
         let mut backoff = Backoff::new(min, max);

@@ -11,6 +11,8 @@ pub struct PublishStatus {
     pub server: Option<String>,
     /// Why no server is connected.
     pub problem: Option<String>,
+    /// Whether that is because another agent publishes for the cluster.
+    pub is_displaced: bool,
     /// State of the registration.
     pub registration: ItemState,
     /// State of the trust bundle; absent if none is published.

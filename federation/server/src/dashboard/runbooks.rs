@@ -15,6 +15,7 @@ macro_rules! runbooks {
 }
 
 runbooks!(
+    "agents",
     "backup",
     "burn-rate",
     "certificate-ending",

@@ -107,7 +107,9 @@ impl Report {
         let revision = context.commit_all(commands).await?;
         context.reports.set(&self.cluster, status);
         let lease_end_millis = self.lease_end(revision).await;
-        Ok(Some(wire::ReportResponse { lease_until_unix_millis: lease_end_millis }))
+        let authorities = context.trust.bundles().load().ca_ids(context.trust.clusterset());
+        let authorities = authorities.iter().map(|ca| ca.0.to_vec()).collect();
+        Ok(Some(wire::ReportResponse { lease_until_unix_millis: lease_end_millis, authorities }))
     }
 
     /// The end of the lease in this server's applied state. If this server lags, the earlier end is the safe answer.

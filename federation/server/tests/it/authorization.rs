@@ -23,6 +23,8 @@ use crate::harness::{Federation, LONG, lifetime};
 enum Allowed {
     All,
     Agents,
+    /// Also those whose certificate has expired recently.
+    ReturningAgents,
     Admins,
     Servers,
 }
@@ -35,7 +37,7 @@ const INVALID: Code = Code::InvalidArgument;
 /// Every method, its allowed callers, and its response to an empty message.
 const CALLS: &[(&str, Allowed, EmptyMessageResult)] = &[
     ("isthmus.federation.v1.Federation/Join", Allowed::All, Some((INVALID, "bad_cluster"))),
-    ("isthmus.federation.v1.Federation/Renew", Allowed::Agents, Some((INVALID, "bad_csr"))),
+    ("isthmus.federation.v1.Federation/Renew", Allowed::ReturningAgents, Some((INVALID, "bad_csr"))),
     ("isthmus.federation.v1.Federation/Publish", Allowed::Agents, Some((INVALID, "invalid"))),
     ("isthmus.federation.v1.Federation/Watch", Allowed::Agents, None),
     ("isthmus.federation.v1.Federation/Report", Allowed::Agents, Some((INVALID, "invalid"))),
@@ -115,18 +117,19 @@ enum Outcome {
 fn expected(allowed: Allowed, caller: Caller) -> Outcome {
     use Outcome::{Accepted, HandshakeFailed, Refused};
     match (caller, allowed) {
-        // Certificates that the clusterset CA did not sign, or that have expired, fail in the handshake.
-        (
-            Caller::Gateway | Caller::Workload | Caller::ForgedCa | Caller::Expired | Caller::OtherClusterset,
-            _,
-        ) => HandshakeFailed("bad_certificate"),
+        // Certificates that the clusterset CA did not sign fail in the handshake.
+        (Caller::Gateway | Caller::Workload | Caller::ForgedCa | Caller::OtherClusterset, _)
+        | (Caller::Expired, Allowed::Servers) => HandshakeFailed("bad_certificate"),
         (Caller::Server, Allowed::Servers) => Accepted,
         (Caller::Anonymous, Allowed::Servers) => HandshakeFailed("no_certificate"),
         (_, Allowed::Servers) => HandshakeFailed("not_authorized"),
         (_, Allowed::All) => Accepted,
         (Caller::Anonymous, _) => Refused(Code::Unauthenticated, "no_certificate"),
-        (Caller::Agent | Caller::OtherAgent, Allowed::Agents) | (Caller::Admin, Allowed::Admins) => Accepted,
-        (_, Allowed::Agents) => Refused(Code::PermissionDenied, "not_an_agent"),
+        (Caller::Agent | Caller::OtherAgent, Allowed::Agents | Allowed::ReturningAgents)
+        | (Caller::Expired, Allowed::ReturningAgents)
+        | (Caller::Admin, Allowed::Admins) => Accepted,
+        (Caller::Expired, _) => Refused(Code::Unauthenticated, "expired"),
+        (_, Allowed::Agents | Allowed::ReturningAgents) => Refused(Code::PermissionDenied, "not_an_agent"),
         (_, Allowed::Admins) => Refused(Code::PermissionDenied, "not_an_admin"),
     }
 }

@@ -69,7 +69,7 @@ fn config(id: ServerId, dir: &Path) -> Config {
         dashboard: Some(HttpsConfig { listen: any_port, web: None }),
         grafana_url: None,
         web_roots: None,
-        ca: CaFiles { cert: dir.join("ca.pem"), key: dir.join("ca.key") },
+        ca: CaFiles { cert: dir.join("ca.pem"), key: dir.join("ca.key"), trusted: None },
         members: Vec::new(),
         vips: VipConfig {
             v4: Some("127.240.0.0/16".parse().unwrap()),

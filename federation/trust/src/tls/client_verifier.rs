@@ -15,7 +15,7 @@ use super::{ClientAuth, signatures};
 use crate::authorize::Authorize;
 use crate::bundle_set::SharedBundles;
 use crate::peer_error::PeerError;
-use crate::verify::{peer_id, verify_peer};
+use crate::verify::{peer_id, verify_for_renewal, verify_peer};
 
 #[derive(Debug)]
 pub(super) struct ClientVerifier {
@@ -64,7 +64,11 @@ impl ClientCertVerifier for ClientVerifier {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         let chain = full_chain(end_entity, intermediates);
-        let peer = verify_peer(&chain, &self.bundles.load(), now).map_err(rejected)?;
+        let verify = match self.client_auth {
+            ClientAuth::Required | ClientAuth::Optional => verify_peer,
+            ClientAuth::OptionalOrRenewable => verify_for_renewal,
+        };
+        let peer = verify(&chain, &self.bundles.load(), now).map_err(rejected)?;
         self.authorize.peer_verified(&peer);
         Ok(ClientCertVerified::assertion())
     }

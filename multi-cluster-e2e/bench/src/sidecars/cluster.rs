@@ -29,16 +29,17 @@ const ACCOUNT: &str = "client";
 const SETUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) struct MeshCluster {
-    lab: Arc<Lab>,
+    pub(super) lab: Arc<Lab>,
     api: ApiServer,
     objects: Objects,
-    agent: LabCluster,
+    pub(super) agent: LabCluster,
     /// Where the agent configures sidecars.
-    control: SocketAddr,
+    pub(super) control: SocketAddr,
 }
 
 impl MeshCluster {
-    pub(super) async fn start() -> anyhow::Result<Self> {
+    /// `more` is added to the agent's configuration.
+    pub(super) async fn start(more: &str) -> anyhow::Result<Self> {
         eprintln!("starting an API server, three federation servers and an agent");
         let api = ApiServer::start(Options::default()).await?;
         api.install_crds(&crds::ours()?).await?;
@@ -52,7 +53,7 @@ impl MeshCluster {
         let (control, webhook) = (ports.pick(ip, 0)?, ports.pick(ip, 0)?);
         let options = format!(
             "[control]\nlisten = '{control}'\n\
-             [sidecars]\nproxy_image = 'envoy'\ncapture_image = 'isthmus'\nwebhook = '{webhook}'\n"
+             [sidecars]\nproxy_image = 'envoy'\ncapture_image = 'isthmus'\nwebhook = '{webhook}'\n{more}"
         );
         let agent = agent::launch(&lab, &mut ports, "east", &api, &options).await?;
         lab.wait_ready(&agent.agent_name(), agent.agent_http).await?;
@@ -161,7 +162,7 @@ impl MeshCluster {
     }
 
     /// Verifies the agent with the CA certificates that it publishes for sidecars.
-    pub(super) async fn connector(&self) -> anyhow::Result<Connect> {
+    pub(super) async fn connector(&self, address: SocketAddr) -> anyhow::Result<Connect> {
         let pem = |found: Option<&Value>| Some(found?.pointer("/data/ca.pem")?.as_str()?.to_owned());
         let name = (NAMESPACE, "isthmus-ca");
         let pem = self.objects.wait_until(Kind::CONFIG_MAP, name, SETUP_TIMEOUT, pem).await?;
@@ -170,7 +171,7 @@ impl MeshCluster {
         let authorize = Arc::new(AllowOnly(infra::cluster_agent_id(&domain)));
         let server = ServerAuth::Bundles { bundles: SharedBundles::new(bundles), authorize };
         let tls = client_config(ClientTls { identity: None, server, alpn: vec![b"h2".to_vec()] })?;
-        let (address, name) = (self.control.to_string(), "isthmus-agent".try_into()?);
+        let (address, name) = (address.to_string(), "isthmus-agent".try_into()?);
         Ok(Arc::new(move || {
             connect_tls(address.clone(), Arc::clone(&tls), rustls_pki_types::ServerName::clone(&name))
         }))
@@ -183,18 +184,18 @@ impl MeshCluster {
         self.lab.start(&name).await.map(drop)
     }
 
-    /// CPU time that the agent has used.
-    pub(super) fn agent_cpu(&self) -> anyhow::Result<Duration> {
-        Ok(ProcStat::read(self.agent_pid()?).context("the agent has exited")?.cpu)
+    /// CPU time that a process has used.
+    pub(super) fn cpu(&self, name: &str) -> anyhow::Result<Duration> {
+        Ok(ProcStat::read(self.pid(name)?).context("the agent has exited")?.cpu)
     }
 
-    pub(super) fn agent_megabytes(&self) -> anyhow::Result<f64> {
-        let kib = resident_kib(self.agent_pid()?).context("the agent has exited")?;
+    pub(super) fn megabytes(&self, name: &str) -> anyhow::Result<f64> {
+        let kib = resident_kib(self.pid(name)?).context("the agent has exited")?;
         Ok(kib as f64 * 1024.0 / 1e6)
     }
 
-    fn agent_pid(&self) -> anyhow::Result<u32> {
-        self.lab.process(&self.agent.agent_name())?.pid().context("the agent does not run")
+    fn pid(&self, name: &str) -> anyhow::Result<u32> {
+        self.lab.process(name)?.pid().context("the agent does not run")
     }
 }
 

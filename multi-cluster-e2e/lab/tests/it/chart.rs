@@ -101,6 +101,7 @@ fn permissions_in(objects: &[Object]) -> BTreeSet<Permission> {
         ("ClusterRole", _) if object.metadata.name == "isthmus-sidecars" => Some(Scope::Sidecars),
         ("ClusterRole", _) if object.metadata.name == "isthmus-ingress" => Some(Scope::Ingress),
         ("ClusterRole", _) => Some(Scope::Cluster),
+        ("Role", _) if object.metadata.name == "isthmus-replicas" => Some(Scope::Replicas),
         ("Role", Some("kube-system")) => Some(Scope::KubeSystem),
         ("Role", Some("isthmus-system")) => Some(Scope::OwnNamespace),
         _ => None,
@@ -114,7 +115,8 @@ fn permissions_in(objects: &[Object]) -> BTreeSet<Permission> {
 
 /// `all` includes the permissions for CoreDNS, sidecars and Gateways.
 fn required(all: bool) -> BTreeSet<Permission> {
-    let is_required = |scope: Scope| all || matches!(scope, Scope::Cluster | Scope::OwnNamespace);
+    let is_required =
+        |scope: Scope| all || matches!(scope, Scope::Cluster | Scope::OwnNamespace | Scope::Replicas);
     let rules = RULES.iter().filter(|rule| is_required(rule.scope));
     let permissions = |rule: &'static agent_kubernetes::permissions::Rule| {
         rule.verbs.iter().map(|verb| {
@@ -159,7 +161,7 @@ fn gateways_and_servers_have_no_permissions() -> anyhow::Result<()> {
     let binds = |object: &&Object| object.kind.ends_with("Binding");
     let bound: BTreeSet<&str> =
         objects.iter().filter(binds).map(|object| object.metadata.name.as_str()).collect();
-    assert_eq!(bound, BTreeSet::from(["isthmus-agent", "isthmus-coredns"]));
+    assert_eq!(bound, BTreeSet::from(["isthmus-agent", "isthmus-coredns", "isthmus-replicas"]));
     Ok(())
 }
 

@@ -14,4 +14,5 @@ mod manual_changes;
 mod missing_crds;
 mod no_needless_writes;
 mod permissions;
+mod replicas;
 mod servers_down;

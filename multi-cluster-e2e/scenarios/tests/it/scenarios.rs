@@ -4,6 +4,7 @@ mod backup;
 mod ca_replacement;
 mod ca_rotation;
 mod cli;
+mod clusterset_ca;
 mod data_directories;
 mod dead_link;
 mod distant_cluster;

@@ -7,35 +7,35 @@ use agent_kubernetes::apply::validation_errors::ProblemFeeds;
 use agent_plan::PlanConfig;
 use agent_xds::config as data_plane_config;
 use federation_client::RequestCounts;
-use federation_client::last_known_good::{LoadError, Store};
 use federation_kit::admin::AdminServer;
 use federation_kit::build_info;
 use federation_kit::daemon::Process;
-use federation_kit::exit::{Exit, Failure, OrExit, chain};
+use federation_kit::exit::{Exit, Failure, OrExit};
 use federation_kit::expiry::ExpiryMetrics;
-use federation_model::FederationView;
 use federation_trust::lifetime::system_time;
 use federation_trust::{CertificateIssuer, LocalCa, SharedIdentity};
 use prometheus_client::registry::Registry;
 use tokio::sync::watch;
 
+use super::identity::Installation;
 use super::{Agent, ReadinessGates};
 use crate::app::api_server::ApiServer;
 use crate::app::kubernetes::{KubernetesTasks, Parts};
+use crate::app::leadership::Leadership;
 use crate::app::mesh;
 use crate::app::peer_health::ClustersetClock;
+use crate::app::replicas::{self, ReplicaTasks};
 use crate::app::route_checks::RouteCheckTask;
 use crate::app::sidecars::SidecarTasks;
 use crate::app::source::{Source, SourceFeeds};
-use crate::ca::CaManager;
 use crate::config::Config;
 use crate::control::{LocalApi, LocalApiError, RequestLimits};
-use crate::local::DataDir;
 use crate::local::exported_port_metrics::ExportedPortCollector;
-use crate::local::identity_files::StoredIdentity;
 use crate::local::metrics::Metrics;
+use crate::local::replica_status::ReplicaStatus;
 use crate::local::routes;
 use crate::local::status::StatusPage;
+use crate::replicas::DataPlane;
 
 impl Agent {
     /// Locks the data directory, loads or creates the CA, and binds all listeners.
@@ -48,17 +48,9 @@ impl Agent {
             Some(kubernetes) => Some(ApiServer::connect(kubernetes).await?),
             None => None,
         };
-        let stored_identity = match &api {
-            Some(api) => api.load_identity(&config.data_dir).await,
-            None => StoredIdentity::Known(None),
-        };
-        let (path, clusterset, cluster) = (&config.data_dir, &config.clusterset, &config.cluster);
-        let data = Arc::new(DataDir::open_with(path, clusterset, cluster, stored_identity.files())?);
-        let store = Store::new(data.file("view.lkg"), config.clusterset.clone(), config.cluster.clone());
-        let last_view = Arc::new(load_last_view(&store)?);
-        let domain = &config.trust_domain;
-        let published_bundle = last_view.bundles.get(domain);
-        let ca_manager = CaManager::open(Arc::clone(&data), domain, &config.ca, published_bundle).await?;
+        let Installation { data, store, last_view, ca_manager, mirror, backup } =
+            Installation::open(&config, api.as_ref()).await?;
+        let (last_view, leadership) = (Arc::new(last_view), Leadership::new(config.replica().is_some()));
         let trust = ca_manager.trust();
         let (view, view_seen) = watch::channel(Arc::clone(&last_view));
 
@@ -122,18 +114,43 @@ impl Agent {
         let (ir, translations) = mesh.map(|mesh| (mesh.ir, mesh.translations)).unzip();
         let routes = ir.clone().map(|ir| routes::pages(ir, local_api.plain_text_clients()));
         let (client, request_counts) = (Arc::new(OnceLock::new()), RequestCounts::default());
+        let link = watch::Sender::new(None);
         let limits = ir.clone().map(|ir| {
             let clock = ClustersetClock(Arc::clone(&client));
             let limits =
-                RequestLimits::new(ir, request_counts.clone(), Arc::new(move || clock.now()), &mut registry);
+                RequestLimits::new(ir, request_counts.clone(), Arc::new(move || clock.now()), &mut registry)
+                    .with_leader(link.subscribe());
             process.tasks.spawn("global rate limits", limits.clone().follow_policies(process.drain.clone()));
             limits
         });
         if let Some((ir, limits)) = ir.clone().zip(limits.clone()).filter(|_| config.standalone_mesh) {
             local_api = local_api.with_mesh(ir, limits);
         }
-        let mut kubernetes = match (config.kubernetes(), api, kubernetes_feeds) {
-            (Some(kubernetes), Some(api), Some(feeds)) => {
+        let replica = config.replica().zip(backup.as_ref()).map(|(replica, backup)| ReplicaStatus {
+            name: replica.name.clone(),
+            role: leadership.role.subscribe(),
+            link: link.subscribe(),
+            backup_problem: backup.problem(),
+        });
+        let replicas = match (config.replica().cloned(), api.clone(), backup) {
+            (Some(config), Some(api), Some(backup)) => {
+                let plane = DataPlane {
+                    gateways: local_api.gateways(),
+                    probes: local_api.probes(),
+                    calls: local_api.calls(),
+                    used: local_api.used_clusters(),
+                };
+                let (data, leadership, trust, limits) =
+                    (Arc::clone(&data), leadership.clone(), trust.clone(), limits.clone());
+                let parts =
+                    replicas::Parts { config, api, data, leadership, trust, backup, plane, limits, link };
+                Some(ReplicaTasks::bind(parts, Arc::clone(&issuer), &mut registry).await?)
+            }
+            _ => None,
+        };
+        let mut kubernetes = match (config.kubernetes(), api, kubernetes_feeds, mirror.clone()) {
+            (Some(kubernetes), Some(api), Some(feeds), Some(mirror)) => {
+                local_api = local_api.with_assigned_ports();
                 let (config, data, plan, view) = (&config, &data, &plan_config, &last_view);
                 let problems =
                     ProblemFeeds { source: source_state.clone(), routes: route_problems_seen.clone() };
@@ -141,7 +158,8 @@ impl Agent {
                     config,
                     kubernetes,
                     api,
-                    stored_identity,
+                    mirror,
+                    leadership: &leadership,
                     data,
                     feeds,
                     plan,
@@ -183,6 +201,7 @@ impl Agent {
             gateways: local_api.gateways(),
             xds: local_api.xds_status(),
             kubernetes: kubernetes.as_ref().map(KubernetesTasks::status),
+            replica,
         };
         let page = status.clone();
         let admin =
@@ -190,7 +209,6 @@ impl Agent {
         let admin = admin.merge(routes.unwrap_or_default());
         let gates = ReadinessGates {
             source: process.readiness.register("objects of the cluster"),
-            membership: process.readiness.register("membership of the federation"),
             view: process.readiness.register("first view of the federation"),
         };
         Ok(Self {
@@ -207,6 +225,9 @@ impl Agent {
             source,
             source_state,
             kubernetes,
+            shared_identity: mirror.filter(|_| replicas.is_some()),
+            replicas,
+            leadership,
             mesh: mesh_planner,
             route_checks,
             ir,
@@ -230,27 +251,5 @@ fn local_api_failure(error: LocalApiError) -> Failure {
         // The inner error contains the address.
         LocalApiError::Bind { source, .. } => source.into(),
         error @ LocalApiError::Serve(_) => Failure::new(Exit::Internal, error),
-    }
-}
-
-/// Loads the view of the last run. A damaged file is renamed, so that it can be analyzed.
-fn load_last_view(store: &Store) -> Result<FederationView, Failure> {
-    match store.load() {
-        Ok(found) => Ok(found.unwrap_or_default()),
-        Err(
-            error @ (LoadError::File(_)
-            | LoadError::UnsupportedVersion { .. }
-            | LoadError::OtherCluster { .. }),
-        ) => Err(Failure::new(Exit::Io, error)),
-        Err(error @ (LoadError::UnknownFormat(_) | LoadError::Damaged(_) | LoadError::Decode { .. })) => {
-            let renamed = store.path().with_extension("damaged");
-            tracing::error!(
-                error = %chain(&error),
-                renamed = %renamed.display(),
-                "the saved view of the federation is damaged; starting without it"
-            );
-            std::fs::rename(store.path(), &renamed).or_exit(Exit::Io)?;
-            Ok(FederationView::default())
-        }
     }
 }

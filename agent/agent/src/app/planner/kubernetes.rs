@@ -38,6 +38,8 @@ pub(in crate::app) struct KubernetesPlanner {
     pub(in crate::app) ports: EgressPorts,
     /// Whether `ports` contains the ports of the last run, from the file or from the EndpointSlices.
     pub(in crate::app) ports_known: bool,
+    /// Whether the leader assigns the ports, and this replica reads them from the EndpointSlices.
+    pub(in crate::app) follows_ports: bool,
     pub(in crate::app) last_saved: Option<Arc<BTreeMap<ServicePortId, NonZeroU16>>>,
     /// Whether the API server has listed any gateway since the start.
     pub(in crate::app) gateways_known: bool,
@@ -60,9 +62,18 @@ pub(in crate::app) struct KubernetesOutputs {
 /// Waits for a changed input; forever if the cluster is not on Kubernetes.
 pub(super) async fn changed(planner: Option<&mut KubernetesPlanner>) -> Result<(), watch::error::RecvError> {
     let Some(planner) = planner else { return std::future::pending().await };
-    let incomplete = !planner.objects_complete;
+    let (incomplete, follows_ports) = (!planner.objects_complete, planner.follows_ports);
+    let observed = async {
+        if follows_ports {
+            planner.observed.changed().await?;
+            // For `follow_ports`.
+            planner.observed.mark_changed();
+            return Ok(());
+        }
+        planner.observed.wait_for(|observed| observed.complete).await.map(drop)
+    };
     tokio::select! {
-        complete = planner.observed.wait_for(|observed| observed.complete), if incomplete => complete.map(drop),
+        changed = observed, if incomplete || follows_ports => changed,
         changed = planner.gateways.changed() => changed,
         changed = planner.publish_states.changed() => changed,
         Ok(()) = planner.view_confirmed.changed() => Ok(()),
@@ -92,6 +103,19 @@ impl KubernetesPlanner {
         self.ports_known = true;
     }
 
+    /// Takes the ports from the EndpointSlices while another replica leads, and once more when this one takes over. Returns whether
+    /// the plan is outdated.
+    pub(super) fn follow_ports(&mut self, is_leader: bool) -> bool {
+        let followed = std::mem::replace(&mut self.follows_ports, self.writes_imports && !is_leader);
+        if !followed && !self.follows_ports {
+            return false;
+        }
+        let is_new_role = followed != self.follows_ports;
+        let observed = self.observed.borrow_and_update();
+        let is_new = observed.complete && (observed.has_changed() || is_new_role || !self.objects_complete);
+        (is_new && self.ports.follow(egress_ports::ports_in_use(&observed))) || is_new_role
+    }
+
     /// Whether a server has confirmed the present view. Call it before reading the view.
     pub(super) fn is_view_confirmed(&mut self) -> bool {
         *self.view_confirmed.borrow_and_update()
@@ -103,7 +127,7 @@ impl KubernetesPlanner {
         &mut self,
         imported: impl Iterator<Item = &'a ServicePortId> + Clone,
     ) -> Arc<BTreeMap<ServicePortId, NonZeroU16>> {
-        if !self.ports.is_complete_for(imported.clone()) {
+        if !self.follows_ports && !self.ports.is_complete_for(imported.clone()) {
             self.ports.assign(imported.cloned());
         }
         let ports = self.ports.ports();

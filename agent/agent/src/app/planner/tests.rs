@@ -57,6 +57,7 @@ fn fixture() -> Fixture {
         view_confirmed: watch::channel(true).1,
         ports: EgressPorts::new(PortRange::default()),
         ports_known: false,
+        follows_ports: false,
         last_saved: None,
         gateways_known: false,
         objects_complete: false,

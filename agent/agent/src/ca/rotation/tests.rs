@@ -91,3 +91,24 @@ fn changed_bundle_has_higher_sequence() {
     assert_eq!(rotation.trust(Some(&published), 100).bundle.sequence, 501);
     assert_eq!(rotation.trust(Some(&published), 900).bundle.sequence, 501, "the bundle did not change");
 }
+
+#[test]
+fn replica_with_outdated_files_confirms_nothing_and_signs_with_a_trusted_ca() {
+    let (old, new) = (new_ca(), new_ca());
+    let both = CaRotation::new(old.clone(), Some(new.clone())).trust(None, 100);
+    let announced = published(&both, at(Step::Announced, RotationTarget::New));
+    assert_eq!(CaRotation::new(old.clone(), None).trust(Some(&announced), 100).rotation, None);
+
+    let finished = CaRotation::new(new.clone(), None).trust(None, 200);
+    let removed = published(&finished, at(Step::Removed, RotationTarget::New));
+    let trust = CaRotation::new(old, Some(new.clone())).trust(Some(&removed), 200);
+    assert_eq!(trust.signing_ca.id(), new.ca.id());
+}
+
+#[test]
+fn next_leader_retires_the_ca_that_the_last_one_removed() {
+    let (old, new) = (new_ca(), new_ca());
+    let both = CaRotation::new(old.clone(), Some(new.clone())).trust(None, 100);
+    let retiring = published(&both, at(Step::Retiring, RotationTarget::New));
+    assert_eq!(CaRotation::new(new, None).trust(Some(&retiring), 100).bundle.retired, [old.ca.id()].into());
+}

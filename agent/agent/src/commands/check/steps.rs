@@ -28,7 +28,12 @@ pub(super) async fn permissions(client: &Client, config: &KubernetesConfig, repo
     let sidecars = config.sidecars.as_ref().map(|_| Scope::Sidecars);
     let ingress =
         config.sidecars.as_ref().and_then(|sidecars| sidecars.ingress.as_ref()).map(|_| Scope::Ingress);
-    let optional: Vec<Scope> = coredns.into_iter().chain(sidecars).chain(ingress).collect();
+    let optional: Vec<Scope> = coredns
+        .into_iter()
+        .chain(sidecars)
+        .chain(ingress)
+        .chain(config.replica.as_ref().map(|_| Scope::Replicas))
+        .collect();
     match permissions::missing_permissions(client, &config.namespace, &optional).await {
         Ok(missing) if missing.is_empty() => {
             report.step("permissions", true, "the agent has all permissions");

@@ -29,17 +29,24 @@ async fn open_stream_ends_when_its_token_becomes_invalid() {
     headers.insert(AUTHORIZATION, "Bearer secret".parse().unwrap());
     let call = authorizer.authorize(&headers).await.unwrap();
     assert!(!format!("{call:?} {authorizer:?}").contains("secret"));
-    let revoked = call.revoked();
+    let revoked = call.clone().revoked();
     tokio::pin!(revoked);
     let hours = Duration::from_secs(3 * 3_600);
     assert!(tokio::time::timeout(hours, &mut revoked).await.is_err());
     *reviewer.0.lock().unwrap() = || Err(TokenReviewError::Unavailable("unreachable".into()));
     assert!(tokio::time::timeout(hours, &mut revoked).await.is_err(), "an outage ends no stream");
-    *reviewer.0.lock().unwrap() = || Err(TokenReviewError::Invalid("expired".into()));
+    *reviewer.0.lock().unwrap() = || Err(TokenReviewError::Invalid("pod deleted".into()));
     let status = tokio::time::timeout(REVIEW_INTERVAL, &mut revoked).await.unwrap();
     assert_eq!(status.code(), tonic::Code::Unauthenticated);
     assert_eq!(authorizer.refusals(CallRefusal::InvalidToken), 1);
     assert_eq!(authorizer.refusals(CallRefusal::ReviewUnavailable), 0);
+    *reviewer.0.lock().unwrap() = || Err(TokenReviewError::Expired);
+    call.revoked().await;
+    assert_eq!(
+        CallRefusal::ALL.map(|reason| authorizer.refusals(reason)).iter().sum::<u64>(),
+        1,
+        "expiry is routine"
+    );
 }
 
 #[test]

@@ -5,7 +5,6 @@ use federation_kit::testing::eventually;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 
-use super::super::identity_files::IdentityFiles;
 use super::*;
 
 const LONG: Duration = Duration::from_secs(30);
@@ -33,11 +32,15 @@ impl MemoryStore {
 }
 
 impl IdentityFileStore for MemoryStore {
-    fn load(&self) -> BoxFuture<'_, Result<Option<IdentityFiles>, IdentityStoreError>> {
-        async { self.call(|| self.files()) }.boxed()
+    fn load(&self) -> BoxFuture<'_, Result<Versioned, IdentityStoreError>> {
+        async { self.call(|| Versioned { entries: self.files().unwrap_or_default(), version: None }) }.boxed()
     }
 
-    fn save<'a>(&'a self, files: &'a IdentityFiles) -> BoxFuture<'a, Result<(), IdentityStoreError>> {
+    fn replace<'a>(
+        &'a self,
+        _: &'a Versioned,
+        files: &'a IdentityFiles,
+    ) -> BoxFuture<'a, Result<(), IdentityStoreError>> {
         async {
             self.call(|| {
                 *self.files.lock().unwrap() = Some(files.clone());
@@ -53,21 +56,21 @@ fn data(path: &Path) -> Arc<DataDir> {
 }
 
 fn mirror(data: &Arc<DataDir>, store: &Arc<MemoryStore>, stored: StoredIdentity) -> IdentityMirror {
-    IdentityMirror::new(Arc::clone(data), store.clone(), stored, &mut Registry::default())
+    IdentityMirror::new(Arc::clone(data), store.clone(), stored).unwrap()
 }
 
 #[tokio::test]
 async fn mirror_copies_changes_and_skips_unchanged_files() {
     let root = tempfile::tempdir().unwrap();
     let (data, store) = (data(root.path()), Arc::new(MemoryStore::default()));
-    let mut mirror = mirror(&data, &store, StoredIdentity::Known(None));
+    let mirror = mirror(&data, &store, StoredIdentity::Known(None));
     mirror.sync().await.unwrap();
     assert_eq!(store.files().unwrap(), data.identity_files().unwrap());
     mirror.sync().await.unwrap();
     assert_eq!(*store.saves.lock().unwrap(), 1);
 
     let (trigger, drain) = federation_kit::drain::channel();
-    let task = tokio::spawn(mirror.run(drain));
+    let task = tokio::spawn(mirror.run(None, drain));
     std::fs::write(data.file("membership.json"), "{}").unwrap();
     data.identity_changed();
     eventually(LONG, async || store.files()?.contains_key("membership.json").then_some(())).await.unwrap();
@@ -83,7 +86,7 @@ async fn mirror_reports_unreachable_store_and_retries() {
     let mirror = mirror(&data, &store, StoredIdentity::Unknown);
     let mut problem = mirror.problem();
     let (trigger, drain) = federation_kit::drain::channel();
-    let task = tokio::spawn(mirror.run(drain));
+    let task = tokio::spawn(mirror.run(None, drain));
     let reported = problem.wait_for(Option::is_some).await.unwrap().clone();
     assert_eq!(reported.unwrap(), "cannot access the copy of the identity files: unreachable");
     *store.unreachable.lock().unwrap() = false;
@@ -99,10 +102,39 @@ async fn mirror_never_overwrites_files_of_another_installation() {
     let store = Arc::new(MemoryStore::default());
     *store.files.lock().unwrap() = Some(data(other.path()).identity_files().unwrap());
     let before = store.files();
-    let mut mirror = mirror(&data(own.path()), &store, StoredIdentity::Unknown);
+    let mirror = mirror(&data(own.path()), &store, StoredIdentity::Unknown);
     assert!(matches!(mirror.sync().await, Err(MirrorError::OtherInstallation)));
     assert_eq!(store.files(), before);
     let (_trigger, drain) = federation_kit::drain::channel();
-    let result = mirror.run(drain).await;
+    let result = mirror.run(None, drain).await;
     assert!(matches!(result, Err(MirrorError::OtherInstallation)), "the process ends and restores the copy");
+}
+
+#[tokio::test]
+async fn replicas_converge_and_the_first_writer_of_a_file_wins() {
+    let (a, b) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (a, store) = (data(a.path()), Arc::new(MemoryStore::default()));
+    std::fs::write(a.file("join.key"), "key").unwrap();
+    let of_a = mirror(&a, &store, StoredIdentity::Known(None));
+    of_a.sync().await.unwrap();
+    let (clusterset, cluster) = ("lab".parse().unwrap(), "east".parse().unwrap());
+    let b = Arc::new(DataDir::open_with(b.path(), &clusterset, &cluster, store.files().as_ref()).unwrap());
+    let (of_b, restores) = (mirror(&b, &store, StoredIdentity::Known(store.files())), b.identity_restores());
+
+    std::fs::remove_file(a.file("join.key")).unwrap();
+    std::fs::write(a.file("ca-next.key"), "a").unwrap();
+    std::fs::write(b.file("ca-next.key"), "b").unwrap();
+    std::fs::write(b.file("membership.json"), "b").unwrap();
+    for mirror in [&of_a, &of_b, &of_a] {
+        mirror.sync().await.unwrap();
+    }
+    let files = store.files().unwrap();
+    assert_eq!(files.keys().collect::<Vec<_>>(), ["agent.json", "ca-next.key", "membership.json"]);
+    assert_eq!(*files["ca-next.key"], b"a");
+    assert!([&a, &b].iter().all(|data| data.identity_files().unwrap() == files));
+    assert!(restores.has_changed().unwrap());
+
+    *store.files.lock().unwrap() = None;
+    of_b.sync().await.unwrap();
+    assert_eq!(store.files().unwrap(), files, "a deleted copy is written again");
 }

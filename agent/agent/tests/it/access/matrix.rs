@@ -3,12 +3,13 @@
 
 use std::sync::Arc;
 
+use federation_kit::testing::eventually;
 use federation_model::Revoked;
 use serde_json::{Value, json};
 
 use super::{Caller, Target};
-use crate::support::Ca;
 use crate::support::resources::resource;
+use crate::support::{Ca, DEADLINE};
 
 /// The statistics that count refusals, by their reason.
 const POLICY: &str = "http.*rbac.denied$";
@@ -69,7 +70,10 @@ async fn each_kind_of_rule_decides_about_each_kind_of_client() {
             let is_allowed =
                 response.as_ref().is_ok_and(|response| response.contains("x-envoy-upstream-service-time"));
             assert_eq!(is_allowed, refusal.is_none(), "{name}, {caller}: {response:?}");
-            assert_eq!(count().await - before, u64::from(!is_allowed), "{name}, {caller}: {refusal:?}");
+            // Envoy sends a TLS alert before it counts the failure.
+            let counted =
+                eventually(DEADLINE, async || count().await - before == u64::from(!is_allowed)).await;
+            assert!(counted.is_ok(), "{name}, {caller}: {refusal:?}");
         }
     }
 }

@@ -143,8 +143,13 @@ impl GatewayIndex {
         let preferred = self.nodes.values().any(|node| node.ready && !node.excluded);
         let usable = self.nodes.iter().filter(|(_, node)| node.ready && (!preferred || !node.excluded));
         let reachable = usable.filter(|(name, _)| !local || with_gateway.contains(name.as_ref()));
+        let families = service.spec.as_ref().and_then(|spec| spec.ip_families.as_deref());
+        let has_port = |address: &&IpAddr| {
+            let family = if address.is_ipv4() { "IPv4" } else { "IPv6" };
+            families.is_none_or(|families| families.iter().any(|name| name == family))
+        };
         let gateways = reachable.flat_map(|(_, node)| {
-            let each = node.addresses.iter();
+            let each = node.addresses.iter().filter(has_port);
             each.map(|address| Gateway {
                 address: SocketAddr::new(*address, port),
                 zone: node.zone.clone(),

@@ -166,6 +166,7 @@ fn gateway_addresses_depend_on_the_type_of_their_service() {
     let cases = [
         (gateway(json!({"type": "ClusterIP"}), json!({})), vec!["10.0.0.7:15443"], None),
         (gateway(json!({"type": "NodePort"}), json!({})), vec!["192.0.2.1:30443", "192.0.2.2:30443"], None),
+        (gateway(json!({"type": "NodePort", "ipFamilies": ["IPv6"]}), json!({})), vec![], Some("no node")),
         (
             gateway(json!({"type": "NodePort", "externalTrafficPolicy": "Local"}), json!({})),
             vec!["192.0.2.1:30443"],

@@ -7,7 +7,7 @@ use crate::connect::ApiServerError;
 /// A failed list or watch. The end of a stream is not a failure.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Failure {
-    /// 410: the server no longer has the version, or the page.
+    /// The server does not have the version, or the page.
     Expired,
     /// The server does not support streaming lists.
     NoStreaming,
@@ -26,6 +26,8 @@ impl Failure {
     pub(super) fn from_status(code: u16, message: &str, retry_after: Option<Duration>) -> Self {
         match code {
             410 => Self::Expired,
+            // The server is behind the version, for example after etcd was restored from a backup.
+            504 if message.contains("Too large resource version") => Self::Expired,
             _ => Self::Error { error: ApiServerError::from_status(code, message), retry_after },
         }
     }

@@ -200,7 +200,14 @@ impl Watcher {
                 Err(ApiServerError::Unreachable { .. }) => return Err(Failure::NoStreaming.into()),
                 Err(error) => return Err(error.into()),
             };
-            match Event::parse(self.kind, &line)? {
+            let event = match Event::parse(self.kind, &line) {
+                // The server's etcd is too old for streaming lists.
+                Err(Failure::Error { error: ApiServerError::UnexpectedStatus { code: 500, .. }, .. }) => {
+                    Err(Failure::NoStreaming)
+                }
+                event => event,
+            };
+            match event? {
                 Event::Changed { change: Change::Set(item), .. } => items.push(item),
                 // KEP-3157 excludes deletions during the list. A list in pages is safe.
                 Event::Changed { .. } => return Err(Failure::NoStreaming.into()),

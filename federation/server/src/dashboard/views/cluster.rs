@@ -1,7 +1,10 @@
 //! One cluster: its agent, gateways, exports, imports, links, calls, and what a drain would do.
 
+use std::collections::BTreeMap;
+
 use federation_model::failover::RankedExporter;
 use federation_model::health::{HealthState, Severity};
+use federation_model::measurements::AgentReplica;
 use federation_model::{Cluster, ClusterId, Export, Import, Lease, SharedMap, Traffic};
 use serde::Serialize;
 
@@ -32,6 +35,8 @@ pub(super) struct ClusterPage {
     disconnected: Option<u64>,
     /// Version of the agent.
     version: Option<String>,
+    /// The replicas of the agent, by name.
+    agents: BTreeMap<String, AgentReplica>,
     /// Share of its normal traffic, in percent.
     traffic: u8,
     traffic_to: Option<u8>,
@@ -165,6 +170,7 @@ pub(super) fn cluster(
             Lease::Held { .. } => snapshot.health.disconnected_agents.get(id).map(|since| since.0),
         },
         version: snapshot.agent_version(id),
+        agents: measurements.as_ref().map(|measurements| measurements.agents.clone()).unwrap_or_default(),
         traffic: cluster.traffic.get(),
         traffic_to: drain.map(|drain| drain.to.get()).filter(|to| *to != cluster.traffic.get()),
         problems: snapshot.health.problems.iter().filter(named).map(ProblemRow::from).collect(),

@@ -53,7 +53,7 @@ async fn check(context: &KindContext) -> anyhow::Result<String> {
     refuses_plain_text(context).await?;
     kubectl(context, "-n isthmus-system scale deployment/isthmus-agent --replicas=0").await?;
     let without_agent = without_agent(context).await;
-    kubectl(context, "-n isthmus-system scale deployment/isthmus-agent --replicas=1").await?;
+    kubectl(context, "-n isthmus-system scale deployment/isthmus-agent --replicas=2").await?;
     kubectl(context, "-n isthmus-system rollout status deployment/isthmus-agent --timeout=90s").await?;
     without_agent?;
     held::closed_after_revocation(context).await?;

@@ -28,7 +28,8 @@ const REPLACED: [(&str, &str); 5] = [
 ];
 
 /// Beginnings of commands that cannot run here, with the reason.
-const SKIPPED: [(&str, &str); 7] = [
+const SKIPPED: [(&str, &str); 8] = [
+    ("isthmus proxy status --context", "the lab has no Kubernetes"),
     ("isthmus drain 192.0.2.7:15443", "the address is an example"),
     ("isthmus members remove 5", "the lab has three servers"),
     ("isthmus ca inspect ./east", "the files are those of a later guide"),

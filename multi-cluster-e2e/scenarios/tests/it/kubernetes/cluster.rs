@@ -185,7 +185,10 @@ pub(crate) async fn prepare(objects: &Objects) -> anyhow::Result<()> {
 
 async fn grant(objects: &Objects, selects: impl Fn(&Rule) -> bool) -> anyhow::Result<()> {
     let rules = |scope: Scope| -> Vec<Value> {
-        let selected = RULES.iter().filter(|rule| rule.scope == scope && selects(rule));
+        let selected = RULES.iter().filter(|rule| {
+            (rule.scope == scope || (rule.scope, scope) == (Scope::Replicas, Scope::OwnNamespace))
+                && selects(rule)
+        });
         let to_json = |rule: &Rule| {
             let names: Vec<&str> = rule.name.into_iter().collect();
             json!({

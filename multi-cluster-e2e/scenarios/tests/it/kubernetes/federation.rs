@@ -1,10 +1,12 @@
 //! A federation with one server and two Kubernetes clusters, each with an API server and an agent.
 
 use std::ffi::OsString;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Context;
+use federation_client::AdminClient;
 use multi_cluster_e2e_kube::{ApiServer, Options, crds};
 use multi_cluster_e2e_lab::admin;
 use multi_cluster_e2e_lab::binaries::Binaries;
@@ -13,7 +15,7 @@ use multi_cluster_e2e_lab::layout::{Layout, create_private_dir};
 use multi_cluster_e2e_lab::loopback::LoopbackBlock;
 use multi_cluster_e2e_lab::observe::Observer;
 use multi_cluster_e2e_lab::plan::{LabSpec, plan};
-use multi_cluster_e2e_lab::ports::PortChoice;
+use multi_cluster_e2e_lab::ports::{PortChoice, Ports};
 use multi_cluster_e2e_lab::process::reaper::Reaper;
 use multi_cluster_e2e_lab::process::{ProcessSpec, Supervisor};
 use multi_cluster_e2e_lab::render::agent::agent_toml;
@@ -124,6 +126,37 @@ impl KubeFederation {
         self.launch(&cluster.lab.agent_name(), "isthmus-agent", self.agent_config(cluster))
     }
 
+    /// Starts a replica of an agent with an empty data directory, as in a new pod. Returns its admin address.
+    pub(crate) fn launch_replica(&self, cluster: &KubeCluster, name: &str) -> anyhow::Result<SocketAddr> {
+        let http = Ports::new(PortChoice::Random).pick(cluster.lab.dns.ip(), 0)?;
+        let directory = self.layout.root().join(name);
+        create_private_dir(&directory)?;
+        let mut config: toml::Table = std::fs::read_to_string(self.agent_config(cluster))?.parse()?;
+        config["data_dir"] = directory.display().to_string().into();
+        for (table, listen) in [
+            ("local", "127.0.0.1:0".to_owned()),
+            ("dns", "127.0.0.1:0".to_owned()),
+            ("http", http.to_string()),
+        ] {
+            config[table]["listen"] = listen.into();
+        }
+        let text =
+            format!("{}\n[replicas]\nname = '{name}'\nlisten = '127.0.0.1:0'\n", toml::to_string(&config)?);
+        write_secret(&directory.join("agent.toml"), &text)?;
+        self.launch(name, "isthmus-agent", directory.join("agent.toml"))?;
+        Ok(http)
+    }
+
+    /// Stops a process, with SIGKILL if `hard` is set.
+    pub(crate) async fn stop_process(&self, name: &str, hard: bool) -> anyhow::Result<()> {
+        self.supervisor.stop(name, hard).await
+    }
+
+    /// The client of an operator.
+    pub(crate) fn operator(&self) -> anyhow::Result<AdminClient> {
+        admin::connect(&self.layout.admin(), &self.topology.api_addresses())
+    }
+
     /// Runs `isthmus-agent check` and returns its steps, one JSON object each.
     pub(crate) async fn check_agent(&self, cluster: &KubeCluster) -> anyhow::Result<Vec<Value>> {
         let mut command = tokio::process::Command::new(self.binaries.program("isthmus-agent")?);
@@ -187,9 +220,18 @@ impl KubeFederation {
         what: &str,
         find: impl Fn(&Value) -> Option<T>,
     ) -> anyhow::Result<T> {
-        let name = cluster.lab.agent_name();
+        self.wait_status_of((&cluster.lab.agent_name(), cluster.lab.agent_http), what, find).await
+    }
+
+    /// The same for a process with its admin address.
+    pub(crate) async fn wait_status_of<T>(
+        &self,
+        (name, http): (&str, SocketAddr),
+        what: &str,
+        find: impl Fn(&Value) -> Option<T>,
+    ) -> anyhow::Result<T> {
         let check = || async {
-            Ok(match self.observer.status(cluster.lab.agent_http).await {
+            Ok(match self.observer.status(http).await {
                 Ok(status) => {
                     find(&status).map_or_else(|| Condition::NotMet(status.to_string()), Condition::Met)
                 }
@@ -197,11 +239,11 @@ impl KubeFederation {
             })
         };
         let waited = wait_until(what, TIMEOUT, check).await;
-        waited.map(|(seen, _)| seen).map_err(|error| self.with_log_tail(error, &name))
+        waited.map(|(seen, _)| seen).map_err(|error| self.with_log_tail(error, name))
     }
 
     /// Waits until a daemon is ready.
-    pub(crate) async fn wait_ready(&self, name: &str, http: std::net::SocketAddr) -> anyhow::Result<()> {
+    pub(crate) async fn wait_ready(&self, name: &str, http: SocketAddr) -> anyhow::Result<()> {
         let check = || async { Ok(Condition::from_result(self.observer.ready(http).await)) };
         let waited = wait_until(&format!("{name} to be ready"), TIMEOUT, check).await;
         waited.map(drop).map_err(|error| self.with_log_tail(error, name))
@@ -255,8 +297,7 @@ impl KubeFederation {
         let id = &cluster.lab.id;
         let directory = self.layout.cluster(id.as_str());
         create_private_dir(&directory)?;
-        let operator = admin::connect(&self.layout.admin(), &self.topology.api_addresses())?;
-        let token = operator.create_token(id, 600).await?.token;
+        let token = self.operator()?.create_token(id, 600).await?.token;
         write_secret(&directory.join("join-token"), &token)?;
         let mut config: toml::Table =
             agent_toml(&self.layout, &self.topology, &cluster.lab, Vec::new())?.parse()?;

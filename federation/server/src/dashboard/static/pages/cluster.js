@@ -26,6 +26,7 @@ export function view(data, params) {
     calls("Outbound traffic", data.outgoing),
     calls("Inbound traffic", data.incoming),
     exports(data),
+    replicas(data),
     proxies(data),
     links(data),
   ];
@@ -152,6 +153,26 @@ const exports = ({ id, exports: rows, exported }) =>
         ],
       }),
     exported > rows.length && h("p", { class: "none" }, `The first ${number(rows.length)} are shown.`),
+  );
+
+/** The leader, and the replicas of the agent that are connected to it. */
+const replicas = ({ agents }) =>
+  Object.keys(agents).length > 0 &&
+  h(
+    "section",
+    null,
+    h("h2", null, count(Object.keys(agents).length, "agent replica")),
+    table({
+      name: "replicas",
+      rows: Object.entries(agents).map(([name, agent]) => ({ name, ...agent })),
+      attributes: ({ name }) => ({ "data-key": name }),
+      columns: [
+        { title: "Pod", head: true, sort: ({ name }) => name, cell: ({ name }) => name },
+        { title: "Role", sort: ({ is_leader }) => Number(is_leader), cell: ({ is_leader }) => (is_leader ? "leader" : "follower") },
+        { title: "Envoys", sort: ({ envoys }) => envoys, cell: ({ envoys }) => number(envoys) },
+        { title: "Version", kind: "secondary", sort: ({ version }) => version, cell: ({ version }) => version },
+      ],
+    }),
   );
 
 /** Sidecars and other Envoys. Those with a problem come first. */

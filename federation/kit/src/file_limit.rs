@@ -31,11 +31,6 @@ pub fn raise_file_limit() -> u64 {
     }
 }
 
-/// Maximum number of egress listeners: half of the limit, which leaves enough sockets for connections.
-pub fn max_listeners(limit: u64) -> usize {
-    usize::try_from(limit / 2).unwrap_or(usize::MAX)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -43,8 +38,7 @@ mod tests {
     #[test]
     fn file_limit_is_raised() {
         let limit = raise_file_limit();
-        assert!(limit > 0);
+        assert_eq!(getrlimit(Resource::RLIMIT_NOFILE).unwrap(), (limit, limit));
         assert_eq!(raise_file_limit(), limit);
-        assert_eq!((max_listeners(1_024), max_listeners(0)), (512, 0));
     }
 }

@@ -1,0 +1,230 @@
+//! Starts what an agent with replicas needs: the election, the link between the replicas, and the copy of the state.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use agent_kubernetes::lease::{Election, Replica, Role};
+use agent_kubernetes::system_pods::{self, Component, SystemPod};
+use federation_api::replica::leader_client::LeaderClient;
+use federation_kit::channel::{send_if_changed, wait_until};
+use federation_kit::daemon::Process;
+use federation_kit::drain::DrainWatcher;
+use federation_kit::exit::{Exit, Failure, OrExit};
+use federation_kit::grpc::{HandshakeMetrics, TlsIncoming};
+use federation_model::Revision;
+use federation_model::measurements::Measurements;
+use federation_trust::authorize::AllowOnly;
+use federation_trust::infra::cluster_agent_id;
+use federation_trust::tls::{ClientAuth, ClientTls, ServerAuth, ServerTls, client_config, server_config};
+use federation_trust::{BundleSet, CertificateIssuer, SharedBundles};
+use prometheus_client::registry::Registry;
+use rustls::ClientConfig;
+use tokio::sync::watch;
+use tonic::transport::Channel;
+
+use super::api_server::ApiServer;
+use super::leadership::Leadership;
+use crate::ca::ClusterTrust;
+use crate::config::ReplicaConfig;
+use crate::control::RequestLimits;
+use crate::local::DataDir;
+use crate::local::agent_certificate::AgentCertificate;
+use crate::replicas::follower::Follower;
+use crate::replicas::followers::Followers;
+use crate::replicas::leader::LeaderService;
+use crate::replicas::state_backup::StateBackup;
+use crate::replicas::{DataPlane, unresponsive};
+
+/// Exists in the data directory while this replica leads.
+const LEADER_FILE: &str = "leader";
+/// How long a new pod waits for a federation server before it serves the stored state.
+const SERVER_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// What the tasks are built from.
+#[derive(Debug)]
+pub(super) struct Parts {
+    pub(super) config: ReplicaConfig,
+    pub(super) api: ApiServer,
+    pub(super) data: Arc<DataDir>,
+    pub(super) leadership: Leadership,
+    pub(super) trust: watch::Receiver<Arc<ClusterTrust>>,
+    pub(super) backup: StateBackup,
+    pub(super) plane: DataPlane,
+    pub(super) limits: Option<RequestLimits>,
+    pub(super) link: watch::Sender<Option<LeaderClient<Channel>>>,
+}
+
+/// The tasks, not started yet.
+#[derive(Debug)]
+pub(super) struct ReplicaTasks {
+    parts: Parts,
+    certificate: AgentCertificate,
+    bundles: SharedBundles,
+    incoming: TlsIncoming,
+    tls: Arc<ClientConfig>,
+}
+
+/// The running tasks, as the rest of the agent uses them.
+#[derive(Debug, Clone)]
+pub(super) struct Replicas {
+    name: String,
+    role: watch::Receiver<Role>,
+    pods: watch::Receiver<Option<Vec<SystemPod>>>,
+    followers: Followers,
+    to_leader: watch::Sender<Measurements>,
+}
+
+impl Replicas {
+    /// Returns the measurements of the cluster if this replica leads. Otherwise it sends its own to the leader.
+    pub(super) fn merge(&self, mut own: Measurements) -> Option<Measurements> {
+        if !self.role.borrow().publishes() {
+            self.to_leader.send_replace(own);
+            return None;
+        }
+        self.followers.merge_into(&self.name, &mut own);
+        Some(own)
+    }
+
+    /// See [`Followers::trusted`].
+    pub(super) fn trusted(&self) -> Option<Revision> {
+        let pods = self.pods.borrow();
+        let is_other =
+            |pod: &&SystemPod| pod.is_ready && pod.component == Component::Replica && pod.name != self.name;
+        self.followers.trusted(pods.as_ref()?.iter().filter(is_other).map(|pod| pod.name.as_str()))
+    }
+}
+
+impl ReplicaTasks {
+    /// Binds the listener for other replicas.
+    pub(super) async fn bind(
+        parts: Parts,
+        issuer: Arc<dyn CertificateIssuer>,
+        registry: &mut Registry,
+    ) -> Result<Self, Failure> {
+        let authorize = Arc::new(AllowOnly(cluster_agent_id(&issuer.trust_domain())));
+        let certificate = AgentCertificate::issue(issuer).or_exit(Exit::Io)?;
+        let (identity, alpn) = (certificate.identity(), vec![b"h2".to_vec()]);
+        let bundles = SharedBundles::new(BundleSet::from_bundles([&parts.trust.borrow().bundle]).0);
+        let server = ServerAuth::Bundles { bundles: bundles.clone(), authorize: Arc::clone(&authorize) as _ };
+        let tls = client_config(ClientTls { identity: Some(identity.clone()), server, alpn: alpn.clone() });
+        let server = ServerTls {
+            identity,
+            bundles: bundles.clone(),
+            client_auth: ClientAuth::Required,
+            authorize,
+            alpn,
+        };
+        let metrics = HandshakeMetrics::register(registry.sub_registry_with_prefix("isthmus_agent_replicas"));
+        let incoming =
+            TlsIncoming::bind(parts.config.listen, server_config(server).or_exit(Exit::Internal)?, metrics)
+                .await?;
+        Ok(Self { parts, certificate, bundles, incoming, tls: tls.or_exit(Exit::Internal)? })
+    }
+
+    /// Starts all tasks. Call it once the objects are loaded, because a leader publishes them. `trusted` is the revision whose trust
+    /// bundles the gateways and proxies of this replica have applied.
+    pub(super) fn start(
+        self,
+        trusted: watch::Receiver<Revision>,
+        mut has_server: watch::Receiver<bool>,
+        process: &Process,
+    ) -> Replicas {
+        let Parts {
+            config: ReplicaConfig { name, ip, .. },
+            api,
+            data,
+            leadership,
+            trust,
+            backup,
+            plane,
+            limits,
+            link,
+        } = self.parts;
+        let (tasks, drain, role) = (&process.tasks, &process.drain, leadership.role.subscribe());
+        let (client, namespace) = (api.client(), api.namespace().to_owned());
+        let gate = process.readiness.register("connection to a federation server");
+        tasks.spawn("first connection", async move {
+            let _ = tokio::time::timeout(SERVER_TIMEOUT, wait_until(&mut has_server, |has| *has)).await;
+            drop(gate);
+        });
+        let (all_pods, pods) = watch::channel(None);
+        tasks.spawn(
+            "system pods",
+            system_pods::run(client.clone(), namespace.clone(), all_pods, drain.clone()),
+        );
+        let prober =
+            unresponsive::run(client.clone(), (namespace.clone(), name.clone()), pods.clone(), drain.clone());
+        tasks.spawn_fallible("unresponsive pods", prober);
+        let state = ReplicaState { data, is_eligible: watch::Sender::new(false), bundles: self.bundles };
+        let election = Election {
+            client,
+            namespace,
+            own: Replica {
+                name: name.clone(),
+                address: SocketAddr::new(ip, self.incoming.local_addr().port()).to_string(),
+            },
+            is_eligible: state.is_eligible.subscribe(),
+            was_leader: state.data.file(LEADER_FILE).exists(),
+            role: leadership.role.clone(),
+        };
+        tasks.spawn("election", election.run(drain.clone()));
+        tasks.spawn("replica certificate", self.certificate.run(trust.clone(), drain.clone()));
+        tasks.spawn("replica state", state.follow(role.clone(), pods.clone(), trust, drain.clone()));
+        leadership.spawn_writer(process, "state backup", move |_| backup.clone().run());
+
+        let (followers, (to_leader, measurements)) =
+            (Followers::default(), watch::channel(Measurements::default()));
+        let service = LeaderService {
+            role: role.clone(),
+            plane: plane.clone(),
+            followers: followers.clone(),
+            limits,
+            drain: drain.clone().into_observer(),
+        };
+        tasks.spawn_fallible("leader service", service.run(self.incoming, drain.clone()));
+        let follower = Follower { name: name.clone(), tls: self.tls, plane, trusted, measurements, link };
+        tasks.spawn("follower", follower.run(role.clone(), drain.clone()));
+        Replicas { name, role, pods, followers, to_leader }
+    }
+}
+
+/// What follows from the role, the pods and the CAs.
+struct ReplicaState {
+    data: Arc<DataDir>,
+    is_eligible: watch::Sender<bool>,
+    bundles: SharedBundles,
+}
+
+impl ReplicaState {
+    async fn follow(
+        self,
+        mut role: watch::Receiver<Role>,
+        mut pods: watch::Receiver<Option<Vec<SystemPod>>>,
+        mut trust: watch::Receiver<Arc<ClusterTrust>>,
+        drain: DrainWatcher,
+    ) {
+        loop {
+            tokio::select! {
+                Ok(()) = role.changed() => self.record_role(&role.borrow_and_update()),
+                Ok(()) = pods.changed() => {
+                    let sole = pods.borrow_and_update().iter().flatten().find(|pod| pod.component == Component::SoleAgent).cloned();
+                    send_if_changed(&self.is_eligible, sole.is_none());
+                    if let Some(SystemPod { name: pod, .. }) = sole {
+                        tracing::info!(pod, "no replica leads while an agent of an earlier release runs");
+                    }
+                }
+                Ok(()) = trust.changed() => self.bundles.set(BundleSet::from_bundles([&trust.borrow_and_update().bundle]).0),
+                () = drain.wait() => return,
+            }
+        }
+    }
+
+    fn record_role(&self, role: &Role) {
+        let leader = if let Role::Follower(Some(leader)) = role { Some(leader.name.as_str()) } else { None };
+        tracing::info!(role = role.name(), leader, "the role of this replica has changed");
+        let file = self.data.file(LEADER_FILE);
+        // The file only lets a restarted leader continue while the API server is down.
+        let _ = if role.publishes() { std::fs::write(file, "") } else { std::fs::remove_file(file) };
+    }
+}

@@ -1,0 +1,36 @@
+//! What the replicas of an agent share. All of them serve; the holder of a Lease also writes and publishes.
+//!
+//! Each replica reads the API server and the federation itself. Only what it learns from its own gateways and proxies passes through the
+//! leader, so a replica without a leader still follows every change.
+//!
+//! Reading order: `observations` → [`follower`] → [`leader`] with [`followers`] → [`state_backup`] → [`unresponsive`].
+
+pub mod follower;
+pub mod followers;
+pub mod leader;
+mod observations;
+pub mod state_backup;
+pub mod unresponsive;
+
+use agent_xds::{CallCollector, UsedClusters};
+use federation_api::replica::leader_client::LeaderClient;
+use tokio::sync::watch;
+use tonic::transport::Channel;
+
+use crate::control::{Gateways, Probes};
+
+/// The connection to the leader; `None` while this replica leads, or reaches no leader.
+pub type LeaderLink = watch::Receiver<Option<LeaderClient<Channel>>>;
+
+/// What one replica knows about the data plane.
+#[derive(Debug, Clone, Default)]
+pub struct DataPlane {
+    /// The east-west gateways.
+    pub gateways: Gateways,
+    /// Their measurements of links.
+    pub probes: Probes,
+    /// The calls of clients.
+    pub calls: CallCollector,
+    /// The services that workloads use.
+    pub used: UsedClusters,
+}

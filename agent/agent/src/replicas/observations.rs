@@ -1,0 +1,103 @@
+//! What every replica needs from the others: probes, so that all fail over alike, and the clusters that workloads use.
+
+use std::time::Duration;
+
+use federation_api::gateway::ProbedRequest;
+use federation_api::replica as wire;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::DataPlane;
+use crate::control::probes::ProbeReports;
+
+/// A new stream starts with the probes of this time. Gateways report every 5 s.
+const RECENT: Duration = Duration::from_secs(10);
+/// Maximum number of workloads in a message.
+const MAX_WORKLOADS: usize = 64;
+
+/// The observations of the stream to one other replica.
+pub(super) struct Exchange {
+    plane: DataPlane,
+    peer: String,
+    probes: watch::Receiver<ProbeReports>,
+    /// When the last probes that were sent had arrived.
+    probes_until: Option<Instant>,
+    /// The last change of the used clusters that was sent.
+    used_until: u64,
+}
+
+impl Exchange {
+    pub(super) fn new(plane: DataPlane, peer: String) -> Self {
+        let mut probes = plane.probes.subscribe();
+        probes.mark_changed();
+        Self { plane, peer, probes, probes_until: Instant::now().checked_sub(RECENT), used_until: 0 }
+    }
+
+    /// Waits for something that the peer does not know. Cancel-safe.
+    pub(super) async fn next(&mut self) -> wire::Observations {
+        loop {
+            tokio::select! {
+                Ok(()) = self.probes.changed() => {
+                    let probes = self.new_probes();
+                    if !probes.is_empty() {
+                        return wire::Observations { probes, used_clusters: Vec::new() };
+                    }
+                }
+                used = self.plane.used.changes(&mut self.used_until, MAX_WORKLOADS) => {
+                    let used = used.into_iter().map(|(workload, names)| wire::UsedClusters { workload, clusters: names.to_vec() });
+                    return wire::Observations { probes: Vec::new(), used_clusters: used.collect() };
+                }
+            }
+        }
+    }
+
+    fn new_probes(&mut self) -> Vec<ProbedRequest> {
+        let reports = self.probes.borrow_and_update();
+        let since = self.probes_until;
+        self.probes_until = reports.values().map(|report| report.received_at).max().max(since);
+        let new = reports.iter().filter(|(_, report)| {
+            Some(report.received_at) > since && report.replica.as_ref() != Some(&self.peer)
+        });
+        new.map(|(gateway, report)| ProbedRequest {
+            gateway: gateway.clone(),
+            clusters: report.message.clone(),
+        })
+        .collect()
+    }
+
+    /// Records the observations of the peer.
+    pub(super) fn receive(&self, observations: wire::Observations) {
+        for ProbedRequest { gateway, clusters } in observations.probes {
+            if let Err(error) = self.plane.probes.record(&gateway, clusters, Some(&self.peer)) {
+                tracing::warn!(%error, replica = self.peer, "ignoring invalid probes");
+            }
+        }
+        for wire::UsedClusters { workload, clusters } in observations.used_clusters {
+            self.plane.used.learn(&workload, &clusters);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use federation_api::gateway::ProbedCluster;
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn probes_reach_all_other_replicas_once() {
+        let [a, leader, b] = [(); 3].map(|()| DataPlane::default());
+        let exchange = |plane: &DataPlane, peer: &str| Exchange::new(plane.clone(), peer.to_owned());
+        let (mut at_a, mut to_a) = (exchange(&a, "leader"), exchange(&leader, "a"));
+        let (mut at_b, mut to_b) = (exchange(&b, "leader"), exchange(&leader, "b"));
+        let west = ProbedCluster { cluster: "west".to_owned(), ..ProbedCluster::default() };
+        a.probes.record("gateway", vec![west], None).unwrap();
+        to_a.receive(at_a.next().await);
+        at_b.receive(to_b.next().await);
+        assert!(b.probes.subscribe().borrow().contains_key("gateway"));
+        for exchange in [&mut at_a, &mut to_a, &mut at_b, &mut to_b] {
+            assert_eq!(exchange.next().now_or_never(), None);
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! What two replicas of an agent need for many sidecars, and what one needs when the other is killed.
+//!
+//! Each replica has half of the sidecars. Then the leader is killed. `recovery` ends when its sidecars have their complete configuration
+//! from the other replica, which has reviewed none of their tokens before.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, ensure};
+use federation_kit::file_limit::raise_file_limit;
+use multi_cluster_e2e_lab::ca::write_secret;
+use multi_cluster_e2e_lab::ports::{PortChoice, Ports};
+
+use super::cluster::MeshCluster;
+use super::proxy::{Connect, Part, Proxy};
+use super::{CALLED, Changes};
+use crate::bench_result::BenchResult;
+use crate::kubernetes::services::{self, Service};
+use crate::lab::interruptible;
+use crate::samples::{Samples, millis};
+
+/// The process of the replica that remains.
+const FOLLOWER: &str = "east-agent-2";
+/// Number of endpoint changes in each measurement.
+const CHANGES: u32 = 20;
+
+/// Measures two replicas with this number of sidecars and services.
+///
+/// # Errors
+/// If a program is missing, or the setup fails.
+pub async fn measure(sidecars: usize, services: usize) -> anyhow::Result<Vec<BenchResult>> {
+    ensure!(sidecars > 1 && services > 0, "--sidecars must be at least 2, and --services at least 1");
+    raise_file_limit();
+    let cluster = MeshCluster::start("[replicas]\nname = 'first'\nlisten = '127.0.0.1:0'\n").await?;
+    let measured = interruptible(run(&cluster, sidecars, services)).await;
+    let measured = measured.map_err(|error| cluster.with_log(&error));
+    cluster.stop().await?;
+    measured
+}
+
+async fn run(cluster: &MeshCluster, sidecars: usize, services: usize) -> anyhow::Result<Vec<BenchResult>> {
+    eprintln!("writing {services} services and {sidecars} pods");
+    let mut services = services::services(services, 2 * services);
+    cluster.create_services(&services).await?;
+    let pods = cluster.create_pods(&services, sidecars).await?;
+    cluster.create_rules(&services).await?;
+    let called = cluster.addresses(services.iter().take(CALLED)).await?;
+    let leader = cluster.agent.agent_name();
+    let (to_leader, to_follower) =
+        (cluster.connector(cluster.control).await?, cluster.connector(add_replica(cluster).await?).await?);
+    let (applied, mut changes) = Changes::new(sidecars);
+    let start = |(number, pod)| {
+        let connect = if number < sidecars / 2 {
+            first_then(&to_leader, &to_follower)
+        } else {
+            Arc::clone(&to_follower)
+        };
+        Proxy::new(number, pod, Arc::clone(&called), applied.clone()).start(connect)
+    };
+    let _tasks: Vec<_> = pods.into_iter().enumerate().map(start).collect();
+    changes.wait(Part::Everything, Instant::now()).await.context("connecting the sidecars")?;
+
+    let result = |case: &str, metric, unit, value| {
+        BenchResult::lower_is_better("replicas", format!("{case}-{sidecars}"), metric, unit, value, 1)
+    };
+    let called = services.get_mut(..called.len()).context("no services")?;
+    let (time, cpu) = change_endpoints(cluster, called, &mut changes, &leader).await?;
+    let mut results = vec![
+        result("two", "endpoint-p50", "ms", time),
+        result("two", "endpoint-cpu", "ms", millis(cpu)),
+        result("two", "rss", "MB", cluster.megabytes(&leader)?.max(cluster.megabytes(FOLLOWER)?)),
+    ];
+
+    eprintln!("killing the leader");
+    changes.settle().await;
+    let (start, before) = (Instant::now(), cluster.cpu(FOLLOWER)?);
+    cluster.lab.stop(&leader, true).await?;
+    changes.sidecars = sidecars / 2;
+    results.push(result("recovery", "time", "ms", millis(changes.wait(Part::Everything, start).await?)));
+    results.push(result("recovery", "cpu", "ms", millis(cluster.cpu(FOLLOWER)? - before)));
+    changes.sidecars = sidecars;
+    let (time, cpu) = change_endpoints(cluster, called, &mut changes, FOLLOWER).await?;
+    results.extend([
+        result("one", "endpoint-p50", "ms", time),
+        result("one", "endpoint-cpu", "ms", millis(cpu)),
+        result("one", "rss", "MB", cluster.megabytes(FOLLOWER)?),
+    ]);
+    Ok(results)
+}
+
+/// Returns the median time until all sidecars have a change, in milliseconds, and the CPU time of `agent` for each.
+async fn change_endpoints(
+    cluster: &MeshCluster,
+    called: &mut [Service],
+    changes: &mut Changes,
+    agent: &str,
+) -> anyhow::Result<(f64, Duration)> {
+    changes.settle().await;
+    let (before, mut times) = (cluster.cpu(agent)?, Samples::default());
+    for index in (0..called.len()).cycle().take(CHANGES as usize) {
+        changes.settle().await;
+        let service = called.get_mut(index).context("no services")?;
+        service.toggle_endpoint();
+        let start = Instant::now();
+        cluster.update_endpoints(service).await?;
+        times.add(changes.wait(Part::Endpoint, start).await?);
+    }
+    Ok((times.percentile_ms(50), (cluster.cpu(agent)? - before) / CHANGES))
+}
+
+/// Alternates between two replicas.
+fn first_then(first: &Connect, second: &Connect) -> Connect {
+    let (first, second, attempts) = (Arc::clone(first), Arc::clone(second), AtomicUsize::new(0));
+    Arc::new(move || if attempts.fetch_add(1, Ordering::Relaxed) % 2 == 0 { first() } else { second() })
+}
+
+/// Starts the second replica, and returns its address for sidecars.
+async fn add_replica(cluster: &MeshCluster) -> anyhow::Result<SocketAddr> {
+    let (lab, mut ports) = (&cluster.lab, Ports::new(PortChoice::Random));
+    let (control, http) = (ports.pick(cluster.control.ip(), 0)?, ports.pick(cluster.control.ip(), 0)?);
+    let directory = lab.layout().cluster("east");
+    let mut config: toml::Value = toml::from_str(&std::fs::read_to_string(directory.join("agent.toml"))?)?;
+    let any = "127.0.0.1:0".to_owned();
+    for (key, value) in [
+        (&["data_dir"][..], directory.join("data-2").display().to_string()),
+        (&["replicas", "name"], "second".to_owned()),
+        (&["control", "listen"], control.to_string()),
+        (&["http", "listen"], http.to_string()),
+        (&["local", "listen"], any.clone()),
+        (&["dns", "listen"], any.clone()),
+        (&["sidecars", "webhook"], any),
+    ] {
+        *key.iter().try_fold(&mut config, |table, name| table.get_mut(name)).context("a key is missing")? =
+            value.into();
+    }
+    let path = directory.join("agent-2.toml");
+    write_secret(&path, &toml::to_string(&config)?)?;
+    lab.launch(FOLLOWER, lab.binaries().program("isthmus-agent")?, vec!["--config".into(), path.into()])?;
+    lab.wait_ready(FOLLOWER, http).await?;
+    Ok(control)
+}
