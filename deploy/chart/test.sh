@@ -89,7 +89,7 @@ refuse --set server.enabled=true
 sed 's/runAsNonRoot: true/runAsNonRoot: false/' agent.yaml >root.yaml
 kubectl apply --server-side --dry-run=server -f root.yaml 2>&1 | grep -q 'would violate PodSecurity' ||
     problem "the API server accepts a pod that runs as root"
-sed 's/replicas: 1/replicaz: 1/' agent.yaml | "$bin/kubeconform" -strict -schema-location 'schemas/{{ .ResourceKind }}{{ .KindSuffix }}.json' >/dev/null 2>&1 &&
+sed 's/replicas: 2/replicaz: 2/' agent.yaml | "$bin/kubeconform" -strict -schema-location 'schemas/{{ .ResourceKind }}{{ .KindSuffix }}.json' >/dev/null 2>&1 &&
     problem "kubeconform accepts an unknown field"
 [ "$problems" = 0 ] || fail "$problems problems"
 say "the chart is valid with all $(ls "$here"/ci/*-values.yaml | wc -l) value files"

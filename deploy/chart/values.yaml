@@ -28,6 +28,12 @@ image:
 # Annotations for all pods.
 podAnnotations: {}
 
+# The PriorityClass of agents, gateways and servers.
+priorityClass:
+  create: true
+  # Default: <release>-critical if it is created, otherwise none.
+  name: ""
+
 # Creates a PodMonitor for the Prometheus operator. `labels` must match the operator's podMonitorSelector.
 podMonitor:
   enabled: false
@@ -54,6 +60,8 @@ server:
   ca:
     # Secret with the clusterset's CA: ca.pem and ca-key.pem from `isthmus ca init`.
     secret: isthmus-clusterset-ca
+    # Whether that Secret also has trusted.pem: CAs that are trusted but do not sign, during a rotation.
+    trusted: false
   # URL of a Grafana with the dashboards in deploy/dashboards. The dashboard of the servers links to it.
   grafanaUrl: ""
   # Address ranges for the VIPs of exported services. They must not overlap with networks that pods use. Default:
@@ -80,16 +88,18 @@ server:
 
 agent:
   enabled: true
+  # All replicas serve, and one of them also writes. Guide: docs/guides/availability.md.
+  replicas: 2
   join:
     # Secret with the join token (key `token`), as printed by `isthmus token create --format secret`. Required only for the
     # first start. Afterwards, the agent's identity is in the Secret `isthmus-agent`.
     secret: isthmus-join
   # Whether the agent writes ServiceImports, derived Services and conditions. If false, it only publishes exports.
   write: true
-  # Data directory with the last valid state of the federation and of the API server.
+  # Data directory. Secrets have a copy of the state, so emptyDir is enough.
   data:
-    # emptyDir survives a restart of the container, pvc also the deletion of the pod. hostPath is for labs: the directory
-    # must be writable for user 65532, and the namespace must not enforce the restricted pod security standard.
+    # With pvc or hostPath, there is only one replica. For hostPath, the directory must be writable for user 65532, and the
+    # namespace must not enforce the restricted pod security standard.
     kind: emptyDir
     size: 1Gi
     className: ""
@@ -98,11 +108,13 @@ agent:
   gateways: []
   # IP families of imported services: IPv4, IPv6. Default: those of this cluster's pods.
   ipFamilies: []
+  # Lifetime of the certificates of proxies and gateways, in seconds. 0: one day.
+  certificateSeconds: 0
   # Port range in which the east-west gateways listen for imported services.
   egressPorts: 16000-24999
   resources:
-    requests: {cpu: 50m, memory: 64Mi}
-    limits: {memory: 512Mi}
+    requests: {cpu: 100m, memory: 128Mi}
+    limits: {memory: 2Gi}
   nodeSelector: {}
   tolerations: []
 
@@ -164,6 +176,8 @@ sidecars:
 # Deployments and read Secrets by name in all namespaces. Guide: docs/guides/ingress.md.
 ingress:
   enabled: false
+  # Pods of a new ingress gateway. Afterwards, its Deployment can be scaled.
+  replicas: 2
   # How clients reach an ingress gateway: LoadBalancer, NodePort or ClusterIP.
   serviceType: LoadBalancer
   # The ports of Istio Gateways that this Service has. Their other ports get a Service of type ClusterIP.

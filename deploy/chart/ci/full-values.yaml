@@ -19,6 +19,7 @@ agent:
   data: {kind: pvc}
   gateways: [{address: "198.51.100.7:15443", zone: eu-1a, weight: 2}]
   ipFamilies: [IPv4, IPv6]
+  certificateSeconds: 3600
 gateway:
   replicas: 3
   service: {type: NodePort, nodePort: 31443}

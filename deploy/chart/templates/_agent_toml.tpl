@@ -33,6 +33,14 @@ manage_coredns = true
 restart_coredns = {{ .Values.dns.restart }}
 {{- end }}
 
+{{ with .Values.agent.certificateSeconds -}}
+[ca]
+leaf_seconds = {{ int . }}
+
+{{ end -}}
+[replicas]
+listen = "{{ .Values.listenAddress }}:15013"
+
 [control]
 listen = "{{ .Values.listenAddress }}:15012"
 gateway_accounts = ["{{ .Release.Namespace }}/isthmus-gateway"]
@@ -56,6 +64,10 @@ webhook = "{{ .Values.listenAddress }}:{{ int .Values.sidecars.webhookPort }}"
 
 [sidecars.ingress]
 service_type = {{ .Values.ingress.serviceType | toJson }}
+replicas = {{ dig "replicas" 1 .Values.ingress }}
+{{- with include "isthmus.priorityClass" . }}
+priority_class = {{ toJson . }}
+{{- end }}
 {{- if hasKey .Values.ingress "publishedPorts" }}
 published_ports = {{ toJson .Values.ingress.publishedPorts }}
 {{- end }}

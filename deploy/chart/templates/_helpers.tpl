@@ -81,3 +81,54 @@ rules:
 - name: {{ . }}
 {{- end }}
 {{- end }}
+
+{{- define "isthmus.priorityClass" -}}
+{{- if .Values.priorityClass }}
+{{- .Values.priorityClass.name | default (ternary (printf "%s-critical" .Release.Name) "" .Values.priorityClass.create) }}
+{{- end }}
+{{- end }}
+
+{{- /* Where the pods of a Deployment run. Arguments: the root context, the name, and the values of the component. Zones use an
+affinity, because a spread constraint ignores all nodes without a zone. */}}
+{{- define "isthmus.placement" -}}
+{{- $name := index . 1 }}{{- $values := index . 2 }}
+{{- with include "isthmus.priorityClass" (index . 0) -}}
+priorityClassName: {{ . }}
+{{ end -}}
+topologySpreadConstraints:
+  - topologyKey: kubernetes.io/hostname
+    maxSkew: 1
+    whenUnsatisfiable: ScheduleAnyway
+    labelSelector: {matchLabels: {app.kubernetes.io/name: {{ $name }}}}
+    matchLabelKeys: [pod-template-hash]
+affinity:
+  podAntiAffinity:
+    preferredDuringSchedulingIgnoredDuringExecution:
+      - weight: 50
+        podAffinityTerm:
+          topologyKey: topology.kubernetes.io/zone
+          labelSelector: {matchLabels: {app.kubernetes.io/name: {{ $name }}}}
+{{- with $values.nodeSelector }}
+nodeSelector: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- /* By default, Kubernetes replaces the pods of a failed node after five minutes. */}}
+tolerations:
+  {{- with $values.tolerations }}{{- toYaml . | nindent 2 }}{{- end }}
+  {{- range list "node.kubernetes.io/unreachable" "node.kubernetes.io/not-ready" }}
+  {{- if not (contains . (toJson $values.tolerations)) }}
+  - {key: {{ . }}, operator: Exists, effect: NoExecute, tolerationSeconds: 15}
+  {{- end }}
+  {{- end }}
+{{- end }}
+
+{{- /* A volume has room for one agent only. */}}
+{{- define "isthmus.agentReplicas" -}}
+{{- if ne .Values.agent.data.kind "emptyDir" }}1{{ else }}{{ dig "replicas" 2 .Values.agent }}{{ end }}
+{{- end }}
+
+{{- /* A Service has all IP families on which its pods listen. */}}
+{{- define "isthmus.ipFamilyPolicy" -}}
+{{- if eq .Values.listenAddress "[::]" }}
+  ipFamilyPolicy: PreferDualStack
+{{- end }}
+{{- end }}

@@ -19,8 +19,6 @@ metadata:
   labels:
     {{- include "isthmus.labels" . | nindent 4 }}
 spec:
-  # Gateways also use an agent that is not connected to a federation server.
-  publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: isthmus-agent
   ports:
@@ -70,10 +68,14 @@ metadata:
     app.kubernetes.io/name: isthmus-agent
     {{- include "isthmus.labels" . | nindent 4 }}
 spec:
-  replicas: 1
-  # Only one agent can hold the cluster's lease, so the old pod stops before the new one starts.
+  replicas: {{ include "isthmus.agentReplicas" . }}
   strategy:
+    {{- if eq .Values.agent.data.kind "emptyDir" }}
+    type: RollingUpdate
+    rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
+    {{- else }}
     type: Recreate
+    {{- end }}
   selector:
     matchLabels:
       app.kubernetes.io/name: isthmus-agent
@@ -81,6 +83,7 @@ spec:
     metadata:
       labels:
         app.kubernetes.io/name: isthmus-agent
+        isthmus.dev/replica: "true"
         {{- include "isthmus.labels" . | nindent 8 }}
       annotations:
         isthmus.dev/config: {{ include "isthmus.agentToml" . | sha256sum | trunc 16 }}
@@ -96,6 +99,7 @@ spec:
       {{- end }}
       securityContext:
         {{- include "isthmus.podSecurity" . | nindent 8 }}
+      {{- include "isthmus.placement" (list . "isthmus-agent" .Values.agent) | nindent 6 }}
       containers:
         - name: agent
           image: {{ include "isthmus.image" . }}
@@ -113,6 +117,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: status.podIPs}}
           ports:
             - {name: grpc, containerPort: 15012}
+            - {name: replicas, containerPort: 15013}
             - {name: dns, containerPort: 15053, protocol: UDP}
             - {name: dns-tcp, containerPort: 15053, protocol: TCP}
             - {name: http, containerPort: 15014}
@@ -120,6 +125,11 @@ spec:
             - {name: webhook, containerPort: {{ int .Values.sidecars.webhookPort }}}
             {{- end }}
           {{- include "isthmus.probes" "http" | nindent 10 }}
+          {{- if and (eq .Values.agent.data.kind "emptyDir") (semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version) }}
+          # kube-proxy and the API server need some time to send new requests to the other replicas.
+          lifecycle:
+            preStop: {sleep: {seconds: 5}}
+          {{- end }}
           resources:
             {{- toYaml .Values.agent.resources | nindent 12 }}
           securityContext:
@@ -142,10 +152,20 @@ spec:
           {{- else }}
           emptyDir: {sizeLimit: {{ .Values.agent.data.size }}}
           {{- end }}
-      {{- with .Values.agent.nodeSelector }}
-      nodeSelector: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.agent.tolerations }}
-      tolerations: {{- toYaml . | nindent 8 }}
-      {{- end }}
+{{- if gt (int (include "isthmus.agentReplicas" .)) 1 }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: isthmus-agent
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "isthmus.labels" . | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: isthmus-agent
+{{- end }}
 {{- end }}

@@ -33,6 +33,7 @@ metadata:
   {{- end }}
 spec:
   type: {{ .Values.gateway.service.type }}
+  {{- include "isthmus.ipFamilyPolicy" . }}
   {{- if eq .Values.gateway.service.type "LoadBalancer" }}
   {{- with .Values.gateway.service.loadBalancerClass }}
   loadBalancerClass: {{ . }}
@@ -92,15 +93,7 @@ spec:
       {{- end }}
       securityContext:
         {{- include "isthmus.podSecurity" . | nindent 8 }}
-      affinity:
-        podAntiAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm:
-                topologyKey: kubernetes.io/hostname
-                labelSelector:
-                  matchLabels:
-                    app.kubernetes.io/name: isthmus-gateway
+      {{- include "isthmus.placement" (list . "isthmus-gateway" .Values.gateway) | nindent 6 }}
       containers:
         - name: gateway
           image: {{ include "isthmus.image" . }}
@@ -147,12 +140,6 @@ spec:
               - serviceAccountToken: {path: isthmus-agent, audience: isthmus-agent, expirationSeconds: 3600}
         - name: data
           emptyDir: {sizeLimit: 256Mi}
-      {{- with .Values.gateway.nodeSelector }}
-      nodeSelector: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.gateway.tolerations }}
-      tolerations: {{- toYaml . | nindent 8 }}
-      {{- end }}
 {{- if gt (int .Values.gateway.replicas) 1 }}
 ---
 apiVersion: policy/v1
@@ -164,6 +151,7 @@ metadata:
     {{- include "isthmus.labels" . | nindent 4 }}
 spec:
   minAvailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
       app.kubernetes.io/name: isthmus-gateway

@@ -22,6 +22,7 @@ rules:
       - udproutes/status
     verbs: [patch]
   - {apiGroups: [apps], resources: [deployments], verbs: [get, list, create, patch, delete]}
+  - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [get, create, patch, delete]}
   - {apiGroups: [""], resources: [serviceaccounts], verbs: [get, create, patch, delete]}
   - {apiGroups: [""], resources: [secrets, configmaps], verbs: [get]}
 ---

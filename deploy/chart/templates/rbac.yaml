@@ -84,6 +84,39 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: isthmus-agent}
 subjects:
   - {kind: ServiceAccount, name: isthmus-agent, namespace: {{ .Release.Namespace }}}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: isthmus-replicas
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "isthmus.labels" . | nindent 4 }}
+rules:
+  - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
+  - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [isthmus-agent], verbs: [get, watch, update]}
+  - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
+  - {apiGroups: [""], resources: [pods/status], verbs: [patch]}
+  - {apiGroups: [""], resources: [secrets], resourceNames: [isthmus-agent], verbs: [watch]}
+  - {apiGroups: [""], resources: [secrets], resourceNames: [isthmus-webhook], verbs: [get, watch, patch]}
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames:
+      {{- range list "a0" "a1" "a2" "a3" "b0" "b1" "b2" "b3" }}
+      - isthmus-state-{{ . }}
+      {{- end }}
+    verbs: [get, patch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: isthmus-replicas
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "isthmus.labels" . | nindent 4 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: isthmus-replicas}
+subjects:
+  - {kind: ServiceAccount, name: isthmus-agent, namespace: {{ .Release.Namespace }}}
 {{- if eq .Values.dns.coredns "manage" }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

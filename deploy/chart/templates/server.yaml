@@ -31,6 +31,9 @@ data:
     [ca]
     cert = "/etc/isthmus/ca/ca.pem"
     key = "/etc/isthmus/ca/ca-key.pem"
+    {{- if .Values.server.ca.trusted }}
+    trusted = "/etc/isthmus/ca/trusted.pem"
+    {{- end }}
 
     [vips]
     {{- range $family, $network := .Values.server.vips }}
@@ -68,6 +71,7 @@ metadata:
   {{- end }}
 spec:
   type: {{ .Values.server.service.type }}
+  {{- include "isthmus.ipFamilyPolicy" . }}
   # Servers must reach each other before they are ready, because readiness requires a leader.
   publishNotReadyAddresses: true
   selector:
@@ -120,6 +124,20 @@ spec:
       {{- end }}
       securityContext:
         {{- include "isthmus.podSecurity" . | nindent 8 }}
+      {{- with include "isthmus.priorityClass" . }}
+      priorityClassName: {{ . }}
+      {{- end }}
+      # For servers in other namespaces of this cluster.
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: {{ . }}
+                namespaceSelector: {}
+                labelSelector: {matchLabels: {app.kubernetes.io/name: isthmus-server}}
+            {{- end }}
       containers:
         - name: server
           image: {{ include "isthmus.image" . }}

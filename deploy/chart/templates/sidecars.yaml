@@ -62,15 +62,15 @@ rules:
   - {apiGroups: [""], resources: [pods], verbs: [get, list, watch]}
   - {apiGroups: [gateway.networking.k8s.io], resources: [httproutes/status, grpcroutes/status], verbs: [patch]}
   - {apiGroups: [""], resources: [configmaps], verbs: [create]}
-  - {apiGroups: [""], resources: [configmaps], resourceNames: [isthmus-ca], verbs: [get, update, patch]}
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [isthmus-ca], verbs: [get, watch, update, patch]}
   - apiGroups: [admissionregistration.k8s.io]
     resources: [mutatingwebhookconfigurations]
     resourceNames: [isthmus-sidecars]
-    verbs: [get, patch]
+    verbs: [get, watch, patch]
   - apiGroups: [admissionregistration.k8s.io]
     resources: [validatingwebhookconfigurations]
     resourceNames: [isthmus-validation]
-    verbs: [get, patch]
+    verbs: [get, watch, patch]
   - {apiGroups: [admissionregistration.k8s.io], resources: [validatingwebhookconfigurations], verbs: [list]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
