@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 
 use crate::error::TrustError;
 use crate::key::PrivateKey;
-use crate::lifetime::{Lifetime, system_time};
+use crate::lifetime::{BACK_DATING, Lifetime, system_time};
 use crate::pem;
 use crate::svid::Svid;
 use crate::verify;
@@ -79,9 +79,13 @@ impl Identity {
     }
 
     /// When to renew the certificate: after half of its lifetime. The caller adds jitter.
+    ///
+    /// The time of [`BACK_DATING`] does not count. Otherwise a short-lived certificate would be due as soon as it is issued.
     pub fn renew_at(&self) -> SystemTime {
         let Lifetime { not_before, not_after } = self.lifetime;
-        system_time(not_before.saturating_add(not_after.saturating_sub(not_before) / 2))
+        let issued = not_before.saturating_add_unsigned(BACK_DATING.as_secs());
+        let start = if issued < not_after { issued } else { not_before };
+        system_time(start.midpoint(not_after))
     }
 
     /// Verifies the chain as a peer with `bundles` would at `now`. Call this before new credentials replace old ones.

@@ -87,8 +87,7 @@ mod tests {
         let bundle = Bundle::new(domain, vec![], 1, 1);
         let trust = ClusterTrust { bundle, signing_ca: Arc::clone(&ca), rotation: None };
         let (_sender, trust) = watch::channel(Arc::new(trust));
-        // Certificates are backdated by a minute, so that half of this lifetime has already passed.
-        let issuer = Arc::new(LocalCa::new(ca, Duration::from_secs(50)));
+        let issuer = Arc::new(LocalCa::new(ca, Duration::from_secs(2)));
         let certificate = AgentCertificate::issue(issuer).unwrap();
         let identity = certificate.identity();
         let first = identity.get().unwrap();

@@ -92,7 +92,7 @@ impl RenewalSchedule {
         let Some(identity) = identity.filter(|id| id.id() == &infra::gateway_id(domain)) else {
             return Duration::ZERO;
         };
-        let half = identity.renew_at().duration_since(identity.not_before()).unwrap_or_default();
+        let half = identity.not_after().duration_since(identity.renew_at()).unwrap_or_default();
         let due = identity.renew_at() + half.mul_f64(self.jitter / 10.0);
         due.duration_since(now).unwrap_or_default()
     }
@@ -164,11 +164,10 @@ mod tests {
         let chain = ca.issue(&request, &infra::gateway_id(&domain), Lifetime::starting_at(now, LIFETIME));
         let identity = Identity::new(chain.unwrap(), &key).unwrap();
 
-        let (lifetime, started) =
-            (identity.not_after().duration_since(identity.not_before()).unwrap(), identity.not_before());
+        let started = identity.not_after() - LIFETIME;
         for jitter in [0.0, 0.5, 1.0] {
             let schedule = RenewalSchedule { jitter, ..RenewalSchedule::new() };
-            let wait = |id, after: f64| schedule.wait(id, &domain, started + lifetime.mul_f64(after));
+            let wait = |id, after: f64| schedule.wait(id, &domain, started + LIFETIME.mul_f64(after));
             assert!(!wait(Some(&identity), 0.0).is_zero());
             assert!(!wait(Some(&identity), 0.49).is_zero(), "renewed too early");
             // The jitter is at most a tenth of half the lifetime.

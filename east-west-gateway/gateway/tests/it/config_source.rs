@@ -161,9 +161,8 @@ async fn gateway_gets_certificate_of_new_cluster() {
 
 #[tokio::test]
 async fn certificate_is_renewed_before_expiry() {
-    // Back-dating by a minute makes the certificate due for renewal after two seconds.
     let mut pki = TestPki::new();
-    pki.gateway_lifetime = Duration::from_secs(64);
+    pki.gateway_lifetime = Duration::from_secs(10);
     let backend = backends::after_end("west").await;
     let mut config = pki.config("west");
     config.ingress.insert(port("demo/echo", 80), route(&["*"], false, &[backend.address]));

@@ -279,8 +279,7 @@ async fn agent_reports_the_applied_revision_and_renews_its_lease() {
 async fn agent_renews_its_certificate_with_a_new_key() {
     let federation = Federation::new();
     let server = federation.start(1).await;
-    // Certificates are valid from one minute before their issue, so this one has passed half of its lifetime.
-    let identity = federation.agent("east", 30);
+    let identity = federation.agent("east", 10);
     let before = identity.get().unwrap();
     let agent = Agent::start_with(&federation, servers(&[&server]), &[], identity.clone(), None);
     wait_for(&agent.handle.renewed, Option::is_some).await;

@@ -28,16 +28,11 @@ fn identity_round_trips_through_pem() {
 #[test]
 fn identity_is_renewed_after_half_of_lifetime() {
     let key = PrivateKey::generate().unwrap();
-    // With the back-dating, the whole lifetime is 24 hours.
-    let identity = Identity::new(issue(&key, Duration::from_secs(86_400) - BACK_DATING), &key).unwrap();
-    assert_eq!(
-        identity.not_after().duration_since(identity.not_before()).unwrap(),
-        Duration::from_secs(86_400)
-    );
-    assert_eq!(
-        identity.renew_at().duration_since(identity.not_before()).unwrap(),
-        Duration::from_secs(43_200)
-    );
+    for lifetime in [Duration::from_secs(86_400), Duration::from_secs(120)] {
+        let identity = Identity::new(issue(&key, lifetime), &key).unwrap();
+        assert_eq!(identity.not_before() + BACK_DATING + lifetime, identity.not_after());
+        assert_eq!(identity.renew_at() + lifetime / 2, identity.not_after());
+    }
 }
 
 #[test]
