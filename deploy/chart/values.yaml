@@ -130,7 +130,7 @@ gateway:
     annotations: {}
     loadBalancerClass: ""
     loadBalancerSourceRanges: []
-  # Seconds that a stopping gateway waits for its connections to end.
+  # Seconds that a stopping gateway waits for its connections to end. Below 20, requests of sidecars can fail.
   drainSeconds: 30
   # Limit for open connections per gateway, separately for each direction.
   maxConnections: 10000

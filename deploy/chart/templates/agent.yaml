@@ -93,7 +93,7 @@ spec:
     spec:
       serviceAccountName: isthmus-agent
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 35
       {{- with include "isthmus.pullSecrets" . }}
       imagePullSecrets: {{- . | nindent 8 }}
       {{- end }}
@@ -128,7 +128,7 @@ spec:
           {{- if and (eq .Values.agent.data.kind "emptyDir") (semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version) }}
           # kube-proxy and the API server need some time to send new requests to the other replicas.
           lifecycle:
-            preStop: {sleep: {seconds: 5}}
+            preStop: {sleep: {seconds: 10}}
           {{- end }}
           resources:
             {{- toYaml .Values.agent.resources | nindent 12 }}

@@ -39,6 +39,9 @@ const MAX_HTTP1_REQUESTS: u32 = 1_000;
 /// Time after which an HTTP connection to an endpoint of an outdated list gets no more requests. The gateway selects a ready pod for the
 /// next one. It is shorter than the usual `preStop` delay of 5 s or more.
 const OUTDATED_CONNECTION_DURATION: Duration = Duration::from_secs(2);
+/// The same for other connections through gateways. A proxy does not learn that a gateway behind a load balancer stops, so this must be
+/// shorter than the gateway's drain time, which is 30 s by default.
+const GATEWAY_CONNECTION_DURATION: Duration = Duration::from_secs(20);
 /// With this ratio, Envoy opens the next HTTP/2 connection two requests before it is needed, so that no request waits for
 /// the handshake.
 const HTTP2_PRECONNECT_RATIO: f64 = 3.0;
@@ -65,6 +68,14 @@ impl Path {
             true if has_gateway_target => Self::ToGateways,
             true if port.targets().any(is_outdated) => Self::ThroughGatewaysWithOutdatedList,
             true => Self::ThroughGateways,
+        }
+    }
+
+    fn max_connection_duration(self) -> Option<Duration> {
+        match self {
+            Self::Direct => None,
+            Self::ThroughGateways | Self::ToGateways => Some(GATEWAY_CONNECTION_DURATION),
+            Self::ThroughGatewaysWithOutdatedList => Some(OUTDATED_CONNECTION_DURATION),
         }
     }
 }
@@ -240,8 +251,7 @@ pub(super) fn protocol(
         common_http_protocol_options: Some(CommonHttpProtocolOptions {
             idle_timeout: limits.idle_timeout.or(idle_timeout).map(duration),
             max_requests_per_connection: limits.requests_per_connection.or(max_requests),
-            max_connection_duration: (path == Path::ThroughGatewaysWithOutdatedList)
-                .then(|| duration(OUTDATED_CONNECTION_DURATION)),
+            max_connection_duration: path.max_connection_duration().map(duration),
             max_headers_count: Some(MAX_HEADERS),
             max_response_headers_kb: Some(MAX_HEADERS_KB),
             ..CommonHttpProtocolOptions::default()
