@@ -10,7 +10,7 @@ SEEDS ?= 1000
 LAB := $(addprefix -p ,federation-server federation-cli agent-agent east-west-gateway-gateway multi-cluster-e2e-lab)
 
 .DEFAULT_GOAL := help
-.PHONY: help lab test e2e programs rust-tests lab-check default-failover kind-check kind-e2e check torture bench sim setup envoy kubernetes prometheus chromium build fmt lint deny clean kind kind-down images conformance gateway-conformance interop upgrade
+.PHONY: help lab test e2e programs rust-tests lab-check default-failover kind-check kind-e2e availability check torture bench sim setup envoy kubernetes prometheus chromium build fmt lint deny clean kind kind-down images conformance gateway-conformance interop upgrade
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-19s %s\n", $$1, $$2 }' Makefile
@@ -22,8 +22,8 @@ lab: envoy ## Build and run three clusters and three federation servers as local
 test: ## Run formatting checks, lints, all Rust tests, and end-to-end checks in the lab and on kind clusters
 	@deploy/setup/stages.sh setup lint programs rust-tests lab-check kind-check
 
-e2e: ## Run the longer suites: failover with the default policy; failures, transparency and policies on kind
-	@deploy/setup/stages.sh programs default-failover kind-e2e
+e2e: ## Run the longer suites: failover with the default policy; failures, transparency, policies and availability on kind
+	@deploy/setup/stages.sh programs default-failover kind-e2e availability
 
 # The stages of `test` and `e2e`. The later ones start the binaries in $(TARGET)/debug.
 programs:
@@ -48,6 +48,9 @@ kind-check:
 
 kind-e2e:
 	@ISTHMUS_REQUIRE=all deploy/kind/test.sh --from $(TARGET)/debug --long
+
+availability:
+	@deploy/kind/availability.sh --from $(TARGET)/debug $(ARGS)
 
 # With the package `features`, cargo reuses the dependencies that other targets built.
 check: ## Lint a crate and the crates that use it, and run its tests: make check CRATE=federation-model

@@ -2,12 +2,15 @@
 # Starts the kind lab: kind clusters connected by Isthmus, with a sample application.
 #
 #   deploy/kind/up.sh [--clusters east,west,south] [--profile dev|release] [--from DIR] [--no-samples] [--set KEY=VALUE]
+#                     [--workers CLUSTER=N] [--dual-stack]
 #
 #   --clusters     names of the clusters; each one also runs a federation server
 #   --profile      build profile (default: dev, which builds faster)
 #   --from         use the programs in DIR instead of building them
 #   --no-samples   do not deploy the sample application
 #   --set          chart values for the agents and gateways, separated by commas
+#   --workers      give one cluster N more nodes
+#   --dual-stack   give pods and Services IPv4 and IPv6 addresses
 #
 # Requires a container engine; root on Debian starts one if none runs. kind, kubectl and helm are built if they are not
 # installed. The state is in .kind/: .kind/config is the kubeconfig for all clusters, and .kind/isthmus is the CLI. Run the
@@ -16,17 +19,19 @@ set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/lib.sh"
 
-clusters='east west south' profile=dev from='' samples=true values=''
+clusters='east west south' profile=dev from='' samples=true values='' workers='' dual_stack=false
 while [ $# -gt 0 ]; do
     case $1 in
     --no-samples) samples=false ;;
-    --clusters | --profile | --from | --set)
+    --dual-stack) dual_stack=true ;;
+    --clusters | --profile | --from | --set | --workers)
         [ $# -ge 2 ] || fail "$1 requires a value" 64
         case $1 in
         --clusters) clusters=$(printf %s "$2" | tr ',' ' ') ;;
         --profile) profile=$2 ;;
         --from) from=$2 ;;
         --set) values=$2 ;;
+        --workers) workers=$2 ;;
         esac
         shift
         ;;
@@ -62,7 +67,10 @@ done_in "$began" "container engine, node image, kind, kubectl and helm are ready
 
 # 2. Clusters and images, concurrently.
 began=$(now)
-new_cluster() { "$root/deploy/setup/kind-cluster.sh" up "$1" "$(index_of "$1")" "$kubeconfig" 9>&-; }
+new_cluster() {
+    case $workers in "$1="*) count=${workers#*=} ;; *) count=0 ;; esac
+    ISTHMUS_WORKERS=$count ISTHMUS_DUAL_STACK=$dual_stack "$root/deploy/setup/kind-cluster.sh" up "$1" "$(index_of "$1")" "$kubeconfig" 9>&-
+}
 new_images() {
     set -- --profile "$profile" --base scratch --tag kind --envoy "$envoy" ${from:+--from "$from"}
     [ "$samples" = false ] || set -- "$@" --sample
@@ -105,6 +113,7 @@ for name in $clusters; do
 "
 done
 printf 'clusterset: %s\nserver:\n  members:\n%s' "$CLUSTERSET" "$members" >"$state/values.yaml"
+[ "$dual_stack" = false ] || echo 'listenAddress: "[::]"' >>"$state/values.yaml"
 cat >"$state/isthmus" <<WRAPPER
 #!/bin/sh
 # Runs the CLI with the operator's certificate of the kind lab. Written by deploy/kind/up.sh.

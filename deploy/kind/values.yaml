@@ -23,5 +23,7 @@ sidecars:
   rootNamespaces: [istio-system]
 ingress:
   enabled: true
+  # The conformance suite creates many Gateways.
+  replicas: 1
   # kind has no load balancers. The lab routes these addresses through the node.
   serviceType: ClusterIP

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Creates or deletes a kind cluster with one node.
+# Creates or deletes a kind cluster.
 #
 #   deploy/setup/kind-cluster.sh up NAME INDEX KUBECONFIG
 #   deploy/setup/kind-cluster.sh down NAME INDEX KUBECONFIG
@@ -9,7 +9,10 @@
 # Repeated runs change nothing, and runs for different clusters can be concurrent.
 #
 # The container engine comes from engine.sh, the node image from node-image.sh. Public node images use kind's own network
-# plugin. The image built here has none and uses a bridge, which is enough for one node. ISTHMUS_KIND: path of another kind.
+# plugin. The image built here has none, and uses a bridge on each node with routes between them.
+#
+# ISTHMUS_KIND: path of another kind. ISTHMUS_WORKERS: number of nodes beside the control plane, which also runs pods (0 to 8).
+# ISTHMUS_DUAL_STACK=true: pods and services also have IPv6 addresses, in fd00:10:(240+INDEX)::/56 and fd00:10:(90+INDEX)::/112.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/common.sh"
@@ -32,6 +35,13 @@ case $index in
 *) usage "INDEX must be 1 to 15, not $index" ;;
 esac
 
+workers=${ISTHMUS_WORKERS:-0} dual_stack=${ISTHMUS_DUAL_STACK:-false}
+case $workers in
+[0-8]) ;;
+*) usage "ISTHMUS_WORKERS must be 0 to 8, not $workers" ;;
+esac
+pods=10.$((240 + index)) pods6=fd00:10:$((240 + index))
+
 engine=$("$here/engine.sh")
 export "$engine"
 image=$("$here/node-image.sh" --name)
@@ -53,7 +63,7 @@ if [ "$verb" = down ]; then
     # Also removes the context if the cluster no longer exists.
     one_at_a_time "$cache/.kubeconfig.lock"
     "$kind" delete cluster --quiet --name "$name" --kubeconfig "$kubeconfig" || fail "could not delete the cluster $name"
-    rm -f "$cache/$name.conflist" "$cache/$name.kubeconfig"
+    rm -f "$cache/$name".*conflist "$cache/$name.kubeconfig"
     exit 0
 fi
 [ "$verb" = up ] || usage "unknown command $verb"
@@ -62,21 +72,53 @@ write_kubeconfig() {
     one_at_a_time "$cache/.kubeconfig.lock"
     "$kind" export kubeconfig --quiet --name "$name" --kubeconfig "$kubeconfig"
 }
+node_name() {
+    case $1 in
+    0) echo "$name-control-plane" ;;
+    1) echo "$name-worker" ;;
+    *) echo "$name-worker$1" ;;
+    esac
+}
 # Drops packets that would leave the network of the lab, such as those for a pod of another cluster. Without this, they take the node's
 # default route. The node itself can still pull images.
 fence() {
     # shellcheck disable=SC2016 # for the shell of the node
-    docker exec "$name-control-plane" sh -ec 'router=$(ip -4 route show default | cut -d" " -f3)
-        leaving="rt ip nexthop $router ip daddr != $router"
-        nft "add table ip isthmus-lab; flush table ip isthmus-lab
-            add chain ip isthmus-lab pods { type filter hook forward priority 0; }
-            add rule ip isthmus-lab pods $leaving counter drop
-            add chain ip isthmus-lab node { type filter hook postrouting priority 0; }
-            add rule ip isthmus-lab node $leaving ip daddr { 10.91.0.0-10.105.255.255, 10.240.0.0/12, 240.0.0.0/4 } counter drop"' ||
-        fail "could not restrict the traffic of the cluster $name to the lab"
+    docker exec "$1" sh -ec 'restrict() {
+            router=$(ip "$1" route show default | cut -d" " -f3)
+            [ -n "$router" ] || return 0
+            leaving="rt $2 nexthop $router $2 daddr != $router"
+            nft "add table $2 isthmus-lab; flush table $2 isthmus-lab
+                add chain $2 isthmus-lab pods { type filter hook forward priority 0; }
+                add rule $2 isthmus-lab pods $leaving counter drop
+                add chain $2 isthmus-lab node { type filter hook postrouting priority 0; }
+                add rule $2 isthmus-lab node $leaving $2 daddr { $3 } counter drop"
+        }
+        restrict -4 ip "10.91.0.0-10.105.255.255, 10.240.0.0/12, 240.0.0.0/4"
+        [ "$0" = false ] || restrict -6 ip6 fd00::/8' "$dual_stack" ||
+        fail "could not restrict the traffic of the node $1 to the lab"
+}
+# Routes the pods of each node on the node $1. Connections between pods keep their source address, unlike with the bridge's ipMasq.
+route_pods() {
+    commands="nft 'add table inet isthmus-nat; flush table inet isthmus-nat
+        add chain inet isthmus-nat pods { type nat hook postrouting priority 101; }
+        add rule inet isthmus-nat pods ip saddr $pods.0.0/16 ip daddr != $pods.0.0/16 masquerade
+        add rule inet isthmus-nat pods ip6 saddr $pods6::/56 ip6 daddr != $pods6::/56 masquerade'"
+    for other in $(seq 0 "$workers"); do
+        [ "$other" != "$1" ] || continue
+        addresses=$(docker inspect --format '{{with .NetworkSettings.Networks.kind}}{{.IPAddress}} {{.GlobalIPv6Address}}{{end}}' "$(node_name "$other")")
+        commands="$commands; ip route replace $pods.$other.0/24 via ${addresses% *}"
+        [ "$dual_stack" = false ] || commands="$commands; ip route replace $pods6:$other::/64 via ${addresses#* }"
+    done
+    docker exec "$(node_name "$1")" sh -ec "$commands" || fail "could not route the pods of the cluster $name"
+}
+connect_nodes() {
+    for node in $(seq 0 "$workers"); do
+        fence "$(node_name "$node")"
+        [ "$workers" = 0 ] || [ -n "${ISTHMUS_NODE_IMAGE:-}" ] || route_pods "$node"
+    done
 }
 if exists; then
-    fence
+    connect_nodes
     write_kubeconfig
     exit 0
 fi
@@ -88,35 +130,40 @@ if [ "$instances" -lt "$INOTIFY_INSTANCES" ] &&
     say "fs.inotify.max_user_instances is only $instances, so a fourth cluster may fail; run: sudo sysctl -w fs.inotify.max_user_instances=$INOTIFY_INSTANCES"
 fi
 
-pods=10.$((240 + index))
-services=10.$((90 + index))
+services=$((90 + index))
+networking="podSubnet: $pods.0.0/16, serviceSubnet: 10.$services.0.0/16"
+[ "$dual_stack" = false ] ||
+    networking="ipFamily: dual, podSubnet: '$pods.0.0/16,$pods6::/56', serviceSubnet: '10.$services.0.0/16,fd00:10:$services::/112'"
+[ -n "${ISTHMUS_NODE_IMAGE:-}" ] || networking="$networking, disableDefaultCNI: true, kubeProxyMode: iptables"
+# Prints the entry of node $1, and writes the configuration of its bridge.
+describe_node() {
+    if [ "$1" = 0 ]; then echo '- role: control-plane'; else echo '- role: worker'; fi
+    [ -z "${ISTHMUS_NODE_IMAGE:-}" ] || return 0
+    ranges="[{\"subnet\": \"$pods.$1.0/24\"}]" routes='{"dst": "0.0.0.0/0"}' masquerades=true
+    [ "$dual_stack" = false ] || ranges="$ranges, [{\"subnet\": \"$pods6:$1::/64\"}]" routes="$routes, {\"dst\": \"::/0\"}"
+    [ "$workers" = 0 ] || masquerades=false
+    cat >"$cache/$name.$1.conflist" <<JSON
+{"cniVersion": "1.0.0", "name": "bridge", "plugins": [
+  {"type": "bridge", "bridge": "cni0", "isGateway": true, "ipMasq": $masquerades, "hairpinMode": true,
+   "ipam": {"type": "host-local", "ranges": [$ranges], "routes": [$routes]}},
+  {"type": "portmap", "capabilities": {"portMappings": true}}]}
+JSON
+    echo "  extraMounts: [{hostPath: \"$cache/$name.$1.conflist\", containerPath: /etc/cni/net.d/10-bridge.conflist}]"
+}
 config=$(mktemp "$cache/.$name.XXXXXX")
 trap 'rm -f "$config"' EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
-if [ -n "${ISTHMUS_NODE_IMAGE:-}" ]; then
-    cat >"$config" <<YAML
+cat >"$config" <<YAML
 kind: Cluster
 apiVersion: kind.x-k8s.io/v1alpha4
 name: $name
-networking: {podSubnet: $pods.0.0/16, serviceSubnet: $services.0.0/16}
-nodes: [{role: control-plane}]
-YAML
-else
-    cat >"$cache/$name.conflist" <<JSON
-{"cniVersion": "1.0.0", "name": "bridge", "plugins": [
-  {"type": "bridge", "bridge": "cni0", "isGateway": true, "ipMasq": true, "hairpinMode": true,
-   "ipam": {"type": "host-local", "ranges": [[{"subnet": "$pods.0.0/24"}]], "routes": [{"dst": "0.0.0.0/0"}]}},
-  {"type": "portmap", "capabilities": {"portMappings": true}}]}
-JSON
-    cat >"$config" <<YAML
-kind: Cluster
-apiVersion: kind.x-k8s.io/v1alpha4
-name: $name
-networking: {disableDefaultCNI: true, kubeProxyMode: iptables, podSubnet: $pods.0.0/16, serviceSubnet: $services.0.0/16}
+networking: {$networking}
 nodes:
-- role: control-plane
-  extraMounts: [{hostPath: "$cache/$name.conflist", containerPath: /etc/cni/net.d/10-bridge.conflist}]
+$(for node in $(seq 0 "$workers"); do describe_node "$node"; done)
+YAML
+if [ -z "${ISTHMUS_NODE_IMAGE:-}" ]; then
+    cat >>"$config" <<YAML
 kubeadmConfigPatches:
 - |
   kind: ClusterConfiguration
@@ -132,11 +179,12 @@ YAML
 fi
 "$kind" create cluster --quiet --image "$image" --config "$config" --kubeconfig "$cache/$name.kubeconfig" --wait 120s ||
     fail "kind could not create the cluster $name; see the error above"
-fence
+connect_nodes
 # A ready node does not yet have the default service account and a running CoreDNS.
 in_node() {
     docker exec "$name-control-plane" kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=0 "$@" >/dev/null
 }
+[ "$workers" = 0 ] || in_node taint node "$name-control-plane" node-role.kubernetes.io/control-plane-
 in_node wait --for=create serviceaccount/default --timeout=120s &&
     in_node -n kube-system rollout status deployment/coredns --timeout=120s ||
     fail "the cluster $name was created, but CoreDNS does not become ready; run: kubectl -n kube-system describe pods"

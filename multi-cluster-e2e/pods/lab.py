@@ -36,8 +36,8 @@ def kubectl(*arguments: str, cluster: str = "west", stdin: str = "") -> str:
     return run(KUBECTL, "--context", f"kind-{cluster}", *arguments, stdin=stdin).stdout
 
 
-def docker(*arguments: str) -> None:
-    run("docker", "--host", SETTINGS["DOCKER_HOST"], *arguments)
+def docker(*arguments: str) -> str:
+    return run("docker", "--host", SETTINGS["DOCKER_HOST"], *arguments).stdout
 
 
 def apply(*resources: Json, cluster: str = "west") -> None:

@@ -3,7 +3,7 @@
 from functools import partial
 from typing import Any
 
-from lab import CALLERS, HERE, LOCAL_PLAIN, MESHED, PLAIN, Json, apply, host, kubectl, wait_for, wait_ready
+from lab import CALLERS, HERE, LOCAL_PLAIN, MESHED, PLAIN, Caller, Json, apply, host, kubectl, wait_for, wait_ready
 from workload import CERTIFICATE, GREETING, HTTP, HTTPS, KEY, PORTS
 
 VERSIONS = {
@@ -98,16 +98,20 @@ def wait_reachable(service: str, namespace: str = MESHED) -> None:
         wait_for(partial(caller.call, "status", host(service, namespace, "clusterset")), 200)
 
 
-def set_up() -> None:
+def client(caller: Caller) -> list[Json]:
+    """The pod of a caller, with its namespace."""
     files = {path.name: path.read_text() for path in HERE.glob("workload/*.py")}
+    labels = {"isthmus.dev/inject": "enabled"} if caller.namespace == MESHED else {}
+    return [
+        {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": caller.namespace, "labels": labels}},
+        resource("ConfigMap", "workload", caller.namespace) | {"data": files},
+        deployment("client", caller.namespace, container(command=["sleep", "infinity"])),
+    ]
+
+
+def set_up() -> None:
     for caller in CALLERS:
-        labels = {"isthmus.dev/inject": "enabled"} if caller.namespace == MESHED else {}
-        apply(
-            {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": caller.namespace, "labels": labels}},
-            resource("ConfigMap", "workload", caller.namespace) | {"data": files},
-            deployment("client", caller.namespace, container(command=["sleep", "infinity"])),
-            cluster=caller.cluster,
-        )
+        apply(*client(caller), cluster=caller.cluster)
     for caller in CALLERS:
         wait_ready(caller.namespace, "client", caller.cluster)
     for namespace in (PLAIN, MESHED):

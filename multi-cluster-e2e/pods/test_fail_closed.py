@@ -55,7 +55,7 @@ def without_agent() -> Iterator[None]:
         kubectl("-n", SYSTEM, "wait", "--for=delete", "pod", "-l", "app.kubernetes.io/name=isthmus-agent", "--timeout=90s")
         yield
     finally:
-        kubectl("-n", SYSTEM, "scale", "deployment/isthmus-agent", "--replicas=1")
+        kubectl("-n", SYSTEM, "scale", "deployment/isthmus-agent", "--replicas=2")
         wait_ready(SYSTEM, "isthmus-agent")
 
 

@@ -49,6 +49,10 @@ def status(host: str, path: str = "/", headers: dict[str, str] | None = None) ->
     return request(host, path, headers=headers).status
 
 
+def addresses(host: str) -> list[str]:
+    return sorted({str(entry[4][0]) for entry in socket.getaddrinfo(f"{host}.", HTTP)})
+
+
 def pods(host: str) -> list[str]:
     return sorted({received(request(host))["pod"] for _ in range(20)})
 

@@ -61,7 +61,10 @@ class Http(BaseHTTPRequestHandler):
             case "status":
                 self.reply(int(argument), {})
             case "redirect":
-                self.reply(302, {"Location": argument.replace("POD", self.connection.getsockname()[0]) or self.path})
+                self.reply(
+                    302,
+                    {"Location": argument.replace("POD", self.connection.getsockname()[0].removeprefix("::ffff:")) or self.path},
+                )
             case "host":
                 self.reply(200 if self.headers["Host"].endswith(argument) else 500, {})
             case "headers":
@@ -121,6 +124,8 @@ class Greeting(Tcp):
 class Server(socketserver.ThreadingTCPServer):
     daemon_threads = allow_reuse_address = True
     request_queue_size = 1024
+    # Also accepts IPv4.
+    address_family = socket.AF_INET6 if socket.has_dualstack_ipv6() else socket.AF_INET
 
     def handle_error(self, request: Any, client_address: Any) -> None:
         """Clients close connections on purpose."""
