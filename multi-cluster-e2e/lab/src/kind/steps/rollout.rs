@@ -28,7 +28,8 @@ pub(in crate::kind) async fn run(context: &KindContext) -> anyhow::Result<String
         let mut rounds = 0;
         while !is_done.load(Ordering::Relaxed) {
             context.all_answered_by("echo", WEST, PodAccess::Exec, REQUESTS).await?;
-            let new_pod = "-n demo run new --image=none --labels=isthmus.dev/inject=enabled --dry-run=server";
+            let new_pod =
+                "-n default run new --image=none --labels=isthmus.dev/inject=enabled --dry-run=server";
             kubectl(new_pod).await.context("a new pod was rejected")?;
             rounds += 1;
         }
