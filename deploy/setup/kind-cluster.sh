@@ -185,6 +185,8 @@ in_node() {
     docker exec "$name-control-plane" kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=0 "$@" >/dev/null
 }
 [ "$workers" = 0 ] || in_node taint node "$name-control-plane" node-role.kubernetes.io/control-plane-
+# Without a request, kube-proxy can take more than 10 s for an update on a busy machine.
+in_node -n kube-system set resources daemonset/kube-proxy --requests=cpu=50m
 in_node wait --for=create serviceaccount/default --timeout=120s &&
     in_node -n kube-system rollout status deployment/coredns --timeout=120s ||
     fail "the cluster $name was created, but CoreDNS does not become ready; run: kubectl -n kube-system describe pods"

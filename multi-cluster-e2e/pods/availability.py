@@ -42,7 +42,7 @@ def shared_pods() -> None:
         if caller.namespace == MESHED:
             objects.append(resources.resource("PeerAuthentication", "default", mtls={"mode": "STRICT"}))
         apply(*objects, cluster=caller.cluster)
-        # Without a request, kube-proxy takes more than 10 s for an update on a busy machine.
+        # Under this load, kube-proxy needs more than its usual share of the CPU.
         kubectl("-n", "kube-system", "set", "resources", "daemonset/kube-proxy", "--requests=cpu=200m", cluster=caller.cluster)
         pinned = json.dumps({"spec": {"template": {"spec": node}}})
         kubectl("-n", "kube-system", "patch", "deployment/coredns", "--patch", pinned, cluster=caller.cluster)
