@@ -98,6 +98,14 @@ WRAPPER
     set -- --add-runtime "isthmus=$directory/runc" --default-runtime isthmus
 fi
 
+# With cgroup v1, one busy kubectl gets as much CPU as all containers together, which is too little for a lab on two cores. `nice` does
+# not help, because the kernel groups processes by session.
+weight=/sys/fs/cgroup/cpu/docker/cpu.shares
+if [ -w /sys/fs/cgroup/cpu/cpu.shares ]; then
+    mkdir -p "${weight%/*}"
+    echo 4096 >"$weight"
+fi
+
 say "starting a Docker engine; log: $directory/log"
 rm -f "$directory/pid"
 # 9>&-: the engine must not keep the lock.

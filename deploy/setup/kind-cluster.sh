@@ -164,9 +164,17 @@ $(for node in $(seq 0 "$workers"); do describe_node "$node"; done)
 YAML
 if [ -z "${ISTHMUS_NODE_IMAGE:-}" ]; then
     cat >>"$config" <<YAML
+containerdConfigPatches:
+- |
+  # By default, containerd reads the statistics of all containers each second, which is a quarter of an idle lab's CPU time.
+  [plugins."io.containerd.cri.v1.runtime"]
+  stats_collect_period = "1m"
 kubeadmConfigPatches:
 - |
   kind: ClusterConfiguration
+  # There is one of each. They would exit when a busy machine delays the renewal of their Lease.
+  controllerManager: {extraArgs: [{name: leader-elect, value: "false"}]}
+  scheduler: {extraArgs: [{name: leader-elect, value: "false"}]}
   imageRepository: isthmus.local/k8s
   dns: {imageRepository: isthmus.local/k8s, imageTag: $COREDNS_TAG}
   etcd: {local: {imageRepository: isthmus.local/k8s, imageTag: $ETCD_TAG}}

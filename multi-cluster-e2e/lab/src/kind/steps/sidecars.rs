@@ -1,5 +1,7 @@
 //! Runs the commands of the guide about sidecars, and checks mTLS between them and the identity of the caller.
 
+use std::time::Duration;
+
 use anyhow::{Context, ensure};
 use tokio::process::Command;
 
@@ -13,6 +15,8 @@ const GUIDE: &str = include_str!("../../../../../docs/guides/sidecars.md");
 const SECURITY_GUIDE: &str = include_str!("../../../../../docs/guides/security.md");
 const MORE_PODS: &str = include_str!("sidecars.yaml");
 const RESTRICTED_POD: &str = include_str!("sidecar_restricted.yaml");
+/// Without a pause, `kubectl` takes a whole core from the pods that it waits for.
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// What the target sees of the client.
 const CLIENT: &str = "URI=spiffe://east.lab/ns/shop/sa/client";
 
@@ -120,7 +124,10 @@ pub(super) async fn repeat_commands(context: &KindContext, commands: &str) -> an
     let succeeds = || async {
         Ok(match run_commands(context, commands).await {
             Ok(()) => Condition::Met(()),
-            Err(error) => Condition::NotMet(format!("{error:#}")),
+            Err(error) => {
+                tokio::time::sleep(RETRY_PAUSE).await;
+                Condition::NotMet(format!("{error:#}"))
+            }
         })
     };
     wait_until("the commands of the guide to succeed", CHANGE_TIMEOUT, succeeds).await?;
