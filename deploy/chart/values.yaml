@@ -80,6 +80,8 @@ server:
     size: 1Gi
     # StorageClass. Default: the cluster's default.
     className: ""
+  # Of the PodDisruptionBudget, which cannot count the servers in other clusters. Set 0 to block evictions while one of them is down.
+  maxUnavailable: 1
   resources:
     requests: {cpu: 50m, memory: 64Mi}
     limits: {memory: 512Mi}

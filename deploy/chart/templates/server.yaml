@@ -110,7 +110,7 @@ spec:
         app.kubernetes.io/name: isthmus-server
         {{- include "isthmus.labels" . | nindent 8 }}
       annotations:
-        isthmus.dev/config: {{ printf "%v %v" .Values.server .Values.clusterset | sha256sum | trunc 16 }}
+        isthmus.dev/config: {{ printf "%v %v" (omit .Values.server "maxUnavailable") .Values.clusterset | sha256sum | trunc 16 }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -184,4 +184,18 @@ spec:
         resources:
           requests:
             storage: {{ .Values.server.storage.size }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: isthmus-server
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "isthmus.labels" . | nindent 4 }}
+spec:
+  maxUnavailable: {{ dig "maxUnavailable" 1 .Values.server }}
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: isthmus-server
 {{- end }}
