@@ -91,6 +91,8 @@ fn system_pod(Pod { metadata, spec, status }: Pod) -> Option<SystemPod> {
     let component = match labels.get("app.kubernetes.io/name")?.as_str() {
         "isthmus-gateway" => Component::Gateway,
         _ if labels.contains_key(REPLICA_LABEL) => Component::Replica,
+        // During an upgrade, the old ReplicaSet also grows. Its new pods reject the new configuration, and must not delay the election.
+        _ if status.container_statuses.iter().flatten().any(|it| it.started == Some(false)) => return None,
         _ => Component::SoleAgent,
     };
     let is_ready = metadata.deletion_timestamp.is_none()
@@ -119,4 +121,22 @@ pub async fn mark_not_ready(
     let path = format!("/api/v1/namespaces/{namespace}/pods/{pod}/status");
     let body = json!({ "status": { "conditions": [condition] } });
     call::patch(client, &path, call::STRATEGIC, &body).await?.require_success().map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn agent_of_an_earlier_release_counts_only_while_it_runs() {
+        let component = |started: bool| {
+            let pod = json!({
+                "metadata": { "name": "old", "labels": { "app.kubernetes.io/name": "isthmus-agent" } },
+                "spec": { "containers": [] },
+                "status": { "phase": "Running", "containerStatuses": [{ "name": "agent", "started": started }] },
+            });
+            system_pod(serde_json::from_value(pod).unwrap()).map(|pod| pod.component)
+        };
+        assert_eq!([true, false].map(component), [Some(Component::SoleAgent), None]);
+    }
 }

@@ -204,14 +204,16 @@ impl ReplicaState {
         mut trust: watch::Receiver<Arc<ClusterTrust>>,
         drain: DrainWatcher,
     ) {
+        let mut reported = None;
         loop {
             tokio::select! {
                 Ok(()) = role.changed() => self.record_role(&role.borrow_and_update()),
                 Ok(()) = pods.changed() => {
-                    let sole = pods.borrow_and_update().iter().flatten().find(|pod| pod.component == Component::SoleAgent).cloned();
+                    let sole = pods.borrow_and_update().iter().flatten().find(|pod| pod.component == Component::SoleAgent).map(|pod| pod.name.clone());
                     send_if_changed(&self.is_eligible, sole.is_none());
-                    if let Some(SystemPod { name: pod, .. }) = sole {
-                        tracing::info!(pod, "no replica leads while an agent of an earlier release runs");
+                    if sole.is_some() && sole != reported {
+                        tracing::info!(pod = sole, "no replica leads while an agent of an earlier release runs");
+                        reported = sole;
                     }
                 }
                 Ok(()) = trust.changed() => self.bundles.set(BundleSet::from_bundles([&trust.borrow_and_update().bundle]).0),
