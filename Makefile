@@ -6,11 +6,13 @@ TARGET := $(or $(CARGO_TARGET_DIR),target)
 ARGS ?=
 # Number of seeds for `make sim`.
 SEEDS ?= 1000
+# The release from which `make kind-upgrade` starts.
+RELEASE ?= db25686
 # The binaries that a lab runs.
 LAB := $(addprefix -p ,federation-server federation-cli agent-agent east-west-gateway-gateway multi-cluster-e2e-lab)
 
 .DEFAULT_GOAL := help
-.PHONY: help lab test e2e programs rust-tests lab-check default-failover kind-check kind-e2e availability check torture bench sim setup envoy kubernetes prometheus chromium build fmt lint deny clean kind kind-down images conformance gateway-conformance interop upgrade
+.PHONY: help lab test e2e programs rust-tests lab-check default-failover kind-check kind-e2e availability kind-upgrade check torture bench sim setup envoy kubernetes prometheus chromium build fmt lint deny clean kind kind-down images conformance gateway-conformance interop upgrade
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-19s %s\n", $$1, $$2 }' Makefile
@@ -22,8 +24,8 @@ lab: envoy ## Build and run three clusters and three federation servers as local
 test: ## Run formatting checks, lints, all Rust tests, and end-to-end checks in the lab and on kind clusters
 	@deploy/setup/stages.sh setup lint programs rust-tests lab-check kind-check
 
-e2e: ## Run the longer suites: failover with the default policy; failures, transparency, policies and availability on kind
-	@deploy/setup/stages.sh programs default-failover kind-e2e availability
+e2e: ## Run the longer suites: failover with the default policy; failures, transparency, policies, availability and upgrades on kind
+	@deploy/setup/stages.sh programs default-failover kind-e2e availability kind-upgrade
 
 # The stages of `test` and `e2e`. The later ones start the binaries in $(TARGET)/debug.
 programs:
@@ -51,6 +53,9 @@ kind-e2e:
 
 availability:
 	@deploy/kind/availability.sh --from $(TARGET)/debug $(ARGS)
+
+kind-upgrade:
+	@deploy/kind/upgrade.sh $(RELEASE) --from $(TARGET)/debug $(ARGS)
 
 # With the package `features`, cargo reuses the dependencies that other targets built.
 check: ## Lint a crate and the crates that use it, and run its tests: make check CRATE=federation-model

@@ -2,7 +2,7 @@
 # Starts the kind lab: kind clusters connected by Isthmus, with a sample application.
 #
 #   deploy/kind/up.sh [--clusters east,west,south] [--profile dev|release] [--from DIR] [--no-samples] [--set KEY=VALUE]
-#                     [--workers CLUSTER=N] [--dual-stack]
+#                     [--workers CLUSTER=N] [--dual-stack] [--release DIR]
 #
 #   --clusters     names of the clusters; each one also runs a federation server
 #   --profile      build profile (default: dev, which builds faster)
@@ -11,6 +11,7 @@
 #   --set          chart values for the agents and gateways, separated by commas
 #   --workers      give one cluster N more nodes
 #   --dual-stack   give pods and Services IPv4 and IPv6 addresses
+#   --release      install the chart and the debug build of another checkout, for example of an earlier release
 #
 # Requires a container engine; root on Debian starts one if none runs. kind, kubectl and helm are built if they are not
 # installed. The state is in .kind/: .kind/config is the kubeconfig for all clusters, and .kind/isthmus is the CLI. Run the
@@ -19,12 +20,12 @@ set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/lib.sh"
 
-clusters='east west south' profile=dev from='' samples=true values='' workers='' dual_stack=false
+clusters='east west south' profile=dev from='' samples=true values='' workers='' dual_stack=false checkout=$root
 while [ $# -gt 0 ]; do
     case $1 in
     --no-samples) samples=false ;;
     --dual-stack) dual_stack=true ;;
-    --clusters | --profile | --from | --set | --workers)
+    --clusters | --profile | --from | --set | --workers | --release)
         [ $# -ge 2 ] || fail "$1 requires a value" 64
         case $1 in
         --clusters) clusters=$(printf %s "$2" | tr ',' ' ') ;;
@@ -32,6 +33,7 @@ while [ $# -gt 0 ]; do
         --from) from=$2 ;;
         --set) values=$2 ;;
         --workers) workers=$2 ;;
+        --release) checkout=$2 from=$2/target/debug ;;
         esac
         shift
         ;;
@@ -128,9 +130,9 @@ image_id=$(docker image inspect --format '{{.Id}}' isthmus:kind)
 release() {
     cluster=$1 name=$2
     shift 2
-    "$helm" upgrade --install "$name" "$root/deploy/chart" --kubeconfig "$kubeconfig" --kube-context "kind-$cluster" \
-        --namespace "$NAMESPACE" --values "$here/values.yaml" --values "$state/values.yaml" --set podAnnotations.image="$image_id" \
-        "$@" >"$state/helm-$cluster-$name.log" 2>&1 || fail "helm failed in $cluster: $(cat "$state/helm-$cluster-$name.log")"
+    "$helm" upgrade --install "$name" "$checkout/deploy/chart" --kubeconfig "$kubeconfig" --kube-context "kind-$cluster" \
+        --namespace "$NAMESPACE" --values "$checkout/deploy/kind/values.yaml" --values "$state/values.yaml" \
+        --set podAnnotations.image="$image_id" "$@" >"$state/helm-$cluster-$name.log" 2>&1 || fail "helm failed in $cluster: $(cat "$state/helm-$cluster-$name.log")"
 }
 server() {
     sed "s/@NODE@/$(node_of "$1")/" "$here/cluster.yaml" | in_cluster "$1" apply --server-side --force-conflicts -f - >/dev/null

@@ -1,6 +1,5 @@
 """Failures of the control plane and of nodes under load. These tests need a lab of their own: see README.md."""
 
-import json
 import os
 import time
 from collections.abc import Iterator
@@ -10,17 +9,35 @@ from statistics import median
 import pytest
 
 import resources
-from lab import CALLERS, HERE, KUBECTL, MESHED, STATE, SYSTEM, apply, docker, kubectl, replace_pods, run, wait_for, wait_ready
-from load import hosts, load
+from components import AGENT, CHART, DEPLOY, GATEWAY, delete_leader, helm, leader, pods_of, status, wait_rolled_out
+from lab import (
+    CALLERS,
+    KUBECTL,
+    LOCAL,
+    MESHED,
+    PLAIN,
+    STATE,
+    SYSTEM,
+    applied,
+    apply,
+    docker,
+    host,
+    kubectl,
+    replace_pods,
+    run,
+    wait_for,
+    wait_ready,
+)
+from load import hosts, load, set_up
 from workload import HTTP
 
-AGENT, GATEWAY = "isthmus-agent", "isthmus-gateway"
 CONTROL_PLANE, WORKERS = "west-control-plane", ("west-worker", "west-worker2")
-CHART = str(HERE.parents[1] / "deploy/chart")
 API_SERVER = "/etc/kubernetes/manifests/kube-apiserver.yaml"
 # The defaults of the chart: 10 s before a gateway stops, and 30 s to drain.
 DRAIN_SECONDS = 40
 CHURN_SECONDS = int(os.environ.get("ISTHMUS_CHURN_SECONDS", "1800"))
+# The tag of another image in the nodes of west. Without one, the upgrade replaces the pods with the same build.
+OTHER_BUILD = os.environ.get("ISTHMUS_OTHER_BUILD")
 CUT_OFF = """add table inet cut-off
 add chain inet cut-off in { type filter hook prerouting priority -500; policy drop; }
 add chain inet cut-off out { type filter hook postrouting priority -500; policy drop; }"""
@@ -28,61 +45,14 @@ add chain inet cut-off out { type filter hook postrouting priority -500; policy 
 
 @pytest.fixture(scope="session", autouse=True)
 def shared_pods() -> None:
-    """Applications and CoreDNS stay on the control plane, so that only Isthmus is affected by the other nodes."""
-    # Otherwise each kubectl gets as much CPU as all containers together.
-    os.nice(10)
-    for caller in CALLERS:
-        node = {"nodeSelector": {"kubernetes.io/hostname": f"{caller.cluster}-control-plane"}}
-        objects = [*resources.client(caller), *resources.server(caller.cluster, caller.namespace)]
-        for deployment in (item for item in objects if item["kind"] == "Deployment"):
-            deployment["spec"]["template"]["spec"] |= node
-            deployment["spec"]["template"]["spec"]["containers"][0]["resources"] = {"requests": {"cpu": "50m"}}
-        for service in (item for item in objects if item["kind"] == "Service"):
-            service["spec"]["ipFamilyPolicy"] = "PreferDualStack"
-        if caller.namespace == MESHED:
-            objects.append(resources.resource("PeerAuthentication", "default", mtls={"mode": "STRICT"}))
-        apply(*objects, cluster=caller.cluster)
-        # Under this load, kube-proxy needs more than its usual share of the CPU.
-        kubectl("-n", "kube-system", "set", "resources", "daemonset/kube-proxy", "--requests=cpu=200m", cluster=caller.cluster)
-        pinned = json.dumps({"spec": {"template": {"spec": node}}})
-        kubectl("-n", "kube-system", "patch", "deployment/coredns", "--patch", pinned, cluster=caller.cluster)
-    for caller in CALLERS:
-        for namespace, name in ((caller.namespace, "client"), (caller.namespace, caller.cluster), ("kube-system", "coredns")):
-            wait_ready(namespace, name, caller.cluster)
-        kubectl("-n", "kube-system", "rollout", "status", "daemonset/kube-proxy", cluster=caller.cluster)
+    set_up()
 
 
 @pytest.fixture(autouse=True)
 def healthy_lab() -> Iterator[None]:
     yield
     kubectl("uncordon", CONTROL_PLANE, *WORKERS)
-    for name in (AGENT, GATEWAY):
-        wait_ready(SYSTEM, name)
-
-
-def leader() -> str:
-    return kubectl("-n", SYSTEM, "get", "lease", AGENT, "-o", "jsonpath={.spec.holderIdentity}")
-
-
-def pods_of(name: str) -> list[str]:
-    return kubectl(
-        "-n", SYSTEM, "get", "pods", "-l", f"app.kubernetes.io/name={name}", "-o", "jsonpath={..metadata.name}"
-    ).split()
-
-
-def status(pod: str) -> dict[str, dict[str, object]]:
-    return dict(json.loads(kubectl("get", "--raw", f"/api/v1/namespaces/{SYSTEM}/pods/{pod}:15014/proxy/status")))
-
-
-def delete_leader() -> None:
-    kubectl("-n", SYSTEM, "delete", "pod", leader())
-    wait_ready(SYSTEM, AGENT)
-    wait_for(lambda: bool(leader()), True)
-
-
-def helm(*arguments: str) -> None:
-    program = run(HERE.parents[1] / "deploy/setup/kubernetes.sh", "helm").stdout.strip() + "/helm"
-    run(program, "--kube-context=kind-west", f"--namespace={SYSTEM}", *arguments, "--wait")
+    wait_rolled_out()
 
 
 def test_all_paths_have_both_ip_families() -> None:
@@ -103,6 +73,46 @@ def test_replaced_agents_and_servers_cost_nothing() -> None:
             kubectl("-n", SYSTEM, "rollout", "restart", "statefulset/isthmus-server", cluster=cluster)
             kubectl("-n", SYSTEM, "rollout", "status", "statefulset/isthmus-server", "--timeout=120s", cluster=cluster)
     assert not results.failures
+
+
+def scale_servers(replicas: int) -> None:
+    for cluster in ("east", "west"):
+        kubectl("-n", SYSTEM, "scale", "statefulset/isthmus-server", f"--replicas={replicas}", cluster=cluster)
+    for cluster in ("east", "west"):
+        wait_for(partial(pods_of, "isthmus-server", cluster), ["isthmus-server-0"] * replicas)
+
+
+def test_new_agents_need_neither_servers_nor_the_issuer_of_tokens() -> None:
+    samples = DEPLOY / "kind/samples"
+    jwks = next(line for line in (samples / "tokens.yaml").read_text().splitlines() if '"keys"' in line)
+    token = {"Authorization": f"Bearer {(samples / 'token.jwt').read_text().strip()}"}
+    serve = ["sh", "-c", f'echo "$0" >/tmp/jwks; exec python3 -m http.server --bind :: --directory /tmp {HTTP}', jwks]
+    guarded = partial(resources.resource, name="guarded", selector={"matchLabels": {"app": "guarded"}})
+    rule = {"issuer": "sample-issuer", "jwksUri": f"http://{host('issuer', PLAIN)}:{HTTP}/jwks"}
+    policies = [
+        guarded("RequestAuthentication", jwtRules=[rule]),
+        guarded("AuthorizationPolicy", rules=[{"from": [{"source": {"requestPrincipals": ["*"]}}]}]),
+    ]
+
+    def statuses() -> list[int]:
+        return [LOCAL.call("status", host("guarded"), "/", headers) for headers in (token, {})]
+
+    with applied(*resources.server("issuer", PLAIN, command=serve), *resources.server("guarded"), *policies):
+        wait_ready(MESHED, "guarded")
+        wait_for(statuses, [200, 403], 120)
+        kubectl("-n", PLAIN, "delete", "deployment/issuer")
+        try:
+            scale_servers(0)
+            # The leader stores its state at most 6 s after a change.
+            time.sleep(6)
+            kubectl("-n", SYSTEM, "delete", "pod", *pods_of(AGENT))
+            wait_ready(SYSTEM, AGENT)
+            replace_pods(MESHED, "guarded")
+            replace_pods(MESHED, "client")
+            assert statuses() == [200, 403]
+            assert LOCAL.call("status", host("east", MESHED, "clusterset")) == 200
+        finally:
+            scale_servers(1)
 
 
 def test_replaced_gateways_drain_their_connections() -> None:
@@ -182,10 +192,12 @@ def test_ca_rotation_with_a_new_leader_in_each_step() -> None:
 
 
 def test_upgrade_and_rollback_fail_no_request() -> None:
+    change = f"image.tag={OTHER_BUILD}" if OTHER_BUILD else f"podAnnotations.build={os.getpid()}"
     with load() as results:
-        helm("upgrade", "isthmus", CHART, "--reuse-values", f"--set-string=podAnnotations.build={os.getpid()}")
+        helm("upgrade", "isthmus", CHART, "--reuse-values", f"--set-string={change}")
+        wait_rolled_out()
         helm("rollback", "isthmus")
-        wait_for(lambda: len(pods_of(GATEWAY)), 2)
+        wait_rolled_out()
     assert not results.failed("request", "lookup", "pod")
 
 
@@ -203,6 +215,7 @@ def usage() -> dict[str, tuple[int, int]]:
 
 def test_churn_fails_no_request_and_leaks_nothing() -> None:
     helm("upgrade", "isthmus", CHART, "--reuse-values", "--set=agent.certificateSeconds=120")
+    wait_rolled_out()
     replace_pods(SYSTEM, GATEWAY)
     apply(*resources.server("churn"))
     samples: list[dict[str, tuple[int, int]]] = []
