@@ -94,6 +94,8 @@ pub fn render(settings: &Settings, probes: &[Probe], is_gateway: bool) -> String
                 "envoy.reloadable_features.enable_formatter_for_ratelimit_action_descriptor_value": true,
             },
         }] },
+        // Most clusters of a sidecar are never used. Their traffic counters would need 23 KB each.
+        "deferred_stat_options": { "enable_deferred_creation_stats": true },
         "stats_flush_interval": STATS_INTERVAL,
         // Only for the series of open connections.
         "stats_eviction_interval": "30s",

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-/// Maximum number of service ports whose clusters a sidecar gets ahead. Envoy needs about 50 KB for each.
+/// Maximum number of service ports whose clusters a sidecar gets ahead. Envoy needs about 100 KB for each.
 pub const MAX_PRELOADED: usize = 200;
 /// Maximum number of workloads.
 const MAX_WORKLOADS: usize = 10_000;

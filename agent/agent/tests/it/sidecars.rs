@@ -204,6 +204,23 @@ async fn connections_to_addresses_of_pods_use_mtls() {
 }
 
 #[tokio::test]
+async fn sidecars_get_the_pods_of_headless_services_ahead() {
+    let east = Ca::new("east");
+    let agent = start(&east, ANY).await;
+    let apply = |address: &str| {
+        let headless = service("db", "None", ("tcp", 5432), &[format!("{address}:5432").parse().unwrap()]);
+        let resources = [headless, vec![pod("db", "db", address, json!({}))]].concat();
+        publish(&agent.mesh, &resources, config([("east", &east)]));
+    };
+    apply("10.1.0.1");
+    let mut sidecar = Sidecar::connect(&agent, &east, &["workload"]).await.unwrap();
+    assert!(sidecar.next().await.contains(&"10.1.0.1:5432".to_owned()));
+    apply("10.1.0.2");
+    assert_eq!(sidecar.next().await, ["10.1.0.2:5432"]);
+    assert_eq!(sidecar.next().await, ["-10.1.0.1:5432"]);
+}
+
+#[tokio::test]
 async fn changed_routes_reach_all_sidecars_and_are_timed() {
     let east = Ca::new("east");
     let agent = start(&east, ANY).await;

@@ -106,7 +106,8 @@ pub(super) fn service(name: String, port: &EgressListener, path: Path, alpn: &[&
         transport_socket: Some(socket),
     };
     let mut matches = vec![socket_match(tls::PLAIN, tls::plain())];
-    matches.extend(modes.iter().map(|(name, mode)| socket_match(name, mtls(mode))));
+    // The first mode is the default socket. Envoy needs about 30 KB for each TLS socket, also for a copy.
+    matches.extend(modes.iter().skip(1).map(|(name, mode)| socket_match(name, mtls(mode))));
     cds::Cluster {
         eds_cluster_config: Some(cds::cluster::EdsClusterConfig {
             eds_config: Some(ads()),

@@ -10,6 +10,7 @@ use agent_ir::memo::{Cache, Memo, MemoTable};
 use agent_ir::{Backend, BackendId, Backends, Catalog, EgressScope, ExternalPort, Ir, RouteTable};
 use agent_policy::Client;
 use federation_model::Namespace;
+use federation_model::data_plane::Target;
 use federation_model::sidecars::Topology;
 
 pub use self::pod_destinations::PodDestinations;
@@ -22,6 +23,8 @@ use crate::resource::{ByName, Resource, ResourceType, Resources, Snapshot};
 use crate::used_clusters::MAX_PRELOADED;
 
 type ScopeInput = (Arc<Catalog>, Arc<Vec<Arc<ExternalPort>>>, Arc<PodRanges>);
+/// The backends, the names of the clusters that every sidecar needs, and the pods that it gets ahead.
+type ClusterInput = (Arc<Backends>, BTreeSet<String>, Vec<Target>);
 type ClientKey = (Option<Namespace>, BTreeMap<String, String>);
 
 /// Encodes what has changed since the last IR.
@@ -32,7 +35,7 @@ pub(super) struct OutboundBuilder {
     shared: Snapshot,
     pod_ranges: Arc<PodRanges>,
     upstreams: MemoTable<BackendId, Arc<Backend>, Vec<Upstream>>,
-    clusters: Memo<(Arc<Backends>, BTreeSet<String>), [Resources; 2]>,
+    clusters: Memo<ClusterInput, [Resources; 2]>,
     hosts: MemoTable<(BackendId, String), VirtualHost, (String, Resource)>,
     all_hosts: Memo<(Arc<Catalog>, Arc<RouteTable>), Resources>,
     /// The virtual hosts whose routes depend on the client.
@@ -54,9 +57,9 @@ impl OutboundBuilder {
         pods: &mut PodDestinations,
     ) -> Snapshot {
         if self.last.replace(Arc::clone(ir)).is_none_or(|last| !Arc::ptr_eq(&last, ir)) {
+            self.pod_ranges = Arc::new(ir.pods.keys().copied().map(range_of).collect());
             self.update_clusters(ir);
             self.update_routes(ir);
-            self.pod_ranges = Arc::new(ir.pods.keys().copied().map(range_of).collect());
         }
         let input = (ir.catalog.clone(), ir.external.clone(), self.pod_ranges.clone());
         let scope =
@@ -88,7 +91,10 @@ impl OutboundBuilder {
         let eager =
             routes.flat_map(|routes| routes.mirrors()).chain(ir.authorizers.values()).map(backend::name);
         let eager = eager.chain(fixed.iter().map(|(name, _)| name.clone())).collect();
-        let resources = self.clusters.get((ir.backends.clone(), eager), |(backends, eager)| {
+        let room = MAX_PRELOADED.checked_sub(ir.backends.keys().filter(|id| id.subset.is_none()).count());
+        let pods = room.map(|room| pod_destinations::of_headless_services(ir, &self.pod_ranges, room));
+        let input = (ir.backends.clone(), eager, pods.unwrap_or_default());
+        let resources = self.clusters.get(input, |(backends, eager, pods)| {
             self.hinted = Arc::new(
                 backends
                     .values()
@@ -98,11 +104,11 @@ impl OutboundBuilder {
             );
             let backends = backends.iter().map(|(id, backend)| (id.clone(), backend.clone()));
             let upstreams = self.upstreams.update(backends, |_, backend| backend::for_sidecars(backend));
+            let pods: Vec<_> = pods.iter().map(pod_destinations::upstream).collect();
             let [mut clusters, endpoints] =
-                backend::by_type(upstreams.iter().flat_map(|(_, all)| all.iter()));
+                backend::by_type(pods.iter().chain(upstreams.iter().flat_map(|(_, all)| all.iter())));
             clusters.extend(fixed);
-            let is_small = ir.backends.keys().filter(|id| id.subset.is_none()).count() <= MAX_PRELOADED;
-            let eager = if is_small { clusters.keys().cloned().collect() } else { eager.clone() };
+            let eager = if room.is_some() { clusters.keys().cloned().collect() } else { eager.clone() };
             [Resources::on_demand(clusters, eager), Resources::on_demand(endpoints, BTreeSet::new())]
         });
         let [clusters, endpoints] = resources.as_ref();

@@ -5,8 +5,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use agent_envoy_api::envoy::config::cluster::v3::Cluster;
-use agent_ir::Ir;
 use agent_ir::memo::Memo;
+use agent_ir::{BackendId, Ir};
+use agent_policy::Domain;
 use federation_model::data_plane::{AppProtocol, EgressListener, Target};
 
 use crate::build::backend::Upstream;
@@ -58,7 +59,16 @@ impl PodDestinations {
     }
 }
 
-fn upstream(target: &Target) -> Upstream {
+/// The endpoints of headless Services whose addresses sidecars look up, at most `max`.
+pub(super) fn of_headless_services(ir: &Ir, ranges: &PodRanges, max: usize) -> Vec<Target> {
+    let is_headless = |id: &BackendId| id.domain == Domain::Cluster && id.address.is_none();
+    let headless = ir.backends.values().filter(|backend| is_headless(&backend.id));
+    let addresses = headless.flat_map(|backend| backend.port.targets()).map(|target| target.address);
+    let addresses: BTreeSet<_> = addresses.filter(|pod| ranges.contains(&range_of(pod.ip()))).collect();
+    addresses.into_iter().take(max).map(|address| ir.pod_target(address)).collect()
+}
+
+pub(super) fn upstream(target: &Target) -> Upstream {
     let (name, port) =
         (target.address.to_string(), EgressListener::new(AppProtocol::Undeclared, vec![target.clone()]));
     let cluster = Cluster {
