@@ -2,6 +2,9 @@
 //!
 //! The leader counts the requests to its cluster. For limits of all clusters, the federation servers pass the counts on.
 
+#[cfg(test)]
+mod tests;
+
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;

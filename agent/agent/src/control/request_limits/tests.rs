@@ -1,0 +1,57 @@
+use agent_kubernetes::lease::Role;
+use federation_api::replica::leader_client::LeaderClient;
+use federation_api::replica::leader_server::LeaderServer;
+use federation_kit::drain;
+use tonic::transport::Server;
+use tonic::transport::server::TcpIncoming;
+
+use super::*;
+use crate::replicas::DataPlane;
+use crate::replicas::followers::Followers;
+use crate::replicas::leader::LeaderService;
+
+const NOW: UnixMillis = UnixMillis(1);
+
+fn replica() -> RequestLimits {
+    let clock = Arc::new(|| NOW);
+    RequestLimits::new(watch::channel(None).1, RequestCounts::default(), clock, &mut Registry::default())
+}
+
+/// Counts a request against a limit of two.
+async fn allows(replica: &RequestLimits) -> bool {
+    let count = RequestCount { counter: Counter::new("demo/limits/0", "", 60_000, NOW), requests: 2 };
+    let limit = Limit { count: Some((&count).into()), is_shared: false, is_strict: false };
+    matches!(replica.decide(vec![limit]).await.unwrap(), Counted::Allowed)
+}
+
+#[tokio::test(start_paused = true)]
+async fn replicas_share_a_limit_while_one_of_them_leads() {
+    // A blocking task keeps the paused clock from reaching `LEADER_TIMEOUT`.
+    let (_running, stopped) = std::sync::mpsc::channel::<()>();
+    tokio::task::spawn_blocking(move || stopped.recv());
+    let (leader, role, (_trigger, drain)) = (replica(), watch::Sender::new(Role::Leader), drain::channel());
+    let service = LeaderService {
+        role: role.subscribe(),
+        plane: DataPlane::default(),
+        followers: Followers::default(),
+        limits: Some(leader.clone()),
+        drain: drain.into_observer(),
+    };
+    let incoming = TcpIncoming::bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let url = format!("http://{}", incoming.local_addr().unwrap());
+    tokio::spawn(Server::builder().add_service(LeaderServer::new(service)).serve_with_incoming(incoming));
+    let link = watch::Sender::new(Some(LeaderClient::connect(url).await.unwrap()));
+    let follower = replica().with_leader(link.subscribe());
+
+    for (replica, is_allowed) in [(&follower, true), (&leader, true), (&follower, false), (&leader, false)] {
+        assert_eq!(allows(replica).await, is_allowed);
+    }
+    role.send_replace(Role::Follower(None));
+    for is_allowed in [true, true, false] {
+        assert_eq!(
+            allows(&follower).await,
+            is_allowed,
+            "without a leader, a replica counts its own requests"
+        );
+    }
+}
