@@ -15,6 +15,7 @@ mod proxy;
 pub mod replicas;
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
@@ -164,7 +165,17 @@ impl Changes {
 
     /// Waits until all sidecars have acknowledged a change of this part. Returns the time since `start`.
     async fn wait(&mut self, part: Part, start: Instant) -> anyhow::Result<Duration> {
-        let mut waiting: BTreeSet<usize> = (0..self.sidecars).collect();
+        self.wait_for(0..self.sidecars, part, start).await
+    }
+
+    /// The same for some sidecars.
+    async fn wait_for(
+        &mut self,
+        sidecars: Range<usize>,
+        part: Part,
+        start: Instant,
+    ) -> anyhow::Result<Duration> {
+        let mut waiting: BTreeSet<usize> = sidecars.collect();
         let all = async {
             loop {
                 let applied = self.applied.recv().await.context("all sidecars have stopped")?;

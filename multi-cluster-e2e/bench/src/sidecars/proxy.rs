@@ -1,6 +1,6 @@
 //! A simulated sidecar: requests its configuration as Envoy does, and acknowledges it.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -56,6 +56,8 @@ pub(super) struct Proxy {
     /// The addresses of the services that the pod calls.
     called: Arc<Vec<String>>,
     applied: mpsc::UnboundedSender<Applied>,
+    /// The versions of its resources by name. It reports them when it connects again.
+    versions: BTreeMap<ResourceType, BTreeMap<String, String>>,
 }
 
 /// Stops the sidecar when it is dropped.
@@ -74,10 +76,10 @@ impl Proxy {
         called: Arc<Vec<String>>,
         applied: mpsc::UnboundedSender<Applied>,
     ) -> Self {
-        Self { number, pod, called, applied }
+        Self { number, pod, called, applied, versions: BTreeMap::new() }
     }
 
-    pub(super) fn start(self, connect: Connect) -> ProxyTask {
+    pub(super) fn start(mut self, connect: Connect) -> ProxyTask {
         ProxyTask(tokio::spawn(async move {
             loop {
                 // Each stream ends with the agent.
@@ -87,39 +89,41 @@ impl Proxy {
         }))
     }
 
-    async fn stream(&self, channel: Channel) -> anyhow::Result<()> {
+    async fn stream(&mut self, channel: Channel) -> anyhow::Result<()> {
         let (requests, receiver) = mpsc::unbounded_channel();
+        let subscribe = |kind: ResourceType, names: &[String]| DeltaDiscoveryRequest {
+            type_url: kind.type_url(),
+            resource_names_subscribe: names.to_vec(),
+            initial_resource_versions: self.versions.get(&kind).cloned().unwrap_or_default(),
+            ..DeltaDiscoveryRequest::default()
+        };
         let listeners = subscribe(ResourceType::Listener, &[]);
         requests.send(DeltaDiscoveryRequest { node: Some(self.node()), ..listeners })?;
         requests.send(subscribe(ResourceType::Cluster, &self.called))?;
         requests.send(subscribe(ResourceType::Endpoint, &self.called))?;
         requests.send(subscribe(ResourceType::VirtualHost, &[]))?;
         requests.send(subscribe(ResourceType::Extension, &["access_allow".to_owned()]))?;
+        // The agent responds in order, and each stream gets a new certificate. So this response is the last one.
+        requests.send(subscribe(ResourceType::Secret, &["default".to_owned()]))?;
         let mut request = Request::new(UnboundedReceiverStream::new(receiver));
         request.metadata_mut().insert("isthmus-token", self.pod.token.parse()?);
         let mut client = AggregatedDiscoveryServiceClient::new(channel);
         let mut responses = client.delta_aggregated_resources(request).await?.into_inner();
-        let mut missing = BTreeSet::from([
-            ResourceType::Listener,
-            ResourceType::Cluster,
-            ResourceType::Endpoint,
-            ResourceType::VirtualHost,
-        ]);
         while let Some(response) = responses.message().await? {
             let kind = ResourceType::from_type_url(&response.type_url).context("unknown type")?;
             requests.send(acknowledge(&response))?;
             let at = Instant::now();
             let applied = |part| self.applied.send(Applied { sidecar: self.number, part, at });
-            if missing.remove(&kind) && missing.is_empty() {
-                applied(Part::Everything)?;
-            }
             match kind {
+                ResourceType::Secret => applied(Part::Everything)?,
                 ResourceType::Endpoint => applied(Part::Endpoint)?,
                 ResourceType::Listener => applied(Part::Listener)?,
                 ResourceType::VirtualHost => applied(Part::Rule)?,
                 ResourceType::Extension => applied(Part::Policy)?,
                 _ => {}
             }
+            let versions = self.versions.entry(kind).or_default();
+            versions.extend(response.resources.into_iter().map(|resource| (resource.name, resource.version)));
         }
         Ok(())
     }
@@ -132,14 +136,6 @@ impl Proxy {
         let settings = of(vec![("pod_ips", text(&self.pod.address))]);
         let metadata = of(vec![("isthmus", Value { kind: Some(Kind::StructValue(settings)) })]);
         Node { id: format!("p{}", self.number), metadata: Some(metadata), ..Node::default() }
-    }
-}
-
-fn subscribe(kind: ResourceType, names: &[String]) -> DeltaDiscoveryRequest {
-    DeltaDiscoveryRequest {
-        type_url: kind.type_url(),
-        resource_names_subscribe: names.to_vec(),
-        ..DeltaDiscoveryRequest::default()
     }
 }
 

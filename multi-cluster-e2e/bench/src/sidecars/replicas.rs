@@ -5,7 +5,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
@@ -25,6 +25,8 @@ use crate::samples::{Samples, millis};
 const FOLLOWER: &str = "east-agent-2";
 /// Number of endpoint changes in each measurement.
 const CHANGES: u32 = 20;
+/// Number of sidecars that start at the same time.
+const BATCH: usize = 50;
 
 /// Measures two replicas with this number of sidecars and services.
 ///
@@ -51,16 +53,19 @@ async fn run(cluster: &MeshCluster, sidecars: usize, services: usize) -> anyhow:
     let (to_leader, to_follower) =
         (cluster.connector(cluster.control).await?, cluster.connector(add_replica(cluster).await?).await?);
     let (applied, mut changes) = Changes::new(sidecars);
-    let start = |(number, pod)| {
-        let connect = if number < sidecars / 2 {
-            first_then(&to_leader, &to_follower)
-        } else {
-            Arc::clone(&to_follower)
-        };
-        Proxy::new(number, pod, Arc::clone(&called), applied.clone()).start(connect)
-    };
-    let _tasks: Vec<_> = pods.into_iter().enumerate().map(start).collect();
-    changes.wait(Part::Everything, Instant::now()).await.context("connecting the sidecars")?;
+    let is_killed = Arc::new(AtomicBool::new(false));
+    let to_leader = until(Arc::clone(&is_killed), to_leader, Arc::clone(&to_follower));
+    eprintln!("connecting the sidecars");
+    let before = cluster.cpu(&leader)? + cluster.cpu(FOLLOWER)?;
+    let (mut pods, mut tasks) = (pods.into_iter(), Vec::new());
+    for first in (0..sidecars).step_by(BATCH) {
+        for (number, pod) in (first..first + BATCH).zip(&mut pods) {
+            let connect = Arc::clone(if number < sidecars / 2 { &to_leader } else { &to_follower });
+            tasks.push(Proxy::new(number, pod, Arc::clone(&called), applied.clone()).start(connect));
+        }
+        changes.wait_for(first..tasks.len(), Part::Everything, Instant::now()).await?;
+    }
+    let start_cpu = (cluster.cpu(&leader)? + cluster.cpu(FOLLOWER)? - before) / u32::try_from(sidecars)?;
 
     let result = |case: &str, metric, unit, value| {
         BenchResult::lower_is_better("replicas", format!("{case}-{sidecars}"), metric, unit, value, 1)
@@ -68,6 +73,7 @@ async fn run(cluster: &MeshCluster, sidecars: usize, services: usize) -> anyhow:
     let called = services.get_mut(..called.len()).context("no services")?;
     let (time, cpu) = change_endpoints(cluster, called, &mut changes, &leader).await?;
     let mut results = vec![
+        result("two", "new-sidecar-cpu", "ms", millis(start_cpu)),
         result("two", "endpoint-p50", "ms", time),
         result("two", "endpoint-cpu", "ms", millis(cpu)),
         result("two", "rss", "MB", cluster.megabytes(&leader)?.max(cluster.megabytes(FOLLOWER)?)),
@@ -76,11 +82,11 @@ async fn run(cluster: &MeshCluster, sidecars: usize, services: usize) -> anyhow:
     eprintln!("killing the leader");
     changes.settle().await;
     let (start, before) = (Instant::now(), cluster.cpu(FOLLOWER)?);
+    is_killed.store(true, Ordering::Relaxed);
     cluster.lab.stop(&leader, true).await?;
-    changes.sidecars = sidecars / 2;
-    results.push(result("recovery", "time", "ms", millis(changes.wait(Part::Everything, start).await?)));
+    let recovery = changes.wait_for(0..sidecars / 2, Part::Everything, start).await?;
+    results.push(result("recovery", "time", "ms", millis(recovery)));
     results.push(result("recovery", "cpu", "ms", millis(cluster.cpu(FOLLOWER)? - before)));
-    changes.sidecars = sidecars;
     let (time, cpu) = change_endpoints(cluster, called, &mut changes, FOLLOWER).await?;
     results.extend([
         result("one", "endpoint-p50", "ms", time),
@@ -110,10 +116,9 @@ async fn change_endpoints(
     Ok((times.percentile_ms(50), (cluster.cpu(agent)? - before) / CHANGES))
 }
 
-/// Alternates between two replicas.
-fn first_then(first: &Connect, second: &Connect) -> Connect {
-    let (first, second, attempts) = (Arc::clone(first), Arc::clone(second), AtomicUsize::new(0));
-    Arc::new(move || if attempts.fetch_add(1, Ordering::Relaxed) % 2 == 0 { first() } else { second() })
+/// Connects to `first` until the flag is set, and then to `second`.
+fn until(flag: Arc<AtomicBool>, first: Connect, second: Connect) -> Connect {
+    Arc::new(move || if flag.load(Ordering::Relaxed) { second() } else { first() })
 }
 
 /// Starts the second replica, and returns its address for sidecars.
