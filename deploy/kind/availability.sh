@@ -14,4 +14,4 @@ from_and_keep "$@"
 remove_at_end
 "$here/up.sh" --clusters east,west --workers west=2 --dual-stack --set gateway.drainSeconds=30 --no-samples ${from:+--from "$from"} >/dev/null
 # shellcheck disable=SC2086 # arguments
-"$root/multi-cluster-e2e/pods/run.sh" availability.py --capture=no $rest
+"$root/multi-cluster-e2e/pods/run.sh" large_mesh.py availability.py --capture=no $rest

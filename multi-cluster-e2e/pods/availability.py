@@ -1,6 +1,7 @@
 """Failures of the control plane and of nodes under load. These tests need a lab of their own: see README.md."""
 
 import os
+import re
 import time
 from collections.abc import Iterator
 from functools import partial
@@ -41,6 +42,9 @@ OTHER_BUILD = os.environ.get("ISTHMUS_OTHER_BUILD")
 CUT_OFF = """add table inet cut-off
 add chain inet cut-off in { type filter hook prerouting priority -500; policy drop; }
 add chain inet cut-off out { type filter hook postrouting priority -500; policy drop; }"""
+SEPARATE_REPLICAS = """add table inet hold
+add chain inet hold replicas { type filter hook forward priority -500; }
+add rule inet hold replicas tcp dport 15013 reject with tcp reset"""
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -173,20 +177,38 @@ def test_api_server_outage_fails_no_request() -> None:
     assert not results.failures
 
 
-def test_ca_rotation_with_a_new_leader_in_each_step() -> None:
-    def trust() -> dict[str, object]:
-        time.sleep(3)
-        return status(leader())["trust"]
+def hold_rotation(cluster: str, is_held: bool) -> None:
+    """A leader confirms no step of a CA rotation while it cannot hear from the other replica."""
+    for node in kubectl("get", "nodes", "-o", "jsonpath={.items[*].metadata.name}", cluster=cluster).split():
+        docker("exec", node, "nft", SEPARATE_REPLICAS if is_held else "add table inet hold\ndelete table inet hold")
 
-    old, steps = trust()["signs"], []
-    with load() as results:
-        run(STATE / "isthmus", "trust", "rotate", "west", "--detach")
-        wait_for(lambda: trust()["rotation"], "announced")
-        while step := trust()["rotation"]:
-            steps.append(step)
-            delete_leader()
-            wait_for(partial(lambda step: trust()["rotation"] != step, step), True, 240)
-    print(f"new leaders in the steps {steps}")
+
+def rotation() -> tuple[object, list[str]]:
+    """The step, and the clusters that delay it."""
+    time.sleep(1)
+    text = run(STATE / "isthmus", "trust", "status").stdout
+    return status(leader())["trust"]["rotation"], re.findall(r"(\w+) \(connected", text)
+
+
+def test_ca_rotation_with_a_new_leader_in_each_step() -> None:
+    old = status(leader())["trust"]["signs"]
+    held, free = "east", "west"
+    try:
+        with load() as results:
+            hold_rotation(held, True)
+            run(STATE / "isthmus", "trust", "rotate", "west", "--detach")
+            for step in ("announced", "distributed", "active", "retiring", "removed"):
+                # `retiring` ends after 10 s, and needs no confirmation.
+                wait_for(rotation, (step, [] if step == "retiring" else [held]), 240)
+                delete_leader()
+                if step != "retiring":
+                    # The clusters take turns, so that one of them has not confirmed the next step.
+                    hold_rotation(free, True)
+                    hold_rotation(held, False)
+                    held, free = free, held
+            wait_for(rotation, (None, []), 240)
+    finally:
+        hold_rotation(held, False)
     assert len({status(pod)["trust"]["signs"] for pod in pods_of(AGENT)} - {old}) == 1
     assert not results.failures
 
