@@ -116,7 +116,7 @@ agent:
   egressPorts: 16000-24999
   resources:
     requests: {cpu: 100m, memory: 128Mi}
-    limits: {memory: 2Gi}
+    limits: {memory: 3Gi}
   nodeSelector: {}
   tolerations: []
 
