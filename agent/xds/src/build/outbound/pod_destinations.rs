@@ -59,7 +59,7 @@ impl PodDestinations {
     }
 }
 
-/// The endpoints of headless Services whose addresses sidecars look up, at most `max`.
+/// At most `max` endpoints of headless Services. Connections to addresses outside `ranges` need no cluster.
 pub(super) fn of_headless_services(ir: &Ir, ranges: &PodRanges, max: usize) -> Vec<Target> {
     let is_headless = |id: &BackendId| id.domain == Domain::Cluster && id.address.is_none();
     let headless = ir.backends.values().filter(|backend| is_headless(&backend.id));
