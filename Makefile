@@ -12,7 +12,7 @@ RELEASE ?= db25686
 LAB := $(addprefix -p ,federation-server federation-cli agent-agent east-west-gateway-gateway multi-cluster-e2e-lab)
 
 .DEFAULT_GOAL := help
-.PHONY: help lab test e2e programs rust-tests lab-check default-failover kind-check kind-e2e availability kind-upgrade check torture bench sim setup envoy kubernetes prometheus chromium build fmt lint deny clean kind kind-down images conformance gateway-conformance interop upgrade
+.PHONY: help lab test e2e programs docs docs-check chart-check dist rust-tests lab-check default-failover kind-check kind-e2e availability kind-install kind-upgrade check torture bench sim setup envoy kubernetes prometheus chromium build fmt lint deny clean kind kind-down images conformance gateway-conformance interop upgrade
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-19s %s\n", $$1, $$2 }' Makefile
@@ -22,10 +22,10 @@ lab: envoy ## Build and run three clusters and three federation servers as local
 	exec $(TARGET)/debug/isthmus-lab up --envoy $(ARGS)
 
 test: ## Run formatting checks, lints, all Rust tests, and end-to-end checks in the lab and on kind clusters
-	@deploy/setup/stages.sh setup lint programs rust-tests lab-check kind-check
+	@deploy/setup/stages.sh setup lint programs docs-check chart-check rust-tests lab-check kind-check
 
-e2e: ## Run the longer suites: failover with the default policy; failures, transparency, policies, availability and upgrades on kind
-	@deploy/setup/stages.sh programs default-failover kind-e2e availability kind-upgrade
+e2e: ## Run the longer suites: failover with the default policy; failures, transparency, policies, availability, installation and upgrades on kind
+	@deploy/setup/stages.sh programs default-failover kind-e2e availability kind-install kind-upgrade
 
 # The stages of `test` and `e2e`. The later ones start the binaries in $(TARGET)/debug.
 programs:
@@ -36,6 +36,12 @@ programs:
 rust-tests:
 	RUST_TEST_THREADS=$$((2 * $$(nproc))) $(CARGO) test --locked --workspace --tests
 	$(CARGO) test --locked --doc -p agent-objects
+
+docs-check:
+	@"$$(deploy/setup/python.sh)/python" multi-cluster-e2e/reference/generate.py --check $(TARGET)/debug
+
+chart-check:
+	@deploy/chart/test.sh
 
 lab-check:
 	$(TARGET)/debug/isthmus-lab check --require-envoy $(ARGS)
@@ -53,6 +59,9 @@ kind-e2e:
 
 availability:
 	@deploy/kind/availability.sh --from $(TARGET)/debug $(ARGS)
+
+kind-install:
+	@deploy/kind/install.sh --from $(TARGET)/debug $(ARGS)
 
 kind-upgrade:
 	@deploy/kind/upgrade.sh $(RELEASE) --from $(TARGET)/debug $(ARGS)
@@ -85,7 +94,7 @@ envoy: ## Download the pinned Envoy to the cache, and print its path
 prometheus: ## Download Prometheus to the cache, and print its directory
 	@deploy/setup/prometheus.sh
 
-kubernetes: ## Build the pinned Kubernetes and etcd in the cache (4 minutes the first time), and print their directory
+kubernetes: ## Put the pinned Kubernetes and etcd into the cache, and print their directory
 	@deploy/setup/tools.sh --tests
 	@deploy/setup/kubernetes.sh
 
@@ -96,8 +105,8 @@ chromium: ## Find or install the browser for the dashboard tests
 build: ## Build all binaries for release
 	$(CARGO) build --locked --release --workspace --exclude multi-cluster-e2e-sim --bins
 
-images: ## Build the container images isthmus and isthmus-sample (without a registry: ARGS="--base scratch")
-	@deploy/images/build.sh --sample $(ARGS)
+images: ## Build the container image isthmus
+	@deploy/images/build.sh $(ARGS)
 
 kind: ## Start three connected kind clusters with a sample application
 	@deploy/kind/up.sh $(ARGS)
@@ -118,6 +127,12 @@ interop: ## Test SPIFFE federation with a SPIRE server in both directions: make 
 upgrade: envoy programs ## Run the binaries of an earlier release beside the current ones: make upgrade PREVIOUS=DIR
 	@multi-cluster-e2e/upgrade.sh "$(PREVIOUS)" $(TARGET)/debug
 
+docs: programs ## Generate the references in docs/reference
+	@"$$(deploy/setup/python.sh)/python" multi-cluster-e2e/reference/generate.py $(TARGET)/debug
+
+dist: ## Build the files of a release in dist/: CLI archive, image, chart, SBOM and checksums
+	@deploy/release/dist.sh $(ARGS)
+
 fmt: ## Format the sources
 	$(CARGO) fmt --all
 
@@ -126,6 +141,7 @@ lint: ## Check formatting and lints
 	$(CARGO) clippy --locked --workspace --all-targets -- -D warnings
 	multi-cluster-e2e/pods/lint.sh
 	deploy/setup/luacheck.sh
+	"$$(deploy/setup/kubernetes.sh actionlint)/actionlint" .github/workflows/*.yaml
 
 deny: ## Check licenses, advisories and sources of dependencies (requires cargo-deny)
 	@if $(CARGO) deny --version >/dev/null 2>&1; then \

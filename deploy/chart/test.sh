@@ -1,6 +1,7 @@
 #!/bin/sh
 # Tests the chart. For each ci/*-values.yaml, it lints and renders the chart, validates the objects with kubeconform, and
-# applies them in dry-run mode to a kube-apiserver, in a namespace that enforces the restricted pod security standard.
+# applies them in dry-run mode to a kube-apiserver, in a namespace that enforces the restricted pod security standard. Then it
+# installs, upgrades and uninstalls the chart with Helm 3 and 4, alone and beside the CRDs of another owner.
 #
 #   deploy/chart/test.sh
 #
@@ -11,7 +12,7 @@ root=$(cd "$here/../.." && pwd)
 . "$root/deploy/setup/common.sh"
 
 need python3 openssl curl
-bin=$("$root/deploy/setup/kubernetes.sh" etcd kube-apiserver kubectl helm kubeconform)
+bin=$("$root/deploy/setup/kubernetes.sh" etcd kube-apiserver kubectl helm helm3 kubeconform)
 work=$(mktemp -d "${TMPDIR:-/tmp}/isthmus-chart.XXXXXX")
 started=''
 clean() {
@@ -54,8 +55,18 @@ until kubectl get --raw /readyz >/dev/null 2>&1 && kubectl get namespace default
     waited=$((waited + 1))
     sleep 0.2
 done
-kubectl apply --server-side -f "$root/deploy/crds" >/dev/null
-kubectl wait --for=condition=Established crd --all --timeout 60s >/dev/null
+# stand_in KIND PLURAL GROUP VERSION: a CRD of another project, without its schema.
+stand_in() {
+    kubectl create -f - >/dev/null <<YAML
+{apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition, metadata: {name: $2.$3},
+ spec: {group: $3, scope: Namespaced, names: {kind: $1, plural: $2}, versions: [{name: $4, served: true, storage: true,
+   schema: {openAPIV3Schema: {type: object, description: foreign, x-kubernetes-preserve-unknown-fields: true}}}]}}
+YAML
+    kubectl wait --for=condition=Established "crd/$2.$3" --timeout 60s >/dev/null
+}
+stand_in PodMonitor podmonitors monitoring.coreos.com v1
+stand_in PrometheusRule prometheusrules monitoring.coreos.com v1
+stand_in Certificate certificates cert-manager.io v1
 kubectl create namespace isthmus-system >/dev/null
 kubectl label namespace isthmus-system pod-security.kubernetes.io/enforce=restricted pod-security.kubernetes.io/warn=restricted >/dev/null
 kubectl get --raw /openapi/v2 | python3 "$here/schemas.py" schemas
@@ -70,7 +81,10 @@ for values in "$here"/ci/*-values.yaml; do
     "$bin/helm" lint --quiet --strict "$here" --values "$values" >lint 2>&1 || problem "$name: helm lint: $(cat lint)"
     "$bin/helm" template isthmus "$here" --namespace isthmus-system --values "$values" >"$name.yaml" 2>render ||
         problem "$name: helm template: $(cat render)"
-    "$bin/kubeconform" -strict -schema-location 'schemas/{{ .ResourceKind }}{{ .KindSuffix }}.json' "$name.yaml" >conform 2>&1 ||
+    "$bin/helm3" template isthmus "$here" --namespace isthmus-system --values "$values" >/dev/null 2>render ||
+        problem "$name: helm 3 template: $(cat render)"
+    "$bin/kubeconform" -strict -skip CustomResourceDefinition,PodMonitor,PrometheusRule,Certificate \
+        -schema-location 'schemas/{{ .ResourceKind }}{{ .KindSuffix }}.json' "$name.yaml" >conform 2>&1 ||
         problem "$name: kubeconform: $(cat conform)"
     # The restricted standard forbids hostPath, as documented in values.yaml.
     output=$(kubectl apply --server-side --dry-run=server --validate=strict -f "$name.yaml" 2>&1 >/dev/null | grep -v hostPath) || true
@@ -89,7 +103,34 @@ refuse --set server.enabled=true
 sed 's/runAsNonRoot: true/runAsNonRoot: false/' agent.yaml >root.yaml
 kubectl apply --server-side --dry-run=server -f root.yaml 2>&1 | grep -q 'would violate PodSecurity' ||
     problem "the API server accepts a pod that runs as root"
-sed 's/replicas: 2/replicaz: 2/' agent.yaml | "$bin/kubeconform" -strict -schema-location 'schemas/{{ .ResourceKind }}{{ .KindSuffix }}.json' >/dev/null 2>&1 &&
+sed 's/replicas: 2/replicaz: 2/' agent.yaml | "$bin/kubeconform" -strict -skip CustomResourceDefinition -schema-location 'schemas/{{ .ResourceKind }}{{ .KindSuffix }}.json' >/dev/null 2>&1 &&
     problem "kubeconform accepts an unknown field"
+
+# release HELM ARGUMENT...: no controller runs here, so hooks would not end.
+release() {
+    program=$1
+    shift
+    "$bin/$program" --kube-apiserver "https://127.0.0.1:$port" --kube-insecure-skip-tls-verify --kube-token "$token" --kubeconfig /dev/null \
+        --namespace isthmus-system "$@" --no-hooks >release.log 2>&1 || problem "$program $*: $(cat release.log)"
+}
+description() { kubectl get crd "$1" --ignore-not-found -o 'jsonpath={.spec.versions[0].schema.openAPIV3Schema.description}'; }
+expect() { description "$2" | grep -q "^$3" || problem "$1: the CRD $2 has the description: $(description "$2")"; }
+stand_in ServiceExport serviceexports multicluster.x-k8s.io v1alpha1
+cp -RL "$here" next
+sed -i 's/A FailoverPolicy /Upgraded /' next/files/crds/isthmus.dev_failoverpolicies.yaml
+for helm in helm3 helm; do
+    release "$helm" install isthmus "$here" --values "$here/ci/agent-values.yaml" --set crds.about=false
+    [ -z "$(description clusterproperties.about.k8s.io)" ] || problem "$helm: crds.about=false has no effect"
+    release "$helm" upgrade isthmus next --reuse-values --set crds.about=true
+    release "$helm" uninstall isthmus
+    expect "$helm" failoverpolicies.isthmus.dev Upgraded
+    expect "$helm" clusterproperties.about.k8s.io 'A ClusterProperty'
+    expect "$helm" serviceexports.multicluster.x-k8s.io foreign
+    kubectl delete crd --selector app.kubernetes.io/part-of=isthmus >/dev/null
+done
+# Argo CD has no `lookup`, but passes the kinds of the cluster.
+"$bin/helm" template isthmus "$here" --values "$here/ci/agent-values.yaml" --api-versions networking.istio.io/v1alpha3/EnvoyFilter 2>/dev/null |
+    grep -q 'name: .*\.istio\.io$' && problem "the chart replaces the CRDs of Istio"
+grep -q 'name: virtualservices.networking.istio.io$' agent.yaml || problem "helm template renders no CRDs"
 [ "$problems" = 0 ] || fail "$problems problems"
 say "the chart is valid with all $(ls "$here"/ci/*-values.yaml | wc -l) value files"

@@ -1,5 +1,5 @@
 # Values of the Isthmus chart. One release connects one cluster. To run a federation server in the same cluster, install a
-# second release with the agent and the east-west gateway disabled. Guide: docs/guides/kubernetes.md.
+# second release with the agent and the east-west gateway disabled. Guide: docs/guides/helm.md.
 
 # Name of this cluster: an RFC 1123 label, unique in the clusterset. Required by the agent.
 cluster: ""
@@ -7,37 +7,82 @@ cluster: ""
 clusterset: ""
 # Network of the pods. Clusters with the same value reach each other's pods directly. Default: a separate network.
 network: ""
-# Location of the cluster. Failover prefers clusters in the same region.
+# Region of the cluster. Failover prefers clusters in the same region.
 region: ""
+# Zone of endpoints that have none.
 zone: ""
 # Whether each pod of an exported headless Service gets a VIP if it has a hostname, as in a StatefulSet. Clusters in other networks then
 # reach it through the gateways. Otherwise, they resolve its name to the address of the pod.
 podVips: false
 # SPIFFE trust domain of the cluster. Default: <cluster>.<clusterset>
 trustDomain: ""
+# DNS domain of the Services in this cluster.
+clusterDomain: cluster.local
 # Federation servers (host:port), as reachable from pods of this cluster. Default: the api addresses in server.members.
 servers: []
 
 image:
+  # The image with all binaries. `make images` builds it.
   repository: isthmus
   # Default: the chart's appVersion.
   tag: ""
+  # Pins the image, as in sha256:....
+  digest: ""
+  # Always, IfNotPresent or Never.
   pullPolicy: IfNotPresent
+  # Names of Secrets for pulling images. Also create them in namespaces with sidecars or ingress gateways, and in kube-system for
+  # sidecars.capture=node.
   pullSecrets: []
 
+# Whether the chart installs and upgrades the CRDs of an API group. They stay after an uninstall. The chart never replaces a CRD that
+# has another owner.
+crds:
+  # FailoverPolicy and RateLimitPolicy.
+  isthmus: true
+  # ServiceExport and ServiceImport.
+  multicluster: true
+  # ClusterProperty.
+  about: true
+  # VirtualService, DestinationRule, Gateway, ServiceEntry, WorkloadEntry and Sidecar.
+  istioNetworking: true
+  # AuthorizationPolicy, PeerAuthentication and RequestAuthentication.
+  istioSecurity: true
+
+# Labels for all objects.
+commonLabels: {}
 # Annotations for all pods.
 podAnnotations: {}
 
 # The PriorityClass of agents, gateways and servers.
 priorityClass:
+  # Whether the chart creates it.
   create: true
   # Default: <release>-critical if it is created, otherwise none.
   name: ""
 
-# Creates a PodMonitor for the Prometheus operator. `labels` must match the operator's podMonitorSelector.
-podMonitor:
+networkPolicy:
+  # Creates NetworkPolicies that allow what the components need, and deny other incoming connections.
   enabled: false
+  # Peers that may read status and metrics. Include Prometheus, and the API server for the CLI. Default: all.
+  adminFrom: []
+
+podMonitor:
+  # Creates a PodMonitor for the Prometheus operator.
+  enabled: false
+  # Must match the podMonitorSelector of the Prometheus.
   labels: {}
+
+alerts:
+  # Creates a PrometheusRule with the alerts in deploy/alerts. Enable it in one release for each Prometheus.
+  enabled: false
+  # Must match the ruleSelector of the Prometheus.
+  labels: {}
+
+dashboards:
+  # Creates a ConfigMap with the Grafana dashboards in deploy/dashboards.
+  enabled: false
+  # The labels by which the sidecar of Grafana finds it.
+  labels: {grafana_dashboard: "1"}
 
 # Log level: error, warn, info, debug, trace, or comma-separated target=level pairs.
 logLevel: info
@@ -46,13 +91,18 @@ logFormat: json
 # Listen address of all components: "0.0.0.0", or "[::]" for pods with IPv6 addresses.
 listenAddress: "0.0.0.0"
 
-# A federation server in this cluster.
 server:
+  # Runs a federation server in this cluster.
   enabled: false
   # Id of this server in `members`.
   id: 1
   # All initial servers; use the same list everywhere. id, api (host:port for agents), raft (host:port for other servers).
   members: []
+  # Servers that were added later, in the same form. With these, a server that loses its data does not found a new group. A change
+  # restarts nothing.
+  addedMembers: []
+  # 0 creates only the Service, so that the address of its load balancer is known before the first start.
+  replicas: 1
   # True for a server that joins an existing group. It waits for `isthmus members add`.
   join: false
   # Server addresses (host:port) that agents receive. Default: the members' api addresses.
@@ -64,31 +114,55 @@ server:
     trusted: false
   # URL of a Grafana with the dashboards in deploy/dashboards. The dashboard of the servers links to it.
   grafanaUrl: ""
-  # Address ranges for the VIPs of exported services. They must not overlap with networks that pods use. Default:
-  # 247.240.0.0/16 and fd69:7374:686d::/48. A clusterset keeps the ranges of its first VIP.
+  # Address ranges for the VIPs of exported services. They must not overlap with networks that pods use. A clusterset keeps the
+  # ranges of its first VIP.
   vips:
+    # Default: 247.240.0.0/16.
     v4: ""
+    # Default: fd69:7374:686d::/48.
     v6: ""
   service:
     # How agents and other servers reach this server: NodePort, LoadBalancer or ClusterIP.
     type: NodePort
+    # Node port for agents and operators.
     apiNodePort: 30400
+    # Node port for other servers.
     raftNodePort: 30401
+    # Annotations of the Service.
     annotations: {}
   # Volume for the Raft log. It must outlive the pod.
   storage:
+    # Size of the PersistentVolumeClaim.
     size: 1Gi
     # StorageClass. Default: the cluster's default.
     className: ""
   # Of the PodDisruptionBudget, which cannot count the servers in other clusters. Set 0 to block evictions while one of them is down.
   maxUnavailable: 1
+  # CPU and memory of the container.
   resources:
     requests: {cpu: 50m, memory: 64Mi}
     limits: {memory: 512Mi}
+  # Labels of nodes on which the pods may run.
   nodeSelector: {}
+  # Taints that the pods tolerate.
   tolerations: []
+  # Replaces the default affinity, which spreads the pods over zones.
+  affinity: {}
+  # More labels for the pods.
+  podLabels: {}
+  # Replaces the default security context of the pods, which complies with the restricted pod security standard.
+  podSecurityContext: {}
+  # The same for the container.
+  securityContext: {}
+  # More environment variables for the container.
+  extraEnv: []
+  # More volumes for the pods.
+  extraVolumes: []
+  # Where the container mounts them.
+  extraVolumeMounts: []
 
 agent:
+  # Runs the agent of this cluster.
   enabled: true
   # All replicas serve, and one of them also writes. Guide: docs/guides/availability.md.
   replicas: 2
@@ -96,15 +170,29 @@ agent:
     # Secret with the join token (key `token`), as printed by `isthmus token create --format secret`. Required only for the
     # first start. Afterwards, the agent's identity is in the Secret `isthmus-agent`.
     secret: isthmus-join
+  # The CA of this cluster. By default, the agent creates one. It follows changes of the Secret without failed requests.
+  # Guide: docs/guides/trust.md.
+  ca:
+    # Secret with the CA, in the namespace of the release.
+    secret: ""
+    # The keys of that Secret. istio: cert-chain.pem and ca-key.pem, as in Istio's cacerts. tls: tls.crt and tls.key.
+    format: istio
+    # An issuer of cert-manager, for example {kind: ClusterIssuer, name: vault}. The chart then creates a Certificate for the CA.
+    issuerRef: {}
+    # Lifetime of that Certificate. cert-manager renews it after two thirds.
+    duration: 2160h
   # Whether the agent writes ServiceImports, derived Services and conditions. If false, it only publishes exports.
   write: true
   # Data directory. Secrets have a copy of the state, so emptyDir is enough.
   data:
-    # With pvc or hostPath, there is only one replica. For hostPath, the directory must be writable for user 65532, and the
+    # emptyDir, pvc or hostPath. With pvc or hostPath, there is only one replica. For hostPath, the directory must be writable for user 65532, and the
     # namespace must not enforce the restricted pod security standard.
     kind: emptyDir
+    # Size of the emptyDir or of the PersistentVolumeClaim.
     size: 1Gi
+    # StorageClass for pvc. Default: the cluster's default.
     className: ""
+    # Directory for hostPath.
     hostPath: /var/lib/isthmus-agent
   # East-west gateway addresses for other clusters: [{address: "ip:port"}]. Default: taken from the Service of the gateways.
   gateways: []
@@ -114,23 +202,53 @@ agent:
   certificateSeconds: 0
   # Port range in which the east-west gateways listen for imported services.
   egressPorts: 16000-24999
+  # CPU and memory of the container.
   resources:
     requests: {cpu: 100m, memory: 128Mi}
     limits: {memory: 3Gi}
+  # Labels of nodes on which the pods may run.
   nodeSelector: {}
+  # Taints that the pods tolerate.
   tolerations: []
+  # Replaces the default affinity, which spreads the pods over zones.
+  affinity: {}
+  # More labels for the pods.
+  podLabels: {}
+  # Replaces the default security context of the pods, which complies with the restricted pod security standard.
+  podSecurityContext: {}
+  # The same for the container.
+  securityContext: {}
+  # More environment variables for the container.
+  extraEnv: []
+  # More volumes for the pods.
+  extraVolumes: []
+  # Where the container mounts them.
+  extraVolumeMounts: []
 
 gateway:
+  # Runs the east-west gateways of this cluster.
   enabled: true
+  # Number of pods; with autoscaling, the minimum.
   replicas: 2
+  autoscaling:
+    # Creates a HorizontalPodAutoscaler. A gateway that it removes closes its connections after drainSeconds.
+    enabled: false
+    # Maximum number of pods.
+    maxReplicas: 10
+    # Target CPU use, in percent of the request.
+    cpuPercent: 80
   service:
     # How other clusters reach the east-west gateways: LoadBalancer, NodePort, or ClusterIP if all clusters share one pod network.
     type: LoadBalancer
+    # Port of the Service.
     port: 15443
     # Node port for type NodePort. 0: chosen by Kubernetes.
     nodePort: 0
+    # Annotations of the Service.
     annotations: {}
+    # The controller of the load balancer.
     loadBalancerClass: ""
+    # Address ranges that may connect to the load balancer.
     loadBalancerSourceRanges: []
   # Seconds that a stopping gateway waits for its connections to end. Below 20, requests of sidecars can fail.
   drainSeconds: 30
@@ -143,18 +261,38 @@ gateway:
   proxyProtocol: false
   # Whether proxies of other clusters can also connect with HBONE, at port 15008. East-west gateways do not need it.
   hbone: false
+  # CPU and memory of the container.
   resources:
     requests: {cpu: 100m, memory: 64Mi}
     limits: {memory: 512Mi}
+  # Labels of nodes on which the pods may run.
   nodeSelector: {}
+  # Taints that the pods tolerate.
   tolerations: []
+  # Replaces the default affinity, which spreads the pods over zones.
+  affinity: {}
+  # More labels for the pods.
+  podLabels: {}
+  # Replaces the default security context of the pods, which complies with the restricted pod security standard.
+  podSecurityContext: {}
+  # The same for the container.
+  securityContext: {}
+  # More environment variables for the container.
+  extraEnv: []
+  # More volumes for the pods.
+  extraVolumes: []
+  # Where the container mounts them.
+  extraVolumeMounts: []
 
 # Sidecars for pods: mTLS between them, and an identity for each workload. Namespaces opt in with the label
 # isthmus.dev/inject=enabled. Guide: docs/guides/sidecars.md.
 sidecars:
+  # Runs the webhook that adds sidecars.
   enabled: false
   # Image with Envoy 1.40.
   image: envoyproxy/envoy:distroless-v1.40.0
+  # CPU and memory of sidecars without annotations, as in a container. Default: requests of 10m and 48Mi, limits of 2 and 512Mi.
+  resources: {}
   # What redirects the connections of a pod to its sidecar. pod: an init container of the pod, which needs NET_ADMIN. node: a
   # DaemonSet in kube-system, so that pods comply with the restricted pod security standard.
   capture: pod
@@ -177,6 +315,7 @@ sidecars:
 # Envoys for the Gateways of the Gateway API, whose GatewayClass is isthmus. Requires sidecars.enabled, and lets the agent create
 # Deployments and read Secrets by name in all namespaces. Guide: docs/guides/ingress.md.
 ingress:
+  # Runs Envoys for Gateways.
   enabled: false
   # Pods of a new ingress gateway. Afterwards, its Deployment can be scaled.
   replicas: 2

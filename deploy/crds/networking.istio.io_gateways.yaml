@@ -37,9 +37,36 @@ spec:
               type: string
             metadata:
               type: object
+            # The API server keeps unknown fields and nulls, so that the agent can report them. A pruned field could widen a rule.
             spec:
-              type: object
-              x-kubernetes-preserve-unknown-fields: true
+              <<: &object {type: object, nullable: true, x-kubernetes-preserve-unknown-fields: true}
+              description: The listeners.
+              properties:
+                selector: {<<: &map {type: object, nullable: true, additionalProperties: {type: string}}, description: "Names the Envoys that Isthmus runs for it, such as istio: ingressgateway."}
+                servers:
+                  <<: &list {type: array, nullable: true}
+                  description: The ports.
+                  items:
+                    <<: *object
+                    properties:
+                      port:
+                        <<: *object
+                        description: The port.
+                        properties:
+                          number: {<<: &integer {type: integer, nullable: true}, description: Its number.}
+                          name: {<<: &string {type: string, nullable: true}, description: Its name.}
+                          protocol: {<<: *string, description: "HTTP, HTTPS, HTTP2, GRPC, TLS or TCP."}
+                      hosts: {<<: &strings {type: array, nullable: true, items: {type: string}}, description: "The names that clients may request, optionally with the namespace of the VirtualServices: shop/www.example.com."}
+                      tls:
+                        <<: *object
+                        description: TLS from clients.
+                        properties:
+                          httpsRedirect: {<<: &boolean {type: boolean, nullable: true}, description: Redirects plaintext requests to HTTPS.}
+                          mode: {<<: *string, description: "PASSTHROUGH, SIMPLE, MUTUAL or OPTIONAL_MUTUAL."}
+                          credentialName: {<<: *string, description: The Secret with the certificate.}
+                          credentialNames: {<<: *strings, description: Several such Secrets.}
+                          caCertCredentialName: {<<: *string, description: The Secret with the CAs of clients.}
+                          minProtocolVersion: {<<: *string, description: TLSV1_2 or TLSV1_3.}
             status:
               type: object
               x-kubernetes-preserve-unknown-fields: true

@@ -43,9 +43,43 @@ spec:
               type: string
             metadata:
               type: object
+            # The API server keeps unknown fields and nulls, so that the agent can report them. A pruned field could widen a rule.
             spec:
-              type: object
-              x-kubernetes-preserve-unknown-fields: true
+              <<: &object {type: object, nullable: true, x-kubernetes-preserve-unknown-fields: true}
+              description: The hosts.
+              properties:
+                hosts: {<<: &strings {type: array, nullable: true, items: {type: string}}, description: "DNS names, also with a wildcard."}
+                addresses: {<<: *strings, description: IP addresses or ranges that stand for the hosts.}
+                ports:
+                  <<: &list {type: array, nullable: true}
+                  description: The ports.
+                  items:
+                    <<: *object
+                    properties:
+                      number: {<<: &integer {type: integer, nullable: true}, description: The port to which clients connect.}
+                      name: {<<: &string {type: string, nullable: true}, description: Its name.}
+                      protocol: {<<: *string, description: "HTTP, HTTPS, HTTP2, GRPC, TLS or TCP."}
+                      targetPort: {<<: *integer, description: The port of the endpoints.}
+                location: {<<: *string, description: "MESH_EXTERNAL, or MESH_INTERNAL for mTLS."}
+                resolution: {<<: *string, description: "NONE, STATIC, DNS or DNS_ROUND_ROBIN."}
+                endpoints:
+                  <<: *list
+                  description: The endpoints.
+                  items:
+                    <<: *object
+                    properties:
+                      address: {<<: *string, description: An IP address or a DNS name.}
+                      ports: {<<: *object, description: "Port numbers of this endpoint, by the name of the port."}
+                      labels: {<<: &map {type: object, nullable: true, additionalProperties: {type: string}}, description: For subsets and selectors.}
+                      weight: {<<: *integer, description: "Its share, relative to the other endpoints."}
+                      serviceAccount: {<<: *string, description: "Its identity, for mTLS."}
+                workloadSelector:
+                  <<: *object
+                  description: Selects WorkloadEntries and pods as endpoints.
+                  properties:
+                    labels: {<<: *map, description: Labels that they must have.}
+                exportTo: {<<: *strings, description: "The namespaces whose clients use it: names, \".\" for its own, or \"*\". Default: all."}
+                subjectAltNames: {<<: *strings, description: "The SPIFFE IDs of the endpoints, with MESH_INTERNAL."}
             status:
               type: object
               x-kubernetes-preserve-unknown-fields: true

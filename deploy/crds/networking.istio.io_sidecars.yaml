@@ -33,9 +33,28 @@ spec:
               type: string
             metadata:
               type: object
+            # The API server keeps unknown fields and nulls, so that the agent can report them. A pruned field could widen a rule.
             spec:
-              type: object
-              x-kubernetes-preserve-unknown-fields: true
+              <<: &object {type: object, nullable: true, x-kubernetes-preserve-unknown-fields: true}
+              description: The limits.
+              properties:
+                workloadSelector:
+                  <<: *object
+                  description: "The pods that it applies to. Default: all in the namespace."
+                  properties:
+                    labels: {<<: &map {type: object, nullable: true, additionalProperties: {type: string}}, description: Labels that they must have.}
+                outboundTrafficPolicy:
+                  <<: *object
+                  description: For unknown destinations.
+                  properties:
+                    mode: {<<: &string {type: string, nullable: true}, description: ALLOW_ANY or REGISTRY_ONLY.}
+                egress:
+                  <<: &list {type: array, nullable: true}
+                  description: "The known destinations, with REGISTRY_ONLY."
+                  items:
+                    <<: *object
+                    properties:
+                      hosts: {<<: &strings {type: array, nullable: true, items: {type: string}}, description: "Each as namespace/host, also with wildcards."}
             status:
               type: object
               x-kubernetes-preserve-unknown-fields: true

@@ -37,9 +37,292 @@ spec:
               type: string
             metadata:
               type: object
+            # The API server keeps unknown fields and nulls, so that the agent can report them. A pruned field could widen a rule.
             spec:
-              type: object
-              x-kubernetes-preserve-unknown-fields: true
+              <<: &object {type: object, nullable: true, x-kubernetes-preserve-unknown-fields: true}
+              description: The routes.
+              properties:
+                hosts: {<<: &strings {type: array, nullable: true, items: {type: string}}, description: "The services whose requests it routes. For Gateways, the names that clients request."}
+                gateways: {<<: *strings, description: "The Istio Gateways to which it applies. \"mesh\" means all sidecars, which is the default."}
+                exportTo: {<<: *strings, description: "The namespaces whose clients use it: names, \".\" for its own, or \"*\". Default: all."}
+                http:
+                  <<: &list {type: array, nullable: true}
+                  description: Rules for HTTP and gRPC. The first match applies.
+                  items:
+                    <<: *object
+                    properties:
+                      name: {<<: &string {type: string, nullable: true}, description: Shown by isthmus explain.}
+                      match:
+                        <<: *list
+                        description: "Conditions, of which one must hold. Default: all requests."
+                        items:
+                          <<: *object
+                          properties:
+                            uri:
+                              <<: *object
+                              description: The path.
+                              properties:
+                                exact: {<<: *string, description: The whole text.}
+                                prefix: {<<: *string, description: The beginning of the text.}
+                                regex: {<<: *string, description: An RE2 expression for the whole text.}
+                            scheme:
+                              <<: *object
+                              description: The scheme.
+                              properties:
+                                exact: {<<: *string, description: The whole text.}
+                                prefix: {<<: *string, description: The beginning of the text.}
+                                regex: {<<: *string, description: An RE2 expression for the whole text.}
+                            method:
+                              <<: *object
+                              description: The method.
+                              properties:
+                                exact: {<<: *string, description: The whole text.}
+                                prefix: {<<: *string, description: The beginning of the text.}
+                                regex: {<<: *string, description: An RE2 expression for the whole text.}
+                            authority:
+                              <<: *object
+                              description: The host.
+                              properties:
+                                exact: {<<: *string, description: The whole text.}
+                                prefix: {<<: *string, description: The beginning of the text.}
+                                regex: {<<: *string, description: An RE2 expression for the whole text.}
+                            ignoreUriCase: {<<: &boolean {type: boolean, nullable: true}, description: Whether the letter case of the path is ignored.}
+                            headers: {<<: *object, description: "By name: exact, prefix or regex."}
+                            withoutHeaders: {<<: *object, description: The same for headers that must not match.}
+                            queryParams: {<<: *object, description: The same for query parameters.}
+                            port: {<<: &integer {type: integer, nullable: true}, description: The port of the request.}
+                            sourceLabels: {<<: &map {type: object, nullable: true, additionalProperties: {type: string}}, description: Labels of the client.}
+                            sourceNamespace: {<<: *string, description: The namespace of the client.}
+                            gateways: {<<: *strings, description: The Gateways to which this match applies.}
+                      route:
+                        <<: *list
+                        description: The destinations.
+                        items:
+                          <<: *object
+                          properties:
+                            destination:
+                              <<: *object
+                              description: A service.
+                              properties:
+                                host: {<<: *string, description: "A Service, or a host of a ServiceEntry."}
+                                subset: {<<: *string, description: A subset of its DestinationRule.}
+                                port:
+                                  <<: *object
+                                  description: "The port of the service. Default: that of the request."
+                                  properties:
+                                    number: {<<: *integer, description: Its number.}
+                            weight: {<<: *integer, description: "Its share, relative to the other destinations."}
+                            headers: {<<: *object, description: "Changes of headers for this destination, as in http.headers."}
+                      delegate:
+                        <<: *object
+                        description: Another VirtualService that has the rules.
+                        properties:
+                          name: {<<: *string, description: Its name.}
+                          namespace: {<<: *string, description: Its namespace.}
+                      redirect:
+                        <<: *object
+                        description: Responds with a redirect.
+                        properties:
+                          uri: {<<: *string, description: The new path.}
+                          authority: {<<: *string, description: The new host.}
+                          scheme: {<<: *string, description: The new scheme.}
+                          port: {<<: *integer, description: The new port.}
+                          redirectCode: {<<: *integer, description: "The status. Default: 301."}
+                      directResponse:
+                        <<: *object
+                        description: Responds without a destination.
+                        properties:
+                          status: {<<: *integer, description: The status.}
+                          body:
+                            <<: *object
+                            description: The body.
+                            properties:
+                              string: {<<: *string, description: Its text.}
+                      rewrite:
+                        <<: *object
+                        description: Changes the URL before forwarding.
+                        properties:
+                          uri: {<<: *string, description: Replaces the matched part of the path.}
+                          authority: {<<: *string, description: The new host.}
+                          uriRegexRewrite:
+                            <<: *object
+                            description: Replaces a pattern in the path.
+                            properties:
+                              match: {<<: *string, description: An RE2 expression.}
+                              rewrite: {<<: *string, description: The replacement.}
+                      headers:
+                        <<: *object
+                        description: Changes of headers.
+                        properties:
+                          request:
+                            <<: *object
+                            description: Those of the request.
+                            properties:
+                              set: {<<: *map, description: Headers to replace.}
+                              add: {<<: *map, description: Headers to append.}
+                              remove: {<<: *strings, description: Headers to remove.}
+                          response:
+                            <<: *object
+                            description: Those of the response.
+                            properties:
+                              set: {<<: *map, description: Headers to replace.}
+                              add: {<<: *map, description: Headers to append.}
+                              remove: {<<: *strings, description: Headers to remove.}
+                      timeout: {<<: *string, description: "Maximum time for a request, with its retries."}
+                      retries:
+                        <<: *object
+                        description: When requests are repeated.
+                        properties:
+                          attempts: {<<: *integer, description: Maximum number of retries.}
+                          perTryTimeout: {<<: *string, description: Maximum time for each attempt.}
+                          retryOn: {<<: *string, description: "Conditions, separated by commas."}
+                          backoff: {<<: *string, description: The delay before the first retry.}
+                      fault:
+                        <<: *object
+                        description: Injects faults.
+                        properties:
+                          delay:
+                            <<: *object
+                            description: Delays requests.
+                            properties:
+                              fixedDelay: {<<: *string, description: For how long.}
+                              percentage:
+                                <<: *object
+                                description: The share of requests.
+                                properties:
+                                  value: {<<: &number {type: number, nullable: true}, description: From 0 to 100.}
+                          abort:
+                            <<: *object
+                            description: Responds with an error.
+                            properties:
+                              httpStatus: {<<: *integer, description: The HTTP status.}
+                              grpcStatus: {<<: *string, description: The gRPC status.}
+                              percentage:
+                                <<: *object
+                                description: The share of requests.
+                                properties:
+                                  value: {<<: *number, description: From 0 to 100.}
+                      mirror:
+                        <<: *object
+                        description: A service that receives a copy of each request.
+                        properties:
+                          host: {<<: *string, description: "A Service, or a host of a ServiceEntry."}
+                          subset: {<<: *string, description: A subset of its DestinationRule.}
+                          port:
+                            <<: *object
+                            description: "The port of the service. Default: that of the request."
+                            properties:
+                              number: {<<: *integer, description: Its number.}
+                      mirrorPercentage:
+                        <<: *object
+                        description: The share of mirrored requests.
+                        properties:
+                          value: {<<: *number, description: From 0 to 100.}
+                      mirrors:
+                        <<: *list
+                        description: Several such services.
+                        items:
+                          <<: *object
+                          properties:
+                            destination:
+                              <<: *object
+                              description: A service.
+                              properties:
+                                host: {<<: *string, description: "A Service, or a host of a ServiceEntry."}
+                                subset: {<<: *string, description: A subset of its DestinationRule.}
+                                port:
+                                  <<: *object
+                                  description: "The port of the service. Default: that of the request."
+                                  properties:
+                                    number: {<<: *integer, description: Its number.}
+                            percentage:
+                              <<: *object
+                              description: The share of mirrored requests.
+                              properties:
+                                value: {<<: *number, description: From 0 to 100.}
+                      corsPolicy:
+                        <<: *object
+                        description: Answers cross-origin requests.
+                        properties:
+                          allowOrigins:
+                            <<: *list
+                            description: The allowed origins.
+                            items:
+                              <<: *object
+                              properties:
+                                exact: {<<: *string, description: The whole text.}
+                                prefix: {<<: *string, description: The beginning of the text.}
+                                regex: {<<: *string, description: An RE2 expression for the whole text.}
+                          allowMethods: {<<: *strings, description: The allowed methods.}
+                          allowHeaders: {<<: *strings, description: The allowed request headers.}
+                          exposeHeaders: {<<: *strings, description: The response headers that scripts can read.}
+                          maxAge: {<<: *string, description: How long browsers cache a preflight.}
+                          allowCredentials: {<<: *boolean, description: Whether requests may have credentials.}
+                tls:
+                  <<: *list
+                  description: Rules for TLS that an ingress gateway does not terminate.
+                  items:
+                    <<: *object
+                    properties:
+                      match:
+                        <<: *list
+                        description: "Conditions, of which one must hold."
+                        items:
+                          <<: *object
+                          properties:
+                            sniHosts: {<<: *strings, description: Server names.}
+                            port: {<<: *integer, description: The port of the connection.}
+                            gateways: {<<: *strings, description: The Gateways to which this match applies.}
+                      route:
+                        <<: *list
+                        description: The destinations.
+                        items:
+                          <<: *object
+                          properties:
+                            destination:
+                              <<: *object
+                              description: A service.
+                              properties:
+                                host: {<<: *string, description: "A Service, or a host of a ServiceEntry."}
+                                subset: {<<: *string, description: A subset of its DestinationRule.}
+                                port:
+                                  <<: *object
+                                  description: "The port of the service. Default: that of the request."
+                                  properties:
+                                    number: {<<: *integer, description: Its number.}
+                            weight: {<<: *integer, description: "Its share, relative to the other destinations."}
+                tcp:
+                  <<: *list
+                  description: Rules for TCP.
+                  items:
+                    <<: *object
+                    properties:
+                      match:
+                        <<: *list
+                        description: "Conditions, of which one must hold."
+                        items:
+                          <<: *object
+                          properties:
+                            port: {<<: *integer, description: The port of the connection.}
+                            gateways: {<<: *strings, description: The Gateways to which this match applies.}
+                      route:
+                        <<: *list
+                        description: The destinations.
+                        items:
+                          <<: *object
+                          properties:
+                            destination:
+                              <<: *object
+                              description: A service.
+                              properties:
+                                host: {<<: *string, description: "A Service, or a host of a ServiceEntry."}
+                                subset: {<<: *string, description: A subset of its DestinationRule.}
+                                port:
+                                  <<: *object
+                                  description: "The port of the service. Default: that of the request."
+                                  properties:
+                                    number: {<<: *integer, description: Its number.}
+                            weight: {<<: *integer, description: "Its share, relative to the other destinations."}
             status:
               type: object
               x-kubernetes-preserve-unknown-fields: true

@@ -38,9 +38,93 @@ spec:
               type: string
             metadata:
               type: object
+            # The API server keeps unknown fields and nulls, so that the agent can report them. A pruned field could widen a rule.
             spec:
-              type: object
-              x-kubernetes-preserve-unknown-fields: true
+              <<: &object {type: object, nullable: true, x-kubernetes-preserve-unknown-fields: true}
+              description: The policy.
+              properties:
+                selector:
+                  <<: *object
+                  description: "The pods that it applies to. Default: all in the namespace."
+                  properties:
+                    matchLabels: {<<: &map {type: object, nullable: true, additionalProperties: {type: string}}, description: Labels that the pods must have.}
+                targetRef:
+                  <<: *object
+                  description: "A Gateway that it applies to, in place of the selector."
+                  properties:
+                    group: {<<: &string {type: string, nullable: true}, description: gateway.networking.k8s.io.}
+                    kind: {<<: *string, description: Gateway.}
+                    name: {<<: *string, description: The name of the Gateway.}
+                targetRefs:
+                  <<: &list {type: array, nullable: true}
+                  description: Several such Gateways.
+                  items:
+                    <<: *object
+                    properties:
+                      group: {<<: *string, description: gateway.networking.k8s.io.}
+                      kind: {<<: *string, description: Gateway.}
+                      name: {<<: *string, description: The name of the Gateway.}
+                action: {<<: *string, description: "ALLOW (default), DENY, AUDIT or CUSTOM."}
+                provider:
+                  <<: *object
+                  description: The authorizer for CUSTOM.
+                  properties:
+                    name: {<<: *string, description: A key of the chart value sidecars.authorizers.}
+                rules:
+                  <<: *list
+                  description: "The action applies if one rule matches. Without rules, ALLOW allows nothing."
+                  items:
+                    <<: *object
+                    properties:
+                      from:
+                        <<: *list
+                        description: "Clients, of which one must match."
+                        items:
+                          <<: *object
+                          properties:
+                            source:
+                              <<: *object
+                              description: A client. All fields must match.
+                              properties:
+                                principals: {<<: &strings {type: array, nullable: true, items: {type: string}}, description: "Identities, as TRUST-DOMAIN/ns/NAMESPACE/sa/ACCOUNT. One must match."}
+                                notPrincipals: {<<: *strings, description: "Identities, as TRUST-DOMAIN/ns/NAMESPACE/sa/ACCOUNT. None may match."}
+                                namespaces: {<<: *strings, description: Namespaces. One must match.}
+                                notNamespaces: {<<: *strings, description: Namespaces. None may match.}
+                                serviceAccounts: {<<: *strings, description: "Service accounts, as NAMESPACE/ACCOUNT. One must match."}
+                                notServiceAccounts: {<<: *strings, description: "Service accounts, as NAMESPACE/ACCOUNT. None may match."}
+                                ipBlocks: {<<: *strings, description: Addresses or ranges of the peer. One must match.}
+                                notIpBlocks: {<<: *strings, description: Addresses or ranges of the peer. None may match.}
+                                remoteIpBlocks: {<<: *strings, description: Addresses or ranges of the original client. One must match.}
+                                notRemoteIpBlocks: {<<: *strings, description: Addresses or ranges of the original client. None may match.}
+                                requestPrincipals: {<<: *strings, description: "Subjects of a JWT, as ISSUER/SUBJECT. One must match."}
+                                notRequestPrincipals: {<<: *strings, description: "Subjects of a JWT, as ISSUER/SUBJECT. None may match."}
+                      to:
+                        <<: *list
+                        description: "Operations, of which one must match."
+                        items:
+                          <<: *object
+                          properties:
+                            operation:
+                              <<: *object
+                              description: An operation. All fields must match.
+                              properties:
+                                hosts: {<<: *strings, description: Hosts of the request. One must match.}
+                                notHosts: {<<: *strings, description: Hosts of the request. None may match.}
+                                ports: {<<: *strings, description: Ports of the pod. One must match.}
+                                notPorts: {<<: *strings, description: Ports of the pod. None may match.}
+                                methods: {<<: *strings, description: Methods. One must match.}
+                                notMethods: {<<: *strings, description: Methods. None may match.}
+                                paths: {<<: *strings, description: Paths. One must match.}
+                                notPaths: {<<: *strings, description: Paths. None may match.}
+                      when:
+                        <<: *list
+                        description: "Conditions, which must all hold."
+                        items:
+                          <<: *object
+                          properties:
+                            key: {<<: *string, description: "An attribute, such as request.headers[x-user]."}
+                            values: {<<: *strings, description: Values. One must match.}
+                            notValues: {<<: *strings, description: Values. None may match.}
             status:
               type: object
               x-kubernetes-preserve-unknown-fields: true

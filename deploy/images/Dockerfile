@@ -1,7 +1,18 @@
-# One image with all programs; the pod's command selects one. build.sh creates rootfs/ with the stripped programs, and for
-# BASE=scratch also their libraries.
-ARG BASE=gcr.io/distroless/cc-debian12:nonroot
-FROM ${BASE}
-COPY rootfs/ /
+# One image with all binaries, built from source; the command of a pod selects one. In the root of the repository:
+#
+#   docker build --file deploy/images/Dockerfile --tag isthmus:0.2.0 .
+ARG BUILDER=rust:1.95-bookworm
+FROM ${BUILDER} AS build
+# The init container of sidecars redirects connections with nft.
+RUN command -v nft || { apt-get update && apt-get install --yes --no-install-recommends nftables; }
+WORKDIR /source
+COPY . .
+ARG COMMIT=unknown
+RUN ISTHMUS_COMMIT=${COMMIT} cargo build --locked --release --workspace --exclude multi-cluster-e2e-sim \
+    --bin isthmus --bin isthmus-agent --bin isthmus-gateway --bin isthmus-server
+RUN cd target/release && /source/deploy/images/rootfs.sh /rootfs isthmus isthmus-agent isthmus-gateway isthmus-server "$(command -v nft)"
+
+FROM scratch
+COPY --from=build /rootfs/ /
 ENV PATH=/usr/local/bin:/usr/bin:/bin
 USER 65532:65532

@@ -7,23 +7,20 @@
 #   --profile       build profile (default: release)
 #   --from          use the programs in DIR instead of building them: isthmus, isthmus-agent, isthmus-gateway,
 #                   isthmus-server, and isthmus-lab for --sample
-#   --base          base image (default: gcr.io/distroless/cc-debian12:nonroot). `scratch` needs no registry: it copies this
-#                   machine's C library. Use it also if that library is newer than the one in the default base image
+#   --base          base image, whose libraries this machine's replace (default: scratch)
 #   --tag           tag of the images isthmus and isthmus-sample (default: the version in Cargo.toml)
 #   --sample        also build the sample application of the kind lab
 #   --sample-base   its base image, with sh, curl and dig (default: nicolaka/netshoot:v0.15)
 #   --envoy         also build isthmus-envoy with this Envoy, for clusters that cannot pull Envoy's own image
 #
+# On Linux, cargo builds the programs on this machine. Elsewhere, the container engine builds them with Dockerfile.
 # DOCKER_HOST selects the container engine. Images are not pushed. Concurrent runs are safe.
 set -eu
 
-fail() {
-    printf 'build.sh: %s\n' "$1" >&2
-    exit "${2:-1}"
-}
-
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../.." && pwd)
+. "$root/deploy/setup/common.sh"
+
 profile=release from='' base='' tag='' envoy='' sample=false sample_base=nicolaka/netshoot:v0.15
 while [ $# -gt 0 ]; do
     case $1 in
@@ -53,14 +50,22 @@ esac
 if [ -z "$tag" ]; then
     tag=$(sed -n 's/^version = "\(.*\)"/\1/p' "$root/Cargo.toml" | head -n1)
 fi
-[ "$(uname -s)" = Linux ] || fail "the programs must be built on Linux; run this script there, or use --from DIR" 69
-for tool in docker ldd strip nft; do
-    command -v "$tool" >/dev/null 2>&1 || fail "$tool is required but not installed (Debian: apt install docker.io binutils nftables)" 69
-done
+need docker
 docker version --format '{{.Server.Version}}' >/dev/null 2>&1 ||
     fail "no container engine responds (DOCKER_HOST is ${DOCKER_HOST:-not set}); start one, or run deploy/setup/engine.sh" 69
 # Without buildx, use the engine's classic builder.
 if docker buildx version >/dev/null 2>&1; then export DOCKER_BUILDKIT=1; else export DOCKER_BUILDKIT=0; fi
+
+if [ "$(uname -s)" != Linux ]; then
+    [ -z "$from$envoy" ] && [ "$sample" = false ] || fail "--from, --envoy and --sample require Linux" 69
+    commit=$(git -C "$root" rev-parse --short=8 HEAD)
+    docker build --file "$here/Dockerfile" --build-arg "COMMIT=$commit" --tag "isthmus:$tag" "$root" >&2
+    printf '%s\n' "isthmus:$tag"
+    exit 0
+fi
+for tool in ldd strip nft; do
+    command -v "$tool" >/dev/null 2>&1 || fail "$tool is required but not installed (Debian: apt install binutils nftables)" 69
+done
 
 programs='isthmus isthmus-agent isthmus-gateway isthmus-server'
 if [ -z "$from" ]; then
@@ -78,64 +83,38 @@ trap 'rm -rf "$stage"' EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
 
-# put PROGRAM DIR: copies the stripped program.
-put() {
-    [ -x "$from/$1" ] || fail "$from/$1 does not exist; build it first, or omit --from"
-    mkdir -p "$2"
-    strip -o "$2/$1" "$from/$1"
-    chmod 755 "$2/$1"
-}
-
 # libraries PROGRAM: its shared libraries, with the loader last.
 libraries() {
     ldd "$1" | awk '$2 == "=>" && $3 ~ /^\// { print $3 } $1 ~ /^\// { loader = $1 } END { if (loader) print loader }'
 }
 
-mkdir -p "$stage/isthmus/rootfs"
 for program in $programs; do
-    put "$program" "$stage/isthmus/rootfs/usr/local/bin"
+    [ -x "$from/$program" ] || fail "$from/$program does not exist; build it first, or omit --from"
 done
-# put_libraries ROOTFS PROGRAM...: copies the libraries of the programs.
-put_libraries() {
-    rootfs=$1
-    shift
-    for program in "$@"; do libraries "$program"; done | sort -u | while read -r library; do
-        install -D -m 755 "$(readlink -f "$library")" "$rootfs$library"
-    done
-}
-# The init container of sidecars redirects connections with nft. The base image has only the C library.
-nft=$(command -v nft)
-install -D -m 755 "$nft" "$stage/isthmus/rootfs/usr/local/bin/nft"
-libraries "$nft" | grep -v -e '/libc\.' -e '/libm\.' -e '/ld-linux' | while read -r library; do
-    install -D -m 755 "$(readlink -f "$library")" "$stage/isthmus/rootfs$library"
-done
-if [ "$base" = scratch ]; then
-    # shellcheck disable=SC2046 # names
-    put_libraries "$stage/isthmus/rootfs" "$nft" $(printf "$from/%s " $programs)
-    mkdir -p "$stage/isthmus/rootfs/etc"
-    printf 'nonroot:x:65532:65532:nonroot:/nonexistent:/sbin/nologin\n' >"$stage/isthmus/rootfs/etc/passwd"
-    printf 'nonroot:x:65532:\n' >"$stage/isthmus/rootfs/etc/group"
-fi
+# The init container of sidecars redirects connections with nft.
+# shellcheck disable=SC2086 # names
+(cd "$from" && "$here/rootfs.sh" "$stage/isthmus/rootfs" $programs "$(command -v nft)")
 # build CONTEXT DOCKERFILE BASE NAME
 build() {
     set -- "$1" "$2" "$4" ${3:+--build-arg "BASE=$3"}
     context=$1 file=$2 name=$3
     shift 3
     docker build --quiet --file "$here/$file" --tag "$name" "$@" "$context" >"$stage/log" 2>&1 ||
-        fail "could not build $name: $(cat "$stage/log"); if images cannot be pulled, use --base scratch and a local image for --sample-base"
+        fail "could not build $name: $(cat "$stage/log"); if images cannot be pulled, use a local image for --sample-base"
     printf '%s\n' "$name"
 }
-build "$stage/isthmus" Dockerfile "$base" "isthmus:$tag"
+build "$stage/isthmus" prebuilt.Dockerfile "$base" "isthmus:$tag"
 
 if [ -n "$envoy" ]; then
-    install -D -m 755 "$envoy" "$stage/envoy/rootfs/usr/local/bin/envoy"
-    put_libraries "$stage/envoy/rootfs" "$envoy"
-    build "$stage/envoy" Dockerfile scratch "isthmus-envoy:$tag"
+    ln -s "$envoy" "$stage/envoy"
+    "$here/rootfs.sh" "$stage/proxy/rootfs" "$stage/envoy"
+    build "$stage/proxy" prebuilt.Dockerfile scratch "isthmus-envoy:$tag"
 fi
 
 if [ "$sample" = true ]; then
     own=$stage/sample/rootfs/opt/isthmus
-    put isthmus-lab "$own"
+    mkdir -p "$own"
+    strip -o "$own/isthmus-lab" "$from/isthmus-lab"
     libraries "$from/isthmus-lab" | while read -r library; do
         install -D -m 755 "$(readlink -f "$library")" "$own/lib/$(basename "$library")"
     done

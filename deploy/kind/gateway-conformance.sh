@@ -33,7 +33,7 @@ lab_for_suite "$(printf %s "$clusters" | tr ' ' ,)"
 DOCKER_HOST=$(sed -n 's/^DOCKER_HOST=//p' "$state/env")
 export DOCKER_HOST
 for image in $(docker image ls --format '{{.Repository}}:{{.Tag}}' | grep "^$IMAGES"); do
-    "${ISTHMUS_KIND:-$(tool kind)}" load docker-image --quiet "$image" --name east
+    load_images east "$image"
 done
 # The suite connects to Gateways from this machine, through the node.
 services=$(in_cluster east -n kube-system get pods -l component=kube-apiserver -o yaml | sed -n 's/.*--service-cluster-ip-range=//p')

@@ -7,8 +7,6 @@ state=$root/.kind
 kubeconfig=$state/config
 NAMESPACE=isthmus-system
 CLUSTERSET=lab
-# The node image of kind v0.33, for machines that can pull images.
-PUBLIC_NODE_IMAGE=kindest/node:v1.37.0@sha256:a1ed56cfb0e7b93589bdf97c8cd566405a265939e3620fc4f5de89adff580ae5
 
 now() { date +%s; }
 # done_in START TEXT: prints the seconds since START and the text.
@@ -118,7 +116,18 @@ in_cluster() {
     "$kubectl" --kubeconfig "$kubeconfig" --context "kind-$cluster" "$@"
 }
 
-# tool NAME: path of the installed program; builds it if it is missing.
+# load_images CLUSTER IMAGE...: `kind load` rejects a containerd that is newer than kind.
+load_images() {
+    nodes=$(docker ps --quiet --filter "label=io.x-k8s.kind.cluster=$1")
+    shift
+    for node in $nodes; do
+        docker save "$@" | docker exec --interactive --env CONTAINERD_SUPPRESS_DEPRECATION_WARNINGS=1 "$node" \
+            ctr --namespace k8s.io images import --local - >/dev/null ||
+            fail "could not load $* into the nodes"
+    done
+}
+
+# tool NAME: path of the installed program; provides it if it is missing.
 tool() {
     command -v "$1" 2>/dev/null || printf '%s/%s\n' "$("$root/deploy/setup/kubernetes.sh" "$1")" "$1"
 }
@@ -128,8 +137,10 @@ choose_node_image() {
     [ -z "${ISTHMUS_NODE_IMAGE:-}" ] || return 0
     built=$("$root/deploy/setup/node-image.sh" --name)
     ! docker image inspect "$built" >/dev/null 2>&1 || return 0
-    if docker image inspect "$PUBLIC_NODE_IMAGE" >/dev/null 2>&1 || docker pull --quiet "$PUBLIC_NODE_IMAGE" >/dev/null 2>&1; then
-        export ISTHMUS_NODE_IMAGE="$PUBLIC_NODE_IMAGE"
+    # Each release of kind names the image that it works with.
+    public=$(grep -aoE 'kindest/node:v[0-9.]+@sha256:[0-9a-f]{64}' "${ISTHMUS_KIND:-$(tool kind)}" | head -n1)
+    if docker image inspect "$public" >/dev/null 2>&1 || docker pull --quiet "$public" >/dev/null 2>&1; then
+        export ISTHMUS_NODE_IMAGE="$public"
     else
         say "could not pull a node image; building one (10 minutes the first time)"
     fi

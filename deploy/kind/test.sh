@@ -23,6 +23,7 @@ esac
 
 run_tests() {
     [ -z "$rest" ] || ISTHMUS_BIN=$(cd "$from" && pwd) "$root/multi-cluster-e2e/pods/run.sh" || return
+    "$("$root/deploy/setup/python.sh")/python" "$root/multi-cluster-e2e/reference/generate.py" --check --lab "$from" || return
     for step in $steps; do
         "$from/isthmus-lab" kind-check --state "$state" --step "$step" || return
     done

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Tests `helm upgrade` from an earlier release and `helm rollback` under load, in a kind lab where west has three nodes.
+# Tests `isthmus upgrade` from an earlier release and `helm rollback` under load, in a kind lab where west has three nodes.
 #
 #   deploy/kind/upgrade.sh COMMIT [--from DIR] [--keep] [PYTEST_ARGUMENT...]
 #
@@ -18,9 +18,9 @@ from_and_keep "$@"
 remove_at_end
 "$here/up.sh" --clusters east,west --workers west=2 --set gateway.drainSeconds=30 --no-samples --release "$previous" >/dev/null
 export "$(grep ^DOCKER_HOST "$state/env")"
-image=$("$root/deploy/images/build.sh" --profile dev --base scratch --tag next ${from:+--from "$from"})
+image=$("$root/deploy/images/build.sh" --profile dev --tag next ${from:+--from "$from"})
 for cluster in east west; do
-    "${ISTHMUS_KIND:-$(tool kind)}" load docker-image --quiet "$image" --name "$cluster"
+    load_images "$cluster" "$image"
 done
 # shellcheck disable=SC2086 # arguments
-"$root/multi-cluster-e2e/pods/run.sh" upgrade.py --capture=no $rest
+ISTHMUS_BIN=$(cd "${from:-${CARGO_TARGET_DIR:-$root/target}/debug}" && pwd) "$root/multi-cluster-e2e/pods/run.sh" upgrade.py --capture=no $rest

@@ -1,4 +1,4 @@
-# Chart values for the kind lab. up.sh adds the addresses.
+# Chart values for the kind lab.
 image:
   repository: isthmus
   tag: kind
@@ -7,8 +7,6 @@ image:
 logFormat: text
 # The pods of different clusters cannot reach each other.
 podVips: true
-server:
-  storage: {className: isthmus-lab, size: 1Gi}
 gateway:
   # kind has no load balancers, so other clusters use the node's address.
   service: {type: NodePort}

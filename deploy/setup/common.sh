@@ -1,5 +1,8 @@
 # Functions for the other scripts in this directory. Source it with `set -eu` active.
 
+# Debian has nft and sysctl there, but not in the PATH of users.
+PATH=$PATH:/usr/sbin
+
 # fail TEXT [CODE]: prints an error and exits. Code 69 (EX_UNAVAILABLE): this machine lacks something.
 fail() {
     printf '%s: %s\n' "${0##*/}" "$1" >&2

@@ -170,11 +170,19 @@ containerdConfigPatches:
   [plugins."io.containerd.cri.v1.runtime"]
   stats_collect_period = "1m"
 kubeadmConfigPatches:
+# There is one of each. They would exit when a busy machine delays the renewal of their Lease. The format depends on the release of kind.
 - |
+  apiVersion: kubeadm.k8s.io/v1beta3
   kind: ClusterConfiguration
-  # There is one of each. They would exit when a busy machine delays the renewal of their Lease.
+  controllerManager: {extraArgs: {leader-elect: "false"}}
+  scheduler: {extraArgs: {leader-elect: "false"}}
+- |
+  apiVersion: kubeadm.k8s.io/v1beta4
+  kind: ClusterConfiguration
   controllerManager: {extraArgs: [{name: leader-elect, value: "false"}]}
   scheduler: {extraArgs: [{name: leader-elect, value: "false"}]}
+- |
+  kind: ClusterConfiguration
   imageRepository: isthmus.local/k8s
   dns: {imageRepository: isthmus.local/k8s, imageTag: $COREDNS_TAG}
   etcd: {local: {imageRepository: isthmus.local/k8s, imageTag: $ETCD_TAG}}
@@ -182,6 +190,7 @@ kubeadmConfigPatches:
   # Allow hosts with cgroup v1. Restart crashed containers quickly, because tests kill them.
   kind: KubeletConfiguration
   failCgroupV1: false
+  featureGates: {KubeletCrashLoopBackOffMax: true}
   crashLoopBackOff: {maxContainerRestartPeriod: 2s}
 YAML
 fi

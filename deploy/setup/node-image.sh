@@ -17,7 +17,11 @@ set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/common.sh"
 
-K8S=v1.36.3
+K8S=$("$here/kubernetes.sh" --version)
+# The release whose module has the files of a node.
+KIND_FILES=v0.33.0
+# Number of PersistentVolumes of the default StorageClass.
+VOLUMES=8
 COREDNS_TAG=v1.12.4
 ETCD_TAG=3.6.8
 SUITE=bookworm
@@ -96,7 +100,7 @@ done
 # shellcheck disable=SC2086 # package names
 [ -z "${absent:-}" ] || install_debian $absent
 # shellcheck disable=SC2086 # program names
-programs=$("$here/kubernetes.sh" $CONTROL_PLANE kube-proxy $IN_NODE kind)
+programs=$("$here/kubernetes.sh" $CONTROL_PLANE kube-proxy $IN_NODE)
 
 work=$(mktemp -d "$cache/.node-image.XXXXXX")
 prepared=isthmus-node-image-$$
@@ -171,7 +175,8 @@ for program in $CONTROL_PLANE; do
     coredns) tag=$COREDNS_TAG ;;
     *) tag=$K8S ;;
     esac
-    image "$REPO/k8s/$program:$tag" "$program" scratch
+    # The prebuilt programs need the dynamic loader.
+    image "$REPO/k8s/$program:$tag" "$program" "$BASE"
 done
 image "$REPO/k8s/kube-proxy:$K8S" kube-proxy "$BASE"
 
@@ -187,8 +192,7 @@ substitute "$SOCAT" '["/usr/bin/socat"]'
 images="$images $BASE"
 
 say 'building the node image'
-kind_version=$(go version -m "$programs/kind" | awk '$1 == "mod" { print $3 }')
-kind_module=$(go mod download -json "sigs.k8s.io/kind@$kind_version" | sed -n 's/.*"Dir": "\(.*\)".*/\1/p')
+kind_module=$(go mod download -json "sigs.k8s.io/kind@$KIND_FILES" | sed -n 's/.*"Dir": "\(.*\)".*/\1/p')
 [ -d "$kind_module/images/base/files" ] || fail "kind's module has no images/base/files: $kind_module"
 node=$work/node
 mkdir -p "$node/files/kind/manifests" "$node/files/usr/local/bin" "$node/files/usr/bin" "$node/files/opt/cni" \
@@ -214,6 +218,22 @@ metadata:
 provisioner: kubernetes.io/no-provisioner
 volumeBindingMode: WaitForFirstConsumer
 YAML
+# In place of the provisioner of public node images.
+for volume in $(seq "$VOLUMES"); do
+    mkdir -p "$node/files/var/volumes/$volume"
+    cat >>"$node/files/kind/manifests/default-storage.yaml" <<YAML
+---
+apiVersion: v1
+kind: PersistentVolume
+metadata: {name: local-$volume}
+spec:
+  storageClassName: standard
+  capacity: {storage: 1Gi}
+  accessModes: [ReadWriteOnce]
+  local: {path: /var/volumes/$volume}
+  nodeAffinity: {required: {nodeSelectorTerms: [{matchExpressions: [{key: node-role.kubernetes.io/control-plane, operator: Exists}]}]}}
+YAML
+done
 # restrict_oom_score_adj: hosts without CAP_SYS_RESOURCE cannot lower the score. The removed systemd units do not work in a
 # container.
 cat >"$node/prepare.sh" <<PREPARE

@@ -1,8 +1,6 @@
 """The agents, gateways and Helm releases of Isthmus, by default those in west."""
 
 import json
-import shutil
-from functools import cache
 
 from lab import HERE, SYSTEM, kubectl, run, wait_for, wait_ready
 
@@ -30,13 +28,8 @@ def delete_leader() -> None:
     wait_for(lambda: bool(leader()), True)
 
 
-@cache
-def helm_program() -> str:
-    return shutil.which("helm") or run(DEPLOY / "setup/kubernetes.sh", "helm").stdout.strip() + "/helm"
-
-
 def helm(*arguments: str, cluster: str = "west") -> None:
-    run(helm_program(), f"--kube-context=kind-{cluster}", f"--namespace={SYSTEM}", *arguments)
+    run("helm", f"--kube-context=kind-{cluster}", f"--namespace={SYSTEM}", *arguments)
 
 
 def wait_rolled_out(cluster: str = "west") -> None:

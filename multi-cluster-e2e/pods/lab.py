@@ -18,7 +18,8 @@ SETTINGS = dict(line.split("=", 1) for line in (STATE / "env").read_text().split
 KUBECTL = SETTINGS["KUBECTL"]
 CLUSTERS = ("east", "west", "south")
 BINARIES = Path(os.environ.get("ISTHMUS_BIN", HERE.parents[1] / "target/debug"))
-ENVIRONMENT = {**os.environ, "KUBECONFIG": str(STATE / "config"), "PATH": f"{Path(KUBECTL).parent}:{os.environ['PATH']}"}
+TOOLS = f"{Path(KUBECTL).parent}:{Path(SETTINGS['HELM']).parent}"
+ENVIRONMENT = {**os.environ, "KUBECONFIG": str(STATE / "config"), "PATH": f"{TOOLS}:{os.environ['PATH']}"}
 # Pods in MESHED have a sidecar. Servers run in west.
 PLAIN, MESHED, SYSTEM = "e2e-plain", "e2e-meshed", "isthmus-system"
 POOL = ThreadPoolExecutor(32)

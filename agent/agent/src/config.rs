@@ -18,6 +18,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use agent_plan::{NamedGateway, VipView};
+use agent_policy::{Hostname, set_cluster_domain};
 use federation_client::Servers;
 use federation_kit::config::ConfigError;
 use federation_kit::exit::{Exit, Failure};
@@ -41,6 +42,8 @@ pub struct Config {
     pub clusterset: TrustDomain,
     /// The trust domain of this cluster's workloads and gateways.
     pub trust_domain: TrustDomain,
+    /// The DNS domain of the cluster's Services; `None`: `cluster.local`.
+    pub cluster_domain: Option<Hostname>,
     /// The network of the cluster's endpoints.
     pub network: NetworkId,
     /// The region of the cluster.
@@ -126,7 +129,7 @@ impl From<ConfigProblem> for Failure {
 }
 
 impl Config {
-    /// Reads a file. Defaults come from the environment of this process.
+    /// Reads a file, and sets the cluster domain of this process. Defaults come from its environment.
     ///
     /// # Errors
     /// If the file cannot be parsed, or contains invalid values.
@@ -134,7 +137,11 @@ impl Config {
         let bytes = federation_kit::files::read_bounded(path, federation_kit::config::MAX_BYTES)
             .map_err(ConfigError::File)?;
         let text = String::from_utf8(bytes).map_err(|_| ConfigError::NotText { path: path.to_owned() })?;
-        Self::parse_in(path, &text, &Environment::from_process())
+        let config = Self::parse_in(path, &text, &Environment::from_process())?;
+        if let Some(domain) = config.cluster_domain.clone() {
+            set_cluster_domain(domain);
+        }
+        Ok(config)
     }
 
     /// Parses a text without an environment. `path` appears in errors only.

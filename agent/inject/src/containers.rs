@@ -1,12 +1,10 @@
 //! The containers and the volume of the sidecar.
 
-use std::collections::BTreeMap;
+use k8s_openapi::api::core::v1::{self, Container, SecurityContext, Volume};
 
-use k8s_openapi::api::core::v1::{self, Container, ResourceRequirements, SecurityContext, Volume};
-use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-
-use crate::options::{PodOptions, amount};
+use crate::options::PodOptions;
 use crate::probes::{Probe, http_get};
+use crate::resources::{DefaultResources, requirements};
 use crate::{PROXY_USER, Settings, bootstrap, capture};
 
 /// The name of the container with Envoy.
@@ -26,7 +24,7 @@ pub(crate) fn capture(image: &str, options: &PodOptions) -> Container {
         image: Some(image.into()),
         command: Some(vec!["nft".into()]),
         args: Some(vec![capture::rules(options)]),
-        resources: Some(resources([("cpu", "10m", "1"), ("memory", "16Mi", "64Mi")], &PodOptions::default())),
+        resources: Some(requirements([("cpu", "10m", "1"), ("memory", "16Mi", "64Mi")])),
         security_context: Some(security_context(0, Some("NET_ADMIN"))),
         ..Default::default()
     }
@@ -52,6 +50,8 @@ pub(crate) fn proxy(
         ..Default::default()
     };
     let started_port = if is_gateway { bootstrap::READY_PORT } else { capture::STARTED_PORT };
+    let built_in = DefaultResources::default();
+    let resources = if is_gateway { &built_in } else { &settings.resources };
     let args: [&[&str]; _] = [
         &["--config-yaml", &bootstrap::render(settings, probes, is_gateway)],
         &["--concurrency", CONCURRENCY],
@@ -83,7 +83,7 @@ pub(crate) fn proxy(
         // A hung Envoy takes its pod out of the Services, and is restarted after a minute.
         readiness_probe: Some(probe(bootstrap::READY_PORT, 2, 3)),
         liveness_probe: Some(probe(bootstrap::READY_PORT, 10, 6)),
-        resources: Some(resources([("cpu", "10m", "2"), ("memory", "48Mi", "512Mi")], options)),
+        resources: Some(resources.of_sidecar(options)),
         security_context: Some(security_context(PROXY_USER, None)),
         volume_mounts: Some(vec![v1::VolumeMount {
             name: VOLUME.into(),
@@ -107,24 +107,6 @@ fn security_context(user: u32, capability: Option<&str>) -> SecurityContext {
         seccomp_profile: Some(v1::SeccompProfile { type_: "RuntimeDefault".into(), ..Default::default() }),
         ..Default::default()
     }
-}
-
-/// The defaults (name, request, limit), and what the pod overrides. All are set, because the quota of a namespace can
-/// require it. A default gives way if the request would be larger than the limit, which Kubernetes rejects.
-fn resources(defaults: [(&str, &str, &str); 2], options: &PodOptions) -> ResourceRequirements {
-    let (mut requests, mut limits) = (BTreeMap::new(), BTreeMap::new());
-    for (name, default_request, default_limit) in defaults {
-        let (request, limit) = (options.requests.get(name), options.limits.get(name));
-        let (request, limit) = (request.map(String::as_str), limit.map(String::as_str));
-        let exceeds = |request, limit| amount(request) > amount(limit);
-        let default_request =
-            limit.filter(|limit| exceeds(default_request, limit)).unwrap_or(default_request);
-        let default_limit =
-            request.filter(|request| exceeds(request, default_limit)).unwrap_or(default_limit);
-        requests.insert(name.into(), Quantity(request.unwrap_or(default_request).into()));
-        limits.insert(name.into(), Quantity(limit.unwrap_or(default_limit).into()));
-    }
-    ResourceRequirements { requests: Some(requests), limits: Some(limits), claims: None }
 }
 
 /// The token that proves the pod's service account, and the CA certificates for the agent.

@@ -9,7 +9,7 @@ use std::num::NonZeroU16;
 
 use k8s_openapi::api::apps::v1::{Deployment, DeploymentSpec};
 use k8s_openapi::api::core::v1::{
-    Lifecycle, PodSecurityContext, PodSpec, PodTemplateSpec, ServiceAccount, Sysctl,
+    Lifecycle, LocalObjectReference, PodSecurityContext, PodSpec, PodTemplateSpec, ServiceAccount, Sysctl,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta, OwnerReference};
 use serde_json::{Value, json};
@@ -118,7 +118,9 @@ impl GatewayPods {
         envoy.lifecycle = Some(Lifecycle { pre_stop: Some(drain::hook()), ..Default::default() });
         // Envoy listens on the ports of the Gateway, also below 1024, without a privilege.
         let sysctl = Sysctl { name: "net.ipv4.ip_unprivileged_port_start".into(), value: "0".into() };
+        let secrets = settings.pull_secrets.iter().map(|name| LocalObjectReference { name: name.clone() });
         let spec = PodSpec {
+            image_pull_secrets: Some(secrets.collect::<Vec<_>>()).filter(|secrets| !secrets.is_empty()),
             service_account_name: Some(resource_name(&self.name)),
             automount_service_account_token: Some(false),
             containers: vec![envoy],

@@ -13,15 +13,19 @@ pub mod manifest;
 pub mod node_capture;
 pub mod options;
 pub mod probes;
+pub mod resources;
 
 use federation_model::{ClusterId, TrustDomain};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 use self::options::{Annotations, InvalidAnnotation, PodOptions};
+use self::resources::DefaultResources;
 
 /// The label of pods with a sidecar. The agent watches these pods.
 pub const SIDECAR_LABEL: &str = "isthmus.dev/sidecar";
+/// The release of the agent that added the sidecar. `isthmus upgrade` lists pods with another one.
+pub const VERSION_ANNOTATION: &str = "isthmus.dev/sidecar-version";
 /// The file with the [`Settings`] as JSON, in the ConfigMap with the CA certificates.
 pub const SETTINGS_FILE: &str = "injection.json";
 /// The user of Envoy. The redirection leaves its connections alone.
@@ -48,6 +52,15 @@ pub struct Settings {
     /// Whether Istio's annotations mean the same as ours.
     #[serde(default)]
     pub istio_annotations: bool,
+    /// Secrets for pulling the images, in the namespace of the pod.
+    #[serde(default)]
+    pub pull_secrets: Vec<String>,
+    /// CPU and memory of sidecars without annotations.
+    #[serde(default)]
+    pub resources: DefaultResources,
+    /// The release of the agent.
+    #[serde(default)]
+    pub version: Option<String>,
 }
 
 /// Why a pod gets no sidecar.
@@ -114,10 +127,17 @@ pub fn inject(pod: &mut Value, settings: &Settings) -> Result<(), NotInjected> {
     let own = capture.into_iter().chain([containers::proxy(settings, &options, &probes, false)]);
     array(spec, "initContainers").splice(0..0, own.map(|container| json!(container)));
     array(spec, "volumes").push(json!(containers::volume(settings)));
+    for name in &settings.pull_secrets {
+        let (secrets, secret) = (array(spec, "imagePullSecrets"), json!({ "name": name }));
+        if !secrets.contains(&secret) {
+            secrets.push(secret);
+        }
+    }
     let metadata = object_value(pod, "metadata");
     object(metadata, "labels").insert(SIDECAR_LABEL.to_owned(), json!("envoy"));
     // The agent reads only our names.
-    for (annotation, value) in translated {
+    let version = settings.version.clone().map(|version| (VERSION_ANNOTATION.to_owned(), version));
+    for (annotation, value) in translated.into_iter().chain(version) {
         object(metadata, "annotations").insert(annotation, value.into());
     }
     Ok(())

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::{NotInjected, Settings, field, inject};
 
-/// The label of pods, templates and namespaces that asks for a sidecar, or against one.
+/// Label of pods and namespaces: `enabled` adds a sidecar, `disabled` prevents it.
 const INJECT_LABEL: &str = "isthmus.dev/inject";
 
 /// What happened to one pod or template.

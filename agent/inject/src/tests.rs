@@ -11,6 +11,9 @@ pub(crate) fn settings() -> Settings {
         proxy_image: "envoy:1".to_owned(),
         capture_image: Some("isthmus:1".to_owned()),
         istio_annotations: false,
+        pull_secrets: Vec::new(),
+        resources: Default::default(),
+        version: None,
     }
 }
 
@@ -139,4 +142,26 @@ fn unsuitable_pods_stay_unchanged_and_say_why() {
     let mut injected = pod();
     inject(&mut injected, &settings()).unwrap();
     assert_eq!(inject(&mut injected, &settings()), Err(NotInjected::HasSidecar("isthmus-proxy".to_owned())));
+}
+
+#[test]
+fn sidecar_gets_the_pull_secrets_and_resources_of_the_cluster() {
+    let resources = json!({"requests": {"cpu": "50m", "memory": "1Gi"}, "limits": {"cpu": "1"}});
+    let settings = Settings {
+        pull_secrets: vec!["own".to_owned(), "mesh".to_owned()],
+        resources: serde_json::from_value(resources).unwrap(),
+        version: Some("1.2.3".to_owned()),
+        ..settings()
+    };
+    let mut pod = json!({
+        "metadata": {"annotations": {"isthmus.dev/proxy-cpu": "200m"}},
+        "spec": {"containers": [], "imagePullSecrets": [{"name": "own"}]},
+    });
+    inject(&mut pod, &settings).unwrap();
+    assert_eq!(pod["spec"]["imagePullSecrets"], json!([{"name": "own"}, {"name": "mesh"}]));
+    let expected =
+        json!({"requests": {"cpu": "200m", "memory": "1Gi"}, "limits": {"cpu": "1", "memory": "1Gi"}});
+    assert_eq!(pod["spec"]["initContainers"][1]["resources"], expected);
+    assert_eq!(pod["metadata"]["annotations"][VERSION_ANNOTATION], "1.2.3");
+    assert!(serde_json::from_value::<DefaultResources>(json!({"limits": {"cpu": "lots"}})).is_err());
 }

@@ -63,10 +63,15 @@ struct Manifest<S> {
 struct Metadata {
     #[serde(default)]
     creation_timestamp: Option<String>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "null_as_empty")]
     annotations: BTreeMap<String, String>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "null_as_empty")]
     labels: BTreeMap<String, String>,
+}
+
+/// In YAML, a key without entries has the value null.
+fn null_as_empty<'de, D: serde::Deserializer<'de>>(map: D) -> Result<BTreeMap<String, String>, D::Error> {
+    Option::deserialize(map).map(Option::unwrap_or_default)
 }
 
 const fn resource(kind: &'static str, plural: &'static str) -> Resource {

@@ -39,6 +39,7 @@ pub mod translate;
 pub mod vip_view;
 
 pub use agent_objects::LocalObjects;
+pub use agent_policy::{Hostname, set_cluster_domain};
 pub use conditions::with_times;
 pub use derive::{ClusterFacts, LocalViewBuilder, derive_local_view};
 pub use desired::DesiredState;

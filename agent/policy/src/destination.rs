@@ -6,7 +6,7 @@ use std::num::NonZeroU16;
 use federation_model::ServiceId;
 use serde::{Deserialize, Serialize};
 
-use crate::Hostname;
+use crate::{Hostname, cluster_domain};
 
 /// The DNS domain of a service. The same name can exist in both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -39,7 +39,7 @@ impl Domain {
     /// The complete name of a service.
     pub fn host(self, ServiceId { namespace, name }: &ServiceId) -> String {
         match self {
-            Self::Cluster => format!("{name}.{namespace}.svc.cluster.local"),
+            Self::Cluster => format!("{name}.{namespace}.svc.{}", cluster_domain()),
             Self::Clusterset => format!("{name}.{namespace}.svc.clusterset.local"),
             Self::External => {
                 let name = if name.as_str() == ANY { "*" } else { name.as_str() };

@@ -8,6 +8,7 @@
 
 mod access;
 mod action;
+mod cluster_domain;
 mod describe;
 mod destination;
 mod destination_rule;
@@ -34,6 +35,7 @@ pub use access::{
     path_condition, selects_gateways,
 };
 pub use action::{Action, HeaderChanges, PathRewrite, Redirect, RedirectPort};
+pub use cluster_domain::{DEFAULT_CLUSTER_DOMAIN, cluster_domain, set_cluster_domain};
 pub use destination::{Destination, Domain, ServiceRef};
 pub use destination_rule::{
     Balancing, ConnectionLimits, DestinationRule, HashKey, OutlierDetection, ServerTls, Subset, TlsMode,

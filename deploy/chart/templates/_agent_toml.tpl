@@ -16,6 +16,9 @@ zone = {{ toJson . }}
 {{- with .Values.trustDomain }}
 trust_domain = {{ toJson . }}
 {{- end }}
+{{- if ne (.Values.clusterDomain | default "cluster.local") "cluster.local" }}
+cluster_domain = {{ toJson .Values.clusterDomain }}
+{{- end }}
 {{- with .Values.agent.ipFamilies }}
 ip_families = {{ toJson . }}
 {{- end }}
@@ -33,9 +36,16 @@ manage_coredns = true
 restart_coredns = {{ .Values.dns.restart }}
 {{- end }}
 
-{{ with .Values.agent.certificateSeconds -}}
+{{ if or .Values.agent.certificateSeconds (include "isthmus.caSecret" .) -}}
 [ca]
+{{- with .Values.agent.certificateSeconds }}
 leaf_seconds = {{ int . }}
+{{- end }}
+{{- if include "isthmus.caSecret" . }}
+{{- $isTls := or .Values.agent.ca.issuerRef (eq (.Values.agent.ca.format | default "") "tls") }}
+cert = "/etc/isthmus/ca/{{ if $isTls }}tls.crt{{ else }}cert-chain.pem{{ end }}"
+key = "/etc/isthmus/ca/{{ if $isTls }}tls.key{{ else }}ca-key.pem{{ end }}"
+{{- end }}
 
 {{ end -}}
 [replicas]
@@ -51,6 +61,14 @@ gateway_accounts = ["{{ .Release.Namespace }}/isthmus-gateway"]
 proxy_image = {{ .Values.sidecars.image | toJson }}
 {{- if eq .Values.sidecars.capture "pod" }}
 capture_image = {{ include "isthmus.image" . | toJson }}
+{{- end }}
+{{- with .Values.image.pullSecrets }}
+pull_secrets = {{ toJson . }}
+{{- end }}
+{{- range $kind, $amounts := .Values.sidecars.resources }}
+{{- range $name, $amount := $amounts }}
+resources.{{ $kind }}.{{ $name }} = {{ toString $amount | toJson }}
+{{- end }}
 {{- end }}
 {{- if .Values.sidecars.istio }}
 istio_annotations = true

@@ -1,5 +1,5 @@
 {{- define "isthmus.image" -}}
-{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}{{ with .Values.image.digest }}@{{ . }}{{ end }}
 {{- end }}
 
 {{- /* Labels of all objects. */}}
@@ -9,24 +9,31 @@ app.kubernetes.io/part-of: isthmus
 app.kubernetes.io/instance: {{ .Release.Name }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
+{{- with .Values.commonLabels }}
+{{ toYaml . }}
+{{- end }}
 {{- end }}
 
-{{- /* Complies with the restricted pod security standard. */}}
+{{- /* The defaults comply with the restricted pod security standard. Argument: the values of the component. */}}
 {{- define "isthmus.podSecurity" -}}
-runAsNonRoot: true
-runAsUser: 65532
-runAsGroup: 65532
-fsGroup: 65532
-fsGroupChangePolicy: OnRootMismatch
-seccompProfile:
-  type: RuntimeDefault
+{{- $defaults := dict "runAsNonRoot" true "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532 "fsGroupChangePolicy" "OnRootMismatch" }}
+{{- toYaml (.podSecurityContext | default (set $defaults "seccompProfile" (dict "type" "RuntimeDefault"))) }}
 {{- end }}
 
 {{- define "isthmus.containerSecurity" -}}
-allowPrivilegeEscalation: false
-readOnlyRootFilesystem: true
-capabilities:
-  drop: [ALL]
+{{- $defaults := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) }}
+{{- toYaml (.securityContext | default $defaults) }}
+{{- end }}
+
+{{- /* Continues a list or map with the entries of a value. Arguments: the value, and the indentation. */}}
+{{- define "isthmus.more" -}}
+{{- with index . 0 }}{{ toYaml . | nindent (index $ 1) }}{{ end }}
+{{- end }}
+
+{{- /* The Secret with the CA of the cluster; empty if the agent creates the CA. */}}
+{{- define "isthmus.caSecret" -}}
+{{- $ca := .Values.agent.ca | default dict }}
+{{- $ca.secret | default (ternary "isthmus-cluster-ca" "" (not (empty $ca.issuerRef))) }}
 {{- end }}
 
 {{- define "isthmus.logArgs" -}}
@@ -102,12 +109,16 @@ topologySpreadConstraints:
     labelSelector: {matchLabels: {app.kubernetes.io/name: {{ $name }}}}
     matchLabelKeys: [pod-template-hash]
 affinity:
+{{- if $values.affinity }}
+  {{- toYaml $values.affinity | nindent 2 }}
+{{- else }}
   podAntiAffinity:
     preferredDuringSchedulingIgnoredDuringExecution:
       - weight: 50
         podAffinityTerm:
           topologyKey: topology.kubernetes.io/zone
           labelSelector: {matchLabels: {app.kubernetes.io/name: {{ $name }}}}
+{{- end }}
 {{- with $values.nodeSelector }}
 nodeSelector: {{- toYaml . | nindent 2 }}
 {{- end }}

@@ -85,6 +85,7 @@ spec:
         app.kubernetes.io/name: isthmus-agent
         isthmus.dev/replica: "true"
         {{- include "isthmus.labels" . | nindent 8 }}
+        {{- include "isthmus.more" (list .Values.agent.podLabels 8) }}
       annotations:
         isthmus.dev/config: {{ include "isthmus.agentToml" . | sha256sum | trunc 16 }}
         {{- with .Values.podAnnotations }}
@@ -98,7 +99,7 @@ spec:
       imagePullSecrets: {{- . | nindent 8 }}
       {{- end }}
       securityContext:
-        {{- include "isthmus.podSecurity" . | nindent 8 }}
+        {{- include "isthmus.podSecurity" .Values.agent | nindent 8 }}
       {{- include "isthmus.placement" (list . "isthmus-agent" .Values.agent) | nindent 6 }}
       containers:
         - name: agent
@@ -115,6 +116,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: POD_IPS
               valueFrom: {fieldRef: {fieldPath: status.podIPs}}
+            {{- include "isthmus.more" (list .Values.agent.extraEnv 12) }}
           ports:
             - {name: grpc, containerPort: 15012}
             - {name: replicas, containerPort: 15013}
@@ -133,17 +135,26 @@ spec:
           resources:
             {{- toYaml .Values.agent.resources | nindent 12 }}
           securityContext:
-            {{- include "isthmus.containerSecurity" . | nindent 12 }}
+            {{- include "isthmus.containerSecurity" .Values.agent | nindent 12 }}
           volumeMounts:
             - {name: config, mountPath: /etc/isthmus/config, readOnly: true}
             - {name: join, mountPath: /etc/isthmus/join, readOnly: true}
+            {{- if include "isthmus.caSecret" . }}
+            - {name: ca, mountPath: /etc/isthmus/ca, readOnly: true}
+            {{- end }}
             - {name: data, mountPath: /var/lib/isthmus}
+            {{- include "isthmus.more" (list .Values.agent.extraVolumeMounts 12) }}
       volumes:
+        {{- include "isthmus.more" (list .Values.agent.extraVolumes 8) }}
         - name: config
           configMap: {name: isthmus-agent}
         - name: join
           # Optional: an agent that has joined needs no token.
           secret: {secretName: {{ .Values.agent.join.secret }}, optional: true, defaultMode: 0440}
+        {{- with include "isthmus.caSecret" . }}
+        - name: ca
+          secret: {secretName: {{ . }}, defaultMode: 0440}
+        {{- end }}
         - name: data
           {{- if eq .Values.agent.data.kind "pvc" }}
           persistentVolumeClaim: {claimName: isthmus-agent}

@@ -1,4 +1,5 @@
 {{- if and .Values.agent.enabled .Values.sidecars.enabled (eq .Values.sidecars.capture "node") }}
+{{- $hasAppArmorField := semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version }}
 # Redirects the connections of pods to their sidecars, so that the pods need no privileges. In kube-system, because the
 # baseline and restricted pod security standards do not allow it.
 apiVersion: v1
@@ -45,10 +46,13 @@ spec:
       labels:
         app.kubernetes.io/name: isthmus-capture
         {{- include "isthmus.labels" . | nindent 8 }}
-      {{- with .Values.podAnnotations }}
+      {{- if or .Values.podAnnotations (not $hasAppArmorField) }}
       annotations:
-        {{- toYaml . | nindent 8 }}
       {{- end }}
+        {{- include "isthmus.more" (list .Values.podAnnotations 8) }}
+        {{- if not $hasAppArmorField }}
+        container.apparmor.security.beta.kubernetes.io/capture: unconfined
+        {{- end }}
     spec:
       serviceAccountName: isthmus-capture
       enableServiceLinks: false
@@ -82,6 +86,8 @@ spec:
             capabilities: {drop: [ALL], add: [NET_ADMIN, SYS_ADMIN, SYS_PTRACE]}
             seccompProfile: {type: RuntimeDefault}
             # Both would deny access to the processes of other pods.
+            {{- if $hasAppArmorField }}
             appArmorProfile: {type: Unconfined}
+            {{- end }}
             seLinuxOptions: {type: spc_t}
 {{- end }}

@@ -39,6 +39,21 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: isthmus-coredns}
 subjects:
   - {kind: ServiceAccount, name: isthmus-coredns, namespace: {{ .Release.Namespace }}}
+{{- if dig "networkPolicy" "enabled" false .Values.AsMap }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: isthmus-coredns
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "isthmus.labels" . | nindent 4 }}
+{{- include "isthmus.corednsHook" . }}
+spec:
+  podSelector: {matchLabels: {app.kubernetes.io/name: isthmus-coredns}}
+  policyTypes: [Ingress, Egress]
+  egress: [{}]
+{{- end }}
 ---
 apiVersion: batch/v1
 kind: Job
@@ -66,7 +81,7 @@ spec:
       imagePullSecrets: {{- . | nindent 8 }}
       {{- end }}
       securityContext:
-        {{- include "isthmus.podSecurity" . | nindent 8 }}
+        {{- include "isthmus.podSecurity" .Values.agent | nindent 8 }}
       containers:
         - name: coredns
           image: {{ include "isthmus.image" . }}
@@ -76,7 +91,7 @@ spec:
             requests: {cpu: 10m, memory: 32Mi}
             limits: {memory: 64Mi}
           securityContext:
-            {{- include "isthmus.containerSecurity" . | nindent 12 }}
+            {{- include "isthmus.containerSecurity" .Values.agent | nindent 12 }}
       {{- with .Values.agent.nodeSelector }}
       nodeSelector: {{- toYaml . | nindent 8 }}
       {{- end }}

@@ -1,4 +1,5 @@
 {{- if .Values.gateway.enabled }}
+{{- $autoscaling := .Values.gateway.autoscaling | default dict }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -66,7 +67,9 @@ metadata:
     app.kubernetes.io/name: isthmus-gateway
     {{- include "isthmus.labels" . | nindent 4 }}
 spec:
+  {{- if not $autoscaling.enabled }}
   replicas: {{ .Values.gateway.replicas }}
+  {{- end }}
   strategy:
     type: RollingUpdate
     rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
@@ -78,6 +81,7 @@ spec:
       labels:
         app.kubernetes.io/name: isthmus-gateway
         {{- include "isthmus.labels" . | nindent 8 }}
+        {{- include "isthmus.more" (list .Values.gateway.podLabels 8) }}
       annotations:
         isthmus.dev/config: {{ include "isthmus.gatewayToml" . | sha256sum | trunc 16 }}
         {{- with .Values.podAnnotations }}
@@ -92,7 +96,7 @@ spec:
       imagePullSecrets: {{- . | nindent 8 }}
       {{- end }}
       securityContext:
-        {{- include "isthmus.podSecurity" . | nindent 8 }}
+        {{- include "isthmus.podSecurity" .Values.gateway | nindent 8 }}
       {{- include "isthmus.placement" (list . "isthmus-gateway" .Values.gateway) | nindent 6 }}
       containers:
         - name: gateway
@@ -106,6 +110,7 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            {{- include "isthmus.more" (list .Values.gateway.extraEnv 12) }}
           ports:
             - {name: mtls, containerPort: 15443}
             {{- if .Values.gateway.hbone }}
@@ -121,13 +126,15 @@ spec:
           resources:
             {{- toYaml .Values.gateway.resources | nindent 12 }}
           securityContext:
-            {{- include "isthmus.containerSecurity" . | nindent 12 }}
+            {{- include "isthmus.containerSecurity" .Values.gateway | nindent 12 }}
           volumeMounts:
             - {name: config, mountPath: /etc/isthmus/config, readOnly: true}
             - {name: ca, mountPath: /etc/isthmus/ca, readOnly: true}
             - {name: token, mountPath: /var/run/secrets/tokens, readOnly: true}
             - {name: data, mountPath: /var/lib/isthmus}
+            {{- include "isthmus.more" (list .Values.gateway.extraVolumeMounts 12) }}
       volumes:
+        {{- include "isthmus.more" (list .Values.gateway.extraVolumes 8) }}
         - name: config
           configMap: {name: isthmus-gateway}
         - name: ca
@@ -140,6 +147,23 @@ spec:
               - serviceAccountToken: {path: isthmus-agent, audience: isthmus-agent, expirationSeconds: 3600}
         - name: data
           emptyDir: {sizeLimit: 256Mi}
+{{- if $autoscaling.enabled }}
+---
+apiVersion: autoscaling/v2
+kind: HorizontalPodAutoscaler
+metadata:
+  name: isthmus-gateway
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "isthmus.labels" . | nindent 4 }}
+spec:
+  scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: isthmus-gateway}
+  minReplicas: {{ .Values.gateway.replicas }}
+  maxReplicas: {{ $autoscaling.maxReplicas }}
+  metrics:
+    - type: Resource
+      resource: {name: cpu, target: {type: Utilization, averageUtilization: {{ $autoscaling.cpuPercent }}}}
+{{- end }}
 {{- if gt (int .Values.gateway.replicas) 1 }}
 ---
 apiVersion: policy/v1

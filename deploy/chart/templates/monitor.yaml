@@ -2,7 +2,7 @@
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  name: isthmus
+  name: {{ .Release.Name }}
   namespace: {{ .Release.Namespace }}
   labels:
     {{- include "isthmus.labels" . | nindent 4 }}
@@ -25,4 +25,36 @@ spec:
           targetLabel: cluster
           replacement: {{ .Values.cluster }}
         {{- end }}
+{{- end }}
+{{- if dig "alerts" "enabled" false .Values.AsMap }}
+{{- $groups := list }}
+{{- range $path, $_ := .Files.Glob "files/alerts/*.yaml" }}
+{{- $groups = concat $groups ($.Files.Get $path | fromYaml).groups }}
+{{- end }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: {{ .Release.Name }}
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "isthmus.labels" . | nindent 4 }}
+    {{- include "isthmus.more" (list .Values.alerts.labels 4) }}
+spec:
+  groups: {{- toYaml $groups | nindent 4 }}
+{{- end }}
+{{- if dig "dashboards" "enabled" false .Values.AsMap }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ .Release.Name }}-dashboards
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "isthmus.labels" . | nindent 4 }}
+    {{- include "isthmus.more" (list .Values.dashboards.labels 4) }}
+data:
+  {{- range $path, $_ := .Files.Glob "files/dashboards/*.json" }}
+  isthmus-{{ base $path }}: {{ $.Files.Get $path | toJson }}
+  {{- end }}
 {{- end }}

@@ -21,7 +21,7 @@ data:
     {{- with .Values.server.grafanaUrl }}
     grafana_url = {{ . | quote }}
     {{- end }}
-    {{- if .Values.server.join }}
+    {{- if or .Values.server.join .Values.server.addedMembers }}
     join = true
     {{- end }}
     {{- with .Values.server.advertise }}
@@ -41,7 +41,7 @@ data:
     {{ $family }} = {{ toJson . }}
     {{- end }}
     {{- end }}
-    {{- range .Values.server.members }}
+    {{- range concat .Values.server.members (.Values.server.addedMembers | default list) }}
 
     [[members]]
     id = {{ .id }}
@@ -99,7 +99,7 @@ metadata:
     app.kubernetes.io/name: isthmus-server
     {{- include "isthmus.labels" . | nindent 4 }}
 spec:
-  replicas: 1
+  replicas: {{ dig "replicas" 1 .Values.server }}
   serviceName: isthmus-server
   selector:
     matchLabels:
@@ -109,8 +109,9 @@ spec:
       labels:
         app.kubernetes.io/name: isthmus-server
         {{- include "isthmus.labels" . | nindent 8 }}
+        {{- include "isthmus.more" (list .Values.server.podLabels 8) }}
       annotations:
-        isthmus.dev/config: {{ printf "%v %v" (omit .Values.server "maxUnavailable") .Values.clusterset | sha256sum | trunc 16 }}
+        isthmus.dev/config: {{ printf "%v %v" (omit .Values.server "maxUnavailable" "addedMembers") .Values.clusterset | sha256sum | trunc 16 }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -123,12 +124,15 @@ spec:
       imagePullSecrets: {{- . | nindent 8 }}
       {{- end }}
       securityContext:
-        {{- include "isthmus.podSecurity" . | nindent 8 }}
+        {{- include "isthmus.podSecurity" .Values.server | nindent 8 }}
       {{- with include "isthmus.priorityClass" . }}
       priorityClassName: {{ . }}
       {{- end }}
-      # For servers in other namespaces of this cluster.
       affinity:
+      {{- if .Values.server.affinity }}
+        {{- toYaml .Values.server.affinity | nindent 8 }}
+      {{- else }}
+        # For servers in other namespaces of this cluster.
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
             {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
@@ -138,6 +142,7 @@ spec:
                 namespaceSelector: {}
                 labelSelector: {matchLabels: {app.kubernetes.io/name: isthmus-server}}
             {{- end }}
+      {{- end }}
       containers:
         - name: server
           image: {{ include "isthmus.image" . }}
@@ -146,6 +151,9 @@ spec:
           args:
             - --config=/etc/isthmus/config/server.toml
             {{- include "isthmus.logArgs" . | nindent 12 }}
+          {{- with .Values.server.extraEnv }}
+          env: {{- toYaml . | nindent 12 }}
+          {{- end }}
           ports:
             - {name: api, containerPort: 7400}
             - {name: raft, containerPort: 7401}
@@ -155,12 +163,14 @@ spec:
           resources:
             {{- toYaml .Values.server.resources | nindent 12 }}
           securityContext:
-            {{- include "isthmus.containerSecurity" . | nindent 12 }}
+            {{- include "isthmus.containerSecurity" .Values.server | nindent 12 }}
           volumeMounts:
             - {name: config, mountPath: /etc/isthmus/config, readOnly: true}
             - {name: ca, mountPath: /etc/isthmus/ca, readOnly: true}
             - {name: data, mountPath: /var/lib/isthmus}
+            {{- include "isthmus.more" (list .Values.server.extraVolumeMounts 12) }}
       volumes:
+        {{- include "isthmus.more" (list .Values.server.extraVolumes 8) }}
         - name: config
           configMap: {name: isthmus-server}
         - name: ca

@@ -9,6 +9,7 @@ mod explain;
 mod failover;
 mod members;
 mod proxy;
+mod setup;
 mod snapshot;
 mod token;
 mod trust;
@@ -28,6 +29,10 @@ pub use self::explain::RequestArgs;
 pub use self::failover::{FailoverCommand, RehearseArgs};
 pub use self::members::MembersCommand;
 pub use self::proxy::{InjectArgs, KubectlArgs, PodArgs, ProxyCommand, Section};
+pub use self::setup::{
+    ChartArgs, ClustersArgs, GatherArgs, InstallArgs, JoinArgs, NewClusterArgs, ProbeCommand, UninstallArgs,
+    UpgradeArgs,
+};
 pub use self::snapshot::SnapshotCommand;
 pub use self::token::{TokenCommand, TokenFormat};
 pub use self::trust::{ClustersCommand, TrustCommand};
@@ -36,6 +41,10 @@ use self::values::{parse_key, parse_seconds, parse_service_or_host};
 
 const EXAMPLES: &str = "\
 Examples:
+  # Connect two Kubernetes clusters
+  isthmus install --context east
+  isthmus join --context west
+
   # Check the health of servers and clusters
   isthmus status
 
@@ -49,6 +58,7 @@ Examples:
   isthmus token create --cluster north --format secret | kubectl apply -f -
 
 Environment variables:
+  ISTHMUS_HOME      default of --home
   ISTHMUS_SERVERS   default of --servers
   ISTHMUS_IDENTITY  default of --identity
 
@@ -71,6 +81,7 @@ const CHECK_EXAMPLES: &str = "\
 Examples:
   isthmus check
   isthmus check --wait 2m              # in a pipeline, after a change
+  isthmus check --connectivity         # also send requests between all clusters
   isthmus check --critical-only -o json";
 
 const TRAFFIC_EXAMPLES: &str = "\
@@ -136,9 +147,9 @@ const COMPLETIONS_EXAMPLE: &str = "\
 Example:
   source <(isthmus completions bash)";
 
-/// Operate a clusterset: inspect its clusters and services, and manage traffic, trust and the federation servers.
+/// Install and operate a clusterset: inspect its clusters and services, and manage traffic, trust and the federation servers.
 #[derive(Debug, Parser)]
-#[command(name = "isthmus", version, after_help = EXAMPLES)]
+#[command(name = "isthmus", version = crate::verbs::version::with_commit(), after_help = EXAMPLES)]
 pub struct Arguments {
     /// Server addresses and credentials.
     #[command(flatten)]
@@ -160,6 +171,10 @@ pub struct ConnectionArgs {
     /// Directory with the operator's certificate (cert.pem, key.pem) and the clusterset's CA (ca.pem).
     #[arg(long, global = true, env = "ISTHMUS_IDENTITY", value_name = "DIR")]
     pub identity: Option<PathBuf>,
+    /// Directory in which `install` saves the CA and the clusters of one clusterset. It supplies --servers and --identity.
+    /// Default: ~/.config/isthmus.
+    #[arg(long, global = true, env = "ISTHMUS_HOME", value_name = "DIR")]
+    pub home: Option<PathBuf>,
 }
 
 /// Output format.
@@ -174,6 +189,31 @@ pub enum Format {
 /// Commands.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum Verb {
+    /// Create a clusterset: install its first federation server, agents and east-west gateways in one cluster.
+    ///
+    /// Checks the cluster first, creates the CA, and saves it in --home. Run it again after an interruption, or to change chart
+    /// values. Needs kubectl and helm.
+    Install(InstallArgs),
+    /// Add a cluster to the clusterset, and test requests between it and another cluster.
+    ///
+    /// Checks the cluster first. Run it again after an interruption, to change chart values, or to add a federation server.
+    Join(JoinArgs),
+    /// Upgrade clusters to the release of this binary.
+    ///
+    /// Saves a backup and upgrades the federation servers one by one. Then it upgrades the CRDs, agents and east-west gateways of
+    /// each cluster, and lists the pods with an old sidecar. Run it again after an interruption.
+    Upgrade(UpgradeArgs),
+    /// Remove a cluster from the clusterset, and Isthmus from the cluster.
+    ///
+    /// Refuses while pods have a sidecar, or if the other clusters would lose their federation servers or their quorum.
+    Uninstall(UninstallArgs),
+    /// Write an archive for a bug report: status, resources, events and logs, without secrets.
+    ///
+    /// It reads no Secret into the archive, and redacts keys, tokens, environment variables and the values of headers.
+    Gather(GatherArgs),
+    /// Runs in the pods of `check --connectivity`.
+    #[command(subcommand, hide = true)]
+    Probe(ProbeCommand),
     /// Show the health of the federation servers and clusters.
     #[command(after_help = STATUS_EXAMPLES)]
     Status,
@@ -188,6 +228,12 @@ pub enum Verb {
         /// Ignore warnings.
         #[arg(long)]
         critical_only: bool,
+        /// Also start a small pod in each cluster, and test DNS, TCP, UDP and mTLS between all of them.
+        #[arg(long)]
+        connectivity: bool,
+        /// The clusters for --connectivity.
+        #[command(flatten)]
+        clusters: ClustersArgs,
     },
     /// Show current traffic between clusters: rates, failures and latencies.
     #[command(after_help = TRAFFIC_EXAMPLES)]
@@ -359,7 +405,7 @@ mod tests {
         fn check(command: &clap::Command) {
             let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
             assert!(help.contains("Example"), "{} --help has no example", command.get_name());
-            command.get_subcommands().for_each(check);
+            command.get_subcommands().filter(|command| !command.is_hide_set()).for_each(check);
         }
         check(&Arguments::command());
     }

@@ -1,8 +1,9 @@
 //! Calls the federation servers and turns errors into failures with a next step.
 
 use std::error::Error;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use federation_client::admin_streams::StreamError;
 use federation_client::{AdminClient, ClientError, Servers, Timing};
@@ -12,7 +13,10 @@ use federation_trust::bundle_set::bundle_from_pem;
 use federation_trust::pem::text_of_file;
 use federation_trust::tls::{ClientTls, ServerAuth, client_config};
 use federation_trust::{BundleSet, Identity, SharedBundles, SharedIdentity};
+use futures::future::join_all;
 use rustls::ClientConfig;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
 use tonic::Code;
 use zeroize::Zeroizing;
 
@@ -20,6 +24,13 @@ use crate::arguments::ConnectionArgs;
 use crate::catalog::Catalog;
 use crate::diagnose::{self, OperatorCertificate};
 use crate::failure::{Failure, Kind};
+use crate::home::Home;
+use crate::kubectl::{Cluster, ForwardedPort};
+
+/// A saved server that accepts no connection within this time is reached through a forwarded port.
+const DIRECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// Limits the delay that an unavailable API server adds to each command.
+const TUNNEL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Calls the federation servers with an operator's certificate.
 #[derive(Debug, Clone)]
@@ -29,16 +40,45 @@ pub struct Client {
     /// The TLS settings of `admin`, used to find out why a connection failed.
     tls: Arc<ClientConfig>,
     certificate: OperatorCertificate,
+    /// The forwarded ports that `admin` uses.
+    tunnels: Vec<Arc<ForwardedPort>>,
 }
 
 impl Client {
-    /// Reads the operator's certificate. Connects on the first call only.
-    pub fn new(connection: &ConnectionArgs) -> Result<Self, Failure> {
-        if connection.servers.is_empty() {
-            return Err(Failure::new(Kind::Usage, "no federation servers are configured")
-                .hint("use --servers HOST:PORT,... or set ISTHMUS_SERVERS"));
+    /// Uses the servers and the certificate of the arguments, or else those that `install` has saved. A saved server that this
+    /// machine cannot reach is reached through the API server of its cluster.
+    pub async fn connect(connection: &ConnectionArgs) -> Result<Self, Failure> {
+        if !connection.servers.is_empty() && connection.identity.is_some() {
+            return Self::new(&connection.servers, connection.identity.as_ref());
         }
-        let Some(dir) = &connection.identity else {
+        let home = Home::new(connection);
+        let clusterset = home.load()?;
+        let saved = clusterset.servers();
+        let identity =
+            connection.identity.clone().or_else(|| (!saved.is_empty()).then(|| home.ca().join("admin")));
+        if !connection.servers.is_empty() {
+            return Self::new(&connection.servers, identity.as_ref());
+        }
+        let servers: Vec<String> = saved.iter().map(|(member, _)| member.api.clone()).collect();
+        let mut client = Self::new(&servers, identity.as_ref())?;
+        let tunnels = join_all(saved.iter().map(|(member, cluster)| tunnel(&member.api, cluster))).await;
+        for (server, tunnel) in servers.into_iter().zip(tunnels) {
+            if let Some(tunnel) = tunnel {
+                client.admin.add_tunnel(server, tunnel.address.clone());
+                client.tunnels.push(Arc::new(tunnel));
+            }
+        }
+        Ok(client)
+    }
+
+    /// Reads the operator's certificate. Connects on the first call only.
+    fn new(servers: &[String], identity: Option<&PathBuf>) -> Result<Self, Failure> {
+        if servers.is_empty() {
+            return Err(Failure::new(Kind::Usage, "no federation servers are configured").hint(
+                "use --servers HOST:PORT,... or set ISTHMUS_SERVERS; to create a clusterset: isthmus install",
+            ));
+        }
+        let Some(dir) = identity else {
             return Err(Failure::new(Kind::Usage, "no operator certificate is configured")
                 .hint("use --identity DIR with cert.pem, key.pem and ca.pem, or set ISTHMUS_IDENTITY"));
         };
@@ -51,7 +91,7 @@ impl Client {
         let bundle = bundle_from_pem(identity.id().trust_domain(), &read(dir, "ca.pem")?)
             .map_err(|error| unusable("ca.pem", &error))?;
         let certificate = OperatorCertificate { folder: dir.clone(), identity: identity.clone() };
-        let servers = Servers::new(connection.servers.clone()).map_err(|error| {
+        let servers = Servers::new(servers.to_vec()).map_err(|error| {
             Failure::new(Kind::Usage, format!("invalid --servers: {error}"))
                 .hint("use --servers HOST:PORT,HOST:PORT")
         })?;
@@ -67,7 +107,7 @@ impl Client {
         .map_err(|error| unusable("cert.pem or key.pem", &error))?;
         let admin = AdminClient::connect(servers, identity, &bundle, Timing::default())
             .map_err(|error| unusable("cert.pem or ca.pem", &error))?;
-        Ok(Self { admin, tls, certificate })
+        Ok(Self { admin, tls, certificate, tunnels: Vec::new() })
     }
 
     /// Waits for a call of `admin`. If no server is available, checks whether TLS is the cause.
@@ -111,6 +151,14 @@ impl Client {
         }
         client_failure(error)
     }
+}
+
+/// Forwards a port to the server of a cluster, unless its address accepts connections.
+async fn tunnel(address: &str, cluster: &Cluster) -> Option<ForwardedPort> {
+    if let Ok(Ok(_)) = timeout(DIRECT_TIMEOUT, TcpStream::connect(address)).await {
+        return None;
+    }
+    timeout(TUNNEL_TIMEOUT, cluster.forward("isthmus-server-0", 7400)).await.ok()?.ok()
 }
 
 fn read(dir: &Path, name: &str) -> Result<Zeroizing<String>, Failure> {

@@ -61,6 +61,12 @@ impl Failure {
         self.kind
     }
 
+    /// Changes the kind, and with it the exit code.
+    #[must_use]
+    pub fn with_kind(self, kind: Kind) -> Self {
+        Self { kind, ..self }
+    }
+
     /// The cause as text.
     pub fn cause(&self) -> &str {
         &self.cause

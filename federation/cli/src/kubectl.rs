@@ -1,10 +1,13 @@
 //! Runs `kubectl`, which knows how to reach and authenticate to a cluster.
 
+mod cluster;
+
 use std::process::Stdio;
 
-use tokio::io::{AsyncBufReadExt, BufReader, Lines};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 
+pub(crate) use self::cluster::Cluster;
 use crate::arguments::KubectlArgs;
 use crate::failure::{Failure, Kind};
 
@@ -12,6 +15,7 @@ use crate::failure::{Failure, Kind};
 const AGENT_PORT: u16 = 15_014;
 
 /// A port of this machine that is forwarded to a pod until it is dropped.
+#[derive(Debug)]
 pub(crate) struct ForwardedPort {
     /// `127.0.0.1:PORT`.
     pub(crate) address: String,
@@ -30,20 +34,33 @@ fn command(context: Option<&str>) -> Command {
     command
 }
 
-fn not_installed(error: &std::io::Error) -> Failure {
-    Failure::new(Kind::Usage, format!("cannot run kubectl: {error}"))
-        .hint("install kubectl, so that it is on PATH")
+fn not_installed(program: &str, error: &std::io::Error) -> Failure {
+    Failure::new(Kind::Usage, format!("cannot run {program}: {error}"))
+        .hint(format!("install {program}, so that it is on PATH"))
 }
 
-/// Runs `kubectl` and returns its output.
-pub(crate) async fn run(context: Option<&str>, arguments: &[&str]) -> Result<String, Failure> {
-    let output = command(context).args(arguments).output().await.map_err(|error| not_installed(&error))?;
+/// Runs `kubectl` or `helm` with this input, and returns its output. `action` names the command in errors.
+pub(crate) async fn execute(mut command: Command, input: &str, action: &str) -> Result<String, Failure> {
+    let program = command.as_std().get_program().to_string_lossy().into_owned();
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+    let mut child = command.spawn().map_err(|error| not_installed(&program, &error))?;
+    let stdin = child.stdin.take();
+    // A command that fails early does not read its input. Its status decides.
+    let write = async move { stdin?.write_all(input.as_bytes()).await.ok() };
+    let output = tokio::join!(child.wait_with_output(), write).0.map_err(Failure::from_io)?;
     if output.status.success() {
         return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
     }
     let error = String::from_utf8_lossy(&output.stderr);
     let kind = if error.contains("(NotFound)") { Kind::NotFound } else { Kind::Unreachable };
-    Err(Failure::new(kind, format!("kubectl {} failed: {}", arguments.join(" "), error.trim())))
+    Err(Failure::new(kind, format!("{program} {action} failed: {}", error.trim())))
+}
+
+/// Runs `kubectl` and returns its output.
+pub(crate) async fn run(context: Option<&str>, arguments: &[&str]) -> Result<String, Failure> {
+    let mut kubectl = command(context);
+    kubectl.args(arguments);
+    execute(kubectl, "", &arguments.join(" ")).await
 }
 
 /// The pods of the cluster's agent: the ready ones, or all if none is ready.
@@ -91,11 +108,16 @@ pub(crate) async fn forward(
     pod: &str,
     port: u16,
 ) -> Result<ForwardedPort, Failure> {
-    let (pod, port) = (format!("pod/{pod}"), format!(":{port}"));
     let mut kubectl = command(context);
-    kubectl.args(["--namespace", namespace, "port-forward", &pod, &port]);
+    kubectl.args(["--namespace", namespace]);
+    forward_with(kubectl, pod, port).await
+}
+
+async fn forward_with(mut kubectl: Command, pod: &str, port: u16) -> Result<ForwardedPort, Failure> {
+    let (pod, port) = (format!("pod/{pod}"), format!(":{port}"));
+    kubectl.args(["port-forward", &pod, &port]);
     kubectl.stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut kubectl = kubectl.spawn().map_err(|error| not_installed(&error))?;
+    let mut kubectl = kubectl.spawn().map_err(|error| not_installed("kubectl", &error))?;
     let mut lines = BufReader::new(kubectl.stdout.take().ok_or_else(no_output)?).lines();
     // `Forwarding from 127.0.0.1:43210 -> 15000`
     let first = lines.next_line().await.map_err(Failure::from_io)?;

@@ -3,7 +3,8 @@
 //! Owns the commands, their output format (programs rely on the JSON), exit codes and error messages. Never prints or
 //! overwrites a private key, and writes only the requested output to standard output.
 //!
-//! Reading order: [`arguments`] → [`client`] → [`verbs`] (one file per command) → [`output`] and [`failure`].
+//! Reading order: [`arguments`] → [`client`] → [`verbs`] (one file per command) → [`output`] and [`failure`]. `setup` has the steps
+//! of the commands that install, and `home` what they save.
 //!
 //! Tests: parsers and small reports next to the code; snapshots of all reports in `tests/it`; against real servers in
 //! `multi-cluster-e2e/scenarios`.
@@ -13,8 +14,11 @@ pub mod catalog;
 pub mod client;
 mod diagnose;
 pub mod failure;
+mod home;
+mod json;
 mod kubectl;
 pub mod output;
+mod setup;
 pub mod verbs;
 
 use std::process::ExitCode;
@@ -29,7 +33,12 @@ pub fn run(arguments: Arguments) -> ExitCode {
         .enable_all()
         .build()
         .map_err(Failure::from_io)
-        .and_then(|runtime| runtime.block_on(verbs::run(arguments)));
+        .and_then(|runtime| {
+            let outcome = runtime.block_on(verbs::run(arguments));
+            // A DNS lookup that timed out must not delay the exit.
+            runtime.shutdown_background();
+            outcome
+        });
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {

@@ -7,6 +7,7 @@ pub mod ca;
 pub mod check;
 pub mod clusters;
 pub mod completions;
+pub mod connectivity;
 pub mod dashboard;
 pub mod dns;
 pub mod drain;
@@ -14,9 +15,13 @@ pub mod explain;
 pub mod explain_gateway;
 pub mod explain_pod;
 pub mod explain_request;
+mod gather;
 pub mod inject;
+mod install;
+mod join;
 pub mod members;
 pub mod plain_text;
+mod probe;
 pub mod proxy;
 pub mod rehearse;
 pub mod services;
@@ -26,6 +31,8 @@ pub mod status;
 pub mod token;
 pub mod traffic;
 pub mod trust;
+mod uninstall;
+mod upgrade;
 pub mod version;
 
 use std::time::Duration;
@@ -43,30 +50,39 @@ use crate::output::{note, print, write};
 /// Runs one command.
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let Arguments { connection, output, verb } = arguments;
-    let connect = || Client::new(&connection);
+    let connect = || Client::connect(&connection);
     match verb {
-        Verb::Status => print(&status::fetch(&connect()?).await?, output),
-        Verb::Check { wait, critical_only } => {
+        Verb::Status => print(&status::fetch(&connect().await?).await?, output),
+        Verb::Install(arguments) => install::run(&connection, &arguments, output).await,
+        Verb::Join(arguments) => join::run(&connection, &arguments, output).await,
+        Verb::Upgrade(arguments) => print(&upgrade::run(&connection, &arguments).await?, output),
+        Verb::Uninstall(arguments) => print(&uninstall::run(&connection, &arguments).await?, output),
+        Verb::Gather(arguments) => print(&gather::run(&connection, &arguments).await?, output),
+        Verb::Probe(command) => probe::run(command).await,
+        Verb::Check { wait, critical_only, connectivity, clusters } => {
             let options = check::Options { wait: wait.map(Duration::from_secs), critical_only };
-            let check = check::check(&connect()?, options).await?;
+            let mut check = check::check(&connect().await?, options).await?;
+            if connectivity {
+                check.add_paths(connectivity::check(&connection, &clusters, options.wait).await?);
+            }
             print(&check, output)?;
             check.to_result()
         }
         Verb::Traffic { service, from } => {
-            print(&traffic::fetch(&connect()?, service.as_ref(), from.as_ref()).await?, output)
+            print(&traffic::fetch(&connect().await?, service.as_ref(), from.as_ref()).await?, output)
         }
         Verb::Dashboard => {
-            let link = dashboard::open(&connect()?).await?;
+            let link = dashboard::open(&connect().await?).await?;
             eprint!("{}", link.note());
             print(&link, output)
         }
         Verb::Clusters { command: None | Some(ClustersCommand::List) } => {
-            print(&clusters::fetch(&connect()?).await?, output)
+            print(&clusters::fetch(&connect().await?).await?, output)
         }
         Verb::Clusters { command: Some(ClustersCommand::Remove { cluster }) } => {
-            print(&clusters::remove(&connect()?, &cluster).await?, output)
+            print(&clusters::remove(&connect().await?, &cluster).await?, output)
         }
-        Verb::Services { all } => print(&services::fetch(&connect()?, all).await?, output),
+        Verb::Services { all } => print(&services::fetch(&connect().await?, all).await?, output),
         Verb::Explain { service, gateway: Some(gateway), request, cluster, .. } => {
             print(&explain_gateway::fetch(&cluster, &service, &gateway, &request).await?, output)
         }
@@ -75,7 +91,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         Verb::Explain { service, from: Some(from), .. }
         | Verb::Failover(FailoverCommand::Explain { service, from }) => {
-            let report = explain::fetch(&connect()?, &service, &from).await?;
+            let report = explain::fetch(&connect().await?, &service, &from).await?;
             print(&report, output)?;
             report.to_result()
         }
@@ -85,19 +101,19 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             print(&explain_pod::fetch(&cluster, &service, &pod, &request).await?, output)
         }
         Verb::Dns(DnsCommand::Explain { name, from, record_type }) => {
-            let report = dns::fetch(&connect()?, &name, &record_type, &from).await?;
+            let report = dns::fetch(&connect().await?, &name, &record_type, &from).await?;
             print(&report, output)?;
             report.to_result()
         }
         Verb::Drain { target, over, force, detach } => {
-            let client = connect()?;
+            let client = connect().await?;
             let (cluster, gateway) = &drain::resolve(&client, target).await?;
             let options =
                 drain::Options { cluster, gateway: *gateway, traffic: Traffic::NONE, over, force, detach };
             print(&drain::drain(&client, options).await?, output)
         }
         Verb::Undrain { target, over, detach } => {
-            let client = connect()?;
+            let client = connect().await?;
             let (cluster, gateway) = &drain::resolve(&client, target).await?;
             let options = drain::Options {
                 cluster,
@@ -110,31 +126,31 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             print(&drain::drain(&client, options).await?, output)
         }
         Verb::Failover(FailoverCommand::Simulate { scenario, service }) => {
-            let simulation = simulate::fetch(&connect()?, &scenario, service.as_ref()).await?;
+            let simulation = simulate::fetch(&connect().await?, &scenario, service.as_ref()).await?;
             print(&simulation, output)?;
             simulation.to_result()
         }
         Verb::Failover(FailoverCommand::Rehearse(arguments)) => {
-            let rehearsal = rehearse::rehearse(&connect()?, &arguments).await?;
+            let rehearsal = rehearse::rehearse(&connect().await?, &arguments).await?;
             print(&rehearsal, output)?;
             rehearsal.to_result()
         }
-        Verb::Members { command } => members::run(&connect()?, command, output).await,
-        Verb::Audit { after, follow: true, .. } => audit::follow(&connect()?, after, output).await,
+        Verb::Members { command } => members::run(&connect().await?, command, output).await,
+        Verb::Audit { after, follow: true, .. } => audit::follow(&connect().await?, after, output).await,
         Verb::Audit { after, last, follow: false } => {
-            print(&audit::fetch(&connect()?, after, last).await?, output)
+            print(&audit::fetch(&connect().await?, after, last).await?, output)
         }
         Verb::Snapshot(SnapshotCommand::Save { file }) => {
-            print(&snapshot::save(&connect()?, &file).await?, output)
+            print(&snapshot::save(&connect().await?, &file).await?, output)
         }
         Verb::Snapshot(SnapshotCommand::Inspect { file }) => print(&snapshot::inspect(&file)?, output),
         Verb::Snapshot(SnapshotCommand::Restore { file, data_dir }) => {
             print(&snapshot::restore(&file, &data_dir)?, output)
         }
-        Verb::Trust { command } => trust::run(&connect()?, command, output).await,
+        Verb::Trust { command } => trust::run(&connect().await?, command, output).await,
         Verb::Ca(command) => ca::run(command, output),
         Verb::Token(TokenCommand::Create { cluster, ttl, format, namespace, name }) => {
-            let created = token::create(&connect()?, &cluster, ttl).await?;
+            let created = token::create(&connect().await?, &cluster, ttl).await?;
             note(created.note().trim_end());
             match (format, output) {
                 (TokenFormat::Token, _) => print(&created, output),
@@ -144,8 +160,10 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
                 }
             }
         }
-        Verb::Token(TokenCommand::List) => print(&token::list(&connect()?).await?, output),
-        Verb::Token(TokenCommand::Revoke { id }) => print(&token::revoke(&connect()?, &id).await?, output),
+        Verb::Token(TokenCommand::List) => print(&token::list(&connect().await?).await?, output),
+        Verb::Token(TokenCommand::Revoke { id }) => {
+            print(&token::revoke(&connect().await?, &id).await?, output)
+        }
         Verb::Analyze(arguments) => analyze::run(&arguments, output).await,
         Verb::Authz(command) => authz::run(command, output).await,
         Verb::Inject(arguments) => inject::run(&arguments, output).await,

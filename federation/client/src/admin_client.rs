@@ -29,6 +29,8 @@ pub struct AdminClient {
     servers: Servers,
     tls: Arc<ClientConfig>,
     timing: Timing,
+    /// Addresses to connect to, by the address of the server that they lead to.
+    tunnels: BTreeMap<String, String>,
 }
 
 /// A new join token.
@@ -64,7 +66,12 @@ impl AdminClient {
         let (bundles, _) = BundleSet::from_bundles([bundle]);
         let tls =
             mutual_tls(SharedIdentity::new(identity), SharedBundles::new(bundles), &bundle.trust_domain)?;
-        Ok(Self { servers, tls, timing })
+        Ok(Self { servers, tls, timing, tunnels: BTreeMap::new() })
+    }
+
+    /// Connects to `tunnel` in place of `server`.
+    pub fn add_tunnel(&mut self, server: String, tunnel: String) {
+        self.tunnels.insert(server, tunnel);
     }
 
     pub(crate) fn timing(&self) -> &Timing {
@@ -77,7 +84,8 @@ impl AdminClient {
     }
 
     fn stub(&self, server: &str) -> AdminStub<Channel> {
-        admin_stub(channel(&self.timing, server, &self.tls))
+        let address = self.tunnels.get(server).map_or(server, String::as_str);
+        admin_stub(channel(&self.timing, address, &self.tls))
     }
 
     /// Calls `method` on the first server that responds. Returns the server's address with the response.

@@ -16,7 +16,7 @@ use crate::error::ClientError;
 use crate::join::{check_bundle, check_certificate};
 use crate::report::LeaseStatus;
 
-/// Minimum time between renewals because of changed CAs.
+/// Minimum time between renewals because of changed CAs or servers.
 const MIN_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The result of a renewal, for saving it to disk.
@@ -30,7 +30,7 @@ pub struct RenewedIdentity {
     pub servers: Vec<String>,
 }
 
-/// Renews a certificate with a new key after half of its lifetime, and when the CAs of the clusterset change.
+/// Renews a certificate with a new key after half of its lifetime, and when the CAs or servers of the clusterset change.
 #[derive(Debug)]
 pub(crate) struct Renewer {
     pub(crate) connector: Connector,
@@ -45,18 +45,21 @@ impl Renewer {
     pub(crate) async fn run(&mut self) {
         let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
         while let Some(identity) = self.identity.get() {
-            let has_other_cas = |lease: &LeaseStatus| {
-                !lease.authorities.is_empty()
-                    && lease.authorities != self.bundles.load().ca_ids(&self.clusterset)
+            let has_changes = |lease: &LeaseStatus| {
+                differs(&lease.authorities, &self.bundles.load().ca_ids(&self.clusterset))
+                    || differs(&lease.servers, &self.connector.servers.get())
             };
-            let cas_changed = async {
+            let changed = async {
                 // Servers disagree while they are restarted one by one.
                 tokio::time::sleep(MIN_INTERVAL).await;
-                wait_until(&mut self.lease, has_other_cas).await;
+                wait_until(&mut self.lease, has_changes).await;
             };
             // Either reason starts a renewal.
-            let _ = tokio::time::timeout(delay_until_renewal(&identity), cas_changed).await;
-            match self.renew(&identity).await {
+            let has_changed = tokio::time::timeout(delay_until_renewal(&identity), changed).await.is_ok();
+            // Another server may answer the renewal with other addresses, which would start the next one.
+            let reported =
+                Some(self.lease.borrow().servers.clone()).filter(|all| has_changed && !all.is_empty());
+            match self.renew(&identity, reported).await {
                 Ok(renewed) => {
                     backoff.reset();
                     tracing::info!(id = %renewed.identity.id(), "agent certificate renewed");
@@ -70,11 +73,15 @@ impl Renewer {
         }
     }
 
-    async fn renew(&self, old: &Identity) -> Result<RenewedIdentity, ClientError> {
+    async fn renew(
+        &self,
+        old: &Identity,
+        servers: Option<Vec<String>>,
+    ) -> Result<RenewedIdentity, ClientError> {
         let key = PrivateKey::generate()?;
         let (csr, key) = (&key.csr()?.0, &key);
         let timing = &self.connector.timing;
-        let renewed = first_response(&self.connector.servers.get(), |server| async move {
+        let mut renewed = first_response(&self.connector.servers.get(), |server| async move {
             let mut stub = federation_stub(self.connector.channels.connect(timing, &server));
             let request = wire::RenewRequest { csr: csr.clone() };
             let response = call(&server, timing.response_timeout, stub.renew(request)).await?;
@@ -83,11 +90,17 @@ impl Renewer {
             Ok(RenewedIdentity { identity, bundle, servers: response.servers })
         })
         .await?;
+        renewed.servers = servers.unwrap_or(renewed.servers);
         self.bundles.set(BundleSet::from_bundles([&renewed.bundle]).0);
         self.identity.set(renewed.identity.clone());
         self.connector.servers.set(renewed.servers.clone())?;
         Ok(renewed)
     }
+}
+
+/// Servers of earlier releases report empty lists.
+fn differs<T: PartialEq>(reported: &[T], known: &[T]) -> bool {
+    !reported.is_empty() && reported != known
 }
 
 /// Up to 10 % earlier than half of the lifetime, so that agents that joined together do not renew together. At least

@@ -25,6 +25,8 @@ pub struct LeaseStatus {
     pub last_message_at: Option<Instant>,
     /// The CAs of the clusterset, the signing one first. Empty if the server does not name them.
     pub authorities: Vec<CaId>,
+    /// The addresses of the servers. Empty if the server does not name them.
+    pub servers: Vec<String>,
     /// Why the last renewal failed, if it did.
     pub problem: Option<String>,
 }
@@ -88,6 +90,7 @@ impl Reporter {
                     .into_iter()
                     .filter_map(|id| id.try_into().ok().map(CaId))
                     .collect(),
+                servers: response.servers,
                 problem: None,
             });
             tokio::select! {

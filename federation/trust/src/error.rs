@@ -29,6 +29,11 @@ pub enum TrustError {
     /// The PEM text contains no certificate.
     #[error("the PEM text contains no certificate")]
     NoCertificate,
+    /// The PEM text contains a private key and no certificate.
+    #[error(
+        "the PEM text contains a private key, but no certificate; check whether the two files are swapped"
+    )]
+    KeyInsteadOfCertificate,
     /// Peers would reject our certificate.
     #[error("certificate is not a valid X509-SVID")]
     Svid(#[source] PeerError),

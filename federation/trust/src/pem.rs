@@ -12,6 +12,8 @@ use crate::svid::parse_certificate;
 const BEGIN: &str = "-----BEGIN ";
 const END: &str = "-----END ";
 const DASHES: &str = "-----";
+/// The label of OpenSSL for a certificate that its trust settings follow.
+const TRUSTED: &str = "TRUSTED CERTIFICATE";
 
 /// Writes certificates in the given order.
 pub fn write_certificates<'a, 'b: 'a>(chain: impl IntoIterator<Item = &'a CertificateDer<'b>>) -> String {
@@ -37,10 +39,23 @@ fn write(label: &str, der: &[u8]) -> Zeroizing<String> {
 /// # Errors
 /// When the text is malformed or contains no certificate.
 pub fn read_certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, TrustError> {
-    let chain = CertificateDer::pem_slice_iter(normalize(text).as_bytes())
+    let mut chain = CertificateDer::pem_slice_iter(normalize(text).as_bytes())
         .collect::<Result<Vec<_>, _>>()
         .map_err(TrustError::Pem)?;
-    if chain.is_empty() { Err(TrustError::NoCertificate) } else { Ok(chain) }
+    if text.contains(TRUSTED) {
+        chain = chain.into_iter().map(without_trust_settings).collect();
+    }
+    match chain.as_slice() {
+        [] if text.contains("PRIVATE KEY-----") => Err(TrustError::KeyInsteadOfCertificate),
+        [] => Err(TrustError::NoCertificate),
+        _ => Ok(chain),
+    }
+}
+
+fn without_trust_settings(der: CertificateDer<'static>) -> CertificateDer<'static> {
+    let parsed = x509_parser::parse_x509_certificate(&der);
+    let certificate = parsed.ok().and_then(|(settings, _)| der.strip_suffix(settings)).map(<[u8]>::to_vec);
+    certificate.map_or(der, CertificateDer::from)
 }
 
 /// The PEM text of a file with certificates or keys. DER is converted, and UTF-16 is decoded.
@@ -108,7 +123,7 @@ pub(crate) fn normalize(text: &str) -> Zeroizing<String> {
             break;
         };
         let label = match label {
-            "X509 CERTIFICATE" | "X.509 CERTIFICATE" => "CERTIFICATE",
+            "X509 CERTIFICATE" | "X.509 CERTIFICATE" | TRUSTED => "CERTIFICATE",
             "NEW CERTIFICATE REQUEST" => "CERTIFICATE REQUEST",
             label => label,
         };

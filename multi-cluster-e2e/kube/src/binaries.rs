@@ -5,9 +5,6 @@ use std::path::PathBuf;
 use anyhow::bail;
 use multi_cluster_e2e_lab::cache;
 
-/// The release that `deploy/setup/kubernetes.sh` builds.
-pub const KUBERNETES_VERSION: &str = "v1.36.3";
-
 /// The directory of one Kubernetes build.
 #[derive(Debug, Clone)]
 pub struct Binaries {
@@ -20,7 +17,7 @@ impl Binaries {
     /// # Errors
     /// If a program is missing.
     pub fn find() -> anyhow::Result<Self> {
-        let dir = cache::path("ISTHMUS_KUBERNETES", &format!("kubernetes-{KUBERNETES_VERSION}"));
+        let dir = cache::path("ISTHMUS_KUBERNETES", "kubernetes");
         for program in ["etcd", "kube-apiserver", "kube-controller-manager"] {
             if !dir.join(program).is_file() {
                 bail!("{program} is missing in {}: run deploy/setup/kubernetes.sh", dir.display());
@@ -32,19 +29,5 @@ impl Binaries {
     /// The path of one program.
     pub fn program(&self, name: &str) -> PathBuf {
         self.dir.join(name)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::path::Path;
-
-    use super::*;
-
-    #[test]
-    fn script_builds_the_expected_version() {
-        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/setup/kubernetes.sh");
-        let text = std::fs::read_to_string(script).unwrap();
-        assert!(text.contains(&format!("\nVERSION={KUBERNETES_VERSION}\n")));
     }
 }

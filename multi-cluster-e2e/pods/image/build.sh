@@ -14,5 +14,5 @@ stage=$(mktemp -d)
 trap 'rm -rf "$stage"' EXIT
 CGO_ENABLED=0 go -C "$image" build -buildvcs=false -o "$stage/grpc-go"
 docker build --quiet --network host --build-arg "BASE=$base" --file "$image/Dockerfile" --tag isthmus-workload:kind "$stage" >/dev/null
-load() { "${ISTHMUS_KIND:-$(tool kind)}" load docker-image --quiet isthmus-workload:kind --name "$1"; }
+load() { load_images "$1" isthmus-workload:kind; }
 at_once load east west

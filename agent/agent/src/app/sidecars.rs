@@ -9,6 +9,7 @@ use agent_kubernetes::missing_sidecars;
 use agent_kubernetes::permissions::WEBHOOK_SECRET;
 use agent_kubernetes::pod_events::{self, PodWithoutSidecar};
 use agent_plan::SourceState;
+use federation_kit::build_info;
 use federation_kit::channel::send_if_changed;
 use federation_kit::daemon::Process;
 use federation_kit::drain::DrainWatcher;
@@ -73,6 +74,9 @@ impl SidecarTasks {
             proxy_image: sidecars.proxy_image.clone(),
             capture_image: sidecars.capture_image.clone(),
             istio_annotations: sidecars.istio_annotations,
+            pull_secrets: sidecars.pull_secrets.clone(),
+            resources: sidecars.resources.clone(),
+            version: Some(build_info::VERSION.to_owned()),
         };
         let (report, without_sidecar) = mpsc::channel(MAX_EVENTS);
         let webhook =

@@ -169,6 +169,25 @@ impl CaManager {
         replace
     }
 
+    /// Adopts a later certificate for the current key from the configured files, as cert-manager issues it with
+    /// `rotationPolicy: Never`. All issued certificates stay valid, so it needs no rotation. Returns whether there was one.
+    fn adopt_renewed_certificate(&mut self) -> Result<bool, CaError> {
+        let (CaSource::Files { cert, key }, None) = (&self.source, &self.rotation.next) else {
+            return Ok(false);
+        };
+        let current = &self.rotation.current.ca;
+        let is_renewed =
+            |ca: &DomainCa| ca.id() == current.id() && ca.lifetime().not_after > current.lifetime().not_after;
+        // `should_replace` reports invalid files.
+        let Some(renewed) = self.read_configured(cert, key).ok().flatten().filter(is_renewed) else {
+            return Ok(false);
+        };
+        let _lock = self.data.lock_identity();
+        self.rotation.current = CaSlot::Current.store(&self.data, renewed)?;
+        tracing::info!(ca = %self.rotation.current.ca.id(), "adopted the renewed CA certificate");
+        Ok(true)
+    }
+
     fn read_configured(&self, cert: &Path, key: &Path) -> Result<Option<DomainCa>, CaError> {
         CaPem::read(cert, key)?.map(|pem| pem.parse(&self.domain, cert)).transpose()
     }

@@ -11,6 +11,7 @@ use federation_kit::files::{self, FileError};
 use federation_model::TrustDomain;
 use federation_model::bundle::CaCertificate;
 use federation_trust::pem::{read_certificates, text_of_file, write_certificates};
+use federation_trust::svid::lifetime_of;
 use federation_trust::{DomainCa, Lifetime, TrustError};
 use zeroize::Zeroizing;
 
@@ -145,8 +146,10 @@ impl CaSlot {
         let Some(pem) = CaPem::read(&cert, &key)? else { return Ok(None) };
         let ca = Arc::new(pem.parse(domain, &cert)?);
         let stored = read_text(&anchor)?.and_then(|text| read_certificates(&text).ok()?.into_iter().next());
-        // A damaged anchor, or the anchor of another CA, is created again.
-        match stored.filter(|anchor| ca.matches_anchor(anchor)) {
+        // A damaged anchor, or the anchor of another CA or of an earlier certificate, is created again.
+        let is_current =
+            |anchor: &_| lifetime_of(anchor).is_ok_and(|own| own.not_after >= ca.lifetime().not_after);
+        match stored.filter(|anchor| ca.matches_anchor(anchor) && is_current(anchor)) {
             Some(anchor) => Ok(Some(StoredCa { ca, anchor: CaCertificate(anchor.to_vec()) })),
             None => Ok(Some(StoredCa { anchor: create_anchor(&ca, &anchor)?, ca })),
         }

@@ -14,17 +14,25 @@ const TIMEOUT_MILLIS: u32 = 600;
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct RawAuthorizer {
+    /// `namespace/name:port` of the Service.
     service: String,
+    /// `grpc` or `http`.
     protocol: Protocol,
+    /// How long a request waits for the decision. Default: 600.
     timeout_millis: Option<u32>,
+    /// Whether requests are allowed if there is no decision.
     #[serde(default)]
     allow_on_failure: bool,
+    /// Added before the path, for `http`.
     #[serde(default)]
     path_prefix: String,
+    /// Headers of the request that the service receives, for `http`.
     #[serde(default)]
     request_headers: Vec<String>,
+    /// Headers of its response that the pod receives, for `http`.
     #[serde(default)]
     forwarded_headers: Vec<String>,
+    /// Headers of its response that a denied client receives, for `http`.
     #[serde(default)]
     refusal_headers: Vec<String>,
 }

@@ -123,10 +123,15 @@ fn is_object_name(text: &str) -> bool {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct RawKubernetes {
+    /// Default: the service account of the pod.
     kubeconfig: Option<PathBuf>,
+    /// Default: the current context of the kubeconfig.
     context: Option<String>,
+    /// The system namespace. Default: `POD_NAMESPACE`, or `isthmus-system`.
     namespace: Option<String>,
+    /// Service of the east-west gateways. Default: `isthmus-gateway`.
     gateway_service: Option<String>,
+    /// Whether the agent writes ServiceImports and conditions. Default: true.
     #[serde(default = "yes")]
     write: bool,
     /// Whether the agent adds `clusterset.local` to the configuration of CoreDNS, and keeps it there.
@@ -144,14 +149,18 @@ fn yes() -> bool {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct RawControl {
+    /// Listen address. Default: `0.0.0.0:15012`.
     listen: Option<String>,
+    /// Service accounts (`namespace/name`) of east-west gateways. Default: `isthmus-gateway` in the system namespace.
     gateway_accounts: Option<Vec<String>>,
+    /// ConfigMap in which the agent publishes its CA certificates. Default: `isthmus-ca`.
     ca_config_map: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct RawGatewayPorts {
+    /// Ports for imported services. Default: `16000-24999`.
     egress_ports: Option<String>,
 }
 

@@ -5,6 +5,7 @@ mod values;
 use std::path::PathBuf;
 
 use agent_plan::vip_view::IpFamily;
+use agent_policy::Hostname;
 use federation_client::Servers;
 use federation_model::TrustDomain;
 use serde::Deserialize;
@@ -19,31 +20,55 @@ use super::{Config, SourceConfig};
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Raw {
+    /// Name of this cluster, unique in the clusterset.
     cluster: String,
+    /// Name of the clusterset.
     clusterset: String,
+    /// Network of the pods. Clusters in one network reach each other's pods directly. Default: the name of the cluster.
     network: Option<String>,
+    /// Region of the cluster. Failover prefers clusters in the same region.
     region: Option<String>,
+    /// Zone of endpoints that have none.
     zone: Option<String>,
+    /// Whether pods of headless exports get a VIP if they have a hostname.
     #[serde(default)]
     pod_vips: bool,
+    /// SPIFFE trust domain of the workloads. Default: `CLUSTER.CLUSTERSET`.
     trust_domain: Option<String>,
+    /// DNS domain of the cluster's Services. Default: `cluster.local`.
+    cluster_domain: Option<Hostname>,
+    /// Directory for the identity, the CA and the last valid state.
     data_dir: PathBuf,
+    /// Local address range for the VIPs, or one range for each IP family. Default: the VIPs themselves.
     vip_view: Option<OneOrMany>,
+    /// `IPv4` and `IPv6`, the preferred one first. Default: those of the agent's pod, or both.
     ip_families: Option<Vec<IpFamily>>,
+    /// How the agent reaches the federation servers.
     join: Join,
+    /// Where the agent reads resources: either `files` or `kubernetes`.
     source: Source,
+    /// The listener for gateways and Envoys on the same machine.
     #[serde(default)]
     local: Local,
+    /// The DNS server.
     dns: Option<Dns>,
+    /// The listener for status, metrics and probes.
     http: Option<Listen>,
+    /// Addresses of the east-west gateways for other clusters. Default on Kubernetes: those of their Service.
     #[serde(default)]
     gateways: Vec<RawGateway>,
+    /// Ports of the east-west gateways. Only on Kubernetes.
     gateway: Option<RawGatewayPorts>,
+    /// The TLS listener for gateways and sidecars in other pods. Only on Kubernetes.
     control: Option<RawControl>,
+    /// Enables sidecars. Only on Kubernetes.
     sidecars: Option<RawSidecars>,
+    /// Lets several agents serve this cluster. Only on Kubernetes.
     replicas: Option<RawReplicas>,
+    /// The CA of this cluster. Default: the agent creates one.
     #[serde(default)]
     ca: Ca,
+    /// Certificate files for processes without a proxy.
     #[serde(default)]
     workloads: Vec<RawWorkload>,
 }
@@ -58,34 +83,43 @@ enum OneOrMany {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Join {
+    /// Federation servers (`host:port`). After joining, the agent uses the addresses that the servers report.
     servers: Vec<String>,
+    /// File with the join token.
     token_file: Option<PathBuf>,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Source {
+    /// Directory with manifests.
     files: Option<PathBuf>,
+    /// The API server of the cluster.
     kubernetes: Option<RawKubernetes>,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Listen {
+    /// Listen address. Default: `127.0.0.1:15014`.
     listen: String,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct Local {
+    /// `unix:PATH`, or a loopback address. Default: `agent.sock` in the data directory.
     listen: Option<String>,
+    /// Whether standalone Envoys follow routes and policies.
     mesh: bool,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Dns {
+    /// Listen address. Default: `127.0.0.1:15053`.
     listen: Option<String>,
+    /// DNS servers for names outside of `clusterset.local`.
     #[serde(default)]
     upstream: Vec<String>,
 }
@@ -93,26 +127,36 @@ struct Dns {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RawGateway {
+    /// Address or host name, with the port.
     address: String,
+    /// Zone of the gateway.
     zone: Option<String>,
+    /// Share of the traffic, relative to the other gateways. Default: 1.
     weight: Option<u32>,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Ca {
+    /// PEM file with the CA certificate, followed by its issuers. The agent detects changes.
     cert: Option<PathBuf>,
+    /// PEM file with its key.
     key: Option<PathBuf>,
+    /// Command that signs the CA certificate, in place of `cert` and `key`.
     #[serde(default)]
     upstream: Vec<String>,
+    /// Lifetime of the certificates of gateways and workloads. Default: one day.
     leaf_seconds: Option<u64>,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RawWorkload {
+    /// Namespace of the identity.
     namespace: String,
+    /// Service account of the identity.
     service_account: String,
+    /// Receives `cert.pem`, `key.pem` and `bundle.pem`.
     directory: PathBuf,
 }
 
@@ -178,6 +222,7 @@ impl Raw {
             cluster,
             clusterset,
             trust_domain,
+            cluster_domain: self.cluster_domain,
             network: network?,
             region: region?,
             zone: zone?,

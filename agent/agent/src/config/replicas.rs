@@ -21,7 +21,9 @@ pub struct ReplicaConfig {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct RawReplicas {
+    /// Name of this replica. Default: `POD_NAME`.
     name: Option<String>,
+    /// Listen address for the other replicas. Default: `0.0.0.0:15013`.
     listen: Option<String>,
 }
 

@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use agent_inject::gateway::Exposure;
+use agent_inject::resources::DefaultResources;
 use agent_policy::Authorizer;
 use federation_model::Namespace;
 use federation_model::sidecars::OutboundTrafficPolicy;
@@ -20,6 +21,10 @@ pub struct SidecarConfig {
     pub proxy_image: String,
     /// The image with `nft`. `None`: a DaemonSet pod on each node redirects the connections of pods.
     pub capture_image: Option<String>,
+    /// Secrets for pulling the images.
+    pub pull_secrets: Vec<String>,
+    /// CPU and memory of sidecars without annotations.
+    pub resources: DefaultResources,
     /// Whether Istio's annotations of pods mean the same as ours.
     pub istio_annotations: bool,
     /// What happens to connections to destinations that are no Services or pods of the mesh.
@@ -37,16 +42,30 @@ pub struct SidecarConfig {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct RawSidecars {
+    /// Image with Envoy.
     proxy_image: String,
+    /// Image with `nft`, for the init container that redirects connections. Absent: a DaemonSet redirects them.
     capture_image: Option<String>,
+    /// Secrets for pulling these images, in the namespace of each pod.
+    #[serde(default)]
+    pull_secrets: Vec<String>,
+    /// CPU and memory of sidecars without annotations.
+    #[serde(default)]
+    resources: DefaultResources,
+    /// Whether Istio's annotations of pods mean the same as those of Isthmus.
     #[serde(default)]
     istio_annotations: bool,
+    /// `ALLOW_ANY` (default) or `REGISTRY_ONLY`.
     #[serde(default)]
     outbound_traffic_policy: OutboundTrafficPolicy,
+    /// Listen address of the admission webhooks. Default: `0.0.0.0:15017`.
     webhook: Option<String>,
+    /// Enables ingress gateways.
     ingress: Option<Exposure>,
+    /// Namespaces whose policies apply to the whole mesh, beside the system namespace.
     #[serde(default)]
     root_namespaces: Vec<Namespace>,
+    /// Services that decide about requests, by their name in AuthorizationPolicies with the action `CUSTOM`.
     #[serde(default)]
     authorizers: BTreeMap<String, RawAuthorizer>,
 }
@@ -68,6 +87,8 @@ pub(super) fn parse(raw: RawSidecars, problems: &mut Problems) -> Option<Sidecar
     Some(SidecarConfig {
         proxy_image: raw.proxy_image,
         capture_image: raw.capture_image,
+        pull_secrets: raw.pull_secrets,
+        resources: raw.resources,
         istio_annotations: raw.istio_annotations,
         outbound_traffic_policy: raw.outbound_traffic_policy,
         webhook: webhook?,

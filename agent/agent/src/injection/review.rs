@@ -54,6 +54,9 @@ mod tests {
             proxy_image: "envoy:1".to_owned(),
             capture_image: Some("isthmus:1".to_owned()),
             istio_annotations: false,
+            pull_secrets: Vec::new(),
+            resources: Default::default(),
+            version: None,
         };
         let review = json!({ "kind": "AdmissionReview", "request": { "uid": "7", "object": pod } });
         let response = respond(review, &settings, report).unwrap()["response"].take();

@@ -191,3 +191,23 @@ fn number_of_errors_is_bounded() {
     assert_eq!(contents(&vec![one.clone(); 3].join("---\n")).errors.len(), 3);
     assert_eq!(contents(&vec![one; 150].join("---\n")).errors.len(), limits::MAX_PROBLEMS_PER_FILE);
 }
+
+#[test]
+fn annotations_and_labels_without_entries_are_accepted() {
+    for (api_version, kind, spec) in [
+        ("v1", "Service", "{ports: [{port: 80}]}"),
+        ("multicluster.x-k8s.io/v1beta1", "ServiceExport", "{}"),
+        ("networking.istio.io/v1", "DestinationRule", "{host: web}"),
+        ("security.istio.io/v1", "AuthorizationPolicy", "{}"),
+        ("security.istio.io/v1", "PeerAuthentication", "{}"),
+        (
+            "gateway.networking.k8s.io/v1",
+            "HTTPRoute",
+            "{parentRefs: [{group: '', kind: Service, name: web}]}",
+        ),
+    ] {
+        let metadata = "metadata:\n  name: web\n  annotations:\n  labels:\n";
+        let found = contents(&format!("apiVersion: {api_version}\nkind: {kind}\n{metadata}spec: {spec}\n"));
+        assert_eq!((found.objects.len(), found.errors.len()), (1, 0), "{found:?}");
+    }
+}

@@ -16,7 +16,7 @@ use super::{Manifest, Metadata, security_resource};
 use crate::list::List;
 use crate::{Document, FieldPath, Finding, Kind, Resource};
 
-/// The label of resources that hold in all clusters.
+/// Label of an AuthorizationPolicy: with `clusterset`, it applies in all clusters.
 const SHARE: &str = "isthmus.dev/share";
 /// Maximum number of entries of each list.
 const MAX: usize = 1_000;

@@ -1,6 +1,6 @@
 //! Hosts of services, also outside of the clusterset, and the namespaces that a resource is exported to.
 
-use agent_policy::{Clients, Domain, Hostname, ServiceRef};
+use agent_policy::{Clients, DEFAULT_CLUSTER_DOMAIN, Domain, Hostname, ServiceRef, cluster_domain};
 use federation_model::ids::check_label;
 use federation_model::{Namespace, ServiceId, ServiceName};
 use serde::Deserialize;
@@ -8,12 +8,14 @@ use serde::Deserialize;
 use crate::checks::short;
 use crate::list::List;
 
-/// The ends of hosts, and the domains that they mean.
-const SUFFIXES: [(&str, Option<Domain>); 3] = [
-    (".svc.clusterset.local", Some(Domain::Clusterset)),
-    (".svc.cluster.local", Some(Domain::Cluster)),
-    (".svc", None),
-];
+/// What can follow `.svc.` in a host, and the domain that it means.
+fn domains() -> [(&'static str, Domain); 3] {
+    [
+        ("clusterset.local", Domain::Clusterset),
+        (cluster_domain(), Domain::Cluster),
+        (DEFAULT_CLUSTER_DOMAIN, Domain::Cluster),
+    ]
+}
 
 /// The host of a service.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -29,7 +31,10 @@ impl TryFrom<String> for Host {
     type Error = String;
 
     fn try_from(host: String) -> Result<Self, String> {
-        let suffix = SUFFIXES.iter().find_map(|(suffix, domain)| Some((host.strip_suffix(suffix)?, *domain)));
+        let in_domain =
+            |(name, domain)| Some((host.strip_suffix(name)?.strip_suffix(".svc.")?, Some(domain)));
+        let suffix =
+            domains().into_iter().find_map(in_domain).or_else(|| Some((host.strip_suffix(".svc")?, None)));
         let (service, domain) = suffix.unwrap_or((&host, None));
         let parts = match service.split_once('.') {
             Some((name, namespace)) => name.parse().ok().zip(namespace.parse().ok().map(Some)),
@@ -57,11 +62,10 @@ fn external(host: &str) -> Option<Host> {
 
 /// Whether it is the name of services of the clusterset, or includes such names.
 pub(super) fn concerns_services(host: &Hostname) -> bool {
-    let domains = ["svc.cluster.local", "svc.clusterset.local"];
-    let is_in = |domain: &str| host.as_str().ends_with(&format!(".{domain}"));
-    domains.into_iter().any(|domain| {
+    let is_in = |domain: &str| host.as_str().ends_with(&format!(".svc.{domain}"));
+    domains().into_iter().any(|(domain, _)| {
         is_in(domain)
-            || Hostname::try_from(format!("any.{domain}")).is_ok_and(|service| host.covers(&service))
+            || Hostname::try_from(format!("any.svc.{domain}")).is_ok_and(|service| host.covers(&service))
     })
 }
 

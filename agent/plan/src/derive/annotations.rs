@@ -1,14 +1,5 @@
 //! The `isthmus.dev/` annotations of a ServiceExport.
 //!
-//! - `isthmus.dev/mtls: Gateway | EndToEnd`: what terminates mTLS from other clusters. Default: the sidecar of each
-//!   endpoint that has one, else the gateway.
-//! - `isthmus.dev/scope: "east,south"`: the clusters that may import the service. Default all.
-//! - `isthmus.dev/identities: "spiffe://.../ns/demo/sa/echo,..."`: the server identities that clients accept in
-//!   `EndToEnd` mode. Default any workload of the service's namespace.
-//! - `isthmus.dev/proxy-protocol: v2`: gateways send a PROXY protocol header to the endpoints, which names the client.
-//!   Not in `EndToEnd` mode.
-//! - `isthmus.dev/endpoint-labels: "app,version"`: the labels of pods that other clusters get, or `-` for none. Default all.
-//!
 //! The letter case of modes and clusters does not matter. Unknown annotations with this prefix, and these names as labels or on
 //! the Service, are errors: a misspelt or misplaced scope must not export a service to all clusters.
 
@@ -24,10 +15,15 @@ use super::{ClusterFacts, invalid_field, shorten};
 use crate::local::InvalidExport;
 
 const PREFIX: &str = "isthmus.dev/";
+/// What terminates mTLS from other clusters: `Gateway` or `EndToEnd`. Default: the sidecar of each endpoint that has one, else the gateway.
 const MTLS: &str = "isthmus.dev/mtls";
+/// The clusters that import the service, separated by commas. Default: all.
 const SCOPE: &str = "isthmus.dev/scope";
+/// The SPIFFE ids that clients accept from the endpoints, with `EndToEnd`. Default: any workload of the namespace.
 const IDENTITIES: &str = "isthmus.dev/identities";
+/// `v2`: endpoints receive the address and identity of each client in a PROXY protocol header. Not with `EndToEnd`.
 const PROXY_PROTOCOL: &str = "isthmus.dev/proxy-protocol";
+/// The labels of pods that other clusters receive, separated by commas, or `-` for none. Default: all.
 const ENDPOINT_LABELS: &str = "isthmus.dev/endpoint-labels";
 const KNOWN: [&str; 5] = [MTLS, SCOPE, IDENTITIES, PROXY_PROTOCOL, ENDPOINT_LABELS];
 

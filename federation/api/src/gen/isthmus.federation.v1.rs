@@ -1185,6 +1185,9 @@ pub struct ReportResponse {
     /// The CAs of the clusterset as SHA-256 of name and key, the signing one first. An agent with others renews its certificate.
     #[prost(bytes = "vec", repeated, tag = "2")]
     pub authorities: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// The addresses of the servers, as in RenewResponse. An agent with others renews its certificate.
+    #[prost(string, repeated, tag = "3")]
+    pub servers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MeasureRequest {

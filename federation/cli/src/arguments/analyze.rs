@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use agent_plan::Hostname;
 use federation_model::Namespace;
 
 use super::KubectlArgs;
@@ -22,6 +23,9 @@ pub struct AnalyzeArgs {
     /// A root namespace beside isthmus-system, as in the chart value sidecars.rootNamespaces. Can be repeated.
     #[arg(long, value_name = "NAMESPACE")]
     pub root_namespace: Vec<Namespace>,
+    /// DNS domain of the cluster, as in the chart value clusterDomain.
+    #[arg(long, value_name = "DOMAIN", value_parser = |text: &str| Hostname::try_from(text.to_owned()))]
+    pub cluster_domain: Option<Hostname>,
     /// The cluster for --live.
     #[command(flatten)]
     pub cluster: KubectlArgs,

@@ -28,6 +28,9 @@ pub struct Analysis {
 
 /// Analyses the files and prints the result. Fails if there are errors.
 pub async fn run(arguments: &AnalyzeArgs, output: Format) -> Result<(), Failure> {
+    if let Some(domain) = arguments.cluster_domain.clone() {
+        agent_plan::set_cluster_domain(domain);
+    }
     let mut files = Vec::new();
     for path in &arguments.paths {
         add(path, &mut files)?;

@@ -24,9 +24,11 @@ use serde::Serialize;
 use zeroize::Zeroizing;
 
 pub use self::admin::admin;
+pub(crate) use self::ca_files::ca_in_secret;
 pub use self::init::init;
 pub use self::inspect::{Inspection, inspect};
-pub use self::issue::issue;
+pub(crate) use self::issue::sign_new_ca;
+pub use self::issue::{Options as IssueOptions, issue};
 pub use self::output_dir::OutputDir;
 pub use self::verify::verify;
 use crate::arguments::{CaCommand, CaOwnerArgs, Format};
@@ -127,7 +129,7 @@ fn lifetime(days: u64) -> Lifetime {
 }
 
 /// Reads a PEM, DER or other text file of at most [`MAX_FILE_BYTES`]; `-` is standard input.
-fn read(path: &Path) -> Result<Zeroizing<String>, Failure> {
+pub(crate) fn read(path: &Path) -> Result<Zeroizing<String>, Failure> {
     let failed =
         |cause: String| Failure::new(Kind::Usage, format!("cannot read {}: {cause}", path.display()));
     let source: Box<dyn Read> = if path == Path::new("-") {

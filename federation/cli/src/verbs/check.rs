@@ -9,6 +9,7 @@ use federation_model::{Export, FederationView};
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
+use super::connectivity::{self, Path};
 use super::status;
 use crate::client::Client;
 use crate::failure::{Failure, Kind};
@@ -27,7 +28,7 @@ pub struct Options {
 }
 
 /// The result of a check.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Check {
     /// Whether there are no problems.
     pub healthy: bool,
@@ -37,6 +38,15 @@ pub struct Check {
     /// between the networks may exist.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub unreachable_headless: BTreeSet<String>,
+    /// The number of voting servers, if the failure of one stops the control plane. No problem, because labs have only one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub too_few_servers: Option<usize>,
+    /// Clusters that have a join token, but no agent yet.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub not_joined: BTreeSet<String>,
+    /// The requests between clusters, with `--connectivity`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub connectivity: Vec<Path>,
 }
 
 /// Reads the problems of the clusterset, and waits until there are none if requested.
@@ -44,7 +54,13 @@ pub async fn check(client: &Client, options: Options) -> Result<Check, Failure> 
     let mut check = wait_for_health(client, options).await?;
     // The catalog may be unavailable during a critical problem.
     if !options.critical_only && check.problems.iter().all(|finding| finding.severity != Severity::Critical) {
-        check.unreachable_headless = unreachable_headless(&client.catalog(None).await?.view);
+        let view = client.catalog(None).await?.view;
+        check.unreachable_headless = unreachable_headless(&view);
+        // Servers of earlier releases do not list tokens.
+        let tokens = client.admin.tokens().await.map(|listed| listed.tokens).unwrap_or_default();
+        let has_joined = |cluster: &String| view.clusters.keys().any(|id| id.as_str() == cluster);
+        check.not_joined =
+            tokens.into_iter().map(|token| token.cluster).filter(|it| !has_joined(it)).collect();
     }
     Ok(check)
 }
@@ -67,7 +83,11 @@ async fn wait_for_health(client: &Client, options: Options) -> Result<Check, Fai
     let deadline = options.wait.map(|wait| Instant::now() + wait);
     let mut last_note = String::new();
     loop {
-        let result = status::fetch(client).await.map(|status| Check::new(status.problems, options));
+        let result = status::fetch(client).await.map(|status| {
+            let voters = status.servers.iter().filter(|server| server.role != "learner").count();
+            let too_few_servers = Some(voters).filter(|voters| *voters < 3 && !options.critical_only);
+            Check { too_few_servers, ..Check::new(status.problems, options) }
+        });
         let remains = deadline.is_some_and(|deadline| Instant::now() < deadline);
         let waits_for = match &result {
             // Waiting does not help against wrong arguments or certificates.
@@ -91,12 +111,18 @@ impl Check {
     /// Creates the result from the problems that `status` reports.
     pub fn new(mut problems: Vec<Finding>, options: Options) -> Self {
         problems.retain(|finding| !options.critical_only || finding.severity == Severity::Critical);
-        Self { healthy: problems.is_empty(), problems, unreachable_headless: BTreeSet::new() }
+        Self { healthy: problems.is_empty(), problems, ..Self::default() }
+    }
+
+    /// Adds the result of `--connectivity`.
+    pub fn add_paths(&mut self, paths: Vec<Path>) {
+        self.healthy &= paths.iter().all(|path| path.problem.is_none());
+        self.connectivity = paths;
     }
 
     /// Returns a failure if there are problems.
     pub fn to_result(&self) -> Result<(), Failure> {
-        match self.problems.len() {
+        match self.problems.len() + self.connectivity.iter().filter(|path| path.problem.is_some()).count() {
             0 => Ok(()),
             1 => Err(Failure::new(Kind::Refused, "1 problem found")),
             count => Err(Failure::new(Kind::Refused, format!("{count} problems found"))),
@@ -104,10 +130,27 @@ impl Check {
     }
 }
 
+/// The note for fewer than three voters.
+pub(crate) fn too_few_servers(count: usize) -> String {
+    format!(
+        "Note: 3 federation servers are needed to tolerate a failure, and the clusterset has {count}\n    next: isthmus join --context CONTEXT --with-server\n"
+    )
+}
+
 impl Report for Check {
     fn to_text(&self) -> String {
-        let mut text =
-            if self.healthy { "All healthy\n".to_owned() } else { status::describe(&self.problems) };
+        let mut text = connectivity::describe(&self.connectivity);
+        text += &match (self.healthy, self.not_joined.is_empty()) {
+            (true, true) => "All healthy\n".to_owned(),
+            (true, false) => "No problems in the clusters that have joined\n".to_owned(),
+            (false, _) => status::describe(&self.problems),
+        };
+        for cluster in &self.not_joined {
+            text.push_str(&format!(
+                "Note: {cluster} has a join token, but has not joined\n    next: read the log of its agent, or run `isthmus-agent check` there\n"
+            ));
+        }
+        text.extend(self.too_few_servers.map(too_few_servers));
         for service in &self.unreachable_headless {
             text.push_str(&format!(
                 "Note: clusters in other networks cannot reach the pods of the headless service {service}\n    next: for a StatefulSet, \

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a failed conversion is a failed test")]
 
 mod authz;
+mod cluster_domain;
 mod explain_gateway;
 mod explain_pod;
 mod plain_text;

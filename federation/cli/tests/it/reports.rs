@@ -276,8 +276,12 @@ fn token_secret_has_the_same_content_as_yaml_and_json() {
 
 #[test]
 fn version_does_not_need_a_server() {
-    let version =
-        Version { client: "0.1.0", server: None, server_unknown: Some("no server responded".to_owned()) };
+    let version = Version {
+        client: "0.1.0",
+        commit: None,
+        server: None,
+        server_unknown: Some("no server responded".to_owned()),
+    };
     insta::assert_snapshot!("version", text_and_json(&version));
 }
 

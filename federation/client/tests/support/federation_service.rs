@@ -181,7 +181,7 @@ impl FederationApi for Service {
         tokio::spawn(async move {
             while let Ok(Some(report)) = reports.message().await {
                 federation.record(|requests| requests.reported.push((id, report.applied_revision)));
-                let lease = wire::ReportResponse { lease_until_unix_millis: 12_345, authorities: Vec::new() };
+                let lease = wire::ReportResponse { lease_until_unix_millis: 12_345, ..Default::default() };
                 if sender.send(Ok(lease)).await.is_err() {
                     break;
                 }

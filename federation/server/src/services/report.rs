@@ -109,7 +109,8 @@ impl Report {
         let lease_end_millis = self.lease_end(revision).await;
         let authorities = context.trust.bundles().load().ca_ids(context.trust.clusterset());
         let authorities = authorities.iter().map(|ca| ca.0.to_vec()).collect();
-        Ok(Some(wire::ReportResponse { lease_until_unix_millis: lease_end_millis, authorities }))
+        let servers = context.agent_addresses().unwrap_or_default();
+        Ok(Some(wire::ReportResponse { lease_until_unix_millis: lease_end_millis, authorities, servers }))
     }
 
     /// The end of the lease in this server's applied state. If this server lags, the earlier end is the safe answer.

@@ -66,3 +66,17 @@ fn der_and_utf16_files_become_pem() {
     }
     assert!(matches!(text_of_file(vec![0x30, 0x82, 0xff]), Err(TrustError::NotPem)));
 }
+
+#[test]
+fn trusted_certificate_of_openssl_is_read_without_its_settings() {
+    let key = rcgen::KeyPair::generate().unwrap();
+    let certificate = rcgen::CertificateParams::default().self_signed(&key).unwrap().der().clone();
+    // `openssl x509 -addtrust serverAuth`
+    let settings = [0x30, 0x0c, 0x30, 0x0a, 0x06, 0x08, 0x2b, 0x06, 0x01, 0x05, 0x05, 0x07, 0x03, 0x01];
+    for settings in [&settings[..], &[]] {
+        let text = write(TRUSTED, &[&certificate, settings].concat());
+        assert_eq!(read_certificates(&text).unwrap(), std::slice::from_ref(&certificate));
+    }
+    let swapped = read_certificates(&key.serialize_pem());
+    assert!(matches!(swapped, Err(TrustError::KeyInsteadOfCertificate)));
+}

@@ -73,6 +73,16 @@ impl CaManager {
             if is_shared && writes {
                 let mut replace = false;
                 if Instant::now() >= next_check {
+                    match self.adopt_renewed_certificate() {
+                        Ok(true) => {
+                            is_shared = false;
+                            continue;
+                        }
+                        Ok(false) => {}
+                        Err(error) => {
+                            tracing::error!(error = %chain(&error), "cannot store the renewed CA certificate, retrying")
+                        }
+                    }
                     replace = self.should_replace();
                     self.shared_key.check(&view.borrow(), &self.domain);
                     next_check = Instant::now() + CHECK_INTERVAL;

@@ -180,3 +180,29 @@ async fn failure_of_signing_command_is_reported() {
         assert!(!data.file("ca.key").exists(), "nothing is stored after a failure");
     }
 }
+
+#[tokio::test]
+async fn renewed_certificate_of_the_same_key_is_adopted_without_a_rotation() {
+    let directory = tempfile::tempdir().unwrap();
+    let (cert, key) = (directory.path().join("tls.crt"), directory.path().join("tls.key"));
+    std::fs::write(&key, federation_trust::PrivateKey::generate().unwrap().to_pem().as_bytes()).unwrap();
+    let issue = |days: &str| {
+        let mut openssl = std::process::Command::new("openssl");
+        openssl.args(["req", "-x509", "-subj", "/CN=east", "-addext", "keyUsage=keyCertSign", "-days", days]);
+        assert!(openssl.arg("-key").arg(&key).arg("-out").arg(&cert).status().unwrap().success());
+    };
+    issue("1");
+    let (data, files) = (data(directory.path()), CaSource::Files { cert: cert.clone(), key: key.clone() });
+    let mut manager = open(&data, &files).await.unwrap();
+    let before = manager.rotation.trust(None, 1);
+    assert!(!manager.adopt_renewed_certificate().unwrap());
+
+    issue("2");
+    assert!(manager.adopt_renewed_certificate().unwrap() && !manager.should_replace());
+    let after = manager.rotation.trust(Some(&before.bundle), 1);
+    assert!(after.signing_ca.lifetime().not_after > before.signing_ca.lifetime().not_after);
+    assert_ne!(after.bundle.authorities, before.bundle.authorities);
+    assert!(after.bundle.sequence > before.bundle.sequence && after.bundle.incoming.is_none());
+    let restarted = open(&data, &files).await.unwrap();
+    assert_eq!(restarted.trust.borrow().bundle.authorities, after.bundle.authorities);
+}

@@ -125,7 +125,7 @@ fn crds(found: &Capabilities, report: &mut Report) {
             None => report.step(
                 "crds",
                 false,
-                format!("{kind} is not installed: {consequence}; apply deploy/crds"),
+                format!("{kind} is not installed: {consequence}; enable its group in the chart value crds, or apply deploy/crds"),
             ),
         }
     }

@@ -137,7 +137,9 @@ impl Reader {
             }
             keep
         });
-        self.marks.keep_only(|name| names.contains(name) || self.files.contains_key(name));
+        // A file that was written during this scan needs its mark for the next one.
+        let is_new = |name: &OsStr| is_manifest(name) && self.directory.join(name).symlink_metadata().is_ok();
+        self.marks.keep_only(|name| self.files.contains_key(name) || is_new(name));
         self.last_valid.keep_only(|name| self.files.contains_key(name));
         next_scan_in
     }
@@ -277,19 +279,21 @@ fn subdirectories(directory: &Path) -> Vec<String> {
     found
 }
 
-/// Names of the files to read: `*.yaml`, `*.yml`, `*.json` in any letter case, not hidden. Hidden are temporary files
-/// of editors and the data directory of a mounted ConfigMap (`..data`), to which visible links lead.
+/// Names of the files to read.
 fn names(directory: &Path) -> std::io::Result<BTreeSet<OsString>> {
-    let mut names = BTreeSet::new();
-    for entry in fs::read_dir(directory)? {
-        let name = entry?.file_name();
-        let extension = Path::new(&name).extension().map(OsStr::to_ascii_lowercase);
-        let hidden = name.as_encoded_bytes().first() == Some(&b'.');
-        if !hidden && matches!(extension.as_ref().and_then(|e| e.to_str()), Some("yaml" | "yml" | "json")) {
-            names.insert(name);
-        }
-    }
+    let mut names = fs::read_dir(directory)?
+        .map(|entry| Ok(entry?.file_name()))
+        .collect::<std::io::Result<BTreeSet<_>>>()?;
+    names.retain(|name| is_manifest(name));
     Ok(names)
+}
+
+/// `*.yaml`, `*.yml`, `*.json` in any letter case, not hidden. Hidden are temporary files of editors and the data
+/// directory of a mounted ConfigMap (`..data`), to which visible links lead.
+fn is_manifest(name: &OsStr) -> bool {
+    let extension = Path::new(name).extension().map(OsStr::to_ascii_lowercase);
+    let hidden = name.as_encoded_bytes().first() == Some(&b'.');
+    !hidden && matches!(extension.as_ref().and_then(|e| e.to_str()), Some("yaml" | "yml" | "json"))
 }
 
 #[cfg(test)]

@@ -6,9 +6,10 @@ use std::path::Path;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use federation_trust::TrustError;
+use federation_model::TrustDomain;
 use federation_trust::ca::CaChain;
 use federation_trust::pem::{read_certificates, text_of_file};
+use federation_trust::{DomainCa, TrustError};
 use serde::Deserialize;
 use zeroize::Zeroizing;
 
@@ -146,6 +147,20 @@ impl CaFiles {
         let roots = read_certificates(root).map_err(|error| invalid(&error))?;
         chain.complete_with(&roots).map_err(|error| invalid(&TrustError::Ca(error)))
     }
+}
+
+/// The CA of a cluster in a Secret manifest of Istio or cert-manager.
+pub(crate) fn ca_in_secret(manifest: &str, domain: &TrustDomain) -> Result<DomainCa, Failure> {
+    let mut contents = parse_secret(manifest).transpose()?.unwrap_or_default();
+    contents.retain(|name, text| name != "root-key.pem" && !text.trim().is_empty());
+    let mut found = LAYOUTS.iter().filter_map(|layout| CaFiles::new(layout, &contents));
+    let Some((key, files)) = found.find_map(|mut files| Some((files.key.take()?, files))) else {
+        return Err(Failure::new(
+            Kind::Usage,
+            "it has neither cert-chain.pem and ca-key.pem, nor tls.crt and tls.key",
+        ));
+    };
+    DomainCa::load(domain, &files.chain()?.to_pem(), &key).map_err(|error| failure(&files.name, &error))
 }
 
 /// All file names of the layouts.

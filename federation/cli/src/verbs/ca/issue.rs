@@ -6,6 +6,7 @@ use std::time::SystemTime;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use federation_model::TrustDomain;
+use federation_trust::DomainCa;
 use federation_trust::ca::{KeyKind, RootCa};
 use federation_trust::pem::write_certificates;
 use zeroize::Zeroizing;
@@ -27,11 +28,8 @@ pub struct Options<'a> {
     pub secret_namespace: Option<&'a str>,
 }
 
-/// Issues a CA, signed by the one in `ca`, and writes it with its new key to `out`.
-///
-/// # Errors
-/// When `ca` has no CA that can currently sign it, or a file cannot be written.
-pub fn issue(ca: &Path, options: &Options<'_>, out: OutputDir<'_>) -> Result<WrittenCa, Failure> {
+/// Creates a CA with a new key, signed by the one in `ca`.
+pub(crate) fn sign_new_ca(ca: &Path, options: &Options<'_>) -> Result<DomainCa, Failure> {
     let (signer, key) = CaFiles::with_key(ca)?;
     let chain = signer.chain()?;
     chain.check_validity(SystemTime::now()).map_err(|error| {
@@ -49,6 +47,15 @@ pub fn issue(ca: &Path, options: &Options<'_>, out: OutputDir<'_>) -> Result<Wri
         )
         .hint("add the certificates up to the root to cert-chain.pem, or the root to root-cert.pem"));
     }
+    Ok(issued)
+}
+
+/// Issues a CA, signed by the one in `ca`, and writes it with its new key to `out`.
+///
+/// # Errors
+/// When `ca` has no CA that can currently sign it, or a file cannot be written.
+pub fn issue(ca: &Path, options: &Options<'_>, out: OutputDir<'_>) -> Result<WrittenCa, Failure> {
+    let issued = sign_new_ca(ca, options)?;
     let (certificate, key) = (issued.cert_pem(), issued.key_pem());
     let (chain, root) = (issued.chain().to_pem(), write_certificates(issued.chain().root()));
     let mut files: Vec<(&str, &str)> = vec![

@@ -69,6 +69,7 @@ async fn isthmus(directory: &Path, args: &[&str]) -> anyhow::Result<String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn guide_without_kubernetes_ends_with_a_call_that_works() -> anyhow::Result<()> {
     let guide = Guide(files("docs/guides/by-hand.md")?);
+    let guide_text = std::fs::read_to_string(super::root().join("docs/guides/by-hand.md"))?;
     let temporary = tempfile::tempdir()?;
     let directory = temporary.path();
     let file = |name: &str| directory.join(name).display().to_string();
@@ -113,18 +114,23 @@ async fn guide_without_kubernetes_ends_with_a_call_that_works() -> anyhow::Resul
     for (cluster, block) in ["east", "west"].into_iter().zip(&blocks) {
         let folder = directory.join(cluster);
         let path = |name: &str| folder.join(name).display().to_string();
-        std::fs::create_dir_all(folder.join("manifests"))?;
+        let mkdir = guide_text.lines().find_map(|line| line.strip_prefix("mkdir -p ")).context("no mkdir")?;
+        for created in mkdir.split(' ') {
+            std::fs::create_dir_all(folder.join(created.trim_start_matches('/')))?;
+        }
         let token =
             isthmus(directory, &[&operator[..], &["token", "create", "--cluster", cluster]].concat()).await?;
         std::fs::write(folder.join("token"), token)?;
+        let check = isthmus(directory, &[&operator[..], &["check"]].concat()).await.unwrap_or_default();
+        ensure!(!check.contains("All healthy"), "{cluster} has not joined: {check}");
         let (dns, gateway) = (pick()?, pick()?);
         let agent = [
             ("cluster = \"east\"", format!("cluster = \"{cluster}\"")),
             ("/var/lib/isthmus-agent", path("agent")),
             ("127.241.0.0", format!("127.{}.0.0", block.octet())),
             ("/etc/isthmus/east.token", path("token")),
-            ("/etc/isthmus/manifests", path("manifests")),
-            ("/run/isthmus/agent.sock", path("agent.sock")),
+            ("/etc/isthmus/manifests", path("etc/isthmus/manifests")),
+            ("/run/isthmus/agent.sock", path("run/isthmus/agent.sock")),
             ("127.0.0.1:15053", dns.clone()),
             ("127.0.0.1:15014", pick()?),
             ("198.51.100.7:15443", gateway.clone()),
@@ -133,7 +139,7 @@ async fn guide_without_kubernetes_ends_with_a_call_that_works() -> anyhow::Resul
             members.iter().filter(|(from, _)| from.ends_with("7400")).cloned().collect();
         guide.write("agent.toml", &folder.join("agent.toml"), &[&agent[..], &api_of_members].concat())?;
         let own = [
-            ("/run/isthmus/agent.sock", path("agent.sock")),
+            ("/run/isthmus/agent.sock", path("run/isthmus/agent.sock")),
             ("/var/lib/isthmus-gateway", path("gateway")),
             ("0.0.0.0:15443", gateway),
             ("127.0.0.1:15020", pick()?),
@@ -147,7 +153,7 @@ async fn guide_without_kubernetes_ends_with_a_call_that_works() -> anyhow::Resul
         ("port: 8080}            # port", format!("port: {}}}            # port", endpoint.port())),
         ("10.0.0.21", endpoint.ip().to_string()),
     ];
-    guide.write("echo.yaml", &directory.join("east/manifests/echo.yaml"), &pods)?;
+    guide.write("echo.yaml", &directory.join("east/etc/isthmus/manifests/echo.yaml"), &pods)?;
 
     let dns_of_west: SocketAddr = dns_of_west.context("no cluster")?.parse()?;
     let call = async || {

@@ -28,7 +28,9 @@ const REPLACED: [(&str, &str); 5] = [
 ];
 
 /// Beginnings of commands that cannot run here, with the reason.
-const SKIPPED: [(&str, &str); 8] = [
+const SKIPPED: [(&str, &str); 10] = [
+    ("isthmus install", "the lab has no Kubernetes"),
+    ("isthmus join", "the lab has no Kubernetes"),
     ("isthmus proxy status --context", "the lab has no Kubernetes"),
     ("isthmus drain 192.0.2.7:15443", "the address is an example"),
     ("isthmus members remove 5", "the lab has three servers"),

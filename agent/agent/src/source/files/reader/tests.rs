@@ -52,6 +52,16 @@ const WRITTEN: EventKind = EventKind::Modify(ModifyKind::Data(DataChange::Any));
 const CLOSED: EventKind = EventKind::Access(AccessKind::Close(AccessMode::Write));
 
 #[test]
+fn file_that_is_written_during_a_scan_is_read_by_the_next_one() {
+    let mut fixture = Fixture::new();
+    let listed = names(fixture.directory.path()).unwrap();
+    fs::write(fixture.path("b.yaml"), ONE.replace("one", "late")).unwrap();
+    fixture.send("b.yaml", CLOSED);
+    fixture.reader.drop_missing(&listed);
+    assert_eq!(fixture.names(), ["late", "one", "two"]);
+}
+
+#[test]
 fn change_is_read_once_the_file_is_closed() {
     let mut fixture = Fixture::new();
     for text in ["", ONE] {

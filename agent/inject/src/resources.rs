@@ -1,0 +1,90 @@
+//! CPU and memory of the injected containers.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::core::v1::ResourceRequirements;
+use k8s_openapi::apimachinery::pkg::api::resource;
+use serde::{Deserialize, Serialize};
+
+use crate::options::{PodOptions, amount};
+
+/// The name of a resource with its request and its limit.
+pub(crate) type Requirement<'a> = (&'static str, &'a str, &'a str);
+
+/// What a cluster configures for its sidecars.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct DefaultResources {
+    /// What a sidecar needs. Default: 10m and 48Mi.
+    pub requests: Quantities,
+    /// What a sidecar gets at most. Default: 2 and 512Mi.
+    pub limits: Quantities,
+}
+
+/// Amounts of CPU and memory.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Quantities {
+    /// Such as `100m`.
+    cpu: Option<Quantity>,
+    /// Such as `128Mi`.
+    memory: Option<Quantity>,
+}
+
+/// A valid quantity. An invalid one would make the API server reject every pod.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String")]
+struct Quantity(String);
+
+impl TryFrom<String> for Quantity {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        match amount(&text) {
+            Some(_) => Ok(Self(text)),
+            None => Err(format!("{text:?} is not a quantity like 100m or 128Mi")),
+        }
+    }
+}
+
+impl DefaultResources {
+    /// The requirements of a sidecar: those of its pod, then these, then the built-in ones.
+    pub(crate) fn of_sidecar(&self, options: &PodOptions) -> ResourceRequirements {
+        let Self { requests, limits } = self;
+        let defaults = [
+            replace(("cpu", "10m", "2"), text(&requests.cpu), text(&limits.cpu)),
+            replace(("memory", "48Mi", "512Mi"), text(&requests.memory), text(&limits.memory)),
+        ];
+        requirements(defaults.map(|default| {
+            let (request, limit) = (options.requests.get(default.0), options.limits.get(default.0));
+            replace(default, request.map(String::as_str), limit.map(String::as_str))
+        }))
+    }
+}
+
+fn text(quantity: &Option<Quantity>) -> Option<&str> {
+    quantity.as_ref().map(|quantity| quantity.0.as_str())
+}
+
+/// A default gives way if the request would be larger than the limit, which Kubernetes rejects.
+fn replace<'a>(
+    default: Requirement<'a>,
+    request: Option<&'a str>,
+    limit: Option<&'a str>,
+) -> Requirement<'a> {
+    let (name, default_request, default_limit) = default;
+    let exceeds = |request, limit| amount(request) > amount(limit);
+    let default_request = limit.filter(|limit| exceeds(default_request, limit)).unwrap_or(default_request);
+    let default_limit = request.filter(|request| exceeds(request, default_limit)).unwrap_or(default_limit);
+    (name, request.unwrap_or(default_request), limit.unwrap_or(default_limit))
+}
+
+/// Requests and limits are always set, because the quota of a namespace can require them.
+pub(crate) fn requirements(all: [Requirement<'_>; 2]) -> ResourceRequirements {
+    let (mut requests, mut limits) = (BTreeMap::new(), BTreeMap::new());
+    for (name, request, limit) in all {
+        requests.insert(name.into(), resource::Quantity(request.into()));
+        limits.insert(name.into(), resource::Quantity(limit.into()));
+    }
+    ResourceRequirements { requests: Some(requests), limits: Some(limits), claims: None }
+}

@@ -1,0 +1,39 @@
+{{- /* Allows what a component needs, and denies other incoming connections. Arguments: the root context, the component, the ports
+for all clients, and the port of status and metrics. Outgoing connections go to any pod, cluster or JWKS endpoint. */}}
+{{- define "isthmus.networkPolicy" }}
+{{- $root := index . 0 }}{{- $name := index . 1 }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ $name }}
+  namespace: {{ $root.Release.Namespace }}
+  labels:
+    {{- include "isthmus.labels" $root | nindent 4 }}
+spec:
+  podSelector: {matchLabels: {app.kubernetes.io/name: {{ $name }}}}
+  policyTypes: [Ingress, Egress]
+  egress: [{}]
+  ingress:
+    - from: [{podSelector: {matchLabels: {app.kubernetes.io/name: isthmus-agent}}}]
+    - ports: {{ toJson (index . 2) }}
+    - ports: [{port: http}]
+      {{- with $root.Values.networkPolicy.adminFrom }}
+      from: {{- toYaml . | nindent 8 }}
+      {{- end }}
+{{- end }}
+{{- if dig "networkPolicy" "enabled" false .Values.AsMap }}
+{{- if .Values.agent.enabled }}
+{{- $ports := list (dict "port" 15012) (dict "port" 15053) (dict "port" 15053 "protocol" "UDP") (dict "port" (int .Values.sidecars.webhookPort)) }}
+{{- include "isthmus.networkPolicy" (list . "isthmus-agent" $ports) }}
+{{- end }}
+{{- if .Values.gateway.enabled }}
+{{- $range := splitList "-" .Values.agent.egressPorts }}
+{{- $imports := dict "port" (int (first $range)) "endPort" (int (last $range)) }}
+{{- $ports := list (dict "port" 15443) (dict "port" 15008) $imports (merge (dict "protocol" "UDP") $imports) }}
+{{- include "isthmus.networkPolicy" (list . "isthmus-gateway" $ports) }}
+{{- end }}
+{{- if .Values.server.enabled }}
+{{- include "isthmus.networkPolicy" (list . "isthmus-server" (list (dict "port" 7400) (dict "port" 7401) (dict "port" 7403))) }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,7 @@
+# The system namespace of the lab enforces the restricted pod security standard.
+apiVersion: v1
+kind: Namespace
+metadata:
+  name: isthmus-system
+  labels:
+    pod-security.kubernetes.io/enforce: restricted

@@ -1,0 +1,179 @@
+//! Arguments of `install`, `join`, `upgrade`, `uninstall` and `gather`.
+
+use std::path::PathBuf;
+
+use federation_model::{ClusterId, TrustDomain};
+
+use super::values::{parse_dns_label, parse_seconds};
+
+const INSTALL_EXAMPLES: &str = "\
+Examples:
+  isthmus install --context east --set image.repository=registry.example/isthmus
+  isthmus install --context east --clusterset prod --root-ca ./root -f values.yaml
+  isthmus install --context east --dry-run > manifests.yaml";
+
+const JOIN_EXAMPLES: &str = "\
+Examples:
+  isthmus join --context west
+  isthmus join --context south --with-server --set region=eu-2
+  isthmus join --context north --ca-secret istio-system/cacerts";
+
+const UPGRADE_EXAMPLES: &str = "\
+Examples:
+  isthmus upgrade
+  isthmus upgrade --context east --context west --set image.tag=0.2.0";
+
+const UNINSTALL_EXAMPLES: &str = "\
+Examples:
+  isthmus uninstall --context west
+  isthmus uninstall --context east --delete-crds";
+
+const GATHER_EXAMPLES: &str = "\
+Examples:
+  isthmus gather
+  isthmus gather --context west --file west.tar.gz";
+
+/// Values of the chart, as in Helm.
+#[derive(Debug, Clone, PartialEq, Eq, clap::Args)]
+pub struct ChartArgs {
+    /// File with chart values. Can be repeated.
+    #[arg(short = 'f', long = "values", value_name = "FILE")]
+    pub files: Vec<PathBuf>,
+    /// Chart values, separated by commas. Can be repeated.
+    #[arg(long, value_name = "KEY=VALUE")]
+    pub set: Vec<String>,
+    /// Maximum time to wait for each step.
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = parse_seconds)]
+    pub timeout: u64,
+    /// Run the checks and print the manifests, without Secrets. Changes nothing.
+    #[arg(long)]
+    pub dry_run: bool,
+}
+
+/// Selects several clusters.
+#[derive(Debug, Clone, PartialEq, Eq, clap::Args)]
+pub struct ClustersArgs {
+    /// Context of the kubeconfig. Can be repeated. Default: all clusters in --home, or else the current context.
+    #[arg(long = "context", value_name = "NAME")]
+    pub contexts: Vec<String>,
+    /// System namespace. Default: that of the clusters in --home, or isthmus-system.
+    #[arg(long, value_name = "NAMESPACE", value_parser = parse_dns_label)]
+    pub system_namespace: Option<String>,
+}
+
+/// What `install` and `join` have in common.
+#[derive(Debug, Clone, PartialEq, Eq, clap::Args)]
+pub struct NewClusterArgs {
+    /// Context of the kubeconfig. Default: the current one.
+    #[arg(long, value_name = "NAME")]
+    pub context: Option<String>,
+    /// Name of the cluster in the clusterset. Default: taken from the context.
+    #[arg(long, value_name = "NAME")]
+    pub cluster: Option<ClusterId>,
+    /// System namespace, the same in all clusters. Default: that of the clusters in --home, or isthmus-system.
+    #[arg(long, value_name = "NAMESPACE", value_parser = parse_dns_label)]
+    pub system_namespace: Option<String>,
+    /// Host name or IP address at which all clusters reach the federation server of this one. Default: that of its load balancer,
+    /// or of a node.
+    #[arg(long, value_name = "HOST")]
+    pub server_address: Option<String>,
+    /// Your root CA with its key, as a directory or a Secret manifest. It signs the CA of this cluster; after `install`, also those
+    /// of later clusters. Its key stays on this machine.
+    #[arg(long, value_name = "PATH")]
+    pub root_ca: Option<PathBuf>,
+    /// Use a copy of this Secret as the CA of the cluster, such as Istio's cacerts.
+    #[arg(long, value_name = "NAMESPACE/NAME", conflicts_with = "root_ca", value_parser = super::values::parse_key)]
+    pub ca_secret: Option<String>,
+    /// The chart.
+    #[command(flatten)]
+    pub chart: ChartArgs,
+}
+
+/// Arguments of `install`.
+#[derive(Debug, Clone, PartialEq, Eq, clap::Args)]
+#[command(after_help = INSTALL_EXAMPLES)]
+pub struct InstallArgs {
+    /// Name of the clusterset. It is part of each SPIFFE ID, and cannot be changed. Default: mesh.
+    #[arg(long, value_name = "NAME")]
+    pub clusterset: Option<TrustDomain>,
+    /// Create a root CA in --home that signs the CA of each cluster. Default: each agent creates its own CA.
+    #[arg(long, conflicts_with_all = ["root_ca", "ca_secret"])]
+    pub shared_root: bool,
+    /// The cluster.
+    #[command(flatten)]
+    pub target: NewClusterArgs,
+}
+
+/// Arguments of `join`.
+#[derive(Debug, Clone, PartialEq, Eq, clap::Args)]
+#[command(after_help = JOIN_EXAMPLES)]
+pub struct JoinArgs {
+    /// Also run a federation server in this cluster. Three servers tolerate the failure of one.
+    #[arg(long)]
+    pub with_server: bool,
+    /// The cluster.
+    #[command(flatten)]
+    pub target: NewClusterArgs,
+}
+
+/// Arguments of `upgrade`.
+#[derive(Debug, Clone, PartialEq, Eq, clap::Args)]
+#[command(after_help = UPGRADE_EXAMPLES)]
+pub struct UpgradeArgs {
+    /// The clusters.
+    #[command(flatten)]
+    pub clusters: ClustersArgs,
+    /// The chart. Releases keep the values that are not given.
+    #[command(flatten)]
+    pub chart: ChartArgs,
+}
+
+/// Arguments of `uninstall`.
+#[derive(Debug, Clone, PartialEq, Eq, clap::Args)]
+#[command(after_help = UNINSTALL_EXAMPLES)]
+pub struct UninstallArgs {
+    /// Context of the kubeconfig.
+    #[arg(long, value_name = "NAME")]
+    pub context: String,
+    /// System namespace. Default: that of the clusters in --home, or isthmus-system.
+    #[arg(long, value_name = "NAMESPACE", value_parser = parse_dns_label)]
+    pub system_namespace: Option<String>,
+    /// Also delete the CRDs that the chart has installed, with all resources of these kinds.
+    #[arg(long)]
+    pub delete_crds: bool,
+    /// Continue although sidecars or ingress gateways run, or no federation server answers.
+    #[arg(long)]
+    pub force: bool,
+}
+
+/// Arguments of `gather`.
+#[derive(Debug, Clone, PartialEq, Eq, clap::Args)]
+#[command(after_help = GATHER_EXAMPLES)]
+pub struct GatherArgs {
+    /// The archive. Default: isthmus-TIME.tar.gz.
+    #[arg(long, value_name = "FILE")]
+    pub file: Option<PathBuf>,
+    /// The clusters.
+    #[command(flatten)]
+    pub clusters: ClustersArgs,
+}
+
+/// Subcommands of `probe`.
+#[derive(Debug, Clone, PartialEq, Eq, clap::Subcommand)]
+pub enum ProbeCommand {
+    /// Answer the requests of `probe call`.
+    Serve,
+    /// Send requests to these hosts, and print the results as JSON.
+    Call {
+        /// Repeat failed requests for this number of seconds.
+        #[arg(long)]
+        wait: u64,
+        /// Host names.
+        hosts: Vec<String>,
+    },
+    /// Connect to these addresses, and print the results as JSON.
+    Connect {
+        /// `host:port`.
+        addresses: Vec<String>,
+    },
+}

@@ -1,0 +1,132 @@
+//! Reads and writes the objects of one cluster.
+
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tokio::process::Command;
+
+use super::{ForwardedPort, command, execute, forward_with, run};
+use crate::failure::{Failure, Kind};
+use crate::json::Fields;
+
+/// A cluster with its system namespace.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Cluster {
+    pub(crate) context: String,
+    /// The paths in `KUBECONFIG` when the cluster was selected. Operators may have one file for each cluster.
+    kubeconfig: Vec<PathBuf>,
+    pub(crate) namespace: String,
+}
+
+impl Cluster {
+    /// Selects a context, by default the current one. Does not connect.
+    pub(crate) async fn open(context: Option<&str>, namespace: &str) -> Result<Self, Failure> {
+        let context = match context {
+            Some(context) => context.to_owned(),
+            None => run(None, &["config", "current-context"]).await?.trim().to_owned(),
+        };
+        let paths = std::env::var_os("KUBECONFIG").unwrap_or_default();
+        let kubeconfig =
+            std::env::split_paths(&paths).filter_map(|path| std::path::absolute(path).ok()).collect();
+        Ok(Self { context, kubeconfig, namespace: namespace.to_owned() })
+    }
+
+    /// Gives a command the kubeconfig and the namespace.
+    pub(crate) fn configure(&self, mut command: Command) -> Command {
+        command.env("KUBECONFIG", std::env::join_paths(&self.kubeconfig).unwrap_or_default());
+        command.args(["--namespace", &self.namespace]);
+        command
+    }
+
+    /// The beginning of a command for the operator.
+    pub(crate) fn kubectl_text(&self) -> String {
+        format!("kubectl --context {} -n {}", self.context, self.namespace)
+    }
+
+    pub(crate) async fn run(&self, arguments: &[&str]) -> Result<String, Failure> {
+        self.run_with(arguments, "").await
+    }
+
+    async fn run_with(&self, arguments: &[&str], input: &str) -> Result<String, Failure> {
+        let mut kubectl = self.configure(command(Some(&self.context)));
+        kubectl.args(arguments);
+        execute(kubectl, input, &format!("--context {} {}", self.context, arguments.join(" "))).await
+    }
+
+    /// The objects that `kubectl get` finds. Missing objects and kinds are no error.
+    pub(crate) async fn get(&self, arguments: &[&str]) -> Result<Vec<Value>, Failure> {
+        objects(&unless_kind_is_missing(
+            self.run(&[&["get", "--ignore-not-found", "-o", "json"], arguments].concat()).await,
+        )?)
+    }
+
+    /// Deletes objects and waits until they are gone. Missing objects and kinds are no error.
+    pub(crate) async fn delete(&self, arguments: &[&str]) -> Result<(), Failure> {
+        let arguments = [&["delete", "--ignore-not-found", "--timeout=5m"], arguments].concat();
+        unless_kind_is_missing(self.run(&arguments).await).map(drop)
+    }
+
+    /// Creates objects, and returns them as the API server does.
+    pub(crate) async fn create(&self, items: &[Value]) -> Result<Vec<Value>, Failure> {
+        objects(&self.run_with(&["create", "--validate=false", "-o", "json", "-f", "-"], &list(items)).await?)
+    }
+
+    /// Creates or updates objects. Server-side apply leaves no copy of a Secret in its annotations.
+    pub(crate) async fn apply(&self, items: &[Value]) -> Result<(), Failure> {
+        let apply = [
+            "apply",
+            "--server-side",
+            "--force-conflicts",
+            "--field-manager=isthmus-cli",
+            "--validate=false",
+            "-f",
+            "-",
+        ];
+        self.run_with(&apply, &list(items)).await.map(drop)
+    }
+
+    /// Creates or updates a Secret in the system namespace.
+    pub(crate) async fn apply_secret(&self, name: &str, files: Value) -> Result<(), Failure> {
+        let metadata = json!({"name": name, "labels": {"app.kubernetes.io/part-of": "isthmus"}});
+        self.apply(&[
+            json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": files}),
+        ])
+        .await
+    }
+
+    /// Requests a page of a pod through the API server.
+    pub(crate) async fn page(&self, pod: &str, port: u64, path: &str) -> Result<String, Failure> {
+        let path = format!("/api/v1/namespaces/{}/pods/{pod}:{port}/proxy/{path}", self.namespace);
+        self.run(&["get", "--request-timeout=10s", "--raw", &path]).await
+    }
+
+    pub(crate) async fn forward(&self, pod: &str, port: u16) -> Result<ForwardedPort, Failure> {
+        forward_with(self.configure(command(Some(&self.context))), pod, port).await
+    }
+}
+
+fn list(items: &[Value]) -> String {
+    json!({"apiVersion": "v1", "kind": "List", "items": items}).to_string()
+}
+
+fn unless_kind_is_missing(result: Result<String, Failure>) -> Result<String, Failure> {
+    match result {
+        Err(failure) if failure.cause().contains("doesn't have a resource type") => Ok(String::new()),
+        result => result,
+    }
+}
+
+/// `kubectl` prints nothing, one object, several objects, or a List.
+fn objects(output: &str) -> Result<Vec<Value>, Failure> {
+    let mut objects = Vec::new();
+    for document in serde_json::Deserializer::from_str(output).into_iter::<Value>() {
+        let document = document
+            .map_err(|error| Failure::new(Kind::Refused, format!("kubectl printed invalid JSON: {error}")))?;
+        match document.text("/kind") {
+            "List" => objects.extend_from_slice(document.list("/items")),
+            _ => objects.push(document),
+        }
+    }
+    Ok(objects)
+}

@@ -1,0 +1,214 @@
+//! Runs Helm 3 or 4 with the chart that this binary contains.
+
+use std::fs;
+
+use include_dir::{Dir, include_dir};
+use serde_json::Value;
+use tempfile::TempDir;
+use tokio::process::Command;
+
+use super::problem;
+use crate::arguments::ChartArgs;
+use crate::failure::{Failure, Kind};
+use crate::json::{Fields, merged};
+use crate::kubectl::{Cluster, execute};
+use crate::output::note;
+
+static CHART: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/../../deploy/chart");
+/// The first version with `--dry-run=server` and all template functions of the chart.
+const OLDEST: (u64, u64) = (3, 14);
+
+/// `helm`, and the chart in a temporary directory.
+#[derive(Debug)]
+pub(crate) struct Helm {
+    directory: TempDir,
+    major_version: u64,
+}
+
+/// A release of the chart.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Release {
+    pub(crate) name: String,
+    /// The version of its chart. `None`: it is not installed.
+    pub(crate) version: Option<String>,
+    /// The values that differ from the defaults.
+    pub(crate) values: Value,
+    /// The revision of an operation that did not end.
+    pending: Option<u64>,
+}
+
+/// The numbers of a version such as `v1.34.3-eks`.
+pub(crate) fn parse_version(text: &str) -> (u64, u64) {
+    let mut numbers = text.split(|c: char| !c.is_ascii_digit()).filter_map(|number| number.parse().ok());
+    (numbers.next().unwrap_or_default(), numbers.next().unwrap_or_default())
+}
+
+/// The values with the defaults of the chart.
+pub(crate) fn with_defaults(values: &Value) -> Value {
+    let text = CHART.get_file("values.yaml").and_then(|file| file.contents_utf8()).unwrap_or_default();
+    merged([&serde_saphyr::from_str(text).unwrap_or_default(), values])
+}
+
+/// The names of the chart's CRDs.
+pub(crate) fn crd_names() -> Vec<String> {
+    let files = CHART.get_dir("files/crds").into_iter().flat_map(Dir::files);
+    let stems = files.filter_map(|file| file.path().file_stem()?.to_str()?.split_once('_'));
+    stems.map(|(group, plural)| format!("{plural}.{group}")).collect()
+}
+
+impl Helm {
+    pub(crate) async fn new() -> Result<Self, Failure> {
+        let version = run(Command::new("helm"), &["version", "--template", "{{.Version}}"], "").await?;
+        if parse_version(&version) < OLDEST {
+            return Err(problem(
+                format!("helm {version} is too old"),
+                format!("install Helm {}.{} or newer", OLDEST.0, OLDEST.1),
+            ));
+        }
+        let directory = tempfile::tempdir().map_err(Failure::from_io)?;
+        CHART.extract(directory.path()).map_err(Failure::from_io)?;
+        Ok(Self { directory, major_version: parse_version(&version).0 })
+    }
+
+    /// The values of `--values` and `--set`. Helm parses them, with a chart that only prints them.
+    pub(crate) async fn given_values(&self, arguments: &ChartArgs) -> Result<Value, Failure> {
+        let chart = tempfile::tempdir().map_err(Failure::from_io)?;
+        let write = || {
+            fs::create_dir(chart.path().join("templates"))?;
+            fs::write(chart.path().join("Chart.yaml"), "{apiVersion: v2, name: values, version: 1.0.0}")?;
+            fs::write(chart.path().join("templates/values.yaml"), "values: {{ toJson .Values }}")
+        };
+        write().map_err(Failure::from_io)?;
+        let mut helm = Command::new("helm");
+        helm.arg("template").arg(chart.path());
+        helm.args(arguments.files.iter().flat_map(|file| ["--values".as_ref(), file.as_os_str()]));
+        helm.args(arguments.set.iter().flat_map(|values| ["--set", values]));
+        let output = execute(helm, "", "template").await.map_err(|failure| failure.with_kind(Kind::Usage))?;
+        parse(output.lines().find_map(|line| line.strip_prefix("values: ")).unwrap_or_default())
+    }
+
+    /// The release that has installed a workload, such as `deployment/isthmus-agent`, or else the one named `default`.
+    pub(crate) async fn release(
+        &self,
+        cluster: &Cluster,
+        workload: &str,
+        default: &str,
+    ) -> Result<Release, Failure> {
+        let found = cluster.get(&[workload]).await?;
+        let name = found.first().map_or(default, |object| object.annotation("meta.helm.sh/release-name"));
+        if name.is_empty() {
+            let cause = format!("{workload} in {} does not belong to a Helm release", cluster.context);
+            return Err(problem(cause, "change it with the tool that has applied it, such as Argo CD"));
+        }
+        let get =
+            async |part| parse(&run(in_cluster(cluster), &["get", part, name, "-o", "json"], "").await?);
+        let metadata = match get("metadata").await {
+            Err(failure) if failure.cause().contains("release: not found") => {
+                return Ok(Release { name: name.to_owned(), ..Release::default() });
+            }
+            result => result?,
+        };
+        Ok(Release {
+            name: name.to_owned(),
+            version: Some(metadata.text("/version").to_owned()),
+            values: get("values").await?,
+            pending: metadata.text("/status").starts_with("pending").then(|| metadata.number("/revision")),
+        })
+    }
+
+    /// Validates the values, and returns the objects of one template. Needs no cluster.
+    pub(crate) async fn render(&self, values: &Value, template: &str) -> Result<Vec<Value>, Failure> {
+        let chart = self.directory.path().to_string_lossy();
+        let arguments =
+            ["template", "isthmus", &chart, "--kube-version=1.30.0", "--values=-", "--show-only", template];
+        let invalid = |failure: Failure| {
+            failure.with_kind(Kind::Usage).hint("correct the values; see docs/reference/chart-values.md")
+        };
+        let manifests = run(Command::new("helm"), &arguments, &values.to_string()).await.map_err(invalid)?;
+        serde_saphyr::from_multiple(&manifests)
+            .map_err(|error| Failure::new(Kind::Refused, error.to_string()))
+    }
+
+    /// Installs or upgrades a release with exactly these values. Does not wait for its pods.
+    pub(crate) async fn apply(
+        &self,
+        cluster: &Cluster,
+        release: &Release,
+        values: &Value,
+    ) -> Result<(), Failure> {
+        if let Some(revision) = release.pending {
+            // Helm rejects all other operations while this record exists.
+            note(format_args!(
+                "discarding the interrupted revision {revision} of the release {}",
+                release.name
+            ));
+            cluster.delete(&["secret", &format!("sh.helm.release.v1.{}.v{revision}", release.name)]).await?;
+        }
+        // Helm 3 also overwrites the fields that others have changed.
+        let force: &[&str] = if self.major_version > 3 { &["--force-conflicts"] } else { &[] };
+        self.upgrade(cluster, release, values, force).await.map(drop)
+    }
+
+    /// The manifests that [`Self::apply`] would apply.
+    pub(crate) async fn manifests(
+        &self,
+        cluster: &Cluster,
+        release: &Release,
+        values: &Value,
+    ) -> Result<String, Failure> {
+        let output = self.upgrade(cluster, release, values, &["--dry-run=server", "-o", "json"]).await?;
+        // Helm 3 first prints that the release does not exist.
+        Ok(parse(output.lines().last().unwrap_or_default())?.text("/manifest").to_owned())
+    }
+
+    async fn upgrade(
+        &self,
+        cluster: &Cluster,
+        release: &Release,
+        values: &Value,
+        more: &[&str],
+    ) -> Result<String, Failure> {
+        let chart = self.directory.path().to_string_lossy();
+        let arguments =
+            [&["upgrade", "--install", &release.name, &chart, "--reset-values", "--values=-"], more].concat();
+        let result = run(in_cluster(cluster), &arguments, &values.to_string()).await;
+        result.map_err(|failure| {
+            failure.with_kind(Kind::Refused).hint("remove the cause, and run this command again")
+        })
+    }
+
+    pub(crate) async fn uninstall(&self, cluster: &Cluster, release: &Release) -> Result<(), Failure> {
+        run(in_cluster(cluster), &["uninstall", &release.name, "--ignore-not-found"], "").await.map(drop)
+    }
+}
+
+fn in_cluster(cluster: &Cluster) -> Command {
+    let mut helm = cluster.configure(Command::new("helm"));
+    helm.args(["--kube-context", &cluster.context]);
+    helm
+}
+
+async fn run(mut helm: Command, arguments: &[&str], input: &str) -> Result<String, Failure> {
+    helm.args(arguments);
+    execute(helm, input, arguments.first().unwrap_or(&"")).await
+}
+
+fn parse(output: &str) -> Result<Value, Failure> {
+    serde_json::from_str(output)
+        .map_err(|error| Failure::new(Kind::Refused, format!("helm printed invalid JSON: {error}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::verbs::version::VERSION;
+
+    #[test]
+    fn contained_chart_has_this_version_its_defaults_and_the_crds() {
+        let chart: Value =
+            serde_saphyr::from_str(CHART.get_file("Chart.yaml").unwrap().contents_utf8().unwrap()).unwrap();
+        assert_eq!([chart.text("/version"), chart.text("/appVersion")], [VERSION; 2]);
+        assert_eq!(with_defaults(&Value::Null).number("/server/service/apiNodePort"), 30_400);
+        assert!(crd_names().contains(&"serviceexports.multicluster.x-k8s.io".to_owned()));
+    }
+}

@@ -1,0 +1,60 @@
+//! Removes what agents and the CLI have written, which `helm uninstall` does not know.
+
+use futures::future::try_join_all;
+use serde_json::Value;
+
+use super::{AGENT, SERVER};
+use crate::failure::Failure;
+use crate::json::Fields;
+use crate::kubectl::Cluster;
+
+const OF_AGENT: &str = "--selector=app.kubernetes.io/managed-by=isthmus";
+const OF_CLI: &str = "--selector=app.kubernetes.io/part-of=isthmus";
+pub(crate) const OF_INGRESS: &str = "--selector=app.kubernetes.io/managed-by=isthmus-gateway";
+
+/// Call it when no agent runs any more.
+pub(crate) async fn remove(cluster: &Cluster) -> Result<(), Failure> {
+    let of_server = format!("--selector=app.kubernetes.io/name={SERVER}");
+    let deletions: [&[&str]; _] = [
+        &["serviceimports.multicluster.x-k8s.io", "--all-namespaces", OF_AGENT],
+        &["services,endpointslices", "--all-namespaces", OF_AGENT],
+        &["clusterproperties.about.k8s.io", OF_AGENT],
+        &["configmaps", "--all-namespaces", "--field-selector=metadata.name=isthmus-ca"],
+        &["deployments,services,serviceaccounts,poddisruptionbudgets", "--all-namespaces", OF_INGRESS],
+        &["gatewayclasses.gateway.networking.k8s.io", "isthmus"],
+        &["secrets", OF_AGENT],
+        &["secrets,jobs", OF_CLI, "--cascade=foreground"],
+        &["lease", AGENT],
+        &["persistentvolumeclaims", &of_server],
+    ];
+    try_join_all(deletions.map(|arguments| cluster.delete(arguments))).await.map(drop)
+}
+
+/// Deletes the system namespace if it is empty. Otherwise, returns its objects (`Kind/name`).
+pub(crate) async fn remove_namespace(cluster: &Cluster) -> Result<Vec<String>, Failure> {
+    // The discovery fails while an aggregated API is unavailable. The namespace then stays.
+    let kinds = cluster.run(&["api-resources", "--namespaced", "--verbs=list,delete", "-o", "name"]).await?;
+    let kinds: Vec<&str> = kinds
+        .lines()
+        .filter(|kind| !matches!(*kind, "events" | "events.events.k8s.io" | "endpoints"))
+        .collect();
+    let objects = cluster.get(&[&kinds.join(",")]).await?;
+    let kept = objects.iter().filter(|object| belongs_to_user(object));
+    let kept: Vec<String> =
+        kept.map(|object| format!("{}/{}", object.text("/kind"), object.name())).collect();
+    if kept.is_empty() {
+        cluster.delete(&["namespace", &cluster.namespace]).await?;
+    }
+    Ok(kept)
+}
+
+/// Kubernetes creates some objects in each namespace, and removes those with an owner.
+fn belongs_to_user(object: &Value) -> bool {
+    let is_automatic = matches!(
+        (object.text("/kind"), object.name()),
+        ("ServiceAccount", "default") | ("ConfigMap", "kube-root-ca.crt")
+    );
+    !is_automatic
+        && object.list("/metadata/ownerReferences").is_empty()
+        && object.at("/metadata/deletionTimestamp").is_null()
+}

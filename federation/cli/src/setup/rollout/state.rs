@@ -1,0 +1,187 @@
+//! The state of a rollout, from a workload and its pods. Pure.
+
+use std::time::Duration;
+
+use serde_json::Value;
+
+use crate::json::{Fields, of_kind};
+
+/// Registries and dependencies can fail for a moment, and a pod of an earlier attempt needs time to recover.
+const PATIENCE: Duration = Duration::from_secs(30);
+const IMAGE_HINT: &str = "push the image of `make images` to a registry, or load it with `kind load docker-image`; then set image.repository and image.tag";
+
+/// When a rollout is done.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Until {
+    /// A new pod runs.
+    Started,
+    /// All pods are new and ready.
+    Ready,
+    /// And the old pods have ended.
+    Replaced,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum State {
+    Done,
+    /// A StatefulSet does not replace this pod, because it is not ready.
+    Outdated(String),
+    Waiting(Obstacle),
+}
+
+/// What a rollout waits for.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Obstacle {
+    pub(super) cause: String,
+    pub(super) next: Option<&'static str>,
+    /// A pod whose log has the cause.
+    pub(super) pod_with_log: Option<String>,
+    /// How long to wait for it. `None`: until the timeout.
+    pub(super) patience: Option<Duration>,
+}
+
+pub(super) fn state(objects: &[Value], until: Until) -> State {
+    let waiting = |cause: &str| State::Waiting(Obstacle { cause: cause.to_owned(), ..Obstacle::default() });
+    let Some(workload) = objects.iter().find(|object| object.text("/kind") != "Pod") else {
+        return waiting("it does not exist");
+    };
+    let kind = workload.text("/kind");
+    if kind != "Job"
+        && workload.number("/status/observedGeneration") < workload.number("/metadata/generation")
+    {
+        return waiting("its controller has not seen the change");
+    }
+    let (ending, pods): (Vec<&Value>, Vec<&Value>) =
+        of_kind(objects, "Pod").partition(|pod| !pod.at("/metadata/deletionTimestamp").is_null());
+    let (new, old): (Vec<&Value>, Vec<&Value>) = pods.into_iter().partition(|pod| is_new(pod, workload));
+    let is_ready = |pod: &&&Value| pod.condition("Ready", "True").is_some();
+    if let Some(pod) = old.iter().find(|pod| kind == "StatefulSet" && !is_ready(pod)) {
+        return State::Outdated(pod.name().to_owned());
+    }
+    let wanted = workload.at("/spec/replicas").as_u64().unwrap_or(1);
+    let is_updated = kind == "Job"
+        || workload.number("/status/updatedReplicas") >= wanted.max(workload.number("/status/replicas"));
+    let is_done = is_updated && new.iter().filter(is_ready).count() as u64 >= wanted;
+    match until {
+        Until::Started if new.iter().any(|pod| pod.is_true("/status/containerStatuses/0/started")) => {
+            State::Done
+        }
+        Until::Replaced if is_done && !ending.is_empty() => waiting("its old pods are ending"),
+        _ if is_done => State::Done,
+        _ => match (new.iter().find(|pod| !is_ready(pod)), workload.condition("ReplicaFailure", "True")) {
+            (Some(pod), _) => State::Waiting(obstacle(pod)),
+            (None, Some(failure)) => State::Waiting(Obstacle {
+                cause: failure.text("/message").to_owned(),
+                patience: Some(PATIENCE),
+                ..Obstacle::default()
+            }),
+            (None, None) => waiting("it has too few new pods"),
+        },
+    }
+}
+
+/// The hash of a Deployment's template is only in its ReplicaSet. The image and the configuration decide whether a pod can start.
+fn is_new(pod: &Value, workload: &Value) -> bool {
+    let template = workload.at("/spec/template");
+    match workload.text("/kind") {
+        "StatefulSet" => {
+            pod.text("/metadata/labels/controller-revision-hash") == workload.text("/status/updateRevision")
+        }
+        // Admission webhooks can replace the registry.
+        _ => {
+            let image =
+                |of: &Value| of.text("/spec/containers/0/image").rsplit('/').next().map(str::to_owned);
+            image(pod) == image(template)
+                && pod.annotation("isthmus.dev/config") == template.annotation("isthmus.dev/config")
+        }
+    }
+}
+
+fn obstacle(pod: &Value) -> Obstacle {
+    let container = pod.at("/status/containerStatuses/0");
+    let (reason, message) =
+        (container.text("/state/waiting/reason"), container.text("/state/waiting/message"));
+    let missing_image = |patience| Obstacle {
+        cause: format!("its node cannot get the image {} ({reason})", pod.text("/spec/containers/0/image")),
+        next: Some(IMAGE_HINT),
+        pod_with_log: None,
+        patience: Some(patience),
+    };
+    let in_log = |cause: &str, patience| Obstacle {
+        cause: cause.to_owned(),
+        next: None,
+        pod_with_log: Some(pod.name().to_owned()),
+        patience,
+    };
+    match (pod.condition("PodScheduled", "False"), reason) {
+        (Some(condition), _) => Obstacle {
+            cause: condition.text("/message").to_owned(),
+            next: Some(
+                "add a node or a volume, or change the values resources, nodeSelector, tolerations or server.storage",
+            ),
+            ..Obstacle::default()
+        },
+        (_, "ErrImageNeverPull" | "InvalidImageName") => missing_image(Duration::ZERO),
+        (_, "ErrImagePull" | "ImagePullBackOff") => missing_image(PATIENCE),
+        (_, "CreateContainerConfigError") => {
+            Obstacle { cause: message.to_owned(), patience: Some(PATIENCE), ..Obstacle::default() }
+        }
+        _ if container.number("/restartCount") > 1 && !container.is_true("/started") => {
+            in_log("its container exits", Some(PATIENCE))
+        }
+        _ if !container.at("/state/running").is_null() => in_log("its readiness probe fails", None),
+        _ => Obstacle { cause: "its container has not started".to_owned(), ..Obstacle::default() },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::json::merged;
+
+    fn deployment(updated: u64, replicas: u64) -> Value {
+        let template = json!({"spec": {"containers": [{"image": "isthmus:2"}]}});
+        json!({"kind": "Deployment", "spec": {"replicas": 1, "template": template}, "status": {"updatedReplicas": updated, "replicas": replicas}})
+    }
+
+    fn pod(image: &str, status: &Value) -> Value {
+        json!({"kind": "Pod", "metadata": {"name": "a"}, "spec": {"containers": [{"image": image}]}, "status": status})
+    }
+
+    fn cause(objects: &[Value], until: Until) -> String {
+        match state(objects, until) {
+            State::Waiting(obstacle) => format!("{} {:?}", obstacle.cause, obstacle.patience),
+            other => format!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn rollout_is_done_when_only_new_ready_pods_remain() {
+        let ready = json!({"conditions": [{"type": "Ready", "status": "True"}]});
+        let (new, old) = (pod("mirror/isthmus:2", &ready), pod("isthmus:1", &ready));
+        assert_eq!(
+            cause(&[deployment(1, 2), new.clone(), old.clone()], Until::Ready),
+            "it has too few new pods None"
+        );
+        let ending =
+            [deployment(1, 1), new, merged([&old, &json!({"metadata": {"deletionTimestamp": "now"}})])];
+        assert_eq!(
+            [Until::Ready, Until::Replaced].map(|until| cause(&ending, until)),
+            ["Done", "its old pods are ending None"]
+        );
+    }
+
+    #[test]
+    fn only_new_pods_end_the_wait_early() {
+        let failing = json!({"containerStatuses": [{"state": {"waiting": {"reason": "ErrImageNeverPull"}}}]});
+        assert!(
+            cause(&[deployment(1, 1), pod("isthmus:2", &failing)], Until::Ready)
+                .ends_with("isthmus:2 (ErrImageNeverPull) Some(0ns)")
+        );
+        assert!(cause(&[deployment(1, 2), pod("isthmus:1", &failing)], Until::Ready).ends_with("None"));
+        let set = json!({"kind": "StatefulSet", "status": {"updateRevision": "2"}});
+        assert_eq!(state(&[set, pod("isthmus:1", &failing)], Until::Ready), State::Outdated("a".to_owned()));
+    }
+}

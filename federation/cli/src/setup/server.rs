@@ -1,0 +1,224 @@
+//! Installs a federation server, and adds it to the Raft group.
+
+use std::net::Ipv6Addr;
+
+use federation_model::TrustDomain;
+use futures::future::join_all;
+use serde_json::{Value, json};
+
+use super::helm::{Helm, with_defaults};
+use super::rollout::{self, Until};
+use super::target::Target;
+use super::{SERVER, problem};
+use crate::arguments::{ConnectionArgs, MembersCommand};
+use crate::client::Client;
+use crate::failure::{Failure, Kind};
+use crate::home::{Clusterset, Home, Member};
+use crate::json::{Fields, merged};
+use crate::output::note;
+use crate::verbs::version::VERSION;
+use crate::verbs::{ca, members};
+
+/// Stands for the address of a load balancer until it has one.
+const PENDING: &str = "pending.invalid";
+/// Held while the membership changes.
+pub(crate) const MEMBERS_LOCK: &str = "members";
+
+/// A server of a cluster that is being installed.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Server<'a> {
+    pub(crate) target: &'a Target<'a>,
+    pub(crate) clusterset: &'a TrustDomain,
+    /// The servers that run already. None for the first one.
+    pub(crate) group: &'a [Member],
+}
+
+pub(crate) async fn members(client: &Client) -> Result<Vec<Member>, Failure> {
+    let members = client.call(client.admin.members()).await?.into_iter();
+    Ok(members
+        .map(|member| Member { id: member.id, api: member.api_address, raft: member.raft_address })
+        .collect())
+}
+
+impl Server<'_> {
+    /// The server of an earlier run, if it has started.
+    fn installed(&self) -> Option<Member> {
+        let values = with_defaults(&self.target.server.values);
+        let own = values
+            .list("/server/members")
+            .iter()
+            .find(|member| member.at("/id") == values.at("/server/id"))?;
+        serde_json::from_value(own.clone()).ok().filter(|own: &Member| !own.api.starts_with(PENDING))
+    }
+
+    fn id(&self, saved: &Clusterset) -> u64 {
+        let reserved = saved.clusters.get(&self.target.name).and_then(|own| own.server.clone());
+        let others = saved.clusters.values().filter_map(|saved| saved.server.as_ref()).chain(self.group);
+        self.installed()
+            .or(reserved)
+            .map_or_else(|| others.map(|member| member.id).max().unwrap_or(0) + 1, |own| own.id)
+    }
+
+    /// The addresses, as far as they are known before the Service exists. Those of a member cannot change.
+    fn member(&self, id: u64, balancer: Option<&str>) -> Member {
+        let Target { arguments, facts, .. } = self.target;
+        let values = self.target.all_values();
+        let service = values.at("/server/service");
+        let (found, api, raft) = match service.text("/type") {
+            "NodePort" => (
+                facts.node_addresses.first().map(ToString::to_string),
+                service.number("/apiNodePort"),
+                service.number("/raftNodePort"),
+            ),
+            _ => (balancer.map(str::to_owned), 7400, 7401),
+        };
+        let host = arguments.server_address.clone().or(found).unwrap_or_else(|| PENDING.to_owned());
+        let host = if host.parse::<Ipv6Addr>().is_ok() { format!("[{host}]") } else { host };
+        let is_in_group = |own: &Member| self.group.is_empty() || self.group.contains(own);
+        self.installed().filter(is_in_group).unwrap_or_else(|| Member {
+            id,
+            api: format!("{host}:{api}"),
+            raft: format!("{host}:{raft}"),
+        })
+    }
+
+    fn values(&self, own: &Member) -> Value {
+        let values = self.target.server_values(self.clusterset);
+        if self.installed().as_ref() == Some(own) {
+            return values;
+        }
+        let members: Vec<&Member> =
+            self.group.iter().filter(|member| member.id != own.id).chain([own]).collect();
+        let replicas = u8::from(!own.api.starts_with(PENDING));
+        merged([
+            &values,
+            &json!({"server": {"id": own.id, "members": members, "join": !self.group.is_empty(), "replicas": replicas}}),
+        ])
+    }
+
+    /// The server and the manifests that [`Self::start`] would apply first.
+    pub(crate) async fn dry_run(&self) -> Result<(Member, String), Failure> {
+        let Target { helm, cluster, server, saved, .. } = self.target;
+        let own = self.member(self.id(saved), None);
+        let manifests = helm.manifests(cluster, server, &self.values(&own)).await?;
+        Ok((own, manifests))
+    }
+
+    /// Installs the release. The first server is ready afterwards; another one runs, and waits for [`Self::add`].
+    pub(crate) async fn start(&self) -> Result<Member, Failure> {
+        let Target { helm, cluster, home, name, progress, .. } = self.target;
+        let save = |saved: &mut Clusterset, own: Member| {
+            saved.clusters.entry(name.clone()).or_default().server = Some(own)
+        };
+        let reserve = |saved: &mut Clusterset| {
+            let own = self.installed().unwrap_or_else(|| Member { id: self.id(saved), ..Member::default() });
+            save(saved, own.clone());
+            own.id
+        };
+        let mut own = self.member(home.update(reserve).await?, None);
+        progress.step(format_args!("installing federation server {} in {name}", own.id));
+        self.store_ca().await?;
+        helm.apply(cluster, &self.target.server, &self.values(&own)).await?;
+        if own.api.starts_with(PENDING) {
+            progress.step("waiting for the address of its load balancer");
+            own = self.member(own.id, Some(&progress.retry(async || self.balancer().await).await?));
+            let (_, release) = super::target::releases(helm, cluster).await?;
+            helm.apply(cluster, &release, &self.values(&own)).await?;
+        }
+        home.update(|saved| save(saved, own.clone())).await?;
+        let until = if self.group.is_empty() { Until::Ready } else { Until::Started };
+        rollout::wait(cluster, SERVER, until, progress).await?;
+        Ok(own)
+    }
+
+    /// An existing Secret stays, because an operator may have rotated the CA.
+    async fn store_ca(&self) -> Result<(), Failure> {
+        let Target { cluster, home, .. } = self.target;
+        let values = self.target.all_values();
+        let secret = values.text("/server/ca/secret");
+        if !cluster.get(&["secret", secret]).await?.is_empty() {
+            return Ok(());
+        }
+        let read = |name| {
+            ca::read(&home.ca().join(name)).map_err(|failure| {
+                failure.hint("a server needs the CA of the clusterset: copy it to this directory")
+            })
+        };
+        cluster
+            .apply_secret(secret, json!({"ca.pem": *read("ca.pem")?, "ca-key.pem": *read("ca-key.pem")?}))
+            .await
+    }
+
+    async fn balancer(&self) -> Result<String, Failure> {
+        let services = self.target.cluster.get(&["service", SERVER]).await?;
+        if services.iter().any(|service| service.text("/spec/type") == "ClusterIP") {
+            let cause = "other clusters cannot find a federation server with a Service of type ClusterIP";
+            return Err(Failure::new(Kind::Usage, cause).hint("name its address with --server-address"));
+        }
+        let addresses = services.iter().flat_map(|service| service.list("/status/loadBalancer/ingress"));
+        let host =
+            addresses.flat_map(|it| [it.text("/hostname"), it.text("/ip")]).find(|host| !host.is_empty());
+        host.map(str::to_owned).ok_or_else(|| {
+            let cause =
+                format!("the Service {SERVER} in {} gets no address from a load balancer", self.target.name);
+            problem(cause, "install a load balancer controller, or use --set server.service.type=NodePort")
+        })
+    }
+
+    /// Makes a started server a voter.
+    pub(crate) async fn add(&self, own: &Member, connection: &ConnectionArgs) -> Result<(), Failure> {
+        let Target { helm, cluster, home, progress, .. } = self.target;
+        let _lock = home.lock(MEMBERS_LOCK).await?;
+        progress.step(format_args!("adding server {} at {} to the Raft group", own.id, own.api));
+        let Member { id, api, raft } = own.clone();
+        let add = MembersCommand::Add {
+            id,
+            api,
+            raft,
+            wait: true,
+            promote: true,
+            timeout: progress.timeout.as_secs(),
+        };
+        let added = progress
+            .retry(async || members::change(&Client::connect(connection).await?, add.clone()).await)
+            .await;
+        added.map_err(|failure| {
+            failure
+                .hint(format!("let the other servers reach {}, or choose another --server-address", own.raft))
+        })?;
+        rollout::wait(cluster, SERVER, Until::Ready, progress).await?;
+        let group = progress.retry(async || members(&Client::connect(connection).await?).await).await?;
+        announce(helm, home, &group).await
+    }
+}
+
+/// Gives each server the addresses of those that were added after it. A server that lost its data would otherwise found a second
+/// group, or wait for servers that no longer exist.
+pub(crate) async fn announce(helm: &Helm, home: &Home, group: &[Member]) -> Result<(), Failure> {
+    let saved = home.load()?;
+    let servers =
+        saved.servers().into_iter().filter(|(own, _)| group.iter().any(|member| member.id == own.id));
+    let updates = servers.map(async |(_, cluster)| {
+        let release = helm.release(cluster, &format!("statefulset/{SERVER}"), SERVER).await?;
+        let is_listed = |member: &&Member| {
+            release.values.list("/server/members").iter().any(|it| it.number("/id") == member.id)
+        };
+        let added = json!(group.iter().filter(|member| !is_listed(member)).collect::<Vec<_>>());
+        // Another version of the chart would upgrade the server.
+        if added.list("") == release.values.list("/server/addedMembers")
+            || release.version.as_deref() != Some(VERSION)
+        {
+            return Ok(());
+        }
+        helm.apply(cluster, &release, &merged([&release.values, &json!({"server": {"addedMembers": added}})]))
+            .await
+    });
+    // The membership has changed, and an unavailable cluster must not make that look like a failure.
+    for failure in join_all(updates).await.into_iter().filter_map(Result::err) {
+        note(format_args!(
+            "warning: a server lacks the new list of members (server.addedMembers): {}",
+            failure.cause()
+        ));
+    }
+    Ok(())
+}

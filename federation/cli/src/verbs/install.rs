@@ -1,0 +1,157 @@
+//! `install`: creates a clusterset in its first cluster.
+
+use std::path::PathBuf;
+
+use federation_model::TrustDomain;
+use federation_trust::bundle_set::domain_in_pem;
+use federation_trust::ca::KeyKind;
+use serde::Serialize;
+use serde_json::json;
+
+use super::ca::{self, OutputDir};
+use crate::arguments::{ConnectionArgs, Format, InstallArgs};
+use crate::failure::{Failure, Kind};
+use crate::home::{Clusterset, Home};
+use crate::json::{Fields, merged};
+use crate::output::{Report, print};
+use crate::setup::cluster_ca::ClusterCa;
+use crate::setup::server::Server;
+use crate::setup::target::Target;
+use crate::setup::{Manifests, agent, problem, report_all};
+
+const DEFAULT_NAME: &str = "mesh";
+const CA_DAYS: u64 = 3_650;
+
+/// A new clusterset.
+#[derive(Debug, Serialize)]
+struct Installed {
+    clusterset: String,
+    cluster: String,
+    /// The address of its federation server.
+    server: String,
+    /// The directory with its CA.
+    home: PathBuf,
+}
+
+pub(super) async fn run(
+    connection: &ConnectionArgs,
+    arguments: &InstallArgs,
+    output: Format,
+) -> Result<(), Failure> {
+    let target = Target::read(Home::new(connection), &arguments.target).await?;
+    let clusterset = &name(&target, arguments)?;
+    check_home(&target, clusterset)?;
+    let (problems, _) =
+        tokio::try_join!(target.problems(clusterset, true), target.agent_deployment(clusterset))?;
+    report_all(problems)?;
+    let mut cluster_ca = ClusterCa::plan(&target, clusterset, None).await?;
+    let server = Server { target: &target, clusterset, group: &[] };
+    if arguments.target.chart.dry_run {
+        let (own, of_server) = server.dry_run().await?;
+        let ca = if arguments.shared_root { ClusterCa::secret_values() } else { cluster_ca.values() };
+        let values = merged([&target.agent_values(clusterset, &[own.api]), &ca]);
+        let of_agent = target.helm.manifests(&target.cluster, &target.agent, &values).await?;
+        return print(&Manifests { manifests: of_server + &of_agent }, output);
+    }
+
+    create_ca(&target, clusterset)?;
+    let root_ca =
+        arguments.target.root_ca.clone().or_else(|| arguments.shared_root.then(|| target.home.ca()));
+    let root_ca = root_ca.map(std::path::absolute).transpose().map_err(Failure::from_io)?;
+    if arguments.shared_root {
+        cluster_ca = ClusterCa::plan(&target, clusterset, root_ca.as_deref()).await?;
+    }
+    target.save(clusterset).await?;
+    let inherited =
+        json!({"image": target.given.at("/image"), "server": {"vips": target.given.at("/server/vips")}});
+    let save = |saved: &mut Clusterset| {
+        saved.values = merged([&saved.values, &without_nulls(inherited)]);
+        saved.root_ca = root_ca.or_else(|| saved.root_ca.take());
+    };
+    target.home.update(save).await?;
+    target.create_namespace().await?;
+    let (own, ()) = tokio::try_join!(server.start(), cluster_ca.store(&target))?;
+    // ISTHMUS_SERVERS and ISTHMUS_IDENTITY can belong to another clusterset.
+    let connection =
+        ConnectionArgs { servers: Vec::new(), identity: None, home: Some(target.home.0.clone()) };
+    let values =
+        merged([&target.agent_values(clusterset, std::slice::from_ref(&own.api)), &cluster_ca.values()]);
+    agent::install(&target, &connection, &values).await?;
+    let installed = Installed {
+        clusterset: clusterset.to_string(),
+        cluster: target.name.to_string(),
+        server: own.api,
+        home: target.home.0,
+    };
+    print(&installed, output)
+}
+
+/// For Helm, null would remove the default.
+fn without_nulls(mut value: serde_json::Value) -> serde_json::Value {
+    if let Some(map) = value.as_object_mut() {
+        map.retain(|_, entry| !entry.is_null());
+        map.values_mut().for_each(|entry| *entry = without_nulls(entry.take()));
+    }
+    value
+}
+
+fn name(target: &Target<'_>, arguments: &InstallArgs) -> Result<TrustDomain, Failure> {
+    let others = [target.given.text("/clusterset"), &target.saved.name];
+    let name = others.into_iter().find(|name| !name.is_empty()).unwrap_or(DEFAULT_NAME);
+    let name = arguments.clusterset.clone().map_or_else(|| name.parse(), Ok);
+    name.map_err(|error| Failure::new(Kind::Usage, format!("invalid name of the clusterset: {error}")))
+}
+
+/// The directory must be new, or belong to an earlier run in this cluster.
+fn check_home(target: &Target<'_>, clusterset: &TrustDomain) -> Result<(), Failure> {
+    let Target { home, saved, cluster, .. } = target;
+    let (directory, context) = (home.0.display(), &cluster.context);
+    let elsewhere = "for another clusterset, select another directory with --home";
+    let has_first_server = saved.servers().first().is_some_and(|(_, first)| first.context == *context);
+    let is_own = saved
+        .clusters
+        .get(&target.name)
+        .is_some_and(|own| own.uid == target.facts.uid && (has_first_server || saved.clusters.len() == 1));
+    if !saved.clusters.is_empty() && !is_own {
+        let next = format!(
+            "to add this cluster: isthmus join --context {context}; {elsewhere}, or remove this one if its clusters are gone"
+        );
+        return Err(problem(format!("{directory} already has the clusterset {}", saved.name), next));
+    }
+    match ca::read(&home.ca().join("ca.pem")).ok().and_then(|text| domain_in_pem(&text).ok()?) {
+        Some(other) if other != *clusterset => {
+            Err(problem(format!("{directory} has the CA of the clusterset {other}"), elsewhere))
+        }
+        None if target.server.version.is_some() || target.agent.version.is_some() => Err(problem(
+            format!("Isthmus is already installed in {context}, and {directory} does not have its CA"),
+            "select the directory of that installation with --home, or run isthmus uninstall",
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// The rename leaves no partial CA after an interruption.
+fn create_ca(target: &Target<'_>, clusterset: &TrustDomain) -> Result<(), Failure> {
+    let directory = target.home.ca();
+    if directory.exists() {
+        return Ok(());
+    }
+    target
+        .progress
+        .step(format_args!("creating the CA of the clusterset {clusterset} in {}", directory.display()));
+    let new = directory.with_extension("new");
+    ca::init(clusterset, OutputDir { path: &new, overwrite: true }, CA_DAYS, KeyKind::EcdsaP256)?;
+    std::fs::rename(&new, &directory).map_err(Failure::from_io)
+}
+
+impl Report for Installed {
+    fn to_text(&self) -> String {
+        let Self { clusterset, cluster, server, home } = self;
+        format!(
+            "{cluster} is the first cluster of the clusterset {clusterset}, with a federation server at {server}\n\
+             Back up {} and keep it secret: its CA gives full control over the clusterset\n\
+             To add a cluster: isthmus join --context CONTEXT\n",
+            home.display()
+        )
+    }
+}

@@ -1,0 +1,182 @@
+//! `join`: adds a cluster to the clusterset.
+
+use federation_model::{ClusterId, FederationView, TrustDomain};
+use serde::Serialize;
+use serde_json::Value;
+
+use super::check::too_few_servers;
+use super::connectivity::{self, Path};
+use super::probe::Attempt;
+use crate::arguments::{ConnectionArgs, Format, JoinArgs};
+use crate::client::Client;
+use crate::failure::{Failure, Kind};
+use crate::home::{Home, Member};
+use crate::json::{Fields, merged};
+use crate::output::{Report, note, print};
+use crate::setup::cluster_ca::ClusterCa;
+use crate::setup::probes::{self, Probe};
+use crate::setup::server::{self, Server};
+use crate::setup::target::Target;
+use crate::setup::{Manifests, agent, facts, problem, report_all};
+
+/// A cluster that has joined.
+#[derive(Debug, Serialize)]
+struct Joined {
+    clusterset: String,
+    cluster: String,
+    /// The number of federation servers.
+    servers: usize,
+    /// The requests between it and another cluster.
+    connectivity: Vec<Path>,
+}
+
+/// What the servers say before the cluster joins.
+struct Federation {
+    name: TrustDomain,
+    group: Vec<Member>,
+    view: FederationView,
+}
+
+impl Federation {
+    async fn read(connection: &ConnectionArgs) -> Result<Self, Failure> {
+        let client = Client::connect(connection).await?;
+        let name = client.call(client.admin.status()).await?.clusterset.parse();
+        let name = name.map_err(|error| {
+            Failure::new(Kind::Refused, format!("the servers name an invalid clusterset: {error}"))
+        })?;
+        Ok(Self { name, group: server::members(&client).await?, view: client.catalog(None).await?.view })
+    }
+}
+
+pub(super) async fn run(
+    connection: &ConnectionArgs,
+    arguments: &JoinArgs,
+    output: Format,
+) -> Result<(), Failure> {
+    let (target, federation) = tokio::try_join!(
+        Target::read(Home::new(connection), &arguments.target),
+        Federation::read(connection)
+    )?;
+    let clusterset = &federation.name;
+    let with_server = arguments.with_server || target.server.version.is_some();
+    let (mut problems, deployment) =
+        tokio::try_join!(target.problems(clusterset, with_server), target.agent_deployment(clusterset))?;
+    problems.extend(conflict(&target, &federation).await?);
+    report_all(problems)?;
+    let cluster_ca = ClusterCa::plan(&target, clusterset, target.saved.root_ca.as_deref()).await?;
+    let addresses: Vec<String> = federation.group.iter().map(|member| member.api.clone()).collect();
+    let values = merged([&target.agent_values(clusterset, &addresses), &cluster_ca.values()]);
+    let server = with_server.then_some(Server { target: &target, clusterset, group: &federation.group });
+    if arguments.target.chart.dry_run {
+        let of_server = if let Some(server) = server { server.dry_run().await?.1 } else { String::new() };
+        let of_agent = target.helm.manifests(&target.cluster, &target.agent, &values).await?;
+        return print(&Manifests { manifests: of_server + &of_agent }, output);
+    }
+
+    let own = Probe::new(&target.cluster);
+    let peer = peer(&target, &federation.view).await;
+    let probes: Vec<(ClusterId, Probe)> =
+        [(target.name.clone(), own.clone())].into_iter().chain(peer.clone()).collect();
+    let join = async {
+        target.create_namespace().await?;
+        check_servers(&target, &own, &deployment, &values).await?;
+        target.save(clusterset).await?;
+        cluster_ca.store(&target).await?;
+        let add_server = async {
+            let Some(server) = server else { return Ok(()) };
+            server.add(&server.start().await?, connection).await
+        };
+        let start_peer = async {
+            let Some((_, peer)) = &peer else { return Ok(()) };
+            connectivity::start(peer, &target.progress).await.map(drop)
+        };
+        tokio::try_join!(agent::install(&target, connection, &values), add_server, start_peer)?;
+        own.export().await?;
+        connectivity::test(connection, &probes, &target.progress).await
+    };
+    let paths = probes::removing(&probes.iter().map(|(_, probe)| probe).collect::<Vec<_>>(), join).await?;
+    report_all(paths.iter().filter_map(Path::failure).collect())?;
+    let servers = server::members(&Client::connect(connection).await?).await?.len();
+    print(
+        &Joined {
+            clusterset: clusterset.to_string(),
+            cluster: target.name.to_string(),
+            servers,
+            connectivity: paths,
+        },
+        output,
+    )
+}
+
+async fn conflict(target: &Target<'_>, federation: &Federation) -> Result<Option<Failure>, Failure> {
+    let Target { name, saved, home, .. } = target;
+    if !saved.clusters.is_empty() && saved.name != federation.name.as_str() {
+        let cause = format!(
+            "the servers belong to the clusterset {}, and {} to {}",
+            federation.name,
+            home.0.display(),
+            saved.name
+        );
+        return Ok(Some(problem(cause, "omit --servers, or select another directory with --home")));
+    }
+    let is_registered = federation.view.clusters.contains_key(name);
+    let is_other = saved.clusters.get(name).is_some_and(|saved| saved.uid != target.facts.uid);
+    Ok((is_registered && (is_other || agent::identity(target).await?.is_none())).then(|| {
+        let next = format!("choose another name with --cluster; if that cluster no longer exists: isthmus clusters remove {name}");
+        problem(format!("another cluster already has the name {name}"), next)
+    }))
+}
+
+/// A probe for the first other cluster whose API server answers.
+async fn peer(target: &Target<'_>, view: &FederationView) -> Option<(ClusterId, Probe)> {
+    let others =
+        target.saved.clusters.iter().filter(|(name, saved)| **name != target.name && saved.is_installed);
+    for (name, saved) in others.filter(|(name, _)| view.clusters.contains_key(*name)) {
+        match facts::uid(&saved.access).await {
+            Ok(uid) if uid == saved.uid => return Some((name.clone(), Probe::new(&saved.access))),
+            _ => note(format_args!("warning: the context {} does not lead to {name}", saved.access.context)),
+        }
+    }
+    note(format_args!("no other cluster is available for requests, so {} calls itself", target.name));
+    None
+}
+
+/// Starts the probe, which also proves that the nodes get the image, and connects to the servers from there.
+async fn check_servers(
+    target: &Target<'_>,
+    probe: &Probe,
+    deployment: &Value,
+    values: &Value,
+) -> Result<(), Failure> {
+    target.progress.step(format_args!("checking that pods in {} reach the federation servers", target.name));
+    probe.start(deployment, &target.progress).await?;
+    let servers: Vec<String> =
+        values.list("/servers").iter().map(|server| server.text("").to_owned()).collect();
+    let attempts: Vec<Attempt> = probe.run(&["connect"], &servers).await?;
+    let errors = servers
+        .iter()
+        .zip(attempts)
+        .filter_map(|(server, attempt)| Some(format!("{server} ({})", attempt.error?)));
+    let errors: Vec<String> = errors.collect();
+    let cause =
+        format!("pods in {} cannot reach the federation server at {}", target.name, errors.join(", "));
+    if errors.len() == servers.len() {
+        return Err(problem(
+            cause,
+            "allow this connection in the firewall, or name reachable addresses with --set 'servers={HOST:PORT}'",
+        ));
+    }
+    if !errors.is_empty() {
+        note(format_args!("warning: {cause}"));
+    }
+    Ok(())
+}
+
+impl Report for Joined {
+    fn to_text(&self) -> String {
+        let mut text = connectivity::describe(&self.connectivity);
+        text.push_str(&format!("{} has joined the clusterset {}\n", self.cluster, self.clusterset));
+        text.extend((self.servers < 3).then(|| too_few_servers(self.servers)));
+        text
+    }
+}

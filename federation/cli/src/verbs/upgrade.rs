@@ -1,0 +1,275 @@
+//! `upgrade`: brings servers, CRDs, agents and gateways to the release of this binary, in this order.
+
+mod sidecars;
+
+use std::path::PathBuf;
+use std::time::SystemTime;
+
+use futures::future::try_join_all;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::snapshot;
+use super::status::{self, ServerState};
+use super::version::VERSION;
+use crate::arguments::{ConnectionArgs, UpgradeArgs};
+use crate::client::Client;
+use crate::failure::Failure;
+use crate::home::Home;
+use crate::json::{Fields, merged, without};
+use crate::kubectl::Cluster;
+use crate::output::Report;
+use crate::setup::facts::check_access;
+use crate::setup::helm::{Helm, Release, parse_version, with_defaults};
+use crate::setup::rollout::{self, Until};
+use crate::setup::target::{AGENT_VALUES, releases};
+use crate::setup::{AGENT, GATEWAY, Progress, SERVER, crds, problem, report_all};
+
+/// The result of an upgrade.
+#[derive(Debug, Default, Serialize)]
+pub(super) struct Upgraded {
+    version: &'static str,
+    contexts: Vec<String>,
+    /// The state of the servers before the upgrade.
+    backup: Option<PathBuf>,
+    /// Pods (`context: namespace/name`) that get the new sidecar when they are replaced.
+    old_sidecars: Vec<String>,
+    /// Only with `--dry-run`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    manifests: Option<String>,
+}
+
+/// A release with its next values.
+struct Change<'a> {
+    cluster: &'a Cluster,
+    release: Release,
+    values: Value,
+}
+
+struct Upgrade<'a> {
+    connection: &'a ConnectionArgs,
+    helm: Helm,
+    progress: Progress,
+}
+
+pub(super) async fn run(connection: &ConnectionArgs, arguments: &UpgradeArgs) -> Result<Upgraded, Failure> {
+    let home = Home::new(connection);
+    let clusters = home
+        .load()?
+        .select(&arguments.clusters.contexts, arguments.clusters.system_namespace.as_deref())
+        .await?;
+    let upgrade =
+        Upgrade { connection, helm: Helm::new().await?, progress: Progress::new(arguments.chart.timeout) };
+    let given = upgrade.helm.given_values(&arguments.chart).await?;
+    let (servers, agents) = upgrade.plan(&clusters, &given).await?;
+    let contexts = clusters.iter().map(|cluster| cluster.context.clone()).collect();
+    let mut upgraded = Upgraded { version: VERSION, contexts, ..Upgraded::default() };
+    // This also validates all values before the first change.
+    let manifests =
+        servers.iter().chain(&agents).map(|change| upgrade.render(change, arguments.chart.dry_run));
+    let manifests = try_join_all(manifests).await?.concat();
+    if arguments.chart.dry_run {
+        return Ok(Upgraded { manifests: Some(manifests), ..upgraded });
+    }
+    upgraded.backup = upgrade.servers(&servers, &home).await?;
+    for change in &agents {
+        upgrade.agents_and_gateways(change).await?;
+        upgraded.old_sidecars.extend(sidecars::outdated(change.cluster).await?);
+    }
+    if !given.at("/image").is_null() && !home.load()?.clusters.is_empty() {
+        home.update(|saved| saved.values = merged([&saved.values, &json!({"image": given.at("/image")})]))
+            .await?;
+    }
+    Ok(upgraded)
+}
+
+impl Upgrade<'_> {
+    /// The releases with only a server, and those with an agent.
+    async fn plan<'a>(
+        &self,
+        clusters: &'a [Cluster],
+        given: &Value,
+    ) -> Result<(Vec<Change<'a>>, Vec<Change<'a>>), Failure> {
+        let (mut servers, mut agents, mut problems) = (Vec::new(), Vec::new(), Vec::new());
+        for cluster in clusters {
+            self.progress.step(format_args!("checking {}", cluster.context));
+            check_access(cluster).await?;
+            let (agent, server) = releases(&self.helm, cluster).await?;
+            if agent.version.is_none() && server.version.is_none() {
+                let cause = format!(
+                    "Isthmus is not installed in the namespace {} of {}",
+                    cluster.namespace, cluster.context
+                );
+                problems.push(problem(cause, "select other clusters with --context and --system-namespace"));
+            }
+            problems.extend(
+                [&agent, &server].into_iter().find_map(|release| obstacle(&cluster.context, release, given)),
+            );
+            let change = |release: Release, given: &Value| Change {
+                cluster,
+                values: merged([&release.values, given]),
+                release,
+            };
+            let is_combined = agent.name == server.name;
+            if server.version.is_some() && !is_combined {
+                servers.push(change(server, &without(given, &AGENT_VALUES)));
+            }
+            if agent.version.is_some() {
+                agents.push(change(agent, &without(given, if is_combined { &[] } else { &["server"] })));
+            }
+        }
+        report_all(problems).map(|()| (servers, agents))
+    }
+
+    async fn render(&self, change: &Change<'_>, is_dry_run: bool) -> Result<String, Failure> {
+        if is_dry_run {
+            return self.helm.manifests(change.cluster, &change.release, &change.values).await;
+        }
+        let has_agent = with_defaults(&change.values).is_true("/agent/enabled");
+        let template = if has_agent { "templates/agent.yaml" } else { "templates/server.yaml" };
+        self.helm.render(&change.values, template).await.map(|_| String::new())
+    }
+
+    /// Returns the backup.
+    async fn servers(&self, changes: &[Change<'_>], home: &Home) -> Result<Option<PathBuf>, Failure> {
+        let (mut ready, mut down) = (Vec::new(), Vec::new());
+        for change in changes {
+            if rollout::is_ready(change.cluster, SERVER).await? { &mut ready } else { &mut down }
+                .push(change);
+        }
+        // After a failed upgrade. They may need each other for a quorum.
+        try_join_all(down.into_iter().map(|change| self.server(change))).await?;
+        let backup = if ready.is_empty() { None } else { Some(self.back_up(home).await?) };
+        for change in ready {
+            self.wait_for_all_servers().await?;
+            self.server(change).await?;
+        }
+        Ok(backup)
+    }
+
+    async fn back_up(&self, home: &Home) -> Result<PathBuf, Failure> {
+        let seconds = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+        let file = home.0.join(format!("before-{VERSION}-{seconds}.isthmus"));
+        self.progress.step(format_args!("saving a backup to {}", file.display()));
+        let _lock = home.lock("backup").await?;
+        self.progress
+            .retry(async || snapshot::save(&Client::connect(self.connection).await?, &file).await)
+            .await?;
+        Ok(file)
+    }
+
+    /// The restart of a server must not cost the quorum.
+    async fn wait_for_all_servers(&self) -> Result<(), Failure> {
+        let check = async || {
+            let status = status::fetch(&Client::connect(self.connection).await?).await?;
+            match status.servers.iter().find(|server| matches!(server.state, ServerState::Unreachable(_))) {
+                Some(server) => {
+                    let cause = format!(
+                        "server {} at {} does not answer, so the restart of another could cost the quorum",
+                        server.id, server.api
+                    );
+                    Err(problem(
+                        cause,
+                        format!("start it, or remove it: isthmus members remove {}", server.id),
+                    ))
+                }
+                None => Ok(()),
+            }
+        };
+        self.progress.retry(check).await
+    }
+
+    async fn server(&self, change: &Change<'_>) -> Result<(), Failure> {
+        self.progress.step(format_args!("upgrading the federation server in {}", change.cluster.context));
+        self.helm.apply(change.cluster, &change.release, &change.values).await?;
+        rollout::wait(change.cluster, SERVER, Until::Replaced, &self.progress).await
+    }
+
+    /// The gateways wait until the old agents have ended: only a running leader publishes their addresses.
+    async fn agents_and_gateways(&self, change: &Change<'_>) -> Result<(), Failure> {
+        let Change { cluster, release, values } = change;
+        let all = with_defaults(values);
+        let (has_server, has_gateways) =
+            (all.is_true("/server/enabled"), !cluster.get(&["deployment", GATEWAY]).await?.is_empty());
+        let pause = async |is_paused: bool| {
+            let patch = json!({"spec": {"paused": is_paused}}).to_string();
+            if has_gateways {
+                cluster.run(&["patch", "deployment", GATEWAY, "--patch", &patch]).await.map(drop)
+            } else {
+                Ok(())
+            }
+        };
+        if has_server && rollout::is_ready(cluster, SERVER).await? {
+            self.wait_for_all_servers().await?;
+        }
+        self.progress.step(format_args!("upgrading the CRDs and agents in {}", cluster.context));
+        crds::adopt(cluster, release).await?;
+        pause(true).await?;
+        self.helm.apply(cluster, release, values).await?;
+        if has_server {
+            rollout::wait(cluster, SERVER, Until::Replaced, &self.progress).await?;
+        }
+        rollout::wait(cluster, AGENT, Until::Replaced, &self.progress).await?;
+        if all.is_true("/gateway/enabled") {
+            self.progress.step(format_args!("upgrading the east-west gateways in {}", cluster.context));
+            pause(false).await?;
+            rollout::wait(cluster, GATEWAY, Until::Ready, &self.progress).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Why a release cannot be upgraded with these values.
+fn obstacle(context: &str, release: &Release, given: &Value) -> Option<Failure> {
+    let version = release.version.as_deref().filter(|version| *version != VERSION)?;
+    if parse_version(version) > parse_version(VERSION) {
+        return Some(problem(
+            format!("{context} runs release {version}, and this CLI is {VERSION}"),
+            "use the CLI of that release or a later one",
+        ));
+    }
+    let is_pinned = |key: &&str| {
+        !release.values.text(&format!("/image/{key}")).is_empty()
+            && given.at(&format!("/image/{key}")).is_null()
+    };
+    let key = ["tag", "digest"].into_iter().find(is_pinned)?;
+    Some(problem(
+        format!("the value image.{key} in {context} selects the image of release {version}"),
+        format!("add --set image.{key}=NEW; an empty value selects the tag {VERSION}"),
+    ))
+}
+
+impl Report for Upgraded {
+    fn to_text(&self) -> String {
+        if let Some(manifests) = &self.manifests {
+            return manifests.clone();
+        }
+        let mut text = format!("Upgraded to {}: {}\n", self.version, self.contexts.join(", "));
+        if !self.old_sidecars.is_empty() {
+            text.push_str("These pods keep their old sidecar until you replace them, for example with kubectl rollout restart:\n");
+            text.extend(self.old_sidecars.iter().map(|pod| format!("  {pod}\n")));
+        }
+        text
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn upgrade_neither_downgrades_nor_keeps_an_old_image() {
+        let cause = |version: &str, stored: Value, given: Value| {
+            let mut release = Release::default();
+            (release.version, release.values) = (Some(version.to_owned()), json!({"image": stored}));
+            obstacle("east", &release, &json!({"image": given}))
+                .map(|failure| failure.cause().to_owned())
+                .unwrap_or_default()
+        };
+        assert!(cause("99.0.0", json!({}), json!({})).contains("runs release 99.0.0"));
+        assert!(cause("0.1.0", json!({"tag": "old"}), json!({})).contains("image.tag"));
+        assert!(cause("0.1.0", json!({"digest": "old"}), json!({"tag": "new"})).contains("image.digest"));
+        assert_eq!(cause("0.1.0", json!({"tag": "old"}), json!({"tag": ""})), "");
+        assert_eq!(cause(VERSION, json!({"tag": "own"}), json!({})), "");
+    }
+}
