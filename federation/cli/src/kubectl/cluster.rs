@@ -50,6 +50,10 @@ impl Cluster {
 
     async fn run_with(&self, arguments: &[&str], input: &str) -> Result<String, Failure> {
         let mut kubectl = self.configure(command(Some(&self.context)));
+        // `kubectl delete` rejects the objects of other namespaces if it is given one.
+        if arguments.contains(&"--all-namespaces") {
+            kubectl.arg("--namespace=");
+        }
         kubectl.args(arguments);
         execute(kubectl, input, &format!("--context {} {}", self.context, arguments.join(" "))).await
     }

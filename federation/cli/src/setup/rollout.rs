@@ -47,7 +47,7 @@ pub(crate) async fn wait(
             }
             State::Waiting(obstacle) => obstacle,
         };
-        blocked_since = obstacle.patience.and(blocked_since.or_else(|| Some(Instant::now())));
+        blocked_since = obstacle.patience.map(|_| blocked_since.unwrap_or_else(Instant::now));
         let is_hopeless =
             obstacle.patience.zip(blocked_since).is_some_and(|(patience, since)| since.elapsed() >= patience);
         if is_hopeless || started.elapsed() >= progress.timeout {
