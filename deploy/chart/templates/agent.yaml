@@ -116,6 +116,8 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: POD_IPS
               valueFrom: {fieldRef: {fieldPath: status.podIPs}}
+            # For `isthmus-agent check`. The root filesystem is read-only.
+            - {name: TMPDIR, value: /var/lib/isthmus}
             {{- include "isthmus.more" (list .Values.agent.extraEnv 12) }}
           ports:
             - {name: grpc, containerPort: 15012}

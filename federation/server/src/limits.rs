@@ -27,7 +27,7 @@ pub struct Limits {
     pub exports: u32,
     /// Maximum endpoints in all exports of one cluster.
     pub endpoints: u32,
-    /// Maximum size of all exports of one cluster, in bytes as [`federation_model::Export::bytes`] counts them.
+    /// Maximum size of all exports of one cluster, in bytes.
     pub bytes: u64,
     /// Publish messages that one server accepts from a cluster per second.
     pub changes_per_second: NonZeroU32,

@@ -1,6 +1,7 @@
 //! `upgrade`: brings servers, CRDs, agents and gateways to the release of this binary, in this order.
 
 mod sidecars;
+mod versions;
 
 use std::path::PathBuf;
 use std::time::SystemTime;
@@ -20,7 +21,7 @@ use crate::json::{Fields, merged, without};
 use crate::kubectl::Cluster;
 use crate::output::Report;
 use crate::setup::facts::check_access;
-use crate::setup::helm::{Helm, Release, parse_version, with_defaults};
+use crate::setup::helm::{Helm, Release, with_defaults};
 use crate::setup::rollout::{self, Until};
 use crate::setup::target::{AGENT_VALUES, releases};
 use crate::setup::{AGENT, GATEWAY, Progress, SERVER, crds, problem, report_all};
@@ -103,7 +104,9 @@ impl Upgrade<'_> {
                 problems.push(problem(cause, "select other clusters with --context and --system-namespace"));
             }
             problems.extend(
-                [&agent, &server].into_iter().find_map(|release| obstacle(&cluster.context, release, given)),
+                [&agent, &server]
+                    .into_iter()
+                    .find_map(|release| versions::obstacle(&cluster.context, release, given)),
             );
             let change = |release: Release, given: &Value| Change {
                 cluster,
@@ -219,26 +222,6 @@ impl Upgrade<'_> {
     }
 }
 
-/// Why a release cannot be upgraded with these values.
-fn obstacle(context: &str, release: &Release, given: &Value) -> Option<Failure> {
-    let version = release.version.as_deref().filter(|version| *version != VERSION)?;
-    if parse_version(version) > parse_version(VERSION) {
-        return Some(problem(
-            format!("{context} runs release {version}, and this CLI is {VERSION}"),
-            "use the CLI of that release or a later one",
-        ));
-    }
-    let is_pinned = |key: &&str| {
-        !release.values.text(&format!("/image/{key}")).is_empty()
-            && given.at(&format!("/image/{key}")).is_null()
-    };
-    let key = ["tag", "digest"].into_iter().find(is_pinned)?;
-    Some(problem(
-        format!("the value image.{key} in {context} selects the image of release {version}"),
-        format!("add --set image.{key}=NEW; an empty value selects the tag {VERSION}"),
-    ))
-}
-
 impl Report for Upgraded {
     fn to_text(&self) -> String {
         if let Some(manifests) = &self.manifests {
@@ -250,26 +233,5 @@ impl Report for Upgraded {
             text.extend(self.old_sidecars.iter().map(|pod| format!("  {pod}\n")));
         }
         text
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn upgrade_neither_downgrades_nor_keeps_an_old_image() {
-        let cause = |version: &str, stored: Value, given: Value| {
-            let mut release = Release::default();
-            (release.version, release.values) = (Some(version.to_owned()), json!({"image": stored}));
-            obstacle("east", &release, &json!({"image": given}))
-                .map(|failure| failure.cause().to_owned())
-                .unwrap_or_default()
-        };
-        assert!(cause("99.0.0", json!({}), json!({})).contains("runs release 99.0.0"));
-        assert!(cause("0.1.0", json!({"tag": "old"}), json!({})).contains("image.tag"));
-        assert!(cause("0.1.0", json!({"digest": "old"}), json!({"tag": "new"})).contains("image.digest"));
-        assert_eq!(cause("0.1.0", json!({"tag": "old"}), json!({"tag": ""})), "");
-        assert_eq!(cause(VERSION, json!({"tag": "own"}), json!({})), "");
     }
 }
