@@ -48,6 +48,8 @@ def type_of(source: str, field: str | None, rest: str) -> str:
 
 def registered(path: Path) -> Iterator[tuple[str, str, str]]:
     source = path.read_text().partition("#[cfg(test)]\nmod tests {")[0]
+    for kind, alias in re.findall(rf"::{TYPE} as (\w+);", source):
+        source = re.sub(rf"\b{alias}\b", kind, source)
     prefixes = PREFIXES.get(str(path.relative_to(ROOT))) or re.findall(r'with_prefix\("(isthmus\w*)"\)', source)[:1]
     for pattern in REGISTRATIONS if "prometheus_client" in source else ():
         for found in re.finditer(pattern, source):

@@ -82,15 +82,20 @@ pub(super) async fn run(
         check_servers(&target, &own, &deployment, &values).await?;
         target.save(clusterset).await?;
         cluster_ca.store(&target).await?;
-        let add_server = async {
-            let Some(server) = server else { return Ok(()) };
-            server.add(&server.start().await?, connection).await
+        let start_server = async {
+            let Some(server) = server else { return Ok(None) };
+            server.start().await.map(Some)
         };
         let start_peer = async {
             let Some((_, peer)) = &peer else { return Ok(()) };
             connectivity::start(peer, &target.progress).await.map(drop)
         };
-        tokio::try_join!(agent::install(&target, connection, &values), add_server, start_peer)?;
+        let ((), started, ()) =
+            tokio::try_join!(agent::install(&target, connection, &values), start_server, start_peer)?;
+        // A quorum of two needs the new server, so it becomes a voter only in a cluster that works.
+        if let Some((server, member)) = server.zip(started) {
+            server.add(&member, connection).await?;
+        }
         own.export().await?;
         connectivity::test(connection, &probes, &target.progress).await
     };
