@@ -103,6 +103,7 @@ def test_conflicts_with_the_clusterset() -> None:
     fails("install", WEST, cause="already has the clusterset mesh", next_step="isthmus join")
     fails("join", WEST, "--cluster=east", cause="already has the name west", next_step="omit --cluster")
     fails("uninstall", EAST, cause="the only federation server for west", next_step="--with-server")
+    fails("uninstall", WEST, "--system-namespace=default", cause="runs in the namespace isthmus-system", next_step="use --system")
 
 
 def test_missing_image() -> None:

@@ -47,6 +47,7 @@ pub(super) async fn run(
     let cluster = &saved.open(Some(&arguments.context), arguments.system_namespace.as_deref()).await?;
     progress.step(format_args!("checking {}", cluster.context));
     let (helm, uid) = tokio::try_join!(Helm::new(), facts::uid(cluster))?;
+    check_namespace(cluster).await?;
     let (agent, server) = releases(&helm, cluster).await?;
     let installed: Vec<_> =
         [&agent, &server].into_iter().filter(|release| release.version.is_some()).collect();
@@ -101,6 +102,24 @@ pub(super) async fn run(
         kept_crds,
         kept_objects: leftovers::remove_namespace(cluster).await?,
     })
+}
+
+/// The objects of an agent are in all namespaces, and must stay while it runs.
+async fn check_namespace(cluster: &Cluster) -> Result<(), Failure> {
+    let agents = cluster
+        .get(&["deployments", "--all-namespaces", &format!("--selector=app.kubernetes.io/name={AGENT}")])
+        .await?;
+    match agents
+        .iter()
+        .map(|agent| agent.text("/metadata/namespace"))
+        .find(|other| *other != cluster.namespace)
+    {
+        Some(other) => Err(problem(
+            format!("the agent of {} runs in the namespace {other}", cluster.context),
+            format!("use --system-namespace {other}"),
+        )),
+        None => Ok(()),
+    }
 }
 
 fn forget(saved: &mut Clusterset, uid: &str) {
