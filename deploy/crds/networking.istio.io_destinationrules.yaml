@@ -42,7 +42,7 @@ spec:
               <<: &object {type: object, nullable: true, x-kubernetes-preserve-unknown-fields: true}
               description: The rule.
               properties:
-                host: {<<: &string {type: string, nullable: true}, description: "A Service, or a host of a ServiceEntry."}
+                host: {type: string, nullable: true, description: "A Service, or a host of a ServiceEntry."}
                 trafficPolicy:
                   <<: *object
                   description: For all endpoints.
@@ -51,33 +51,33 @@ spec:
                       <<: *object
                       description: How requests are distributed.
                       properties:
-                        simple: {<<: *string, description: "ROUND_ROBIN, LEAST_REQUEST or RANDOM."}
+                        simple: {type: string, nullable: true, description: "ROUND_ROBIN, LEAST_REQUEST or RANDOM."}
                         consistentHash:
                           <<: *object
                           description: Sends requests with the same key to the same endpoint.
                           properties:
-                            httpHeaderName: {<<: *string, description: The key is this header.}
+                            httpHeaderName: {type: string, nullable: true, description: The key is this header.}
                             httpCookie:
                               <<: *object
                               description: The key is a cookie.
                               properties:
-                                name: {<<: *string, description: Its name.}
-                                path: {<<: *string, description: Its path.}
-                                ttl: {<<: *string, description: "Its lifetime. With it, the proxy sets a missing cookie."}
-                            useSourceIp: {<<: &boolean {type: boolean, nullable: true}, description: The key is the address of the client.}
-                            httpQueryParameterName: {<<: *string, description: The key is this query parameter.}
+                                name: {type: string, nullable: true, description: Its name.}
+                                path: {type: string, nullable: true, description: Its path.}
+                                ttl: {type: string, nullable: true, description: "Its lifetime. With it, the proxy sets a missing cookie."}
+                            useSourceIp: {type: boolean, nullable: true, description: The key is the address of the client.}
+                            httpQueryParameterName: {type: string, nullable: true, description: The key is this query parameter.}
                         localityLbSetting:
                           <<: *object
                           description: Prefers or weights localities.
                           properties:
-                            enabled: {<<: *boolean, description: Whether it applies.}
+                            enabled: {type: boolean, nullable: true, description: Whether it applies.}
                             distribute:
                               <<: &list {type: array, nullable: true}
                               description: Weights by locality.
                               items:
                                 <<: *object
                                 properties:
-                                  from: {<<: *string, description: "The locality of the client: region/zone."}
+                                  from: {type: string, nullable: true, description: "The locality of the client: region/zone."}
                                   to: {<<: *object, description: Percentages by locality of the endpoints.}
                             failover:
                               <<: *list
@@ -85,15 +85,15 @@ spec:
                               items:
                                 <<: *object
                                 properties:
-                                  from: {<<: *string, description: The region of the client.}
-                                  to: {<<: *string, description: The next region.}
+                                  from: {type: string, nullable: true, description: The region of the client.}
+                                  to: {type: string, nullable: true, description: The next region.}
                             failoverPriority: {<<: &strings {type: array, nullable: true, items: {type: string}}, description: Topology labels. Endpoints that share more of them with the client come first.}
                         warmup:
                           <<: *object
                           description: Raises the share of a new endpoint gradually.
                           properties:
-                            duration: {<<: *string, description: For how long.}
-                        warmupDurationSecs: {<<: *string, description: The same as warmup.duration.}
+                            duration: {type: string, nullable: true, description: For how long.}
+                        warmupDurationSecs: {type: string, nullable: true, description: The same as warmup.duration.}
                     connectionPool:
                       <<: *object
                       description: Limits of each proxy for the service.
@@ -102,35 +102,35 @@ spec:
                           <<: *object
                           description: For connections.
                           properties:
-                            maxConnections: {<<: &integer {type: integer, nullable: true}, description: Maximum number of connections.}
-                            connectTimeout: {<<: *string, description: Maximum time to connect.}
+                            maxConnections: {type: integer, nullable: true, description: Maximum number of connections.}
+                            connectTimeout: {type: string, nullable: true, description: Maximum time to connect.}
                         http:
                           <<: *object
                           description: For requests.
                           properties:
-                            http1MaxPendingRequests: {<<: *integer, description: Maximum number of requests that wait for a connection.}
-                            http2MaxRequests: {<<: *integer, description: Maximum number of active requests.}
-                            maxRetries: {<<: *integer, description: Maximum number of active retries.}
-                            maxRequestsPerConnection: {<<: *integer, description: Requests after which a connection is closed.}
-                            idleTimeout: {<<: *string, description: Time after which an idle connection is closed.}
+                            http1MaxPendingRequests: {type: integer, nullable: true, description: Maximum number of requests that wait for a connection.}
+                            http2MaxRequests: {type: integer, nullable: true, description: Maximum number of active requests.}
+                            maxRetries: {type: integer, nullable: true, description: Maximum number of active retries.}
+                            maxRequestsPerConnection: {type: integer, nullable: true, description: Requests after which a connection is closed.}
+                            idleTimeout: {type: string, nullable: true, description: Time after which an idle connection is closed.}
                     outlierDetection:
                       <<: *object
                       description: Ejects endpoints that fail.
                       properties:
-                        consecutive5xxErrors: {<<: *integer, description: Responses with status 5xx in a row that eject an endpoint.}
-                        consecutiveGatewayErrors: {<<: *integer, description: "The same for status 502, 503 and 504."}
-                        interval: {<<: *string, description: Time between the checks.}
-                        baseEjectionTime: {<<: *string, description: Duration of the first ejection.}
-                        maxEjectionPercent: {<<: *integer, description: Maximum share of ejected endpoints.}
-                        minHealthPercent: {<<: *integer, description: "With fewer healthy endpoints, all get requests."}
+                        consecutive5xxErrors: {type: integer, nullable: true, description: Responses with status 5xx in a row that eject an endpoint.}
+                        consecutiveGatewayErrors: {type: integer, nullable: true, description: "The same for status 502, 503 and 504."}
+                        interval: {type: string, nullable: true, description: Time between the checks.}
+                        baseEjectionTime: {type: string, nullable: true, description: Duration of the first ejection.}
+                        maxEjectionPercent: {type: integer, nullable: true, description: Maximum share of ejected endpoints.}
+                        minHealthPercent: {type: integer, nullable: true, description: "With fewer healthy endpoints, all get requests."}
                     tls:
                       <<: *object
                       description: TLS to the endpoints.
                       properties:
-                        mode: {<<: *string, description: "DISABLE, SIMPLE or ISTIO_MUTUAL."}
-                        sni: {<<: *string, description: "The server name, with SIMPLE. Default: the host."}
+                        mode: {type: string, nullable: true, description: "DISABLE, SIMPLE or ISTIO_MUTUAL."}
+                        sni: {type: string, nullable: true, description: "The server name, with SIMPLE. Default: the host."}
                         subjectAltNames: {<<: *strings, description: "Names of which the certificate must have one, with SIMPLE."}
-                        insecureSkipVerify: {<<: *boolean, description: "Accepts any certificate, with SIMPLE."}
+                        insecureSkipVerify: {type: boolean, nullable: true, description: "Accepts any certificate, with SIMPLE."}
                     portLevelSettings:
                       <<: *list
                       description: "Replaces the settings for single ports, with the fields of trafficPolicy."
@@ -141,14 +141,14 @@ spec:
                             <<: *object
                             description: The port.
                             properties:
-                              number: {<<: *integer, description: Its number.}
+                              number: {type: integer, nullable: true, description: Its number.}
                 subsets:
                   <<: *list
                   description: Groups of endpoints that routes can name.
                   items:
                     <<: *object
                     properties:
-                      name: {<<: *string, description: Its name.}
+                      name: {type: string, nullable: true, description: Its name.}
                       labels: {<<: &map {type: object, nullable: true, additionalProperties: {type: string}}, description: Labels that its pods must have.}
                       trafficPolicy: {<<: *object, description: "Replaces settings for this subset, with the fields of trafficPolicy."}
             status:

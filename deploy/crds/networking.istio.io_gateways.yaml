@@ -53,20 +53,20 @@ spec:
                         <<: *object
                         description: The port.
                         properties:
-                          number: {<<: &integer {type: integer, nullable: true}, description: Its number.}
-                          name: {<<: &string {type: string, nullable: true}, description: Its name.}
-                          protocol: {<<: *string, description: "HTTP, HTTPS, HTTP2, GRPC, TLS or TCP."}
+                          number: {type: integer, nullable: true, description: Its number.}
+                          name: {type: string, nullable: true, description: Its name.}
+                          protocol: {type: string, nullable: true, description: "HTTP, HTTPS, HTTP2, GRPC, TLS or TCP."}
                       hosts: {<<: &strings {type: array, nullable: true, items: {type: string}}, description: "The names that clients may request, optionally with the namespace of the VirtualServices: shop/www.example.com."}
                       tls:
                         <<: *object
                         description: TLS from clients.
                         properties:
-                          httpsRedirect: {<<: &boolean {type: boolean, nullable: true}, description: Redirects plaintext requests to HTTPS.}
-                          mode: {<<: *string, description: "PASSTHROUGH, SIMPLE, MUTUAL or OPTIONAL_MUTUAL."}
-                          credentialName: {<<: *string, description: The Secret with the certificate.}
+                          httpsRedirect: {type: boolean, nullable: true, description: Redirects plaintext requests to HTTPS.}
+                          mode: {type: string, nullable: true, description: "PASSTHROUGH, SIMPLE, MUTUAL or OPTIONAL_MUTUAL."}
+                          credentialName: {type: string, nullable: true, description: The Secret with the certificate.}
                           credentialNames: {<<: *strings, description: Several such Secrets.}
-                          caCertCredentialName: {<<: *string, description: The Secret with the CAs of clients.}
-                          minProtocolVersion: {<<: *string, description: TLSV1_2 or TLSV1_3.}
+                          caCertCredentialName: {type: string, nullable: true, description: The Secret with the CAs of clients.}
+                          minProtocolVersion: {type: string, nullable: true, description: TLSV1_2 or TLSV1_3.}
             status:
               type: object
               x-kubernetes-preserve-unknown-fields: true

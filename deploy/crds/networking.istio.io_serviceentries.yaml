@@ -56,23 +56,23 @@ spec:
                   items:
                     <<: *object
                     properties:
-                      number: {<<: &integer {type: integer, nullable: true}, description: The port to which clients connect.}
-                      name: {<<: &string {type: string, nullable: true}, description: Its name.}
-                      protocol: {<<: *string, description: "HTTP, HTTPS, HTTP2, GRPC, TLS or TCP."}
-                      targetPort: {<<: *integer, description: The port of the endpoints.}
-                location: {<<: *string, description: "MESH_EXTERNAL, or MESH_INTERNAL for mTLS."}
-                resolution: {<<: *string, description: "NONE, STATIC, DNS or DNS_ROUND_ROBIN."}
+                      number: {type: integer, nullable: true, description: The port to which clients connect.}
+                      name: {type: string, nullable: true, description: Its name.}
+                      protocol: {type: string, nullable: true, description: "HTTP, HTTPS, HTTP2, GRPC, TLS or TCP."}
+                      targetPort: {type: integer, nullable: true, description: The port of the endpoints.}
+                location: {type: string, nullable: true, description: "MESH_EXTERNAL, or MESH_INTERNAL for mTLS."}
+                resolution: {type: string, nullable: true, description: "NONE, STATIC, DNS or DNS_ROUND_ROBIN."}
                 endpoints:
                   <<: *list
                   description: The endpoints.
                   items:
                     <<: *object
                     properties:
-                      address: {<<: *string, description: An IP address or a DNS name.}
+                      address: {type: string, nullable: true, description: An IP address or a DNS name.}
                       ports: {<<: *object, description: "Port numbers of this endpoint, by the name of the port."}
                       labels: {<<: &map {type: object, nullable: true, additionalProperties: {type: string}}, description: For subsets and selectors.}
-                      weight: {<<: *integer, description: "Its share, relative to the other endpoints."}
-                      serviceAccount: {<<: *string, description: "Its identity, for mTLS."}
+                      weight: {type: integer, nullable: true, description: "Its share, relative to the other endpoints."}
+                      serviceAccount: {type: string, nullable: true, description: "Its identity, for mTLS."}
                 workloadSelector:
                   <<: *object
                   description: Selects WorkloadEntries and pods as endpoints.

@@ -47,7 +47,7 @@ spec:
                   <<: *object
                   description: For unknown destinations.
                   properties:
-                    mode: {<<: &string {type: string, nullable: true}, description: ALLOW_ANY or REGISTRY_ONLY.}
+                    mode: {type: string, nullable: true, description: ALLOW_ANY or REGISTRY_ONLY.}
                 egress:
                   <<: &list {type: array, nullable: true}
                   description: "The known destinations, with REGISTRY_ONLY."

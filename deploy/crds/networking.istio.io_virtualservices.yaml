@@ -51,7 +51,7 @@ spec:
                   items:
                     <<: *object
                     properties:
-                      name: {<<: &string {type: string, nullable: true}, description: Shown by isthmus explain.}
+                      name: {type: string, nullable: true, description: Shown by isthmus explain.}
                       match:
                         <<: *list
                         description: "Conditions, of which one must hold. Default: all requests."
@@ -62,37 +62,37 @@ spec:
                               <<: *object
                               description: The path.
                               properties:
-                                exact: {<<: *string, description: The whole text.}
-                                prefix: {<<: *string, description: The beginning of the text.}
-                                regex: {<<: *string, description: An RE2 expression for the whole text.}
+                                exact: {type: string, nullable: true, description: The whole text.}
+                                prefix: {type: string, nullable: true, description: The beginning of the text.}
+                                regex: {type: string, nullable: true, description: An RE2 expression for the whole text.}
                             scheme:
                               <<: *object
                               description: The scheme.
                               properties:
-                                exact: {<<: *string, description: The whole text.}
-                                prefix: {<<: *string, description: The beginning of the text.}
-                                regex: {<<: *string, description: An RE2 expression for the whole text.}
+                                exact: {type: string, nullable: true, description: The whole text.}
+                                prefix: {type: string, nullable: true, description: The beginning of the text.}
+                                regex: {type: string, nullable: true, description: An RE2 expression for the whole text.}
                             method:
                               <<: *object
                               description: The method.
                               properties:
-                                exact: {<<: *string, description: The whole text.}
-                                prefix: {<<: *string, description: The beginning of the text.}
-                                regex: {<<: *string, description: An RE2 expression for the whole text.}
+                                exact: {type: string, nullable: true, description: The whole text.}
+                                prefix: {type: string, nullable: true, description: The beginning of the text.}
+                                regex: {type: string, nullable: true, description: An RE2 expression for the whole text.}
                             authority:
                               <<: *object
                               description: The host.
                               properties:
-                                exact: {<<: *string, description: The whole text.}
-                                prefix: {<<: *string, description: The beginning of the text.}
-                                regex: {<<: *string, description: An RE2 expression for the whole text.}
-                            ignoreUriCase: {<<: &boolean {type: boolean, nullable: true}, description: Whether the letter case of the path is ignored.}
+                                exact: {type: string, nullable: true, description: The whole text.}
+                                prefix: {type: string, nullable: true, description: The beginning of the text.}
+                                regex: {type: string, nullable: true, description: An RE2 expression for the whole text.}
+                            ignoreUriCase: {type: boolean, nullable: true, description: Whether the letter case of the path is ignored.}
                             headers: {<<: *object, description: "By name: exact, prefix or regex."}
                             withoutHeaders: {<<: *object, description: The same for headers that must not match.}
                             queryParams: {<<: *object, description: The same for query parameters.}
-                            port: {<<: &integer {type: integer, nullable: true}, description: The port of the request.}
+                            port: {type: integer, nullable: true, description: The port of the request.}
                             sourceLabels: {<<: &map {type: object, nullable: true, additionalProperties: {type: string}}, description: Labels of the client.}
-                            sourceNamespace: {<<: *string, description: The namespace of the client.}
+                            sourceNamespace: {type: string, nullable: true, description: The namespace of the client.}
                             gateways: {<<: *strings, description: The Gateways to which this match applies.}
                       route:
                         <<: *list
@@ -104,52 +104,52 @@ spec:
                               <<: *object
                               description: A service.
                               properties:
-                                host: {<<: *string, description: "A Service, or a host of a ServiceEntry."}
-                                subset: {<<: *string, description: A subset of its DestinationRule.}
+                                host: {type: string, nullable: true, description: "A Service, or a host of a ServiceEntry."}
+                                subset: {type: string, nullable: true, description: A subset of its DestinationRule.}
                                 port:
                                   <<: *object
                                   description: "The port of the service. Default: that of the request."
                                   properties:
-                                    number: {<<: *integer, description: Its number.}
-                            weight: {<<: *integer, description: "Its share, relative to the other destinations."}
+                                    number: {type: integer, nullable: true, description: Its number.}
+                            weight: {type: integer, nullable: true, description: "Its share, relative to the other destinations."}
                             headers: {<<: *object, description: "Changes of headers for this destination, as in http.headers."}
                       delegate:
                         <<: *object
                         description: Another VirtualService that has the rules.
                         properties:
-                          name: {<<: *string, description: Its name.}
-                          namespace: {<<: *string, description: Its namespace.}
+                          name: {type: string, nullable: true, description: Its name.}
+                          namespace: {type: string, nullable: true, description: Its namespace.}
                       redirect:
                         <<: *object
                         description: Responds with a redirect.
                         properties:
-                          uri: {<<: *string, description: The new path.}
-                          authority: {<<: *string, description: The new host.}
-                          scheme: {<<: *string, description: The new scheme.}
-                          port: {<<: *integer, description: The new port.}
-                          redirectCode: {<<: *integer, description: "The status. Default: 301."}
+                          uri: {type: string, nullable: true, description: The new path.}
+                          authority: {type: string, nullable: true, description: The new host.}
+                          scheme: {type: string, nullable: true, description: The new scheme.}
+                          port: {type: integer, nullable: true, description: The new port.}
+                          redirectCode: {type: integer, nullable: true, description: "The status. Default: 301."}
                       directResponse:
                         <<: *object
                         description: Responds without a destination.
                         properties:
-                          status: {<<: *integer, description: The status.}
+                          status: {type: integer, nullable: true, description: The status.}
                           body:
                             <<: *object
                             description: The body.
                             properties:
-                              string: {<<: *string, description: Its text.}
+                              string: {type: string, nullable: true, description: Its text.}
                       rewrite:
                         <<: *object
                         description: Changes the URL before forwarding.
                         properties:
-                          uri: {<<: *string, description: Replaces the matched part of the path.}
-                          authority: {<<: *string, description: The new host.}
+                          uri: {type: string, nullable: true, description: Replaces the matched part of the path.}
+                          authority: {type: string, nullable: true, description: The new host.}
                           uriRegexRewrite:
                             <<: *object
                             description: Replaces a pattern in the path.
                             properties:
-                              match: {<<: *string, description: An RE2 expression.}
-                              rewrite: {<<: *string, description: The replacement.}
+                              match: {type: string, nullable: true, description: An RE2 expression.}
+                              rewrite: {type: string, nullable: true, description: The replacement.}
                       headers:
                         <<: *object
                         description: Changes of headers.
@@ -168,15 +168,15 @@ spec:
                               set: {<<: *map, description: Headers to replace.}
                               add: {<<: *map, description: Headers to append.}
                               remove: {<<: *strings, description: Headers to remove.}
-                      timeout: {<<: *string, description: "Maximum time for a request, with its retries."}
+                      timeout: {type: string, nullable: true, description: "Maximum time for a request, with its retries."}
                       retries:
                         <<: *object
                         description: When requests are repeated.
                         properties:
-                          attempts: {<<: *integer, description: Maximum number of retries.}
-                          perTryTimeout: {<<: *string, description: Maximum time for each attempt.}
-                          retryOn: {<<: *string, description: "Conditions, separated by commas."}
-                          backoff: {<<: *string, description: The delay before the first retry.}
+                          attempts: {type: integer, nullable: true, description: Maximum number of retries.}
+                          perTryTimeout: {type: string, nullable: true, description: Maximum time for each attempt.}
+                          retryOn: {type: string, nullable: true, description: "Conditions, separated by commas."}
+                          backoff: {type: string, nullable: true, description: The delay before the first retry.}
                       fault:
                         <<: *object
                         description: Injects faults.
@@ -185,39 +185,39 @@ spec:
                             <<: *object
                             description: Delays requests.
                             properties:
-                              fixedDelay: {<<: *string, description: For how long.}
+                              fixedDelay: {type: string, nullable: true, description: For how long.}
                               percentage:
                                 <<: *object
                                 description: The share of requests.
                                 properties:
-                                  value: {<<: &number {type: number, nullable: true}, description: From 0 to 100.}
+                                  value: {type: number, nullable: true, description: From 0 to 100.}
                           abort:
                             <<: *object
                             description: Responds with an error.
                             properties:
-                              httpStatus: {<<: *integer, description: The HTTP status.}
-                              grpcStatus: {<<: *string, description: The gRPC status.}
+                              httpStatus: {type: integer, nullable: true, description: The HTTP status.}
+                              grpcStatus: {type: string, nullable: true, description: The gRPC status.}
                               percentage:
                                 <<: *object
                                 description: The share of requests.
                                 properties:
-                                  value: {<<: *number, description: From 0 to 100.}
+                                  value: {type: number, nullable: true, description: From 0 to 100.}
                       mirror:
                         <<: *object
                         description: A service that receives a copy of each request.
                         properties:
-                          host: {<<: *string, description: "A Service, or a host of a ServiceEntry."}
-                          subset: {<<: *string, description: A subset of its DestinationRule.}
+                          host: {type: string, nullable: true, description: "A Service, or a host of a ServiceEntry."}
+                          subset: {type: string, nullable: true, description: A subset of its DestinationRule.}
                           port:
                             <<: *object
                             description: "The port of the service. Default: that of the request."
                             properties:
-                              number: {<<: *integer, description: Its number.}
+                              number: {type: integer, nullable: true, description: Its number.}
                       mirrorPercentage:
                         <<: *object
                         description: The share of mirrored requests.
                         properties:
-                          value: {<<: *number, description: From 0 to 100.}
+                          value: {type: number, nullable: true, description: From 0 to 100.}
                       mirrors:
                         <<: *list
                         description: Several such services.
@@ -228,18 +228,18 @@ spec:
                               <<: *object
                               description: A service.
                               properties:
-                                host: {<<: *string, description: "A Service, or a host of a ServiceEntry."}
-                                subset: {<<: *string, description: A subset of its DestinationRule.}
+                                host: {type: string, nullable: true, description: "A Service, or a host of a ServiceEntry."}
+                                subset: {type: string, nullable: true, description: A subset of its DestinationRule.}
                                 port:
                                   <<: *object
                                   description: "The port of the service. Default: that of the request."
                                   properties:
-                                    number: {<<: *integer, description: Its number.}
+                                    number: {type: integer, nullable: true, description: Its number.}
                             percentage:
                               <<: *object
                               description: The share of mirrored requests.
                               properties:
-                                value: {<<: *number, description: From 0 to 100.}
+                                value: {type: number, nullable: true, description: From 0 to 100.}
                       corsPolicy:
                         <<: *object
                         description: Answers cross-origin requests.
@@ -250,14 +250,14 @@ spec:
                             items:
                               <<: *object
                               properties:
-                                exact: {<<: *string, description: The whole text.}
-                                prefix: {<<: *string, description: The beginning of the text.}
-                                regex: {<<: *string, description: An RE2 expression for the whole text.}
+                                exact: {type: string, nullable: true, description: The whole text.}
+                                prefix: {type: string, nullable: true, description: The beginning of the text.}
+                                regex: {type: string, nullable: true, description: An RE2 expression for the whole text.}
                           allowMethods: {<<: *strings, description: The allowed methods.}
                           allowHeaders: {<<: *strings, description: The allowed request headers.}
                           exposeHeaders: {<<: *strings, description: The response headers that scripts can read.}
-                          maxAge: {<<: *string, description: How long browsers cache a preflight.}
-                          allowCredentials: {<<: *boolean, description: Whether requests may have credentials.}
+                          maxAge: {type: string, nullable: true, description: How long browsers cache a preflight.}
+                          allowCredentials: {type: boolean, nullable: true, description: Whether requests may have credentials.}
                 tls:
                   <<: *list
                   description: Rules for TLS that an ingress gateway does not terminate.
@@ -271,7 +271,7 @@ spec:
                           <<: *object
                           properties:
                             sniHosts: {<<: *strings, description: Server names.}
-                            port: {<<: *integer, description: The port of the connection.}
+                            port: {type: integer, nullable: true, description: The port of the connection.}
                             gateways: {<<: *strings, description: The Gateways to which this match applies.}
                       route:
                         <<: *list
@@ -283,14 +283,14 @@ spec:
                               <<: *object
                               description: A service.
                               properties:
-                                host: {<<: *string, description: "A Service, or a host of a ServiceEntry."}
-                                subset: {<<: *string, description: A subset of its DestinationRule.}
+                                host: {type: string, nullable: true, description: "A Service, or a host of a ServiceEntry."}
+                                subset: {type: string, nullable: true, description: A subset of its DestinationRule.}
                                 port:
                                   <<: *object
                                   description: "The port of the service. Default: that of the request."
                                   properties:
-                                    number: {<<: *integer, description: Its number.}
-                            weight: {<<: *integer, description: "Its share, relative to the other destinations."}
+                                    number: {type: integer, nullable: true, description: Its number.}
+                            weight: {type: integer, nullable: true, description: "Its share, relative to the other destinations."}
                 tcp:
                   <<: *list
                   description: Rules for TCP.
@@ -303,7 +303,7 @@ spec:
                         items:
                           <<: *object
                           properties:
-                            port: {<<: *integer, description: The port of the connection.}
+                            port: {type: integer, nullable: true, description: The port of the connection.}
                             gateways: {<<: *strings, description: The Gateways to which this match applies.}
                       route:
                         <<: *list
@@ -315,14 +315,14 @@ spec:
                               <<: *object
                               description: A service.
                               properties:
-                                host: {<<: *string, description: "A Service, or a host of a ServiceEntry."}
-                                subset: {<<: *string, description: A subset of its DestinationRule.}
+                                host: {type: string, nullable: true, description: "A Service, or a host of a ServiceEntry."}
+                                subset: {type: string, nullable: true, description: A subset of its DestinationRule.}
                                 port:
                                   <<: *object
                                   description: "The port of the service. Default: that of the request."
                                   properties:
-                                    number: {<<: *integer, description: Its number.}
-                            weight: {<<: *integer, description: "Its share, relative to the other destinations."}
+                                    number: {type: integer, nullable: true, description: Its number.}
+                            weight: {type: integer, nullable: true, description: "Its share, relative to the other destinations."}
             status:
               type: object
               x-kubernetes-preserve-unknown-fields: true

@@ -42,11 +42,11 @@ spec:
               <<: &object {type: object, nullable: true, x-kubernetes-preserve-unknown-fields: true}
               description: The endpoint.
               properties:
-                address: {<<: &string {type: string, nullable: true}, description: An IP address or a DNS name.}
+                address: {type: string, nullable: true, description: An IP address or a DNS name.}
                 ports: {<<: *object, description: "Port numbers of this endpoint, by the name of the port."}
                 labels: {<<: &map {type: object, nullable: true, additionalProperties: {type: string}}, description: For subsets and selectors.}
-                weight: {<<: &integer {type: integer, nullable: true}, description: "Its share, relative to the other endpoints."}
-                serviceAccount: {<<: *string, description: "Its identity, for mTLS."}
+                weight: {type: integer, nullable: true, description: "Its share, relative to the other endpoints."}
+                serviceAccount: {type: string, nullable: true, description: "Its identity, for mTLS."}
             status:
               type: object
               x-kubernetes-preserve-unknown-fields: true

@@ -52,24 +52,24 @@ spec:
                   <<: *object
                   description: "A Gateway that it applies to, in place of the selector."
                   properties:
-                    group: {<<: &string {type: string, nullable: true}, description: gateway.networking.k8s.io.}
-                    kind: {<<: *string, description: Gateway.}
-                    name: {<<: *string, description: The name of the Gateway.}
+                    group: {type: string, nullable: true, description: gateway.networking.k8s.io.}
+                    kind: {type: string, nullable: true, description: Gateway.}
+                    name: {type: string, nullable: true, description: The name of the Gateway.}
                 targetRefs:
                   <<: &list {type: array, nullable: true}
                   description: Several such Gateways.
                   items:
                     <<: *object
                     properties:
-                      group: {<<: *string, description: gateway.networking.k8s.io.}
-                      kind: {<<: *string, description: Gateway.}
-                      name: {<<: *string, description: The name of the Gateway.}
-                action: {<<: *string, description: "ALLOW (default), DENY, AUDIT or CUSTOM."}
+                      group: {type: string, nullable: true, description: gateway.networking.k8s.io.}
+                      kind: {type: string, nullable: true, description: Gateway.}
+                      name: {type: string, nullable: true, description: The name of the Gateway.}
+                action: {type: string, nullable: true, description: "ALLOW (default), DENY, AUDIT or CUSTOM."}
                 provider:
                   <<: *object
                   description: The authorizer for CUSTOM.
                   properties:
-                    name: {<<: *string, description: A key of the chart value sidecars.authorizers.}
+                    name: {type: string, nullable: true, description: A key of the chart value sidecars.authorizers.}
                 rules:
                   <<: *list
                   description: "The action applies if one rule matches. Without rules, ALLOW allows nothing."
@@ -122,7 +122,7 @@ spec:
                         items:
                           <<: *object
                           properties:
-                            key: {<<: *string, description: "An attribute, such as request.headers[x-user]."}
+                            key: {type: string, nullable: true, description: "An attribute, such as request.headers[x-user]."}
                             values: {<<: *strings, description: Values. One must match.}
                             notValues: {<<: *strings, description: Values. None may match.}
             status:

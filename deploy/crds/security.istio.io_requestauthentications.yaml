@@ -49,48 +49,48 @@ spec:
                   <<: *object
                   description: "A Gateway that it applies to, in place of the selector."
                   properties:
-                    group: {<<: &string {type: string, nullable: true}, description: gateway.networking.k8s.io.}
-                    kind: {<<: *string, description: Gateway.}
-                    name: {<<: *string, description: The name of the Gateway.}
+                    group: {type: string, nullable: true, description: gateway.networking.k8s.io.}
+                    kind: {type: string, nullable: true, description: Gateway.}
+                    name: {type: string, nullable: true, description: The name of the Gateway.}
                 targetRefs:
                   <<: &list {type: array, nullable: true}
                   description: Several such Gateways.
                   items:
                     <<: *object
                     properties:
-                      group: {<<: *string, description: gateway.networking.k8s.io.}
-                      kind: {<<: *string, description: Gateway.}
-                      name: {<<: *string, description: The name of the Gateway.}
+                      group: {type: string, nullable: true, description: gateway.networking.k8s.io.}
+                      kind: {type: string, nullable: true, description: Gateway.}
+                      name: {type: string, nullable: true, description: The name of the Gateway.}
                 jwtRules:
                   <<: *list
                   description: The accepted issuers.
                   items:
                     <<: *object
                     properties:
-                      issuer: {<<: *string, description: The claim iss.}
+                      issuer: {type: string, nullable: true, description: The claim iss.}
                       audiences: {<<: &strings {type: array, nullable: true, items: {type: string}}, description: "Accepted values of the claim aud. Default: all."}
-                      jwks: {<<: *string, description: "The public keys, as a JWKS."}
-                      jwksUri: {<<: *string, description: The URL of the JWKS.}
+                      jwks: {type: string, nullable: true, description: "The public keys, as a JWKS."}
+                      jwksUri: {type: string, nullable: true, description: The URL of the JWKS.}
                       fromHeaders:
                         <<: *list
                         description: "Headers with the token. Default: Authorization."
                         items:
                           <<: *object
                           properties:
-                            name: {<<: *string, description: The name of the header.}
-                            prefix: {<<: *string, description: The text before the token.}
+                            name: {type: string, nullable: true, description: The name of the header.}
+                            prefix: {type: string, nullable: true, description: The text before the token.}
                       fromParams: {<<: *strings, description: Query parameters with the token.}
                       fromCookies: {<<: *strings, description: Cookies with the token.}
-                      outputPayloadToHeader: {<<: *string, description: A header that receives the payload.}
+                      outputPayloadToHeader: {type: string, nullable: true, description: A header that receives the payload.}
                       outputClaimToHeaders:
                         <<: *list
                         description: Headers that receive claims.
                         items:
                           <<: *object
                           properties:
-                            header: {<<: *string, description: The name of the header.}
-                            claim: {<<: *string, description: The name of the claim.}
-                      forwardOriginalToken: {<<: &boolean {type: boolean, nullable: true}, description: Whether the application receives the token.}
+                            header: {type: string, nullable: true, description: The name of the header.}
+                            claim: {type: string, nullable: true, description: The name of the claim.}
+                      forwardOriginalToken: {type: boolean, nullable: true, description: Whether the application receives the token.}
             status:
               type: object
               x-kubernetes-preserve-unknown-fields: true
