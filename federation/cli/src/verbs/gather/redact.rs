@@ -36,7 +36,7 @@ static PATTERNS: LazyLock<Vec<Regex>> = LazyLock::new(|| {
     patterns.iter().filter_map(|pattern| Regex::new(pattern).ok()).collect()
 });
 
-/// Redacts a JSON document, or else plain text.
+/// Redacts a JSON document, or else any other text.
 pub(super) fn redact(content: &str) -> String {
     match serde_json::from_str(content) {
         Ok(mut document) => {
