@@ -3,7 +3,7 @@
 import json
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 
 from lab import (
     KUBECTL,
@@ -84,12 +84,15 @@ def test_admission_rejects_invalid_and_warns_about_unsupported() -> None:
 
 
 def test_invalid_policy_that_gets_in_fails_closed() -> None:
-    with applied(allow(methods=["GET"])):
+    # New agents restore the last valid version of a policy, so this one must never have had one.
+    invalid, valid = allow(method=["GET"]), allow(methods=["GET"])
+    invalid["metadata"]["name"] = valid["metadata"]["name"] = name = f"invalid-{int(time.time())}"
+    with ExitStack() as stack:
         with without_agent():
-            apply(allow(method=["GET"]))
+            stack.enter_context(applied(invalid))
         wait_for(lambda: LOCAL.call("status", SERVER), 403)
-        wait_for(lambda: f"{MESHED}/test: is invalid, it fails closed" in problems(), True)
-        apply(allow(methods=["GET"]))
+        wait_for(lambda: f"{MESHED}/{name}: is invalid, it fails closed" in problems(), True)
+        apply(valid)
         wait_for(lambda: LOCAL.call("status", SERVER), 200)
         wait_for(lambda: "not enforced" in problems(), False)
 
