@@ -41,7 +41,7 @@ data:
     {{ $family }} = {{ toJson . }}
     {{- end }}
     {{- end }}
-    {{- range concat .Values.server.members (.Values.server.addedMembers | default list) }}
+    {{- range concat .Values.server.members (.Values.server.addedMembers | default list) | uniq }}
 
     [[members]]
     id = {{ .id }}
