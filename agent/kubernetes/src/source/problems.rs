@@ -26,8 +26,9 @@ fn of_watch(kind: &Resource, progress: &Progress) -> Option<Problem> {
     let (severity, reason, message) = match (progress.state, &progress.error) {
         (WatchState::NotServed, _) => {
             let (name, group, effect) = (kind.name(), kind.group, kind.without_crd?);
-            let message =
-                format!("the CRD {name}.{group} is not installed: {effect}; install it from deploy/crds");
+            let message = format!(
+                "the CRD {name}.{group} is not installed: {effect}; enable its group in the chart value crds, or install it from deploy/crds"
+            );
             (Severity::Warning, Reason::NotServed, message)
         }
         (WatchState::Denied, Some(ApiServerError::Forbidden { detail })) => {
