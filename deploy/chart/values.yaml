@@ -47,6 +47,8 @@ crds:
   istioNetworking: true
   # AuthorizationPolicy, PeerAuthentication and RequestAuthentication.
   istioSecurity: true
+  # Telemetry.
+  istioTelemetry: true
 
 # Labels for all objects.
 commonLabels: {}
@@ -311,6 +313,22 @@ sidecars:
   authorizers: {}
   # The API server must reach this port of the agent. Firewalls of managed clusters often allow 10250.
   webhookPort: 15017
+
+# Metrics, access logs and traces of sidecars and ingress gateways. Reference: docs/reference/telemetry.md.
+telemetry:
+  # New pods report Istio's standard metrics, and follow Telemetry resources. Requires sidecars.enabled.
+  enabled: false
+  # Providers by their name in Telemetry resources, beside the built-in prometheus, envoy and envoy-json. For example:
+  #   jaeger: {protocol: otlp-grpc, service: "observability/jaeger:4317"}
+  providers: {}
+  # The providers that apply unless a Telemetry names others.
+  defaultProviders:
+    # An empty list disables the standard metrics.
+    metrics: [prometheus]
+    # For example: [envoy].
+    accessLogging: []
+    # At most one.
+    tracing: []
 
 # Envoys for the Gateways of the Gateway API, whose GatewayClass is isthmus. Requires sidecars.enabled, and lets the agent create
 # Deployments and read Secrets by name in all namespaces. Guide: docs/guides/ingress.md.

@@ -12,6 +12,7 @@ VERSIONS = {
     "multicluster.x-k8s.io/v1beta1": ["ServiceExport"],
     "security.istio.io/v1": ["AuthorizationPolicy", "PeerAuthentication", "RequestAuthentication"],
     "networking.istio.io/v1": ["DestinationRule", "VirtualService"],
+    "telemetry.istio.io/v1": ["Telemetry"],
     "gateway.networking.k8s.io/v1": ["Gateway", "HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute"],
 }
 # The label of the servers and ingress gateways, by which policies select them.

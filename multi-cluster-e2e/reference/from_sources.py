@@ -20,7 +20,12 @@ CONFIGURATIONS = [
     (
         "isthmus-agent",
         "Raw",
-        ["agent/agent/src/config/*.rs", "agent/inject/src/resources.rs", "agent/inject/src/gateway/services.rs"],
+        [
+            "agent/agent/src/config/*.rs",
+            "agent/inject/src/resources.rs",
+            "agent/inject/src/gateway/services.rs",
+            "agent/policy/src/telemetry/providers.rs",
+        ],
     ),
     ("isthmus-gateway", "Config", ["east-west-gateway/gateway/src/config.rs"]),
 ]

@@ -9,6 +9,7 @@ mod problems;
 mod raw;
 pub mod replicas;
 pub mod sidecars;
+mod telemetry;
 #[cfg(test)]
 mod tests;
 

@@ -20,4 +20,4 @@ mod generated {
     include!("gen/packages.rs");
 }
 
-pub use generated::{envoy, google, io, xds};
+pub use generated::{envoy, google, io, opentelemetry, xds};

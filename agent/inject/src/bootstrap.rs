@@ -3,12 +3,17 @@
 //! Kubernetes replaces `$(NAME)` by the value of an environment variable, so one text fits all pods. Envoy sends the token
 //! of the pod's service account with each request to the agent, and reads it again when Kubernetes renews it.
 
+mod application;
+mod lua;
+mod metrics;
 mod probes;
+mod telemetry;
 
 use federation_model::TrustDomain;
 use serde_json::{Value, json};
 
 use crate::probes::Probe;
+use crate::scrape::Target;
 use crate::{Settings, as_object};
 
 /// The port of the readiness endpoint.
@@ -47,8 +52,22 @@ pub fn secret_files() -> [(&'static str, String); 2] {
     ]
 }
 
+/// What the configuration depends on in a pod.
+#[derive(Debug, Default)]
+pub struct Pod {
+    /// Whether it belongs to an ingress gateway.
+    pub is_gateway: bool,
+    /// Its probes and hooks.
+    pub probes: Vec<Probe>,
+    /// Where its application serves metrics.
+    pub scrape_targets: Vec<Target>,
+    /// The name of its application in traces, without the namespace. Empty if no label has it.
+    pub application: String,
+}
+
 /// Renders the configuration as JSON.
-pub fn render(settings: &Settings, probes: &[Probe], is_gateway: bool) -> String {
+pub fn render(settings: &Settings, pod: &Pod) -> String {
+    let (probes, is_gateway) = (&pod.probes, pod.is_gateway);
     let mut metadata = json!({ "pod_ips": "$(POD_IPS)" });
     let mut more = json!({});
     if is_gateway {
@@ -67,13 +86,20 @@ pub fn render(settings: &Settings, probes: &[Probe], is_gateway: bool) -> String
         "cluster_name": AGENT,
         "retry_policy": { "retry_back_off": { "base_interval": "0.2s", "max_interval": "5s" } },
     } });
-    let mut listeners = vec![
-        http_listener("ready", READY_PORT, &to_admin("/ready")),
-        http_listener("metrics", METRICS_PORT, &to_admin("/stats/prometheus")),
-    ];
-    let mut clusters = vec![agent_cluster(settings), admin_cluster()];
+    let metrics = if settings.telemetry {
+        metrics::listener(&pod.scrape_targets)
+    } else {
+        http_listener("metrics", METRICS_PORT, &to_admin(metrics::ALL_STATS))
+    };
+    let mut listeners = vec![http_listener("ready", READY_PORT, &to_admin("/ready")), metrics];
+    // Envoy rewrites a page of metrics in pieces of this size, instead of buffering it.
+    let buffer_limit =
+        settings.telemetry.then(|| ("per_connection_buffer_limit_bytes".to_owned(), (32 * 1024).into()));
+    let mut admin = admin_cluster();
+    as_object(&mut admin).extend(buffer_limit);
+    let mut clusters = vec![agent_cluster(settings), admin];
     listeners.extend(probes::listeners(probes));
-    clusters.extend(probes::clusters(probes));
+    clusters.extend(probes::clusters(probes).chain(metrics::clusters(&pod.scrape_targets)));
     let mut bootstrap = json!({
         "node": {
             "id": "$(POD_NAME)",
@@ -97,7 +123,7 @@ pub fn render(settings: &Settings, probes: &[Probe], is_gateway: bool) -> String
         // Most clusters of a sidecar are never used. Their traffic counters would need 23 KB each.
         "deferred_stat_options": { "enable_deferred_creation_stats": true },
         "stats_flush_interval": STATS_INTERVAL,
-        // Only for the series of open connections.
+        // For the series of open connections.
         "stats_eviction_interval": "30s",
         "stats_sinks": [{
             "name": "envoy.stat_sinks.metrics_service",
@@ -126,6 +152,9 @@ pub fn render(settings: &Settings, probes: &[Probe], is_gateway: bool) -> String
         },
     });
     as_object(&mut bootstrap).append(as_object(&mut more));
+    if settings.telemetry {
+        telemetry::enable(&mut bootstrap, &pod.application);
+    }
     bootstrap.to_string()
 }
 
@@ -237,6 +266,11 @@ fn filter(name: &str, message: &str, mut config: Value) -> Value {
 fn static_cluster(name: &str, address: &str, port: u16) -> Value {
     let endpoints = json!([{ "lb_endpoints": [endpoint(address, port)] }]);
     json!({ "name": name, "type": "STATIC", "load_assignment": { "cluster_name": name, "endpoints": endpoints } })
+}
+
+fn with(mut object: Value, key: &str, value: Value) -> Value {
+    as_object(&mut object).insert(key.to_owned(), value);
+    object
 }
 
 fn endpoint(host: &str, port: u16) -> Value {

@@ -3,7 +3,7 @@
 use k8s_openapi::api::core::v1::{self, Container, SecurityContext, Volume};
 
 use crate::options::PodOptions;
-use crate::probes::{Probe, http_get};
+use crate::probes::http_get;
 use crate::resources::{DefaultResources, requirements};
 use crate::{PROXY_USER, Settings, bootstrap, capture};
 
@@ -31,17 +31,24 @@ pub(crate) fn capture(image: &str, options: &PodOptions) -> Container {
 }
 
 /// Envoy as a sidecar, or for a Gateway. A sidecar starts before all other containers, and stops after them (`restartPolicy: Always`).
-pub(crate) fn proxy(
-    settings: &Settings,
-    options: &PodOptions,
-    probes: &[Probe],
-    is_gateway: bool,
-) -> Container {
+pub(crate) fn proxy(settings: &Settings, options: &PodOptions, pod: &bootstrap::Pod) -> Container {
+    let is_gateway = pod.is_gateway;
     let field = |name: &str, path: &str| {
         let field_ref = Some(v1::ObjectFieldSelector { field_path: path.into(), api_version: None });
         let value_from = Some(v1::EnvVarSource { field_ref, ..Default::default() });
         v1::EnvVar { name: name.into(), value: None, value_from }
     };
+    let mut env = vec![
+        field("POD_NAME", "metadata.name"),
+        field("POD_IP", "status.podIP"),
+        field("POD_IPS", "status.podIPs"),
+    ];
+    if settings.telemetry {
+        env.extend([
+            field("POD_NAMESPACE", "metadata.namespace"),
+            field("SERVICE_ACCOUNT", "spec.serviceAccountName"),
+        ]);
+    }
     let probe = |port, period, failures| v1::Probe {
         http_get: Some(http_get("/ready", port)),
         period_seconds: Some(period),
@@ -53,7 +60,7 @@ pub(crate) fn proxy(
     let built_in = DefaultResources::default();
     let resources = if is_gateway { &built_in } else { &settings.resources };
     let args: [&[&str]; _] = [
-        &["--config-yaml", &bootstrap::render(settings, probes, is_gateway)],
+        &["--config-yaml", &bootstrap::render(settings, pod)],
         &["--concurrency", CONCURRENCY],
         &["--disable-hot-restart"],
         // Only for connections that must end, such as those of revoked identities. The default is 10 minutes.
@@ -68,11 +75,7 @@ pub(crate) fn proxy(
         restart_policy: (!is_gateway).then(|| "Always".into()),
         command: Some(vec!["envoy".into()]),
         args: Some(args.concat().into_iter().map(String::from).collect()),
-        env: Some(vec![
-            field("POD_NAME", "metadata.name"),
-            field("POD_IP", "status.podIP"),
-            field("POD_IPS", "status.podIPs"),
-        ]),
+        env: Some(env),
         ports: Some(vec![v1::ContainerPort {
             name: Some("isthmus-metrics".into()),
             container_port: bootstrap::METRICS_PORT.into(),

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 pub use self::services::{Exposure, ServiceType, internal_name};
 use crate::options::PodOptions;
-use crate::{Settings, containers};
+use crate::{Settings, bootstrap, containers, scrape};
 
 /// The label with the name of the Gateway (GEP-1762).
 pub const GATEWAY_LABEL: &str = "gateway.networking.k8s.io/gateway-name";
@@ -114,7 +114,12 @@ impl GatewayPods {
     fn deployment(&self, settings: &Settings) -> DeploymentSpec {
         let mut metadata = self.common_metadata();
         metadata.labels.get_or_insert_default().insert("isthmus.dev/inject".into(), "disabled".into());
-        let mut envoy = containers::proxy(settings, &PodOptions::default(), &[], true);
+        if settings.telemetry && scrape::targets(&self.annotations).is_some_and(|targets| targets.is_empty())
+        {
+            metadata.annotations.get_or_insert_default().extend(scrape::annotations());
+        }
+        let pod = bootstrap::Pod { is_gateway: true, ..bootstrap::Pod::default() };
+        let mut envoy = containers::proxy(settings, &PodOptions::default(), &pod);
         envoy.lifecycle = Some(Lifecycle { pre_stop: Some(drain::hook()), ..Default::default() });
         // Envoy listens on the ports of the Gateway, also below 1024, without a privilege.
         let sysctl = Sysctl { name: "net.ipv4.ip_unprivileged_port_start".into(), value: "0".into() };

@@ -1,6 +1,6 @@
 //! Adds a sidecar to a pod: a container that redirects its connections, and an Envoy. Pure.
 //!
-//! Reading order: [`Settings`] → [`options`] (the pod's annotations) → [`capture`] (redirection) → [`probes`] →
+//! Reading order: [`Settings`] → [`options`] (the pod's annotations) → [`capture`] (redirection) → [`probes`] → [`scrape`] →
 //! [`bootstrap`] (Envoy's configuration) → [`containers`] → [`inject`] → [`manifest`] → [`node_capture`]. [`gateway`] has the
 //! objects for the Envoys of a Gateway.
 
@@ -14,7 +14,9 @@ pub mod node_capture;
 pub mod options;
 pub mod probes;
 pub mod resources;
+pub mod scrape;
 
+use federation_model::workload_info::WorkloadInfo;
 use federation_model::{ClusterId, TrustDomain};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -58,6 +60,9 @@ pub struct Settings {
     /// CPU and memory of sidecars without annotations.
     #[serde(default)]
     pub resources: DefaultResources,
+    /// Whether proxies report the standard metrics, and follow Telemetry resources.
+    #[serde(default)]
+    pub telemetry: bool,
     /// The release of the agent.
     #[serde(default)]
     pub version: Option<String>,
@@ -119,12 +124,19 @@ pub fn inject(pod: &mut Value, settings: &Settings) -> Result<(), NotInjected> {
         invalid
     })?;
     check(pod)?;
-    let probes = probes::redirect(pod);
+    let scrape_targets = scrape::targets(&annotations).filter(|_| settings.telemetry);
+    let scrape = scrape_targets.as_ref().map(|_| scrape::annotations()).unwrap_or_default();
+    let for_bootstrap = bootstrap::Pod {
+        is_gateway: false,
+        application: WorkloadInfo::new("", "", &texts(pod, "labels")).canonical_service,
+        probes: probes::redirect(pod),
+        scrape_targets: scrape_targets.unwrap_or_default(),
+    };
     // The pod stays JSON, because the typed Pod drops fields that k8s-openapi does not know.
     let spec = object(pod, "spec");
     let capture = settings.capture_image.as_ref().map(|image| containers::capture(image, &options));
     // First, so that other init containers can use the network.
-    let own = capture.into_iter().chain([containers::proxy(settings, &options, &probes, false)]);
+    let own = capture.into_iter().chain([containers::proxy(settings, &options, &for_bootstrap)]);
     array(spec, "initContainers").splice(0..0, own.map(|container| json!(container)));
     array(spec, "volumes").push(json!(containers::volume(settings)));
     for name in &settings.pull_secrets {
@@ -137,7 +149,7 @@ pub fn inject(pod: &mut Value, settings: &Settings) -> Result<(), NotInjected> {
     object(metadata, "labels").insert(SIDECAR_LABEL.to_owned(), json!("envoy"));
     // The agent reads only our names.
     let version = settings.version.clone().map(|version| (VERSION_ANNOTATION.to_owned(), version));
-    for (annotation, value) in translated.into_iter().chain(version) {
+    for (annotation, value) in translated.into_iter().chain(scrape).chain(version) {
         object(metadata, "annotations").insert(annotation, value.into());
     }
     Ok(())

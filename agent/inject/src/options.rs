@@ -26,6 +26,8 @@ pub const CPU_LIMIT: &str = "isthmus.dev/proxy-cpu-limit";
 pub const MEMORY: &str = "isthmus.dev/proxy-memory";
 /// The memory limit of the sidecar.
 pub const MEMORY_LIMIT: &str = "isthmus.dev/proxy-memory-limit";
+/// With `false`, the Prometheus annotations of the pod stay unchanged, and the sidecar does not serve the metrics of the application.
+pub const MERGE_METRICS: &str = "isthmus.dev/merge-metrics";
 
 /// The annotations of a pod.
 pub type Annotations = BTreeMap<String, String>;

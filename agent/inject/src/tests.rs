@@ -11,6 +11,7 @@ pub(crate) fn settings() -> Settings {
         proxy_image: "envoy:1".to_owned(),
         capture_image: Some("isthmus:1".to_owned()),
         istio_annotations: false,
+        telemetry: false,
         pull_secrets: Vec::new(),
         resources: Default::default(),
         version: None,
@@ -104,7 +105,11 @@ fn annotations_of_istio_mean_the_same_as_ours() {
 fn bootstrap_configuration() {
     let probes = probes::redirect(&mut pod());
     assert_eq!(probes.len(), 4, "equal probes share a listener");
-    let bootstrap: Value = serde_json::from_str(&bootstrap::render(&settings(), &probes, false)).unwrap();
+    let bootstrap: Value = serde_json::from_str(&bootstrap::render(
+        &settings(),
+        &bootstrap::Pod { probes, ..bootstrap::Pod::default() },
+    ))
+    .unwrap();
     insta::assert_snapshot!(format!("{bootstrap:#}"));
 }
 
@@ -164,4 +169,15 @@ fn sidecar_gets_the_pull_secrets_and_resources_of_the_cluster() {
     assert_eq!(pod["spec"]["initContainers"][1]["resources"], expected);
     assert_eq!(pod["metadata"]["annotations"][VERSION_ANNOTATION], "1.2.3");
     assert!(serde_json::from_value::<DefaultResources>(json!({"limits": {"cpu": "lots"}})).is_err());
+}
+
+#[test]
+fn telemetry_points_prometheus_at_the_sidecar_which_scrapes_the_application() {
+    let annotations = json!({ "prometheus.io/scrape": "true", "prometheus.io/port": "9100" });
+    for (telemetry, port) in [(false, "9100"), (true, "15090")] {
+        let mut pod = json!({ "metadata": { "annotations": annotations }, "spec": { "containers": [] } });
+        inject(&mut pod, &Settings { telemetry, ..settings() }).unwrap();
+        assert_eq!(pod["metadata"]["annotations"]["prometheus.io/port"], port);
+        assert_eq!(pod.to_string().contains("application_metrics_9100"), telemetry);
+    }
 }

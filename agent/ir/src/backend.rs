@@ -8,11 +8,15 @@ use std::sync::Arc;
 use agent_policy::{BackendTls, Domain, HashKey, TrafficPolicy};
 use federation_model::data_plane::{EgressListener, ServicePortId};
 use federation_model::sidecars::{Topology, TopologyHints};
+use federation_model::workload_info::WorkloadInfo;
 
 use crate::locality::LocalityOrder;
 
 /// Backends by their id.
 pub type Backends = BTreeMap<BackendId, Arc<Backend>>;
+
+/// The workloads of pods, by their addresses.
+pub type Workloads = BTreeMap<IpAddr, Arc<WorkloadInfo>>;
 
 /// A service port, or a subset of its endpoints.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,6 +57,8 @@ pub struct Backend {
     pub locality: Option<LocalityOrder>,
     /// Whether a target is an east-west gateway that stands for all endpoints of its cluster.
     pub has_gateway_target: bool,
+    /// The workloads of the local endpoints.
+    pub workloads: Workloads,
 }
 
 /// Where the addresses of endpoints come from.
@@ -83,6 +89,7 @@ impl Backend {
             hints: TopologyHints::new(),
             locality: None,
             has_gateway_target: false,
+            workloads: Workloads::new(),
         }
     }
 

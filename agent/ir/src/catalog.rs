@@ -89,6 +89,14 @@ impl Catalog {
         Err(closest)
     }
 
+    /// The backend of an authorizer or a collector: a local Service, or else an imported one.
+    pub fn provider(&self, ServicePortId { service, port }: &ServicePortId) -> Option<BackendId> {
+        [Domain::Cluster, Domain::Clusterset].into_iter().find_map(|domain| {
+            let entry = self.get(domain, service).filter(|entry| entry.tcp.contains_key(port))?;
+            Some(entry.id(domain, service, *port, None))
+        })
+    }
+
     fn resolve_in(&self, domain: Domain, to: &Destination, origin: Origin) -> Result<BackendId, Unresolved> {
         let entry = self.get(domain, &to.service.id).ok_or(Unresolved::Service)?;
         let ports = if origin == Origin::IngressUdp {

@@ -17,12 +17,13 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use agent_policy::telemetry::Telemetries;
 use agent_policy::{Domain, Sidecars};
 use federation_model::Namespace;
 use federation_model::data_plane::{EgressListener, GatewayConfig, ServicePortId, Target, Via};
 use federation_model::sidecars::{MeshPeer, OutboundTrafficPolicy, SidecarPod};
 
-pub use backend::{Backend, BackendId, Backends, Discovery};
+pub use backend::{Backend, BackendId, Backends, Discovery, Workloads};
 pub use catalog::{Catalog, CatalogEntry, Origin, Unresolved};
 pub use external::{EgressScope, ExternalPort};
 pub use ingress::{IngressGateway, RouteProtocol};
@@ -59,6 +60,8 @@ pub struct Ir {
     pub policies: Arc<Policies>,
     /// The backends of external authorizers, by the name of the provider.
     pub authorizers: Arc<BTreeMap<String, BackendId>>,
+    /// What proxies report.
+    pub telemetry: Arc<Telemetries>,
 }
 
 impl Ir {

@@ -73,6 +73,7 @@ const GATEWAY_API: &str = "gateway.networking.k8s.io";
 const MCS: &str = "multicluster.x-k8s.io";
 const NETWORKING: &str = "networking.istio.io";
 const SECURITY: &str = "security.istio.io";
+const TELEMETRY: &str = "telemetry.istio.io";
 const COORDINATION: &str = "coordination.k8s.io";
 const ADMISSION: &str = "admissionregistration.k8s.io";
 
@@ -140,6 +141,8 @@ pub const RULES: &[Rule] = &[
     rule(Cluster, SECURITY, "peerauthentications/status", &["patch"], VALIDATION_STATUS),
     rule(Cluster, SECURITY, "requestauthentications/status", &["patch"], VALIDATION_STATUS),
     rule(Cluster, SECURITY, "authorizationpolicies/status", &["patch"], VALIDATION_STATUS),
+    rule(Cluster, TELEMETRY, "telemetries", READ, "reads what proxies report"),
+    rule(Cluster, TELEMETRY, "telemetries/status", &["patch"], VALIDATION_STATUS),
     rule(Cluster, GATEWAY_API, "httproutes", READ, "reads where requests of sidecars and Gateways go"),
     rule(Cluster, GATEWAY_API, "grpcroutes", READ, "reads where requests of sidecars and Gateways go"),
     rule(Cluster, GATEWAY_API, "tlsroutes", READ, "reads where connections of Gateways go"),

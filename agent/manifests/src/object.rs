@@ -129,7 +129,7 @@ impl Contents {
 }
 
 /// The kinds in which other objects can show an error.
-const COMPARED_KINDS: [&str; 9] = [
+const COMPARED_KINDS: [&str; 10] = [
     "VirtualService",
     "DestinationRule",
     "HTTPRoute",
@@ -138,6 +138,7 @@ const COMPARED_KINDS: [&str; 9] = [
     "Istio Gateway",
     "AuthorizationPolicy",
     "RequestAuthentication",
+    "Telemetry",
     "Service",
 ];
 

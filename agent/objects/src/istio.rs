@@ -5,7 +5,8 @@
 //!
 //! Reading order: `values` → `host` → `text_match` → `headers` → `http_match` → `forward` → `http_route` → `places` → `rules` →
 //! `virtual_service`; `connection_pool` → `traffic_policy` → `destination_rule`; `workload_entry` → `service_entry`; `sidecar`;
-//! `gateway_tls` → `gateway`; `selection` → `access_values` → `access_conditions` → `authorization_policy`; `request_authentication`.
+//! `gateway_tls` → `gateway`; `selection` → `access_values` → `access_conditions` → `authorization_policy`; `request_authentication`;
+//! `telemetry`.
 
 mod access_conditions;
 mod access_values;
@@ -32,6 +33,7 @@ mod selection;
 mod service_entry;
 mod sidecar;
 mod tcp_route;
+mod telemetry;
 mod text_match;
 mod tls_route;
 mod traffic_policy;

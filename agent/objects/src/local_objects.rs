@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use agent_policy::telemetry::Telemetry;
 use agent_policy::{
     AuthorizationPolicy, DestinationRule, RateLimitPolicy, RequestAuthentication, ServiceEntry, Sidecar,
     WorkloadEntry,
@@ -105,6 +106,8 @@ kinds! {
     /// RateLimitPolicies, for sidecars.
     #[serde(rename = "limit_policies")]
     rate_limit_policies: RateLimitPolicy,
+    /// Telemetries: what proxies report.
+    telemetries: Telemetry,
     /// VirtualServices.
     virtual_services: VirtualService,
     /// DestinationRules, for sidecars.

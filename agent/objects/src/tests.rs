@@ -87,6 +87,7 @@ fn every_kind_is_listed_once() {
             "services",
             "sidecars",
             "tcp_routes",
+            "telemetries",
             "tls_routes",
             "udp_routes",
             "virtual_services",

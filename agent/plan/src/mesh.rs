@@ -10,6 +10,7 @@ use agent_policy::Domain;
 use federation_model::data_plane::{AppProtocol, EgressListener, ServicePortId, Target, Via};
 use federation_model::export::Protocol;
 use federation_model::sidecars::{PortSet, TopologyHints};
+use federation_model::workload_info::WorkloadInfo;
 use federation_model::{ClusterId, Namespace, PortName, ServiceId, ServicePort, Zone};
 use k8s_openapi::api::core::v1::Service;
 
@@ -26,6 +27,7 @@ mod sidecar_pods;
 mod subsets;
 mod topology;
 
+pub(crate) use access::by_namespace;
 pub use access::security_policies;
 pub use agent_policy::RootNamespaces;
 pub use external::{host_id, host_name};
@@ -52,7 +54,7 @@ pub struct MeshObjects {
     pub namespaces: NamespaceLabels,
     /// The pods with a sidecar, by namespace and name.
     pub pods: BTreeMap<ObjectKey, Arc<MeshPod>>,
-    /// The other pods. Only their addresses and labels matter.
+    /// The other pods. Only their addresses, labels and workloads matter.
     pub pods_without_sidecar: BTreeMap<ObjectKey, Arc<MeshPod>>,
     /// The zones of nodes.
     pub zones: BTreeMap<Arc<str>, Arc<Zone>>,
@@ -66,8 +68,13 @@ pub type PodLabels = BTreeMap<IpAddr, Arc<BTreeMap<String, String>>>;
 impl MeshObjects {
     /// The labels of all pods.
     pub fn pod_labels(&self) -> PodLabels {
+        self.by_address(|pod| Arc::clone(&pod.labels))
+    }
+
+    /// A part of each pod, by its addresses.
+    pub(crate) fn by_address<T>(&self, part: impl Fn(&MeshPod) -> T) -> BTreeMap<IpAddr, T> {
         let pods = self.pods_without_sidecar.values().chain(self.pods.values());
-        pods.flat_map(|pod| pod.addresses.iter().map(|address| (*address, Arc::clone(&pod.labels)))).collect()
+        pods.flat_map(|pod| pod.addresses.iter().map(|address| (*address, part(pod)))).collect()
     }
 
     /// The Services in files. An invalid one has no ports.
@@ -97,6 +104,8 @@ pub struct MeshPod {
     pub addresses: Vec<IpAddr>,
     /// Its labels.
     pub labels: Arc<BTreeMap<String, String>>,
+    /// Its workload.
+    pub workload: Arc<WorkloadInfo>,
     /// The ports whose connections are redirected to the sidecar.
     pub inbound_ports: PortSet,
     /// Its node; `None` until it is scheduled.

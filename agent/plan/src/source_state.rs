@@ -148,8 +148,10 @@ pub enum Reason {
     NotRootNamespace,
     /// No policy applies to a Service, although its namespace has some.
     OpenService,
-    /// A `CUSTOM` policy names a provider that is not configured.
+    /// A `CUSTOM` policy or a Telemetry names a provider that is not configured.
     UnknownProvider,
+    /// An older Telemetry applies to the same workloads, so that this one is ignored.
+    SameWorkloads,
 }
 
 impl Problem {
@@ -205,7 +207,7 @@ impl Reason {
     ];
 
     /// Every reason of a problem that [`RouteChecks`](crate::mesh::RouteChecks) find.
-    pub const OF_ROUTES: [Self; 23] = [
+    pub const OF_ROUTES: [Self; 24] = [
         Self::NotRootNamespace,
         Self::UnknownService,
         Self::UnknownPort,
@@ -229,6 +231,7 @@ impl Reason {
         Self::TokenNotRequired,
         Self::OpenService,
         Self::UnknownProvider,
+        Self::SameWorkloads,
     ];
 
     /// The name of the variant, as the reason of Events and conditions: `UnknownService`.
@@ -276,6 +279,7 @@ impl Reason {
             Self::TokenNotRequired => "token_not_required",
             Self::OpenService => "open_service",
             Self::UnknownProvider => "unknown_provider",
+            Self::SameWorkloads => "same_workloads",
             Self::NotRootNamespace => "not_root_namespace",
         }
     }

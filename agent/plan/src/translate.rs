@@ -13,13 +13,12 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use agent_ir::memo::{Memo, MemoTable};
-use agent_ir::{
-    BackendId, Backends, Catalog, ExternalPort, Ir, Origin, Policies, RouteTable, Routes, WorkloadClass,
-};
+use agent_ir::{BackendId, Backends, Catalog, ExternalPort, Ir, Policies, RouteTable, Routes, WorkloadClass};
 use agent_objects::{LocalObjects, ObjectKey, PeerAuthentication, Table};
+use agent_policy::telemetry::{Providers, Telemetries, Telemetry};
 use agent_policy::{
-    AuthorizationPolicy, Authorizer, ByNamespace, Destination, DestinationRule, Domain, HashKey,
-    RootNamespaces, Routing, SecurityPolicies, ServiceRef, ServiceRoutes, TcpRule,
+    AuthorizationPolicy, Authorizer, ByNamespace, DestinationRule, Domain, HashKey, RootNamespaces, Routing,
+    SecurityPolicies, ServiceRoutes, TcpRule,
 };
 use federation_model::data_plane::{EgressListener, GatewayConfig, ServicePortId};
 use federation_model::sidecars::{MeshPeer, OutboundTrafficPolicy, SidecarPod};
@@ -42,6 +41,8 @@ pub struct MeshSettings {
     pub outbound: OutboundTrafficPolicy,
     /// The providers of `CUSTOM` policies.
     pub authorizers: Arc<BTreeMap<String, Authorizer>>,
+    /// The providers of Telemetries.
+    pub telemetry: Arc<Providers>,
 }
 
 /// Everything that a translation reads.
@@ -92,6 +93,7 @@ pub struct Translator {
     external: Memo<ExternalInput, Vec<Arc<ExternalPort>>>,
     gateways: GatewayPlanner,
     policies: Memo<(Arc<SecurityPolicies>, BTreeSet<WorkloadClass>), Policies>,
+    telemetry: Memo<Table<Telemetry>, Telemetries>,
 }
 
 type Pods = BTreeMap<IpAddr, MeshPeer>;
@@ -109,6 +111,7 @@ struct Workloads {
     ports: Arc<BTreeMap<ServicePortId, EgressListener>>,
     pods: Arc<Pods>,
     labels: PodLabels,
+    infos: agent_ir::Workloads,
     sidecars: Arc<BTreeMap<String, Arc<SidecarPod>>>,
 }
 
@@ -173,6 +176,11 @@ impl Translator {
                 .as_ref()
                 .map(|planned| context.ingress_gateways(planned, &external, &policies)),
             authorizers: self.authorizers(&catalog).into(),
+            telemetry: self.telemetry.get(objects.telemetries.clone(), |resources| Telemetries {
+                root: self.settings.root.clone(),
+                resources: mesh::by_namespace(resources),
+                providers: Arc::clone(&self.settings.telemetry),
+            }),
             catalog,
             backends,
             external,
@@ -190,6 +198,7 @@ impl Translator {
                 ports: mesh::ports(mesh, &peers, &federation.cluster).into(),
                 pods: peers.0.into(),
                 labels: mesh.pod_labels(),
+                infos: mesh.by_address(|pod| Arc::clone(&pod.workload)),
                 sidecars: mesh::sidecar_pods(mesh, &policies, exports).into(),
             }
         })
@@ -235,16 +244,10 @@ impl Translator {
         })
     }
 
-    /// A provider is a local Service, or else an imported one.
     fn authorizers(&self, catalog: &Catalog) -> BTreeMap<String, BackendId> {
-        let resolve = |ServicePortId { service, port }: &ServicePortId| {
-            [Domain::Cluster, Domain::Clusterset].into_iter().find_map(|domain| {
-                let service = ServiceRef { id: service.clone(), domain: Some(domain) };
-                let to = Destination { service, port: Some(*port), subset: None };
-                catalog.resolve(&to, Origin::Ingress).ok()
-            })
-        };
         let providers = self.settings.authorizers.iter();
-        providers.filter_map(|(name, provider)| Some((name.clone(), resolve(&provider.service)?))).collect()
+        providers
+            .filter_map(|(name, provider)| Some((name.clone(), catalog.provider(&provider.service)?)))
+            .collect()
     }
 }

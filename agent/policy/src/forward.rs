@@ -48,7 +48,7 @@ pub struct WeightedDestination {
 }
 
 /// A share of all requests.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Share {
     /// In millionths.
     pub millionths: u32,

@@ -4,7 +4,8 @@
 //! Reading order: [`Destination`] → [`Text`] → [`HttpMatch`] → [`Action`] → [`HttpRule`] → [`HttpRoutes`], which is what
 //! one resource says → [`PortRoutes`], which combines the resources for a service → [`Routing`]. [`DestinationRule`] says how
 //! clients use a service, [`ServiceEntry`] declares external services, [`Sidecar`] says what a sidecar may connect
-//! to, and [`Ingress`] what an ingress gateway accepts. [`SecurityPolicies`] define authorization for a workload.
+//! to, and [`Ingress`] what an ingress gateway accepts. [`SecurityPolicies`] define authorization for a workload, and
+//! [`telemetry`] what its proxy reports.
 
 mod access;
 mod action;
@@ -24,6 +25,7 @@ mod routing;
 mod service_entry;
 mod sidecar;
 mod tcp;
+pub mod telemetry;
 mod text;
 
 pub use access::{

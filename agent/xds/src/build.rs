@@ -1,9 +1,11 @@
 //! Encodes the IR as the xDS resources of one Envoy. Pure.
 //!
 //! Reading order: [`Encoder`] → `backend` ([`cluster`], [`endpoint`], [`tls`]) → `virtual_host` → `outbound` and `inbound_capture`
-//! (sidecars) → `ingress` → `standalone` ([`listener`], [`route`], [`inbound`]). `access` has the filters of security policies.
+//! (sidecars) → `ingress` → `standalone` ([`listener`], [`route`], [`inbound`]). `access` has the filters of security policies,
+//! and `telemetry` instruments finished listeners.
 
 mod access;
+mod access_log;
 mod backend;
 pub mod capture;
 pub mod cluster;
@@ -24,6 +26,7 @@ pub mod route;
 pub mod secret;
 mod shared;
 mod standalone;
+pub(crate) mod telemetry;
 pub mod tls;
 mod virtual_host;
 

@@ -98,7 +98,11 @@ struct ServiceStats {
 fn calls(metrics: &[MetricFamily]) -> Calls {
     let mut services: BTreeMap<ServiceId, ServiceStats> = BTreeMap::new();
     for family in metrics {
-        let Some((service, stat)) = family.name.as_deref().and_then(parse_name) else { continue };
+        let Some((service, stat)) =
+            family.name.as_deref().and_then(|name| parse_name(str::from_utf8(name).ok()?))
+        else {
+            continue;
+        };
         for metric in &family.metric {
             record(services.entry(service.clone()).or_default(), stat, metric);
         }
@@ -236,7 +240,7 @@ mod tests {
 
     fn counter(name: &str, value: f64) -> MetricFamily {
         let counter = Some(Counter { value: Some(value) });
-        MetricFamily { name: Some(name.to_owned()), metric: vec![Metric { counter, ..Metric::default() }] }
+        MetricFamily { name: Some(name.into()), metric: vec![Metric { counter, ..Metric::default() }] }
     }
 
     fn summary(name: &str, quantiles: &[(f64, f64)]) -> MetricFamily {
@@ -244,7 +248,7 @@ mod tests {
             |(quantile, value): &(f64, f64)| Quantile { quantile: Some(*quantile), value: Some(*value) };
         let summary = Summary { quantile: quantiles.iter().map(quantile).collect(), ..Summary::default() };
         let metric = Metric { summary: Some(summary), ..Metric::default() };
-        MetricFamily { name: Some(name.to_owned()), metric: vec![metric] }
+        MetricFamily { name: Some(name.into()), metric: vec![metric] }
     }
 
     #[test]

@@ -9,7 +9,7 @@
 //! Reading order: [`node`] (Envoy's metadata) → [`config`] → [`resource`] (names and versions) → [`build`]
 //! (configuration to resources; pure) → [`session`] (protocol; pure) → [`status`] → [`server`] (streams) →
 //! [`bootstrap`] (Envoy's own configuration). [`envoy_stats`] receives statistics for [`calls`] and [`open_connections`], and
-//! [`plain_text`] connections without mTLS.
+//! [`plain_text`] connections without mTLS. `telemetry` adds metrics, access logs and traces to the resources of a pod.
 //!
 //! Tests: `build/tests.rs` compares resources with snapshots; `session/*/tests.rs` test the protocol.
 //! `agent/agent/tests` runs the server over gRPC and with a real Envoy.
@@ -29,6 +29,7 @@ mod role;
 pub mod server;
 pub mod session;
 pub mod status;
+mod telemetry;
 pub mod used_clusters;
 pub mod workload;
 

@@ -18,6 +18,8 @@ pub const MAX_NODE_ID: usize = 256;
 pub const MAX_INBOUND: usize = 64;
 /// The key of the settings in the node metadata.
 pub const METADATA_KEY: &str = "isthmus";
+/// The key of the flag for [`NodeInfo::has_telemetry`]. It is outside of the settings, where earlier agents would reject it.
+pub const TELEMETRY_KEY: &str = "isthmus_telemetry";
 
 /// The node of an Envoy.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,6 +30,8 @@ pub struct NodeInfo {
     pub version: Option<String>,
     /// Its settings.
     pub meta: NodeMeta,
+    /// Whether its bootstrap can serve the standard metrics. Otherwise, it gets no telemetry.
+    pub has_telemetry: bool,
 }
 
 /// The settings of an Envoy, in its node metadata under `isthmus`.
@@ -110,8 +114,8 @@ impl NodeInfo {
         if node.id.is_empty() || node.id.len() > MAX_NODE_ID {
             return Err(InvalidNode::Id(node.id.len()));
         }
-        let settings = node.metadata.as_ref().and_then(|metadata| metadata.fields.get(METADATA_KEY));
-        let meta: NodeMeta = match settings {
+        let field = |key| node.metadata.as_ref().and_then(|metadata| metadata.fields.get(key));
+        let meta: NodeMeta = match field(METADATA_KEY) {
             None => NodeMeta::default(),
             Some(value) => serde_json::from_value(to_json(value)).map_err(InvalidNode::Metadata)?,
         };
@@ -124,7 +128,7 @@ impl NodeInfo {
             }
             _ => None,
         };
-        Ok(Self { id: node.id.clone(), version, meta })
+        Ok(Self { id: node.id.clone(), version, meta, has_telemetry: field(TELEMETRY_KEY).is_some() })
     }
 }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use agent_ir::{IngressGateway, Ir, WorkloadClass};
 use federation_model::sidecars::{PortSet, SidecarPod};
+use federation_model::workload_info::WorkloadInfo;
 
 use crate::node::NodeInfo;
 
@@ -32,6 +33,20 @@ impl<'a> Role<'a> {
                 pod: SidecarPod { required: PortSet::all(), ..SidecarPod::default() }.into(),
                 is_known: false,
             },
+        }
+    }
+
+    /// How telemetry names it. `None` for a standalone Envoy, and while its pod or Gateway is unknown.
+    pub(crate) fn workload(&self) -> Option<Arc<WorkloadInfo>> {
+        match self {
+            Self::Sidecar { pod, is_known } => is_known.then(|| Arc::clone(&pod.workload)),
+            Self::Ingress { account, gateway } => {
+                let WorkloadClass::Ingress(_, target) = &(*gateway)?.class else { return None };
+                // Its Deployment has the name of its service account.
+                let (namespace, name) = account.split_once('/')?;
+                Some(WorkloadInfo::new(name, namespace, target.labels()).into())
+            }
+            Self::Standalone => None,
         }
     }
 

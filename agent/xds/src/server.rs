@@ -17,6 +17,7 @@ use crate::config::{ConfigReceiver, MeshReceiver};
 use crate::metrics::{ProxyCollector, XdsMetrics};
 use crate::open_connections::OpenConnections;
 use crate::status::XdsStatus;
+use crate::telemetry::InstrumentedListeners;
 use crate::used_clusters::UsedClusters;
 
 /// The aggregated discovery service (ADS), with both protocol variants.
@@ -31,6 +32,7 @@ pub struct XdsServer {
     stop: CancellationToken,
     metrics: XdsMetrics,
     encoder: Arc<Mutex<Encoder>>,
+    instrumented: Arc<InstrumentedListeners>,
     connections: OpenConnections,
     used: UsedClusters,
 }
@@ -55,6 +57,7 @@ impl XdsServer {
             stop,
             metrics,
             encoder: Arc::default(),
+            instrumented: Arc::default(),
             connections: OpenConnections::default(),
             used: UsedClusters::default(),
         }

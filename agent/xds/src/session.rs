@@ -58,6 +58,12 @@ pub enum Acknowledgement {
 }
 
 impl Acknowledgement {
+    /// The resource type.
+    pub fn kind(&self) -> ResourceType {
+        let (Self::Ack { kind, .. } | Self::Nack { kind, .. }) = self;
+        *kind
+    }
+
     fn new(kind: ResourceType, version: String, error: Option<&Status>) -> Self {
         match error {
             None => Self::Ack { kind, version },
@@ -99,6 +105,11 @@ pub trait Session: Send + 'static {
     /// Whether Envoy rejected its current filters (ECDS). A change of filters repeats those that are not acknowledged yet, so only the
     /// reaction to the last response counts.
     fn rejects_filters(&self) -> bool;
+
+    /// Whether Envoy accepted its current listeners. `None` until it has reacted to all responses. Only the delta variant says it.
+    fn accepts_listeners(&self) -> Option<bool> {
+        None
+    }
 }
 
 #[cfg(test)]

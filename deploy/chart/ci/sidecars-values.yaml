@@ -10,3 +10,9 @@ sidecars:
   authorizers:
     opa: {service: "opa/opa:9191", protocol: grpc}
     web: {service: "auth/web:80", protocol: http, timeoutMillis: 200, allowOnFailure: true, requestHeaders: [x-user]}
+telemetry:
+  enabled: true
+  providers:
+    jaeger: {protocol: otlp-grpc, service: "observability/jaeger:4317"}
+    short: {protocol: stdout, fields: {status: "%RESPONSE_CODE%", user.agent: "%REQ(USER-AGENT)%"}}
+  defaultProviders: {accessLogging: [short], tracing: [jaeger]}

@@ -97,6 +97,23 @@ published_ports = {{ toJson .Values.ingress.publishedPorts }}
 {{ snakecase $key }} = {{ toJson $value }}
 {{- end }}
 {{- end }}
+{{- if dig "telemetry" "enabled" false .Values.AsMap }}
+
+[sidecars.telemetry.default_providers]
+{{- range $kind, $names := .Values.telemetry.defaultProviders }}
+{{ snakecase $kind }} = {{ toJson $names }}
+{{- end }}
+{{- range $name, $provider := .Values.telemetry.providers }}
+
+[sidecars.telemetry.providers.{{ $name | toJson }}]
+{{- range $key, $value := omit $provider "fields" }}
+{{ $key }} = {{ toJson $value }}
+{{- end }}
+{{- range $field, $value := $provider.fields }}
+fields.{{ $field | toJson }} = {{ toJson $value }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- end }}
 
 [gateway]

@@ -1,7 +1,7 @@
 {{- /* The CRDs are templates, because Helm never upgrades those in crds/. The chart leaves out those of other owners: `lookup` finds
 them, except in `helm template`. There, the kind EnvoyFilter shows that Istio is installed. */}}
 {{- if .Values.agent.enabled }}
-{{- $switches := dict "isthmus.dev" "isthmus" "multicluster.x-k8s.io" "multicluster" "about.k8s.io" "about" "networking.istio.io" "istioNetworking" "security.istio.io" "istioSecurity" }}
+{{- $switches := dict "isthmus.dev" "isthmus" "multicluster.x-k8s.io" "multicluster" "about.k8s.io" "about" "networking.istio.io" "istioNetworking" "security.istio.io" "istioSecurity" "telemetry.istio.io" "istioTelemetry" }}
 {{- $hasIstio := .Capabilities.APIVersions.Has "networking.istio.io/v1alpha3/EnvoyFilter" }}
 {{- range $path, $_ := .Files.Glob "files/crds/*.yaml" }}
 {{- $crd := $.Files.Get $path | fromYaml }}

@@ -43,6 +43,8 @@ rules:
   - apiGroups: [security.istio.io]
     resources: [peerauthentications/status, authorizationpolicies/status, requestauthentications/status]
     verbs: [patch]
+  - {apiGroups: [telemetry.istio.io], resources: [telemetries], verbs: [get, list, watch]}
+  - {apiGroups: [telemetry.istio.io], resources: [telemetries/status], verbs: [patch]}
   - {apiGroups: [gateway.networking.k8s.io], resources: [httproutes, grpcroutes, tlsroutes, tcproutes, udproutes], verbs: [get, list, watch]}
   - apiGroups: [gateway.networking.k8s.io]
     resources: [gatewayclasses, gateways, listenersets, referencegrants, backendtlspolicies]

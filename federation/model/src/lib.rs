@@ -64,6 +64,7 @@ pub mod token;
 pub mod trust_domain;
 pub mod view;
 pub mod vip;
+pub mod workload_info;
 
 pub use audit::{Audit, Operator};
 pub use backup::Backup;

@@ -6,8 +6,10 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::ServiceId;
 use crate::data_plane::{AppProtocol, ServicePortId};
 use crate::spiffe_id::SpiffeId;
+use crate::workload_info::WorkloadInfo;
 
 /// Some of the ports of a pod. The default has none.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,12 +59,16 @@ pub struct SidecarPod {
     pub service_account: String,
     /// Its labels.
     pub labels: Arc<BTreeMap<String, String>>,
+    /// Its workload.
+    pub workload: Arc<WorkloadInfo>,
     /// The ports that accept only mTLS.
     pub required: PortSet,
     /// The protocols that Services declare for its ports. `Undeclared` if they contradict each other.
     pub protocols: BTreeMap<u16, AppProtocol>,
     /// The service ports of which it is an endpoint, ready or not.
     pub services: BTreeSet<ServicePortId>,
+    /// The first Service for each of its ports.
+    pub port_services: BTreeMap<u16, ServiceId>,
     /// Where it runs, the node before the zone.
     pub topology: Vec<Topology>,
 }

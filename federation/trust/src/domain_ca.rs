@@ -158,6 +158,22 @@ impl DomainCa {
         id: &SpiffeId,
         lifetime: Lifetime,
     ) -> Result<Vec<CertificateDer<'static>>, TrustError> {
+        self.issue_described(csr, id, None, lifetime)
+    }
+
+    /// The same with a `description` in the subject. It only informs peers: the SPIFFE id alone identifies the workload.
+    ///
+    /// # Errors
+    /// See [`DomainCa::issue`].
+    pub fn issue_described(
+        &self,
+        csr: &VerifiedCsr,
+        id: &SpiffeId,
+        description: Option<&str>,
+        lifetime: Lifetime,
+    ) -> Result<Vec<CertificateDer<'static>>, TrustError> {
+        /// The attribute `description` (RFC 4519).
+        const DESCRIPTION: [u64; 4] = [2, 5, 4, 13];
         if id.trust_domain() != &self.domain {
             return Err(TrustError::OtherDomain {
                 domain: self.domain.clone(),
@@ -172,6 +188,9 @@ impl DomainCa {
         params.serial_number = Some(random_serial());
         // With an empty subject, the SPIFFE id is the only name, and the SAN is critical (RFC 5280 section 4.2.1.6).
         params.distinguished_name = DistinguishedName::new();
+        if let Some(description) = description {
+            params.distinguished_name.push(DnType::from_oid(&DESCRIPTION), description);
+        }
         params.subject_alt_names = vec![uri(id.to_string())?];
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];

@@ -29,21 +29,38 @@ pub trait CertificateIssuer: fmt::Debug + Send + Sync + 'static {
     /// The id of the signing CA. Holders of certificates from other CAs need new ones.
     fn ca_id(&self) -> CaId;
 
-    /// Issues a certificate. Returns its chain in DER, leaf first.
+    /// Issues a certificate, with `description` in its subject. Returns its chain in DER, leaf first.
     ///
     /// # Errors
     /// If the id belongs to another trust domain, or the CA cannot sign.
-    fn sign(&self, csr: &VerifiedCsr, id: &SpiffeId) -> Result<Vec<Vec<u8>>, IssueError>;
+    fn sign(
+        &self,
+        csr: &VerifiedCsr,
+        id: &SpiffeId,
+        description: Option<&str>,
+    ) -> Result<Vec<Vec<u8>>, IssueError>;
 
     /// Generates a key and issues a certificate for it.
     ///
     /// # Errors
     /// See [`CertificateIssuer::sign`].
     fn issue_identity(&self, id: &SpiffeId) -> Result<Identity, IssueError> {
+        self.issue_described_identity(id, None)
+    }
+
+    /// The same with a `description` in the subject.
+    ///
+    /// # Errors
+    /// See [`CertificateIssuer::sign`].
+    fn issue_described_identity(
+        &self,
+        id: &SpiffeId,
+        description: Option<&str>,
+    ) -> Result<Identity, IssueError> {
         let key = PrivateKey::generate().map_err(IssueError::Ca)?;
         let request = key.csr().map_err(IssueError::Ca)?;
         let request = csr::verify_csr(&request.0).map_err(IssueError::Request)?;
-        let chain = self.sign(&request, id)?.into_iter().map(Into::into).collect();
+        let chain = self.sign(&request, id, description)?.into_iter().map(Into::into).collect();
         Identity::new(chain, &key).map_err(IssueError::Ca)
     }
 }
@@ -76,9 +93,14 @@ impl CertificateIssuer for LocalCa {
         self.ca.load().id()
     }
 
-    fn sign(&self, csr: &VerifiedCsr, id: &SpiffeId) -> Result<Vec<Vec<u8>>, IssueError> {
+    fn sign(
+        &self,
+        csr: &VerifiedCsr,
+        id: &SpiffeId,
+        description: Option<&str>,
+    ) -> Result<Vec<Vec<u8>>, IssueError> {
         let lifetime = Lifetime::starting_at(SystemTime::now(), self.lifetime);
-        let chain = self.ca.load().issue(csr, id, lifetime).map_err(IssueError::Ca)?;
+        let chain = self.ca.load().issue_described(csr, id, description, lifetime).map_err(IssueError::Ca)?;
         Ok(chain.into_iter().map(|certificate| certificate.to_vec()).collect())
     }
 }

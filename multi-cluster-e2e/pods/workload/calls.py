@@ -9,7 +9,7 @@ from http.client import HTTPConnection, HTTPException, HTTPResponse
 from pathlib import Path
 from typing import Any
 
-from workload import HTTP, TCP
+from workload import GREETING, HTTP, TCP
 
 
 def request(
@@ -132,3 +132,23 @@ def stall(host: str, count: int, flag: str) -> int:
     while is_running(flag):
         pass
     return len(connections)
+
+
+def statuses(host: str, path: str, count: int) -> dict[int, int]:
+    """Sends requests on one connection, and counts their statuses."""
+    connection, seen = HTTPConnection(host, HTTP, timeout=20), Counter[int]()
+    for _ in range(count):
+        connection.request("GET", path)
+        response = connection.getresponse()
+        response.read()
+        seen[response.status] += 1
+    return seen
+
+
+def text(host: str, port: int, path: str) -> str:
+    return request(host, path, port=port).read().decode()
+
+
+def greeting(host: str) -> str:
+    with socket.create_connection((host, GREETING)) as connection:
+        return read_until(connection, "\n")

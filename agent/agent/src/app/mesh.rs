@@ -70,5 +70,6 @@ fn settings(config: &Config) -> Option<MeshSettings> {
         ingress_namespace: sidecars.ingress.is_some().then(|| kubernetes.namespace.clone()),
         outbound: sidecars.outbound_traffic_policy,
         authorizers: Arc::clone(&sidecars.authorizers),
+        telemetry: sidecars.telemetry.clone().unwrap_or_default(),
     })
 }

@@ -76,6 +76,7 @@ impl SidecarTasks {
             istio_annotations: sidecars.istio_annotations,
             pull_secrets: sidecars.pull_secrets.clone(),
             resources: sidecars.resources.clone(),
+            telemetry: sidecars.telemetry.is_some(),
             version: Some(build_info::VERSION.to_owned()),
         };
         let (report, without_sidecar) = mpsc::channel(MAX_EVENTS);

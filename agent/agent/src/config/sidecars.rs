@@ -7,12 +7,14 @@ use std::sync::Arc;
 use agent_inject::gateway::Exposure;
 use agent_inject::resources::DefaultResources;
 use agent_policy::Authorizer;
+use agent_policy::telemetry::Providers;
 use federation_model::Namespace;
 use federation_model::sidecars::OutboundTrafficPolicy;
 use serde::Deserialize;
 
 use super::authorizers::{self, RawAuthorizer};
 use super::problems::Problems;
+use super::telemetry::{self, RawTelemetry};
 
 /// The configuration of sidecars.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,6 +39,8 @@ pub struct SidecarConfig {
     pub root_namespaces: Vec<Namespace>,
     /// Services that AuthorizationPolicies with the action `CUSTOM` can name.
     pub authorizers: Arc<BTreeMap<String, Authorizer>>,
+    /// The providers that Telemetry resources can name. `None`: new pods get no telemetry.
+    pub telemetry: Option<Arc<Providers>>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -68,6 +72,8 @@ pub(super) struct RawSidecars {
     /// Services that decide about requests, by their name in AuthorizationPolicies with the action `CUSTOM`.
     #[serde(default)]
     authorizers: BTreeMap<String, RawAuthorizer>,
+    /// Enables the standard metrics and Telemetry resources for new pods.
+    telemetry: Option<RawTelemetry>,
 }
 
 /// Parses the table.
@@ -84,6 +90,7 @@ pub(super) fn parse(raw: RawSidecars, problems: &mut Problems) -> Option<Sidecar
         Some(text) => problems.parse("sidecars.webhook", &text),
     };
     let authorizers = authorizers::parse(raw.authorizers, problems);
+    let telemetry = raw.telemetry.map(|raw| telemetry::parse(raw, problems).into());
     Some(SidecarConfig {
         proxy_image: raw.proxy_image,
         capture_image: raw.capture_image,
@@ -95,5 +102,6 @@ pub(super) fn parse(raw: RawSidecars, problems: &mut Problems) -> Option<Sidecar
         ingress: raw.ingress,
         root_namespaces: raw.root_namespaces,
         authorizers: authorizers.into(),
+        telemetry,
     })
 }

@@ -195,6 +195,9 @@ impl LocalApi {
     }
 }
 
+/// Largest flush of an Envoy's statistics. It must hold the maximum number of series of the standard metrics and of open connections.
+const MAX_STATS_BYTES: usize = 16 << 20;
+
 /// Serves gateway control, xDS and the receiver of statistics to clients with a valid token.
 async fn serve_tls(
     tls: Tls,
@@ -205,8 +208,8 @@ async fn serve_tls(
     let Tls { incoming, authorizer, mesh, .. } = tls;
     let all_accounts = || authorizer.for_all_accounts();
     let (mesh, limits) = mesh.unzip();
-    // The default limit of 4 MiB is enough for the statistics of thousands of destinations.
-    let stats = mesh.is_some().then(|| MetricsServiceServer::new(stats));
+    let stats =
+        mesh.is_some().then(|| MetricsServiceServer::new(stats).max_decoding_message_size(MAX_STATS_BYTES));
     let plaintext = mesh.is_some().then(|| AccessLogServiceServer::new(plaintext));
     let limits = limits.map(RateLimitServiceServer::new);
     let sidecars = mesh.map(|mesh| AdsService::new(xds.with_mesh(mesh), MAX_REQUEST_BYTES));

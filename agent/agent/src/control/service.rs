@@ -113,7 +113,7 @@ impl GatewayControl for GatewayControlService {
         let csr = csr::verify_csr(&request.into_inner().csr)
             .map_err(|error| Status::invalid_argument(format!("csr: {error}")))?;
         let id = infra::gateway_id(&self.issuer.trust_domain());
-        let chain = self.issuer.sign(&csr, &id).map_err(|error| {
+        let chain = self.issuer.sign(&csr, &id, None).map_err(|error| {
             tracing::error!(error = &error as &dyn std::error::Error, %id, "cannot issue a gateway certificate");
             Status::unavailable("the CA of the cluster could not sign; see the log of the agent")
         })?;

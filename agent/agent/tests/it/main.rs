@@ -22,4 +22,5 @@ mod routes_page;
 mod routing;
 mod sidecars;
 mod support;
+mod telemetry;
 mod xds;

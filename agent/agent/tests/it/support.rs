@@ -9,13 +9,14 @@ pub mod mesh;
 pub mod peers;
 pub mod resources;
 pub mod routes_page;
+pub mod scrape;
 pub mod sidecar;
 pub mod tls_api;
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, SystemTime};
 
 use agent_agent::control::{Gateways, LocalApi};
@@ -40,11 +41,13 @@ const DAY: Duration = Duration::from_secs(86_400);
 
 /// A loopback address that no other test uses, so that its ports are free.
 pub fn unused_address() -> IpAddr {
-    static NEXT: AtomicU8 = AtomicU8::new(2);
+    static NEXT: AtomicU16 = AtomicU16::new(0);
     let [.., high, low] = std::process::id().to_be_bytes();
     let next = NEXT.fetch_add(1, Ordering::Relaxed);
-    assert!(next > 1, "the tests use more than 254 addresses");
-    Ipv4Addr::new(127, next, high, low.clamp(1, 254)).into()
+    assert!(next < 1_000, "the tests use more than 1,000 addresses");
+    // Four blocks of 250. The other bits keep processes apart.
+    let [block, index] = [next / 250, next % 250].map(|part| u8::try_from(part).unwrap());
+    Ipv4Addr::new(127, index + 2, (block << 6) | (high & 63), low.clamp(1, 254)).into()
 }
 
 pub fn trust_domain(cluster: &str) -> TrustDomain {

@@ -28,13 +28,15 @@ impl ::prost::Name for AccessLog {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AccessLogFilter {
-    #[prost(oneof = "access_log_filter::FilterSpecifier", tags = "9, 11, 12, 6, 13")]
+    #[prost(oneof = "access_log_filter::FilterSpecifier", tags = "2, 9, 11, 12, 6, 13")]
     pub filter_specifier: ::core::option::Option<access_log_filter::FilterSpecifier>,
 }
 /// Nested message and enum types in `AccessLogFilter`.
 pub mod access_log_filter {
     #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum FilterSpecifier {
+        #[prost(message, tag = "2")]
+        DurationFilter(super::DurationFilter),
         #[prost(message, tag = "9")]
         ResponseFlagFilter(super::ResponseFlagFilter),
         #[prost(message, tag = "11")]
@@ -55,6 +57,77 @@ impl ::prost::Name for AccessLogFilter {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "type.googleapis.com/envoy.config.accesslog.v3.AccessLogFilter".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DurationFilter {
+    #[prost(message, optional, tag = "1")]
+    pub comparison: ::core::option::Option<ComparisonFilter>,
+}
+impl ::prost::Name for DurationFilter {
+    const NAME: &'static str = "DurationFilter";
+    const PACKAGE: &'static str = "envoy.config.accesslog.v3";
+    fn full_name() -> ::prost::alloc::string::String {
+        "envoy.config.accesslog.v3.DurationFilter".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "type.googleapis.com/envoy.config.accesslog.v3.DurationFilter".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ComparisonFilter {
+    #[prost(enumeration = "comparison_filter::Op", tag = "1")]
+    pub op: i32,
+    #[prost(message, optional, tag = "2")]
+    pub value: ::core::option::Option<super::super::core::v3::RuntimeUInt32>,
+}
+/// Nested message and enum types in `ComparisonFilter`.
+pub mod comparison_filter {
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
+    #[repr(i32)]
+    pub enum Op {
+        Eq = 0,
+        Ge = 1,
+    }
+    impl Op {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Eq => "EQ",
+                Self::Ge => "GE",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "EQ" => Some(Self::Eq),
+                "GE" => Some(Self::Ge),
+                _ => None,
+            }
+        }
+    }
+}
+impl ::prost::Name for ComparisonFilter {
+    const NAME: &'static str = "ComparisonFilter";
+    const PACKAGE: &'static str = "envoy.config.accesslog.v3";
+    fn full_name() -> ::prost::alloc::string::String {
+        "envoy.config.accesslog.v3.ComparisonFilter".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "type.googleapis.com/envoy.config.accesslog.v3.ComparisonFilter".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]

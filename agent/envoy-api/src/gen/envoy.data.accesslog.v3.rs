@@ -39,8 +39,11 @@ impl ::prost::Name for AccessLogCommon {
 #[repr(i32)]
 pub enum AccessLogType {
     NotSet = 0,
+    TcpUpstreamConnected = 1,
     TcpPeriodic = 2,
+    TcpConnectionEnd = 3,
     DownstreamPeriodic = 5,
+    DownstreamEnd = 6,
 }
 impl AccessLogType {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -50,16 +53,22 @@ impl AccessLogType {
     pub fn as_str_name(&self) -> &'static str {
         match self {
             Self::NotSet => "NotSet",
+            Self::TcpUpstreamConnected => "TcpUpstreamConnected",
             Self::TcpPeriodic => "TcpPeriodic",
+            Self::TcpConnectionEnd => "TcpConnectionEnd",
             Self::DownstreamPeriodic => "DownstreamPeriodic",
+            Self::DownstreamEnd => "DownstreamEnd",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
     pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
         match value {
             "NotSet" => Some(Self::NotSet),
+            "TcpUpstreamConnected" => Some(Self::TcpUpstreamConnected),
             "TcpPeriodic" => Some(Self::TcpPeriodic),
+            "TcpConnectionEnd" => Some(Self::TcpConnectionEnd),
             "DownstreamPeriodic" => Some(Self::DownstreamPeriodic),
+            "DownstreamEnd" => Some(Self::DownstreamEnd),
             _ => None,
         }
     }

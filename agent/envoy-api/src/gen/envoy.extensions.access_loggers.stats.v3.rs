@@ -5,8 +5,12 @@ pub struct Config {
     pub stats_scope: ::core::option::Option<
         super::super::super::super::r#type::v3::Scope,
     >,
+    #[prost(message, repeated, tag = "3")]
+    pub histograms: ::prost::alloc::vec::Vec<config::Histogram>,
     #[prost(message, repeated, tag = "4")]
     pub counters: ::prost::alloc::vec::Vec<config::Counter>,
+    #[prost(message, repeated, tag = "5")]
+    pub gauges: ::prost::alloc::vec::Vec<config::Gauge>,
 }
 /// Nested message and enum types in `Config`.
 pub mod config {
@@ -50,6 +54,8 @@ pub mod config {
     pub struct Counter {
         #[prost(message, optional, tag = "1")]
         pub stat: ::core::option::Option<Stat>,
+        #[prost(string, tag = "2")]
+        pub value_format: ::prost::alloc::string::String,
         #[prost(message, optional, tag = "3")]
         pub value_fixed: ::core::option::Option<u64>,
     }
@@ -61,6 +67,66 @@ pub mod config {
         }
         fn type_url() -> ::prost::alloc::string::String {
             "type.googleapis.com/envoy.extensions.access_loggers.stats.v3.Config.Counter"
+                .into()
+        }
+    }
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct Histogram {
+        #[prost(message, optional, tag = "1")]
+        pub stat: ::core::option::Option<Stat>,
+        #[prost(string, tag = "3")]
+        pub value_format: ::prost::alloc::string::String,
+    }
+    impl ::prost::Name for Histogram {
+        const NAME: &'static str = "Histogram";
+        const PACKAGE: &'static str = "envoy.extensions.access_loggers.stats.v3";
+        fn full_name() -> ::prost::alloc::string::String {
+            "envoy.extensions.access_loggers.stats.v3.Config.Histogram".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "type.googleapis.com/envoy.extensions.access_loggers.stats.v3.Config.Histogram"
+                .into()
+        }
+    }
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct Gauge {
+        #[prost(message, optional, tag = "1")]
+        pub stat: ::core::option::Option<Stat>,
+        #[prost(string, tag = "2")]
+        pub value_format: ::prost::alloc::string::String,
+        #[prost(message, optional, tag = "5")]
+        pub set: ::core::option::Option<gauge::Set>,
+    }
+    /// Nested message and enum types in `Gauge`.
+    pub mod gauge {
+        #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+        pub struct Set {
+            #[prost(
+                enumeration = "super::super::super::super::super::super::data::accesslog::v3::AccessLogType",
+                tag = "1"
+            )]
+            pub log_type: i32,
+        }
+        impl ::prost::Name for Set {
+            const NAME: &'static str = "Set";
+            const PACKAGE: &'static str = "envoy.extensions.access_loggers.stats.v3";
+            fn full_name() -> ::prost::alloc::string::String {
+                "envoy.extensions.access_loggers.stats.v3.Config.Gauge.Set".into()
+            }
+            fn type_url() -> ::prost::alloc::string::String {
+                "type.googleapis.com/envoy.extensions.access_loggers.stats.v3.Config.Gauge.Set"
+                    .into()
+            }
+        }
+    }
+    impl ::prost::Name for Gauge {
+        const NAME: &'static str = "Gauge";
+        const PACKAGE: &'static str = "envoy.extensions.access_loggers.stats.v3";
+        fn full_name() -> ::prost::alloc::string::String {
+            "envoy.extensions.access_loggers.stats.v3.Config.Gauge".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "type.googleapis.com/envoy.extensions.access_loggers.stats.v3.Config.Gauge"
                 .into()
         }
     }

@@ -50,6 +50,8 @@ pub mod tcp_proxy {
     pub struct TcpAccessLogOptions {
         #[prost(message, optional, tag = "1")]
         pub access_log_flush_interval: ::core::option::Option<::prost_types::Duration>,
+        #[prost(bool, tag = "2")]
+        pub flush_access_log_on_connected: bool,
     }
     impl ::prost::Name for TcpAccessLogOptions {
         const NAME: &'static str = "TcpAccessLogOptions";

@@ -199,6 +199,10 @@ impl ::prost::Name for TokenBucket {
 pub struct Scope {
     #[prost(message, optional, tag = "1")]
     pub max_counters: ::core::option::Option<u32>,
+    #[prost(message, optional, tag = "2")]
+    pub max_gauges: ::core::option::Option<u32>,
+    #[prost(message, optional, tag = "3")]
+    pub max_histograms: ::core::option::Option<u32>,
     #[prost(bool, tag = "4")]
     pub enable_eviction: bool,
     #[prost(string, tag = "5")]

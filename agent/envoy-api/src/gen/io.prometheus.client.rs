@@ -105,8 +105,8 @@ impl ::prost::Name for Metric {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MetricFamily {
-    #[prost(string, optional, tag = "1")]
-    pub name: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(bytes = "vec", optional, tag = "1")]
+    pub name: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
     #[prost(message, repeated, tag = "4")]
     pub metric: ::prost::alloc::vec::Vec<Metric>,
 }

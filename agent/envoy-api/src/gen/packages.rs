@@ -48,6 +48,11 @@ pub mod envoy {
                 include!("envoy.config.route.v3.rs");
             }
         }
+        pub mod trace {
+            pub mod v3 {
+                include!("envoy.config.trace.v3.rs");
+            }
+        }
     }
     pub mod data {
         pub mod accesslog {
@@ -68,6 +73,11 @@ pub mod envoy {
             pub mod grpc {
                 pub mod v3 {
                     include!("envoy.extensions.access_loggers.grpc.v3.rs");
+                }
+            }
+            pub mod open_telemetry {
+                pub mod v3 {
+                    include!("envoy.extensions.access_loggers.open_telemetry.v3.rs");
                 }
             }
             pub mod stats {
@@ -256,6 +266,15 @@ pub mod envoy {
                 }
             }
         }
+        pub mod tracers {
+            pub mod opentelemetry {
+                pub mod samplers {
+                    pub mod v3 {
+                        include!("envoy.extensions.tracers.opentelemetry.samplers.v3.rs");
+                    }
+                }
+            }
+        }
         pub mod transport_sockets {
             pub mod proxy_protocol {
                 pub mod v3 {
@@ -285,6 +304,11 @@ pub mod envoy {
         pub mod matcher {
             pub mod v3 {
                 include!("envoy.r#type.matcher.v3.rs");
+            }
+        }
+        pub mod tracing {
+            pub mod v3 {
+                include!("envoy.r#type.tracing.v3.rs");
             }
         }
         pub mod v3 {
@@ -323,6 +347,15 @@ pub mod io {
     pub mod prometheus {
         pub mod client {
             include!("io.prometheus.client.rs");
+        }
+    }
+}
+pub mod opentelemetry {
+    pub mod proto {
+        pub mod common {
+            pub mod v1 {
+                include!("opentelemetry.proto.common.v1.rs");
+            }
         }
     }
 }

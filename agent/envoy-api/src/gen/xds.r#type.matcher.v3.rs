@@ -293,3 +293,39 @@ impl ::prost::Name for IpMatcher {
         "type.googleapis.com/xds.type.matcher.v3.IPMatcher".into()
     }
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ServerNameMatcher {
+    #[prost(message, repeated, tag = "1")]
+    pub domain_matchers: ::prost::alloc::vec::Vec<server_name_matcher::DomainMatcher>,
+}
+/// Nested message and enum types in `ServerNameMatcher`.
+pub mod server_name_matcher {
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct DomainMatcher {
+        #[prost(string, repeated, tag = "1")]
+        pub domains: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+        #[prost(message, optional, tag = "2")]
+        pub on_match: ::core::option::Option<super::matcher::OnMatch>,
+    }
+    impl ::prost::Name for DomainMatcher {
+        const NAME: &'static str = "DomainMatcher";
+        const PACKAGE: &'static str = "xds.type.matcher.v3";
+        fn full_name() -> ::prost::alloc::string::String {
+            "xds.type.matcher.v3.ServerNameMatcher.DomainMatcher".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "type.googleapis.com/xds.type.matcher.v3.ServerNameMatcher.DomainMatcher"
+                .into()
+        }
+    }
+}
+impl ::prost::Name for ServerNameMatcher {
+    const NAME: &'static str = "ServerNameMatcher";
+    const PACKAGE: &'static str = "xds.type.matcher.v3";
+    fn full_name() -> ::prost::alloc::string::String {
+        "xds.type.matcher.v3.ServerNameMatcher".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "type.googleapis.com/xds.type.matcher.v3.ServerNameMatcher".into()
+    }
+}

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::{filter, http_listener, manager, static_cluster};
+use super::application::{self, with_protocol};
+use super::{filter, http_listener, lua, manager, static_cluster, with};
 use crate::as_object;
-use crate::capture::TO_APPLICATION;
 use crate::probes::{Check, FIRST_PORT, Probe};
 
 /// Runs an HTTP probe, with the clusters below.
@@ -24,8 +24,10 @@ pub(super) fn listeners(probes: &[Probe]) -> impl Iterator<Item = Value> {
         let name = name(port);
         let manager = match &probe.check {
             Check::Http { path, tls } => {
-                let script =
-                    json!({ "default_source_code": { "inline_string": script(*tls, probe.target, path) } });
+                let scheme = if *tls { "https" } else { "http" };
+                let constants =
+                    format!("local SCHEME, PORT, PATH = '{scheme}', {}, {}", probe.target, lua::quote(path));
+                let script = lua::config(&constants, SCRIPT);
                 let mut manager =
                     manager(&name, "/", vec![filter("envoy.filters.http.lua", "lua.v3.Lua", script)]);
                 // The script answers all requests, and a hook can take as long as the grace period of its pod.
@@ -53,52 +55,33 @@ pub(super) fn listeners(probes: &[Probe]) -> impl Iterator<Item = Value> {
     })
 }
 
-/// The script without comments, because it is part of each pod.
-fn script(tls: bool, port: u16, path: &str) -> String {
-    // The path stays text, for Lua and for the variables of Kubernetes.
-    let escape = |byte: u8| {
-        if byte.is_ascii_alphanumeric() || byte == b'/' {
-            char::from(byte).to_string()
-        } else {
-            format!("\\{byte:03}")
-        }
-    };
-    let path: String = path.bytes().map(escape).collect();
-    let scheme = if tls { "https" } else { "http" };
-    let code: Vec<&str> =
-        SCRIPT.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with("--")).collect();
-    format!("local SCHEME, PORT, PATH = '{scheme}', {port}, '{path}' {}", code.join(" "))
-}
-
 pub(super) fn clusters(probes: &[Probe]) -> impl Iterator<Item = Value> {
     let mut clusters = BTreeMap::new();
     for (probe, port) in probes.iter().zip(FIRST_PORT..) {
-        let application = |key, value| {
-            (name(port), with(static_cluster(&name(port), "$(POD_IP)", probe.target), key, value))
-        };
+        let to_port = || static_cluster(&name(port), "$(POD_IP)", probe.target);
         match probe.check {
             Check::Http { .. } => clusters.extend(http_clusters()),
-            Check::Grpc => clusters.extend([application(PROTOCOL, protocol("http2_protocol_options"))]),
+            Check::Grpc => {
+                clusters.extend([(name(port), with_protocol(to_port(), "http2_protocol_options"))])
+            }
             Check::Tcp { period_seconds } => {
-                clusters.extend([application("health_checks", tcp_check(period_seconds))])
+                clusters.extend([(name(port), with(to_port(), "health_checks", tcp_check(period_seconds)))])
             }
         }
     }
-    // `SOL_SOCKET` and `SO_PRIORITY` on Linux. The redirection leaves these connections alone.
-    let priority = json!({ "socket_options": [{ "level": 1, "name": 12, "int_value": TO_APPLICATION }] });
-    clusters.into_values().map(move |cluster| with(cluster, "upstream_bind_config", priority.clone()))
+    clusters.into_values().map(application::cluster)
 }
 
 /// A redirect can lead to another port or scheme, so the script names the address.
 fn http_clusters() -> [(String, Value); 2] {
     let cluster = |name| {
-        json!({
+        let cluster = json!({
             "name": name,
             "type": "ORIGINAL_DST",
             "lb_policy": "CLUSTER_PROVIDED",
             "original_dst_lb_config": { "use_http_header": true },
-            PROTOCOL: protocol("http_protocol_options"),
-        })
+        });
+        with_protocol(cluster, "http_protocol_options")
     };
     // Like kubelets, it accepts every certificate.
     let tls = json!({
@@ -109,17 +92,6 @@ fn http_clusters() -> [(String, Value); 2] {
         },
     });
     [(HTTP.to_owned(), cluster(HTTP)), (HTTPS.to_owned(), with(cluster(HTTPS), "transport_socket", tls))]
-}
-
-const PROTOCOL: &str = "typed_extension_protocol_options";
-
-/// Each probe has a new connection, as with a kubelet: a server can close an idle one just when it is used again.
-fn protocol(version: &str) -> Value {
-    json!({ "envoy.extensions.upstreams.http.v3.HttpProtocolOptions": {
-        "@type": "type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions",
-        "common_http_protocol_options": { "max_requests_per_connection": 1, "max_headers_count": 10_000 },
-        "explicit_http_config": { version: {} },
-    } })
 }
 
 /// An open port gets as many connections as from a kubelet. A closed one is checked every second.
@@ -133,9 +105,4 @@ fn tcp_check(period_seconds: u64) -> Value {
         "healthy_threshold": 1,
         "tcp_health_check": {},
     }])
-}
-
-fn with(mut object: Value, key: &str, value: Value) -> Value {
-    as_object(&mut object).insert(key.to_owned(), value);
-    object
 }

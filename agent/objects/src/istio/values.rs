@@ -114,9 +114,10 @@ pub(super) struct Percentage {
     value: PercentValue,
 }
 
+/// A number from 0 to 100, in millionths of the whole.
 #[derive(Debug, Clone, Copy, Default, Deserialize)]
 #[serde(try_from = "f64")]
-struct PercentValue(u32);
+pub(super) struct PercentValue(pub(super) u32);
 
 impl TryFrom<f64> for PercentValue {
     type Error = String;

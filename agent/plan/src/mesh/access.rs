@@ -16,7 +16,7 @@ pub fn security_policies(objects: &LocalObjects, root: &RootNamespaces) -> Secur
     }
 }
 
-fn by_namespace<T>(table: &Table<T>) -> ByNamespace<T> {
+pub(crate) fn by_namespace<T>(table: &Table<T>) -> ByNamespace<T> {
     let mut policies = ByNamespace::new();
     for (key, policy) in table {
         policies

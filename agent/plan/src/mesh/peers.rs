@@ -67,6 +67,7 @@ impl<'a> PeerPolicies<'a> {
     pub fn required_by_labels(&self, namespace: &str, labels: &BTreeMap<String, String>) -> PortSet {
         let Ok(namespace) = namespace.parse() else { return PortSet::default() };
         let pod = MeshPod {
+            workload: Default::default(),
             namespace,
             service_account: String::new(),
             addresses: Vec::new(),

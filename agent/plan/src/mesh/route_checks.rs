@@ -1,7 +1,7 @@
 //! Validation errors in routing resources that only other objects or other rules show. The resources apply nevertheless.
 //!
 //! Reading order: [`inventory`] → [`route_resource`] (VirtualServices, HTTPRoutes and GRPCRoutes) → [`parents`] → [`hidden_rules`] →
-//! [`destination_rule`] → [`external_hosts`] → [`gateways`]; [`access`].
+//! [`destination_rule`] → [`external_hosts`] → [`gateways`]; [`access`]; [`telemetry`].
 
 mod access;
 mod destination_rule;
@@ -12,6 +12,7 @@ mod inventory;
 mod parents;
 mod root_namespace;
 mod route_resource;
+mod telemetry;
 #[cfg(test)]
 mod tests;
 
@@ -23,6 +24,7 @@ use agent_ir::CatalogEntry;
 use agent_objects::{
     FieldPath, GrpcRoute, HttpRoute, IstioGateway, Kind, LocalObjects, ObjectKey, Resource, VirtualService,
 };
+use agent_policy::telemetry::Telemetry;
 use agent_policy::{DestinationRule, Domain, RootNamespaces, ServiceEntry, ServiceRef};
 use federation_model::ServiceId;
 
@@ -73,6 +75,7 @@ impl RouteChecks {
             authorization_policies: objects.authorization_policies.clone(),
             request_authentications: objects.request_authentications.clone(),
             peer_authentications: objects.peer_authentications.clone(),
+            telemetries: objects.telemetries.clone(),
             ..routing_resources(objects)
         };
         if !resources.authorization_policies.is_empty() {
@@ -128,6 +131,9 @@ pub fn check(objects: &LocalObjects, inventory: &Inventory, root: &RootNamespace
     }
     for server in servers::by_selector(&objects.istio_gateways).values().flatten() {
         check(&IstioGateway::RESOURCE, server.gateway, &|checker| checker.server(server));
+    }
+    for (key, telemetry) in &objects.telemetries {
+        check(&Telemetry::RESOURCE, key, &|checker| checker.telemetry(telemetry));
     }
     access::check(objects, check);
     findings.extend(root_namespace::check(objects, root));

@@ -43,6 +43,7 @@ pub fn sidecar_pods(
         let mut sidecar = SidecarPod {
             service_account: pod.service_account.clone(),
             labels: Arc::clone(&pod.labels),
+            workload: Arc::clone(&pod.workload),
             required: policies.required(pod),
             topology: pod
                 .node
@@ -62,6 +63,9 @@ pub fn sidecar_pods(
         };
         for &(id, port, target) in pod.addresses.iter().filter_map(|address| served.get(address)).flatten() {
             sidecar.services.insert(ServicePortId { service: id.clone(), port: port.port });
+            if id.namespace == pod.namespace {
+                sidecar.port_services.entry(target).or_insert_with(|| id.clone());
+            }
             // A Service of another namespace must not decide which policies apply.
             if port.app != AppProtocol::Undeclared && id.namespace == pod.namespace {
                 let app = if port.app == AppProtocol::Tcp { AppProtocol::Tcp } else { AppProtocol::Http };

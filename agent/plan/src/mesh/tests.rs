@@ -92,6 +92,7 @@ fn key(text: &str) -> ObjectKey {
 
 fn pod() -> MeshPod {
     MeshPod {
+        workload: Default::default(),
         node: None,
         namespace: "demo".parse().unwrap(),
         service_account: "web".to_owned(),

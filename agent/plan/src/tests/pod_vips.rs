@@ -60,6 +60,7 @@ fn name_of_a_pod_leads_from_another_network_only_to_this_pod() {
 #[test]
 fn sidecar_serves_the_export_of_its_pod() {
     let pod = MeshPod {
+        workload: Default::default(),
         namespace: "demo".parse().unwrap(),
         service_account: "db".to_owned(),
         addresses: vec!["10.0.0.2".parse().unwrap()],

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use agent_ir::{Backend, BackendId, Backends, LocalityOrder, Origin};
+use agent_ir::{Backend, BackendId, Backends, LocalityOrder, Origin, Workloads};
 use agent_policy::{DestinationRule, Domain, LocalityLb, Routing, Subset, TlsMode, TrafficPolicy};
 use federation_model::data_plane::{AppProtocol, EgressListener, ServicePortId, Target, TargetGroup, Via};
 
@@ -54,7 +54,14 @@ impl Context<'_> {
         }
         let (locality, has_gateway_target) =
             (self.locality(&id, &policy), port.has_gateway_target(&self.federation.cluster));
-        Some(Backend { hints, locality, has_gateway_target, ..Backend::new(id, port, policy) })
+        let workloads = self.local_workloads(&port);
+        Some(Backend { hints, locality, has_gateway_target, workloads, ..Backend::new(id, port, policy) })
+    }
+
+    fn local_workloads(&self, port: &EgressListener) -> Workloads {
+        let local = port.targets().filter(|target| target.cluster == self.federation.cluster);
+        let known = local.filter_map(|target| self.workloads.infos.get_key_value(&target.address.ip()));
+        known.map(|(address, workload)| (*address, Arc::clone(workload))).collect()
     }
 
     /// `localityLbSetting` overrides `trafficDistribution`. It also orders the clusters, unless a FailoverPolicy does.
@@ -110,6 +117,7 @@ impl Context<'_> {
             });
             backend.port.groups = traffic_split(&destinations.collect::<Vec<_>>());
             backend.has_gateway_target = backend.port.has_gateway_target(&self.federation.cluster);
+            backend.workloads = self.local_workloads(&backend.port);
             (backend.hints, backend.locality) = Default::default();
         }
         backend

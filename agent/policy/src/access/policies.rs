@@ -59,6 +59,11 @@ impl GatewayTarget {
         }
         Self { name: name.to_owned(), labels }
     }
+
+    /// The labels that selectors see.
+    pub fn labels(&self) -> &BTreeMap<String, String> {
+        &self.labels
+    }
 }
 
 /// What sidecars and Gateways check about requests.

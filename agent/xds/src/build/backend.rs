@@ -11,7 +11,7 @@ use agent_policy::{Domain, TlsMode};
 use federation_model::data_plane::{AppProtocol, HTTP_ALPN, ServicePortId};
 
 use super::cluster::Path;
-use super::{cluster, endpoint, ingress, tls};
+use super::{cluster, endpoint, ingress, telemetry, tls};
 use crate::resource::{ByName, Resource};
 
 /// The kind of Envoy that uses a cluster.
@@ -73,6 +73,7 @@ impl Upstream {
             Domain::Cluster => format!("local/{}", id.port),
             Domain::External => format!("external/{}:{}", id.host().replace('.', "_"), id.port.port),
         };
+        cluster.metadata = Some(telemetry::service_metadata(&id.host()));
         cluster.per_connection_buffer_limit_bytes =
             (proxy == Proxy::Ingress).then_some(ingress::BUFFER_LIMIT);
         traffic_policy::apply(policy, port.app, path, &mut cluster);
@@ -93,9 +94,8 @@ impl Upstream {
                 cluster::protocol(AppProtocol::Undeclared, path, &limits);
         }
         discovery::apply(backend, &mut cluster);
-        let endpoints = (backend.discovery == Discovery::Static).then(|| {
-            Resource::new(&endpoint::reordered(name.clone(), port, &backend.preferring(None).groups))
-        });
+        let endpoints = (backend.discovery == Discovery::Static)
+            .then(|| Resource::new(&endpoint::of_backend(name.clone(), backend, None)));
         Self { name, cluster: Resource::new(&cluster), endpoints }
     }
 }

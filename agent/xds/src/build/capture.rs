@@ -28,7 +28,7 @@ use super::destination::{Protocol, Unknown};
 use super::http::mutation::{self, HeaderAppendAction};
 use super::listener::{chain, filter, forward_to, tcp_proxy as forward};
 use super::messages::{KEEPALIVE, address, ads, any, duration};
-use super::{cluster, destination, external, filter_state, http, http_rules, route, tls};
+use super::{cluster, destination, external, filter_state, http, http_rules, route, telemetry, tls};
 
 /// The port to which outgoing connections of a pod are redirected.
 pub const OUTBOUND_PORT: u16 = 15_001;
@@ -124,7 +124,8 @@ pub(super) fn clusters() -> [cds::Cluster; 2] {
         ),
         ..cluster::base(name.to_owned(), cds::cluster::DiscoveryType::OriginalDst)
     };
-    [cluster(PASSTHROUGH, None), cluster(APPLICATION, Some(priority))]
+    let metadata = Some(telemetry::service_metadata(telemetry::PASSTHROUGH));
+    [cds::Cluster { metadata, ..cluster(PASSTHROUGH, None) }, cluster(APPLICATION, Some(priority))]
 }
 
 /// The routes of HTTP requests: a virtual host for each service with rules, and one for all others. The original destination

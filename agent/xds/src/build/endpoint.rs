@@ -7,10 +7,14 @@ use std::net::SocketAddr;
 
 use agent_envoy_api::envoy::config::core::v3::{Address, Locality, Metadata};
 use agent_envoy_api::envoy::config::endpoint::v3 as eds;
+use agent_ir::Backend;
+use agent_policy::Domain;
 use federation_model::ClusterId;
 use federation_model::data_plane::{EgressListener, Target, TargetGroup};
+use federation_model::sidecars::Topology;
 
 use super::messages::{address, struct_of};
+use super::telemetry;
 use super::tls::{self, Mtls};
 
 /// Largest weight of one endpoint. Envoy rejects an assignment if the sum of the weights exceeds 32 bits.
@@ -21,14 +25,25 @@ const MAX_PRIORITY: u32 = 128;
 /// The load assignment of a cluster, with one priority per group. Empty groups are skipped, because Envoy rejects gaps between
 /// priorities. Each address appears once, because Envoy ignores duplicates and their weights.
 pub fn assignment(cluster_name: String, port: &EgressListener) -> eds::ClusterLoadAssignment {
-    reordered(cluster_name, port, &port.groups)
+    reordered(cluster_name, port, &port.groups, None)
 }
 
-/// The same with other priorities than those of the port, from which the transport sockets of the cluster have their names.
-pub(super) fn reordered(
+/// The same for clients of a backend at a place. Its endpoints name their workloads for metrics.
+pub(super) fn of_backend(
+    cluster_name: String,
+    backend: &Backend,
+    place: Option<&Topology>,
+) -> eds::ClusterLoadAssignment {
+    let named = (backend.id.domain != Domain::External).then_some(backend);
+    reordered(cluster_name, &backend.port, &backend.preferring(place).groups, named)
+}
+
+/// `groups` can differ from the priorities of the port, from which the transport sockets of the cluster have their names.
+fn reordered(
     cluster_name: String,
     port: &EgressListener,
     groups: &[TargetGroup],
+    backend: Option<&Backend>,
 ) -> eds::ClusterLoadAssignment {
     let modes = tls::modes(port);
     let mut seen = BTreeSet::new();
@@ -37,7 +52,9 @@ pub(super) fn reordered(
         .zip(0..=MAX_PRIORITY)
         .flat_map(|(group, priority)| {
             let modes = &modes;
-            group.into_iter().map(move |(cluster, targets)| locality(modes, cluster, targets, priority))
+            group
+                .into_iter()
+                .map(move |(cluster, targets)| locality(modes, cluster, targets, priority, backend))
         })
         .collect();
     eds::ClusterLoadAssignment { cluster_name, endpoints, ..Default::default() }
@@ -69,6 +86,7 @@ fn locality(
     cluster: &ClusterId,
     targets: Weighted<'_>,
     priority: u32,
+    backend: Option<&Backend>,
 ) -> eds::LocalityLbEndpoints {
     let endpoint = |(socket_address, (target, weight)): (SocketAddr, (&Target, u32))| {
         let socket = struct_of(tls::MATCH_KEY, &tls::mode(modes, target));
@@ -80,6 +98,12 @@ fn locality(
             }),
             ..at(address(socket_address))
         };
+        if let Some(backend) = backend {
+            // Ranges of pods can overlap between clusters, but a remote endpoint has a placeholder as its address.
+            let workload = backend.workloads.get(&socket_address.ip()).map(AsRef::as_ref);
+            let metadata = telemetry::peer_metadata(workload, cluster).filter_metadata;
+            endpoint.metadata.get_or_insert_default().filter_metadata.extend(metadata);
+        }
         if let Some(remote) = &target.remote {
             remote::apply(remote, cluster, &mut endpoint);
         }

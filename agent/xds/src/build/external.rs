@@ -23,7 +23,7 @@ use rds::route_action::ClusterSpecifier;
 use crate::build::capture::{self, PASSTHROUGH, await_tcp_cluster, listener_filter};
 use crate::build::listener::{filter, forward_to};
 use crate::build::messages::{address, duration};
-use crate::build::{cluster, filter_state, http_rules, route, tls};
+use crate::build::{cluster, filter_state, http_rules, route, telemetry, tls};
 
 /// The filter chain for HTTP requests whose host says where they go.
 pub(super) const HTTP: &str = "external_http";
@@ -53,6 +53,7 @@ pub(super) fn others(policy: OutboundTrafficPolicy) -> rds::VirtualHost {
     host.domains = vec![format!("{PREFIX}*")];
     if policy == OutboundTrafficPolicy::RegistryOnly {
         host.routes = vec![http_rules::respond_to_all(502)];
+        host.metadata = Some(telemetry::service_metadata(telemetry::BLOCKED));
     }
     host
 }

@@ -92,6 +92,15 @@ pub(super) fn string(key: &str, format: &str) -> FilterStateValue {
     value(key, "envoy.string", format)
 }
 
+/// The same, but missing values are empty instead of `-`, and an empty result sets nothing.
+pub(super) fn non_empty_string(key: &str, format: &str) -> FilterStateValue {
+    let mut value = FilterStateValue { skip_if_empty: true, ..string(key, format) };
+    if let Some(filter_state_value::Value::FormatString(format)) = &mut value.value {
+        format.omit_empty_values = true;
+    }
+    value
+}
+
 pub(super) fn set(config: &Config) -> Filter {
     filter("envoy.filters.network.set_filter_state", config)
 }
@@ -104,6 +113,7 @@ fn value(key: &str, factory: &str, format: &str) -> FilterStateValue {
         skip_if_empty: false,
         value: Some(filter_state_value::Value::FormatString(SubstitutionFormatString {
             format: Some(format),
+            omit_empty_values: false,
         })),
     }
 }

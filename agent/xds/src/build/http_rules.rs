@@ -11,7 +11,7 @@ use agent_envoy_api::envoy::config::core::v3::HeaderValueOption;
 use agent_envoy_api::envoy::config::route::v3 as rds;
 use agent_policy::{Action, Destination, HashKey, HeaderChanges, HttpMatch, PortRoute};
 
-pub(super) use filters::{filters, gateway_filters};
+pub(super) use filters::{filters, fraction, gateway_filters};
 pub(super) use matching::text;
 
 use super::messages::inline;

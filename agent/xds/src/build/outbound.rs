@@ -153,10 +153,9 @@ impl OutboundBuilder {
         for (index, backend) in self.hinted.iter().enumerate() {
             let Some(place) = backend.relevant_place(client) else { continue };
             let nearby = self.nearby.get(self.hinted.clone(), (index, place.clone()), |_| {
-                let groups = backend.preferring(Some(place)).groups;
                 backend::names(backend)
                     .map(|name| {
-                        (name.clone(), Resource::new(&endpoint::reordered(name, &backend.port, &groups)))
+                        (name.clone(), Resource::new(&endpoint::of_backend(name, backend, Some(place))))
                     })
                     .collect()
             });

@@ -223,7 +223,10 @@ fn inbound_listener_allows_only_clients_in_scope() {
 #[test]
 fn resources_depend_on_node_settings() {
     let names = |meta: NodeMeta| {
-        let snapshot = fresh_snapshot(&config(), &NodeInfo { id: "a".to_owned(), version: None, meta });
+        let snapshot = fresh_snapshot(
+            &config(),
+            &NodeInfo { id: "a".to_owned(), version: None, has_telemetry: false, meta },
+        );
         let names = |kind| snapshot.resources(kind).iter().map(|(name, _)| name.clone()).collect::<Vec<_>>();
         ResourceType::ALL.map(|kind| format!("{}: {}", kind.short_name(), names(kind).join(" "))).join("\n")
     };
@@ -253,6 +256,7 @@ fn equal_configurations_have_equal_versions() {
     let node = NodeInfo {
         id: "a".to_owned(),
         version: None,
+        has_telemetry: false,
         meta: NodeMeta { inbound: vec![inbound("shop")], ..NodeMeta::default() },
     };
     let expected = fresh_snapshot(&config(), &node);
@@ -290,7 +294,7 @@ proptest::proptest! {
         bind_vips: bool,
     ) {
         let outbound = Some("127.0.0.1:15001".parse().unwrap());
-        let node = NodeInfo { id: "a".to_owned(), version: None, meta: NodeMeta { outbound, bind_vips, ..NodeMeta::default() } };
+        let node = NodeInfo { id: "a".to_owned(), version: None, has_telemetry: false, meta: NodeMeta { outbound, bind_vips, ..NodeMeta::default() } };
         let mut encoder = Encoder::default();
         let mut config = config();
         for (kind, port) in steps {

@@ -9,7 +9,7 @@ use rds::route_action::ClusterSpecifier;
 
 use super::capture::host_name;
 use super::http_rules::{self, RouteContext};
-use super::{backend, route};
+use super::{backend, route, telemetry};
 use crate::resource::Resource;
 
 /// The routes to `cluster` or its destinations, from the rules that apply to a client. `name` gives the cluster of a backend.
@@ -57,6 +57,7 @@ impl VirtualHost {
             name: host_name(&self.cluster),
             domains: self.domains.clone(),
             routes: routes(&self.id, &self.routes, &self.cluster, backend::name, applies),
+            metadata: Some(telemetry::service_metadata(&self.id.host())),
             ..rds::VirtualHost::default()
         };
         (host.name.clone(), Resource::new(&host))

@@ -44,6 +44,7 @@ impl Generations {
     }
 
     fn mark(&self, listener: &Resource) -> Option<Resource> {
+        let version = &listener.version;
         let listener = Listener::decode(listener.body.value.as_slice()).ok();
         let mut listener =
             listener.filter(|listener| listener.traffic_direction() == TrafficDirection::Inbound)?;
@@ -54,7 +55,7 @@ impl Generations {
                 suffix += &format!(" {}={generation}", chain.name);
             }
         }
-        let Resource { version, body } = Resource::new(&listener);
+        let Resource { body, .. } = Resource::new(&listener);
         Some(Resource { version: format!("{version}{suffix}").into(), body })
     }
 

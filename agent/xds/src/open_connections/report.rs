@@ -40,12 +40,14 @@ impl Report {
     pub(crate) fn new(metrics: &[MetricFamily]) -> Self {
         let start = NAME.join(".") + ".";
         let series = metrics.iter().filter_map(|family| {
-            let tag = family.name.as_deref()?.strip_prefix(&start)?;
+            let tag = family.name.as_deref()?.strip_prefix(start.as_bytes())?;
             Some((tag, family.metric.first()?.counter?.value?))
         });
         let open = series.clone().filter(|(_, count)| *count > 0.0).take(MAX_SERIES as usize);
         Self {
-            connections: open.filter_map(|(tag, _)| OpenConnection::parse(tag)).collect(),
+            connections: open
+                .filter_map(|(tag, _)| OpenConnection::parse(&String::from_utf8_lossy(tag)))
+                .collect(),
             is_truncated: series.count() >= MAX_SERIES as usize,
         }
     }

@@ -5,6 +5,9 @@ use std::sync::Arc;
 use agent_ir::Ir;
 
 use crate::config::{ConfigReceiver, MeshReceiver, PublishedConfig, PublishedIr};
+use crate::credential::Subject;
+use crate::node::NodeInfo;
+use crate::role::Role;
 
 pub(super) enum Feed {
     /// For a standalone Envoy without routes and policies.
@@ -17,6 +20,17 @@ pub(super) struct Current {
     pub(super) version: u64,
     pub(super) config: PublishedConfig,
     pub(super) ir: Option<Arc<Ir>>,
+}
+
+impl Current {
+    /// The subject of an Envoy's certificate.
+    pub(super) fn subject(&self, node: &NodeInfo) -> Subject {
+        let config = &self.config.config;
+        let workload =
+            self.ir.as_ref().filter(|_| node.has_telemetry).and_then(|ir| Role::new(ir, node).workload());
+        let description = workload.map(|workload| workload.description(&config.cluster));
+        Subject { trust_domain: config.trust_domain.clone(), description }
+    }
 }
 
 impl Feed {

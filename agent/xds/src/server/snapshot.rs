@@ -16,6 +16,7 @@ use crate::open_connections::ConnectionMonitor;
 use crate::resource::{ResourceType, Resources, Snapshot};
 use crate::role::Role;
 use crate::session::Session;
+use crate::telemetry::ProxyTelemetry;
 use crate::used_clusters::ClusterNames;
 
 /// What the resources of an Envoy depend on, apart from the configuration.
@@ -30,6 +31,7 @@ pub(super) struct Proxy {
     pub(super) filters: String,
     /// Whether Envoy rejected them. It would keep older rules, so it denies all clients until the policies change.
     pub(super) is_fail_closed: bool,
+    pub(super) telemetry: ProxyTelemetry,
 }
 
 impl Proxy {
@@ -37,8 +39,9 @@ impl Proxy {
     pub(super) fn observe<S: Session>(&mut self, request: &S::Request) -> bool {
         let has_new_pods =
             self.node.meta.pod_ips.is_some() && self.destinations.add(S::requested_clusters(request));
-        // Other generations would close the connections of the Envoy.
-        self.connections.generations.restore(&S::held_listeners(request)) || has_new_pods
+        // Other filter chains would close the connections of the Envoy.
+        let held = S::held_listeners(request);
+        self.connections.generations.restore(&held) | self.telemetry.history.restore(&held) | has_new_pods
     }
 }
 
@@ -83,6 +86,9 @@ impl XdsServer {
             filters.shared_version().clone_into(&mut proxy.filters);
             if proxy.is_fail_closed {
                 snapshot.share(ResourceType::Extension, &deny_all(ir));
+            }
+            if node.has_telemetry {
+                proxy.telemetry.apply(ir, node, &role, &self.instrumented, &mut snapshot);
             }
             connections.generations.apply(snapshot.resources_mut(ResourceType::Listener));
         }

@@ -20,6 +20,7 @@ use crate::node::NodeInfo;
 use crate::resource::{ResourceType, Snapshot};
 use crate::session::{Acknowledgement, Outcome, Session};
 use crate::status::StreamStatus;
+use crate::telemetry::ProxyTelemetry;
 use crate::workload::Workload;
 
 struct AdsStream<S: Session> {
@@ -174,7 +175,7 @@ impl XdsServer {
         };
         let current = feed.first(node.meta.gateway).await?;
         tracing::info!(node = node.id, "Envoy connected");
-        let credential = Credential::issue(&*self.issuer, &node, &current.config.config.trust_domain);
+        let credential = Credential::issue(&*self.issuer, &node, current.subject(&node));
         let connections = self.connections.monitor(&node.id);
         let used = workload.filter(|_| !node.meta.gateway).map(|workload| {
             let name = format!("{}/{}", workload.namespace, workload.service_account);
@@ -189,6 +190,7 @@ impl XdsServer {
             connections,
             filters: String::new(),
             is_fail_closed: false,
+            telemetry: ProxyTelemetry::default(),
         };
         proxy.observe::<S>(&request);
         let snapshot = Arc::new(self.build_snapshot(&current, &mut proxy));
@@ -225,18 +227,25 @@ impl XdsServer {
                 "Envoy rejected xDS resources"
             );
         }
+        let history = &mut open.proxy.telemetry.history;
+        let is_for_listeners =
+            outcome.acknowledgement.as_ref().is_some_and(|it| it.kind() == ResourceType::Listener);
+        let has_new_telemetry = is_for_listeners
+            && open.session.accepts_listeners().is_some_and(|is_accepted| history.acknowledge(is_accepted));
+        let has_rejected_telemetry = history.has_rejected();
         let is_fail_closed = open.proxy.is_fail_closed;
-        let is_applied = open.queue.is_empty() && open.session.is_accepted() && !is_fail_closed;
+        let is_applied =
+            open.queue.is_empty() && open.session.is_accepted() && !is_fail_closed && !has_new_telemetry;
         if is_applied && let Some(since) = open.pending_since.take() {
             self.metrics.record_applied(since.elapsed());
         }
         let applied_sequence = is_applied.then_some(open.sequence);
         // The status keeps the error while Envoy runs with the replacement.
-        let is_for_replacement = is_fail_closed
-            && matches!(
-                outcome.acknowledgement,
-                Some(Acknowledgement::Ack { kind: ResourceType::Extension, .. })
-            );
+        let is_for_replacement = match outcome.acknowledgement {
+            Some(Acknowledgement::Ack { kind: ResourceType::Extension, .. }) => is_fail_closed,
+            Some(Acknowledgement::Ack { kind: ResourceType::Listener, .. }) => has_rejected_telemetry,
+            _ => false,
+        };
         open.status.record(outcome.acknowledgement.filter(|_| !is_for_replacement), applied_sequence);
         if !is_fail_closed && open.session.rejects_filters() {
             tracing::error!(
@@ -245,16 +254,18 @@ impl XdsServer {
             );
             open.proxy.is_fail_closed = true;
             self.update(open, false);
+        } else if has_new_telemetry {
+            self.update(open, false);
         }
     }
 
     /// Updates the session to the current configuration. It also issues a new certificate if `renew` is set, or if the
-    /// CA or the trust domain changed.
+    /// CA or the subject changed.
     fn update<S: Session>(&self, open: &mut OpenStream<S>, renew: bool) {
         let Some(current) = open.feed.current() else { return };
-        let trust_domain = &current.config.config.trust_domain;
-        if renew || !open.proxy.credential.is_current(&*self.issuer, trust_domain) {
-            open.proxy.credential.renew(&*self.issuer, &open.proxy.node, trust_domain);
+        let subject = current.subject(&open.proxy.node);
+        if renew || !open.proxy.credential.is_current(&*self.issuer, &subject) {
+            open.proxy.credential.renew(&*self.issuer, &open.proxy.node, subject);
         }
         open.snapshot = Arc::new(self.build_snapshot(&current, &mut open.proxy));
         // A renewed certificate alone is no configuration change.

@@ -94,6 +94,12 @@ impl Delta {
         (!names.is_empty()).then(|| self.respond(ResourceType::Endpoint, names, BTreeSet::new()))
     }
 
+    /// Whether Envoy accepted the current resources of a type. `None` until it has reacted to all responses.
+    fn accepts(&self, kind: ResourceType) -> Option<bool> {
+        let state = self.types.get(&kind).filter(|state| state.unacknowledged.is_empty())?;
+        Some(!state.subscription.has_rejected_resources())
+    }
+
     fn acknowledge(
         &mut self,
         kind: ResourceType,
@@ -254,9 +260,11 @@ impl Session for Delta {
     }
 
     fn rejects_filters(&self) -> bool {
-        self.types.get(&ResourceType::Extension).is_some_and(|state| {
-            state.unacknowledged.is_empty() && state.subscription.has_rejected_resources()
-        })
+        self.accepts(ResourceType::Extension) == Some(false)
+    }
+
+    fn accepts_listeners(&self) -> Option<bool> {
+        self.accepts(ResourceType::Listener)
     }
 }
 

@@ -35,7 +35,12 @@ pub(super) fn federation() -> GatewayConfig {
 pub(super) fn nodes() -> [(&'static str, NodeInfo); 4] {
     let node = |namespace, account, mut meta: Value| {
         (meta["namespace"], meta["service_account"]) = (json!(namespace), json!(account));
-        NodeInfo { id: "demo/web-1".to_owned(), version: None, meta: serde_json::from_value(meta).unwrap() }
+        NodeInfo {
+            id: "demo/web-1".to_owned(),
+            version: None,
+            has_telemetry: false,
+            meta: serde_json::from_value(meta).unwrap(),
+        }
     };
     let inbound = json!({"service": "web", "namespace": "demo", "port": 80, "listen": "10.1.0.1:8080", "backend": "127.0.0.1:80"});
     let gateway = json!({"pod_ips": "10.1.0.9", "gateway": true});

@@ -5,8 +5,10 @@ use std::path::PathBuf;
 use std::process::Stdio;
 
 use agent_xds::bootstrap::{Bootstrap, Protocol, render};
+use agent_xds::node::TELEMETRY_KEY;
 use agent_xds::{NodeMeta, NodeStatus};
 use federation_kit::testing::eventually;
+use serde_json::Value;
 use tokio::process::{Child, Command};
 
 use super::peers::http_get;
@@ -43,12 +45,34 @@ impl Envoy {
         meta: NodeMeta,
         types: &[&str],
     ) -> Self {
-        Self::start_without(&[], agent, node, protocol, meta, types).await
+        // `make e2e` repeats the tests of sidecars and ingress gateways with telemetry.
+        let has_telemetry = meta.pod_ips.is_some() && std::env::var_os("ISTHMUS_TELEMETRY").is_some();
+        let edit = |bootstrap: &mut Value| {
+            if has_telemetry {
+                bootstrap["node"]["metadata"][TELEMETRY_KEY] = true.into();
+            }
+        };
+        Self::start_with(edit, agent, node, protocol, meta, types).await
     }
 
     /// The same without some sections of the bootstrap.
     pub async fn start_without(
         sections: &[&str],
+        agent: &LocalApiServer,
+        node: &str,
+        protocol: Protocol,
+        meta: NodeMeta,
+        types: &[&str],
+    ) -> Self {
+        let edit = |bootstrap: &mut Value| {
+            bootstrap.as_object_mut().unwrap().retain(|name, _| !sections.contains(&name.as_str()));
+        };
+        Self::start_with(edit, agent, node, protocol, meta, types).await
+    }
+
+    /// The same with a changed bootstrap.
+    pub async fn start_with(
+        edit: impl FnOnce(&mut Value),
         agent: &LocalApiServer,
         node: &str,
         protocol: Protocol,
@@ -64,8 +88,8 @@ impl Envoy {
             agent: agent.address.clone(),
             protocol,
         };
-        let mut bootstrap: serde_json::Value = render(&bootstrap).parse().unwrap();
-        bootstrap.as_object_mut().unwrap().retain(|name, _| !sections.contains(&name.as_str()));
+        let mut bootstrap: Value = render(&bootstrap).parse().unwrap();
+        edit(&mut bootstrap);
         std::fs::write(file("json"), bootstrap.to_string()).unwrap();
         let child = Command::new(binary())
             .arg("-c")
@@ -73,7 +97,13 @@ impl Envoy {
             .arg("--admin-address-path")
             .arg(file("admin"))
             .args(["--use-dynamic-base-id", "--concurrency", "1", "--log-level", "warning"])
-            .args(["--drain-time-s", "1", "--reject-unknown-dynamic-fields"])
+            .args([
+                "--drain-time-s",
+                "1",
+                "--reject-unknown-dynamic-fields",
+                "--file-flush-interval-msec",
+                "100",
+            ])
             // It warns about parts of the API that are work in progress.
             .args(["--component-log-level", "misc:error"])
             .stdin(Stdio::null())
@@ -94,7 +124,7 @@ impl Envoy {
     }
 
     /// What it has logged about requests, as lines of JSON.
-    pub fn requests(&self) -> Vec<serde_json::Value> {
+    pub fn requests(&self) -> Vec<Value> {
         let text = std::fs::read_to_string(&self.log).unwrap();
         text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
     }

@@ -13,6 +13,7 @@ use agent_plan::translate::{Input, MeshSettings, Translation, Translator};
 use agent_xds::MeshSender;
 use federation_model::data_plane::GatewayConfig;
 use federation_model::sidecars::PortSet;
+use federation_model::workload_info::WorkloadInfo;
 use serde_json::{Value, json};
 
 /// Parses YAML documents.
@@ -128,11 +129,13 @@ impl Resources {
             "Pod" => {
                 let labels: Option<BTreeMap<_, _>> =
                     serde_json::from_value(resource["metadata"]["labels"].clone()).unwrap();
+                let labels = labels.unwrap_or_default();
                 let pod = MeshPod {
                     namespace: key.namespace.parse().unwrap(),
                     service_account: text("/spec/serviceAccountName").unwrap(),
                     addresses: vec![text("/status/podIP").unwrap().parse().unwrap()],
-                    labels: labels.unwrap_or_default().into(),
+                    workload: WorkloadInfo::new(&key.name, &key.namespace, &labels).into(),
+                    labels: labels.into(),
                     inbound_ports: PortSet::all(),
                     node: text("/spec/nodeName"),
                 };

@@ -9,6 +9,7 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_inject::scrape::Target;
 use agent_xds::NodeMeta;
 use agent_xds::bootstrap::Protocol;
 use federation_model::data_plane::AppProtocol;
@@ -21,6 +22,7 @@ use super::mesh::{Mesh, PORT};
 use super::peers::{ReceivedCall, http_get, remote_gateway};
 use super::resources;
 use super::routes_page::RoutesPage;
+use super::scrape::add_metrics_listener;
 use super::{bundles, egress, gateway_target, plain_target, port, trust_domain, unused_address, workload};
 
 /// Held by the test whose sidecar uses the port.
@@ -85,16 +87,26 @@ impl Answer {
 
 impl Sidecar {
     pub async fn start() -> Self {
+        Self::start_with(None).await
+    }
+
+    /// With `telemetry`, Envoy has the metrics listener of a pod, and merges the metrics of these targets.
+    pub async fn start_with(telemetry: Option<&[Target]>) -> Self {
         let port = PORT_IN_USE.lock().await;
         let mut mesh = Mesh::start().await;
         let pod = unused_address();
         let meta = NodeMeta { pod_ips: Some(pod.to_string()), ..workload() };
         mesh.cluster.push(resources::pod("client", "client", pod, json!({"app": "client"})));
         mesh.translate(&[]);
-        let envoy =
-            Envoy::start(&mesh.agent, "demo/client", Protocol::Delta, meta, &["cds", "lds", "rds", "vhds"])
-                .await;
-        envoy.wait_ready(2).await;
+        let (node, types) = ("demo/client", ["cds", "lds", "rds", "vhds"]);
+        let envoy = match telemetry {
+            Some(targets) => {
+                let edit = |bootstrap: &mut Value| add_metrics_listener(bootstrap, pod, targets);
+                Envoy::start_with(edit, &mesh.agent, node, Protocol::Delta, meta, &types).await
+            }
+            None => Envoy::start(&mesh.agent, node, Protocol::Delta, meta, &types).await,
+        };
+        envoy.wait_ready(2 + u64::from(telemetry.is_some())).await;
         let client = reqwest::Client::builder()
             .redirect(reqwest::redirect::Policy::none())
             .no_proxy()
@@ -128,8 +140,13 @@ impl Sidecar {
     }
 
     /// Applies documents in the namespace `demo`, and removes earlier ones.
-    pub async fn apply(&mut self, documents: &[Value]) {
+    pub async fn publish(&mut self, documents: &[Value]) {
         self.mesh.publish(&self.envoy, documents).await;
+    }
+
+    /// The same, and waits until requests follow them.
+    pub async fn apply(&mut self, documents: &[Value]) {
+        self.publish(documents).await;
         // Envoy's worker has received the rules before this request, and uses them afterwards.
         if let Some(service) = self.addresses.keys().next() {
             self.get(service, "/").await;

@@ -7,6 +7,7 @@ use agent_inject::options::inbound_ports;
 use agent_objects::{Document, Finding, ObjectKey, Resource};
 use agent_plan::mesh::MeshPod;
 use federation_model::sidecars::PortSet;
+use federation_model::workload_info::WorkloadInfo;
 use serde::Deserialize;
 
 use super::{Insert, WatchedKind};
@@ -24,10 +25,37 @@ struct Manifest {
 }
 
 #[derive(Default, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 struct Metadata {
     labels: BTreeMap<String, String>,
     annotations: BTreeMap<String, String>,
+    owner_references: Vec<Owner>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Owner {
+    kind: String,
+    name: String,
+    controller: bool,
+}
+
+impl Metadata {
+    /// The Deployment, Rollout, CronJob or other controller of the pod. Its name is part of metrics, so it must outlast ReplicaSets and Jobs.
+    fn workload(&self) -> Option<&str> {
+        let Owner { kind, name, .. } = self.owner_references.iter().find(|owner| owner.controller)?;
+        let is_generated = |suffix: &str| match kind.as_str() {
+            "ReplicaSet" => ["pod-template-hash", "rollouts-pod-template-hash"]
+                .iter()
+                .any(|label| self.labels.get(*label).is_some_and(|hash| hash == suffix)),
+            // The scheduled time, in minutes or seconds.
+            "Job" => (8..=10).contains(&suffix.len()) && suffix.bytes().all(|byte| byte.is_ascii_digit()),
+            _ => false,
+        };
+        Some(
+            name.rsplit_once('-').filter(|(_, suffix)| is_generated(suffix)).map_or(name, |(owner, _)| owner),
+        )
+    }
 }
 
 #[derive(Default, Deserialize)]
@@ -78,7 +106,10 @@ impl WatchedKind for Pods {
         let has_sidecar = metadata.labels.contains_key(SIDECAR_LABEL);
         let addresses =
             status.pod_ips.iter().filter(|_| has_own_address).filter_map(|pod| pod.ip.parse().ok());
+        let key = document.key().clone();
+        let workload = metadata.workload().unwrap_or(&key.name);
         let pod = MeshPod {
+            workload: WorkloadInfo::new(workload, &key.namespace, &metadata.labels).into(),
             namespace: document.namespace()?,
             service_account: spec.service_account_name.unwrap_or_else(|| "default".to_owned()),
             addresses: addresses.collect(),
@@ -87,7 +118,6 @@ impl WatchedKind for Pods {
             // A pod with an invalid annotation gets no sidecar. It was changed later, without effect.
             inbound_ports: inbound_ports(&metadata.annotations).unwrap_or_else(|_| PortSet::all()),
         };
-        let key = document.key().clone();
         Ok(Box::new(move |index| {
             index.mesh.set_pod(key, pod, has_sidecar);
             Touched::default()
@@ -105,5 +135,33 @@ impl WatchedKind for Pods {
 
     fn count(&self, index: &Index) -> usize {
         index.mesh.pod_keys().count()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn workload_is_the_lasting_controller() {
+        for (kind, name, expected) in [
+            ("ReplicaSet", "web-v2-5d8f", "web-v2"),
+            ("ReplicaSet", "web-v2", "web-v2"),
+            ("Job", "backup-29481234", "backup"),
+            ("Job", "migrate-7", "migrate-7"),
+            ("StatefulSet", "db-5d8f", "db-5d8f"),
+        ] {
+            let metadata = Metadata {
+                labels: [("pod-template-hash".to_owned(), "5d8f".to_owned())].into(),
+                owner_references: vec![Owner {
+                    kind: kind.to_owned(),
+                    name: name.to_owned(),
+                    controller: true,
+                }],
+                ..Metadata::default()
+            };
+            assert_eq!(metadata.workload(), Some(expected));
+        }
+        assert_eq!(Metadata::default().workload(), None);
     }
 }

@@ -60,7 +60,7 @@ impl Checker<'_> {
     }
 
     /// Labels that no pod has.
-    fn selection(&mut self, selector: &BTreeMap<String, String>) {
+    pub(super) fn selection(&mut self, selector: &BTreeMap<String, String>) {
         let Some(pods) = self.inventory.pods.as_ref() else { return };
         let selects = |pod: &KnownPod| {
             self.reaches(self.key, pod.namespace.as_str()) && matches_labels(selector, &pod.labels)

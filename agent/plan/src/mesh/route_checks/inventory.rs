@@ -7,6 +7,7 @@ use std::sync::Arc;
 use agent_ir::Catalog;
 use agent_objects::LocalObjects;
 use agent_policy::RootNamespaces;
+use agent_policy::telemetry::Providers;
 use federation_model::{Namespace, ServiceId, TrustDomain};
 
 use crate::mesh::{MeshObjects, MeshPod, routing};
@@ -26,6 +27,8 @@ pub struct Inventory {
     pub(super) trust_domains: Option<BTreeSet<TrustDomain>>,
     /// The providers of `CUSTOM` policies.
     pub(super) providers: Option<BTreeSet<String>>,
+    /// Those of Telemetries.
+    pub(super) telemetry: Option<Arc<Providers>>,
 }
 
 /// A pod, as far as policies refer to it.
@@ -44,6 +47,7 @@ impl Inventory {
         Self {
             trust_domains: Some(trust_domains.cloned().collect()),
             providers: Some(ir.policies.all.authorizers.keys().cloned().collect()),
+            telemetry: Some(Arc::clone(&ir.telemetry.providers)),
             ..Self::with_pods(Arc::clone(&ir.catalog), mesh)
         }
     }

@@ -1,6 +1,7 @@
-//! Security policies that would reach further in Istio than they do here.
+//! Security policies and Telemetries that would reach further in Istio than they do here.
 
 use agent_objects::{FieldPath, Kind, LocalObjects, ObjectKey, PeerAuthentication, Resource};
+use agent_policy::telemetry::Telemetry;
 use agent_policy::{
     AuthorizationPolicy, GatewayTarget, PolicyTarget, RequestAuthentication, RootNamespaces, Selection,
     gateway_labels,
@@ -24,6 +25,8 @@ pub(super) fn check(objects: &LocalObjects, root: &RootNamespaces) -> Vec<RouteF
         .request_authentications
         .iter()
         .map(|(key, policy)| (&RequestAuthentication::RESOURCE, key, &policy.selection));
+    let telemetries = objects.telemetries.iter().filter(|(_, telemetry)| telemetry.has_no_selector());
+    let telemetries = telemetries.map(|(key, _)| (&Telemetry::RESOURCE, key, &mesh_wide));
     let finding = |(kind, key, selection): (&'static Resource, &ObjectKey, &Selection)| {
         let message = match selection {
             Selection::Pods(_) if *key.namespace == *ISTIO_ROOT => format!(
@@ -47,6 +50,7 @@ pub(super) fn check(objects: &LocalObjects, root: &RootNamespaces) -> Vec<RouteF
     peers
         .chain(access)
         .chain(tokens)
+        .chain(telemetries)
         .filter(|(_, key, _)| !root.contains(&key.namespace))
         .filter_map(finding)
         .collect()

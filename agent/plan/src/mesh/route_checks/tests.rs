@@ -23,6 +23,7 @@ fn decode<K: Kind>(spec: &Value) -> (ObjectKey, Arc<K>) {
 fn mesh(name: &str) -> MeshObjects {
     let address: IpAddr = "10.1.0.1".parse().unwrap();
     let pod = MeshPod {
+        workload: Default::default(),
         node: None,
         namespace: "shop".parse().unwrap(),
         service_account: "web".to_owned(),

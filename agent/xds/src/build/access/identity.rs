@@ -21,6 +21,8 @@ pub(super) fn identity(identity: &ClientIdentity, own: &TrustDomain, grants: boo
             (Glob::Exact(name), _) => vec![exact(format!("{SCHEME}{name}"))],
             (Glob::Prefix(start), true) => vec![prefix(format!("{SCHEME}{start}"))],
             (Glob::Prefix(start), false) => vec![prefix(format!("{SCHEME}{start}")), domains()],
+            // No SPIFFE id ends like this, but the subject of a certificate does, and Envoy compares that too.
+            (Glob::Suffix(end), _) if end.ends_with(':') => vec![exact(SCHEME.to_owned())],
             (Glob::Suffix(end), _) => vec![suffix(end), domains()],
             (Glob::Any, _) => vec![domains()],
         },

@@ -2,16 +2,12 @@
 
 use accesslog::access_log_filter::FilterSpecifier;
 use agent_envoy_api::envoy::config::accesslog::v3 as accesslog;
-use agent_envoy_api::envoy::config::core::v3::{
-    ApiVersion, SubstitutionFormatString, substitution_format_string::Format,
-};
+use agent_envoy_api::envoy::config::core::v3::ApiVersion;
 use agent_envoy_api::envoy::data::accesslog::v3::AccessLogType;
-use agent_envoy_api::envoy::extensions::access_loggers::filters::cel::v3::ExpressionFilter;
 use agent_envoy_api::envoy::extensions::access_loggers::grpc::v3::{
     CommonGrpcAccessLogConfig, TcpGrpcAccessLogConfig,
 };
 use agent_envoy_api::envoy::extensions::access_loggers::stats::v3 as stats;
-use agent_envoy_api::envoy::extensions::access_loggers::stream::v3::{StdoutAccessLog, stdout_access_log};
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3::{
     HttpConnectionManager, http_connection_manager::HcmAccessLogOptions,
 };
@@ -20,11 +16,13 @@ use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::{
 };
 use agent_envoy_api::envoy::r#type::matcher::v3::{ValueMatcher, value_matcher};
 use agent_envoy_api::envoy::r#type::v3::Scope;
-use prost_types::{Struct, Value, value::Kind};
 
 use super::jwt::metadata;
-use crate::build::messages::{agent, any, duration};
+use crate::build::access_log::{at, both, expression, json, logger, not_at, only, stdout};
+use crate::build::messages::{agent, duration};
 use crate::open_connections::report;
+
+const PERIODIC: [AccessLogType; 2] = [AccessLogType::TcpPeriodic, AccessLogType::DownstreamPeriodic];
 
 /// The fields, with Envoy's variables.
 const FIELDS: [(&str, &str); 11] = [
@@ -50,16 +48,7 @@ pub(in crate::build) fn plain_text_log() -> accesslog::AccessLog {
             transport_api_version: ApiVersion::V3.into(),
         }),
     };
-    let expression = ExpressionFilter { expression: "!connection.mtls".to_owned() };
-    let filter = accesslog::ExtensionFilter {
-        name: "envoy.access_loggers.extension_filters.cel".to_owned(),
-        config_type: Some(accesslog::extension_filter::ConfigType::TypedConfig(any(&expression))),
-    };
-    accesslog::AccessLog {
-        name: "plain_text".to_owned(),
-        filter: Some(only(FilterSpecifier::ExtensionFilter(filter))),
-        config_type: Some(accesslog::access_log::ConfigType::TypedConfig(any(&config))),
-    }
+    logger("plain_text", expression("!connection.mtls"), &config)
 }
 
 /// Adds the audit log and the report of open requests.
@@ -79,6 +68,7 @@ pub(super) fn with_tcp_logs(proxy: TcpProxy) -> TcpProxy {
         access_log: vec![audit_log(), open_connection_log(false)],
         access_log_options: Some(TcpAccessLogOptions {
             access_log_flush_interval: Some(duration(report::INTERVAL)),
+            flush_access_log_on_connected: false,
         }),
         ..proxy
     }
@@ -86,25 +76,13 @@ pub(super) fn with_tcp_logs(proxy: TcpProxy) -> TcpProxy {
 
 /// Writes one line of JSON for each request or connection that an earlier filter has marked.
 fn audit_log() -> accesslog::AccessLog {
-    let field = |(name, value): (&str, &str)| {
-        (name.to_owned(), Value { kind: Some(Kind::StringValue(value.to_owned())) })
-    };
-    let format = Format::JsonFormat(Struct { fields: FIELDS.into_iter().map(field).collect() });
-    let format = SubstitutionFormatString { format: Some(format) };
-    let config =
-        StdoutAccessLog { access_log_format: Some(stdout_access_log::AccessLogFormat::LogFormat(format)) };
     let marked = ValueMatcher { match_pattern: Some(value_matcher::MatchPattern::BoolMatch(true)) };
     let marked = accesslog::MetadataFilter {
         matcher: Some(metadata("envoy.common", ["access_log_hint"], marked)),
         match_if_key_not_found: Some(false),
     };
-    accesslog::AccessLog {
-        name: "audit".to_owned(),
-        filter: Some(only(FilterSpecifier::AndFilter(accesslog::AndFilter {
-            filters: vec![periodic(false), only(FilterSpecifier::MetadataFilter(marked))],
-        }))),
-        config_type: Some(accesslog::access_log::ConfigType::TypedConfig(any(&config))),
-    }
+    let filter = both(not_at(&PERIODIC), only(FilterSpecifier::MetadataFilter(marked)));
+    logger("audit", filter, &stdout(json(FIELDS)))
 }
 
 /// Counts the connections and requests of a filter chain periodically while they are open, by their client.
@@ -117,24 +95,14 @@ fn open_connection_log(is_http: bool) -> accesslog::AccessLog {
             enable_eviction: true,
             prefix: scope.clone(),
             sharing_name: scope,
+            ..Scope::default()
         }),
         counters: vec![stats::config::Counter {
             stat: Some(stats::config::Stat { name, tags }),
             value_fixed: Some(1),
+            ..stats::config::Counter::default()
         }],
+        ..stats::Config::default()
     };
-    accesslog::AccessLog {
-        name: "open_connections".to_owned(),
-        filter: Some(periodic(true)),
-        config_type: Some(accesslog::access_log::ConfigType::TypedConfig(any(&config))),
-    }
-}
-
-fn periodic(is_periodic: bool) -> accesslog::AccessLogFilter {
-    let types = vec![AccessLogType::TcpPeriodic.into(), AccessLogType::DownstreamPeriodic.into()];
-    only(FilterSpecifier::LogTypeFilter(accesslog::LogTypeFilter { types, exclude: !is_periodic }))
-}
-
-fn only(filter: FilterSpecifier) -> accesslog::AccessLogFilter {
-    accesslog::AccessLogFilter { filter_specifier: Some(filter) }
+    logger("open_connections", at(&PERIODIC), &config)
 }

@@ -43,3 +43,10 @@ fn conditions_that_no_client_can_meet_are_valid_for_envoy() {
         assert!(rule.contains("NotId") && !rule.contains("ids: []"), "{rule}");
     }
 }
+
+#[test]
+fn suffix_never_matches_the_subject_of_a_certificate() {
+    let identity = ClientIdentity::Principal(Glob::Suffix("east:".to_owned()));
+    let rule = rule(true, Protocol::Http, Attribute::Identity(vec![identity]), false);
+    assert!(!rule.contains("east:") && rule.contains(r#"Exact("spiffe://")"#), "{rule}");
+}

@@ -48,7 +48,7 @@ pub(super) fn settings(fault: &Fault, cors: Option<&Cors>) -> BTreeMap<String, A
     fault.into_iter().chain(cors).chain(requested).collect()
 }
 
-pub(super) fn fraction(share: Share) -> FractionalPercent {
+pub(in crate::build) fn fraction(share: Share) -> FractionalPercent {
     FractionalPercent { numerator: share.millionths, denominator: DenominatorType::Million.into() }
 }
 

@@ -1,0 +1,56 @@
+//! The listener that Prometheus scrapes. It has all statistics of Envoy at one path, and the standard metrics with those of the
+//! application at another.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use super::{ADMIN, METRICS_PORT, application, filter, http_listener, lua, manager, static_cluster};
+use crate::as_object;
+use crate::scrape::{self, Target};
+
+pub(super) const ALL_STATS: &str = "/stats/prometheus";
+/// The statistics at [`scrape::PATH`]: `^(istio|server|tracing|access_logs)\.`. Those of clusters would be thousands of series.
+const FILTER: &str = "%5E(istio%7Cserver%7Ctracing%7Caccess_logs)%5C.";
+/// The filter that gives the standard metrics their labels. The agent sends its script.
+const LABELS: &str = "telemetry_labels";
+
+pub(super) fn listener(targets: &[Target]) -> Value {
+    let lua_type = "type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua";
+    let labels = json!({ "name": LABELS, "config_discovery": {
+        "config_source": { "ads": {}, "resource_api_version": "V3" },
+        "type_urls": [lua_type],
+        // An agent of an earlier release has no script.
+        "default_config": { "@type": lua_type },
+        "apply_default_config_without_warming": true,
+    } });
+    let merge = (!targets.is_empty()).then(|| {
+        let targets: String =
+            targets.iter().map(|Target { port, path }| format!("{{{port},{}}},", lua::quote(path))).collect();
+        let constants = format!("local PATH, TARGETS = '{}', {{{targets}}}", scrape::PATH);
+        filter(
+            "envoy.filters.http.lua",
+            "lua.v3.Lua",
+            lua::config(&constants, include_str!("merge_metrics.lua")),
+        )
+    });
+    let route = |path: &str, target: String| json!({ "match": { "path": path }, "route": { "cluster": ADMIN, "timeout": "0s", "prefix_rewrite": target } });
+    let routes = json!({ "virtual_hosts": [{
+        "name": ADMIN,
+        "domains": ["*"],
+        // The scripts need the text format.
+        "request_headers_to_remove": ["accept"],
+        "routes": [route(ALL_STATS, ALL_STATS.to_owned()), route(scrape::PATH, format!("{ALL_STATS}?filter={FILTER}&"))],
+    }] });
+    let mut manager = manager(ADMIN, ALL_STATS, merge.into_iter().chain([labels]).collect());
+    as_object(&mut manager).insert("route_config".to_owned(), routes);
+    http_listener("metrics", METRICS_PORT, &manager)
+}
+
+pub(super) fn clusters(targets: &[Target]) -> impl Iterator<Item = Value> {
+    let ports: BTreeSet<u16> = targets.iter().map(|target| target.port).collect();
+    ports.into_iter().map(|port| {
+        let cluster = static_cluster(&format!("application_metrics_{port}"), "$(POD_IP)", port);
+        application::cluster(application::with_protocol(cluster, "http_protocol_options"))
+    })
+}

@@ -1,0 +1,97 @@
+//! Points the Prometheus annotations of a pod at its proxy, which adds the metrics of the application to its own. Prometheus has no
+//! certificate, so it could not reach the application where mTLS is required.
+
+use crate::bootstrap::METRICS_PORT;
+use crate::options::{Annotations, MERGE_METRICS};
+
+/// The path of the merged metrics.
+pub const PATH: &str = "/metrics";
+/// Maximum number of targets in a pod.
+const MAX_TARGETS: usize = 8;
+
+const SCRAPE_KEY: &str = "prometheus.io/scrape";
+const PORT_KEY: &str = "prometheus.io/port";
+const PATH_KEY: &str = "prometheus.io/path";
+/// Several targets, as `8080:/metrics,9100:/metrics`.
+const TARGETS_KEY: &str = "prometheus.istio.io/scrape-targets";
+
+/// Where the application serves metrics.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Target {
+    /// A port of the pod.
+    pub port: u16,
+    /// The path, with its query.
+    pub path: String,
+}
+
+/// The annotations that make Prometheus scrape the proxy.
+pub(crate) fn annotations() -> Annotations {
+    let values =
+        [(SCRAPE_KEY, "true".to_owned()), (PORT_KEY, METRICS_PORT.to_string()), (PATH_KEY, PATH.to_owned())];
+    values.map(|(key, value)| (key.to_owned(), value)).into()
+}
+
+/// The targets to merge. `None` if the annotations must stay: the pod says so, or the proxy could not replace its targets.
+pub(crate) fn targets(annotations: &Annotations) -> Option<Vec<Target>> {
+    let get = |key: &str| annotations.get(key).map(|value| value.trim());
+    let is_off = |key| get(key).is_some_and(|value| value.eq_ignore_ascii_case("false"));
+    let has_tls = get("prometheus.io/scheme").is_some_and(|scheme| scheme != "http");
+    if has_tls || [MERGE_METRICS, "prometheus.istio.io/merge-metrics"].into_iter().any(is_off) {
+        return None;
+    }
+    let targets = match (get(SCRAPE_KEY), get(TARGETS_KEY)) {
+        (None | Some("true"), Some(list)) => {
+            let entries = list.split(',').map(|entry| entry.split_once(':').unwrap_or((entry, "")));
+            entries.map(|(port, path)| target(port, path)).collect::<Option<_>>()?
+        }
+        // Without a port, Prometheus scrapes all ports of the pod.
+        (Some("true"), None) => vec![target(get(PORT_KEY)?, get(PATH_KEY).unwrap_or_default())?],
+        (None, None) if get(PORT_KEY).is_none() && get(PATH_KEY).is_none() => Vec::new(),
+        _ => return None,
+    };
+    (targets.len() <= MAX_TARGETS).then_some(targets)
+}
+
+fn target(port: &str, path: &str) -> Option<Target> {
+    // The copy of a pod with a sidecar has the port of the proxy.
+    let port = port.trim().parse().ok().filter(|port| ![0, METRICS_PORT].contains(port))?;
+    let path = match path.trim() {
+        "" => PATH.to_owned(),
+        path => format!("/{}", path.strip_prefix('/').unwrap_or(path)),
+    };
+    path.bytes().all(|byte| byte.is_ascii_graphic()).then_some(Target { port, path })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn annotations_are_replaced_only_if_the_proxy_can_scrape_their_targets() {
+        let scraped = |more: &[(&'static str, &'static str)]| {
+            [&[(SCRAPE_KEY, "true"), (PORT_KEY, "80")], more].concat()
+        };
+        for (annotations, expected) in [
+            (vec![], Some("")),
+            (scraped(&[]), Some("80/metrics")),
+            (scraped(&[(PATH_KEY, "actuator/prometheus ")]), Some("80/actuator/prometheus")),
+            (scraped(&[(TARGETS_KEY, "81:/a, 82")]), Some("81/a 82/metrics")),
+            (scraped(&[(TARGETS_KEY, "81,x")]), None),
+            (scraped(&[(MERGE_METRICS, "False")]), None),
+            (scraped(&[("prometheus.istio.io/merge-metrics", "false")]), None),
+            (scraped(&[("prometheus.io/scheme", "https")]), None),
+            (scraped(&[(PATH_KEY, "/a\nb")]), None),
+            (scraped(&[(PORT_KEY, "15090")]), None),
+            (scraped(&[(SCRAPE_KEY, "false")]), None),
+            (vec![(SCRAPE_KEY, "true")], None),
+            (vec![(PORT_KEY, "80")], None),
+        ] {
+            let map =
+                annotations.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+            let text = |all: Vec<Target>| {
+                all.iter().map(|Target { port, path }| format!("{port}{path}")).collect::<Vec<_>>().join(" ")
+            };
+            assert_eq!(targets(&map).map(text).as_deref(), expected, "{annotations:?}");
+        }
+    }
+}
