@@ -86,6 +86,8 @@ for values in "$here"/ci/*-values.yaml; do
     "$bin/kubeconform" -strict -skip CustomResourceDefinition,PodMonitor,PrometheusRule,Certificate \
         -schema-location 'schemas/{{ .ResourceKind }}{{ .KindSuffix }}.json' "$name.yaml" >conform 2>&1 ||
         problem "$name: kubeconform: $(cat conform)"
+    # A hash can consist of digits.
+    ! grep 'isthmus.dev/config: [^"]' "$name.yaml" || problem "$name: a hash has no quotes"
     # The restricted standard forbids hostPath, as documented in values.yaml.
     output=$(kubectl apply --server-side --dry-run=server --validate=strict -f "$name.yaml" 2>&1 >/dev/null | grep -v hostPath) || true
     [ -z "$output" ] || problem "$name: kubectl apply: $output"

@@ -16,3 +16,4 @@ telemetry:
     jaeger: {protocol: otlp-grpc, service: "observability/jaeger:4317"}
     short: {protocol: stdout, fields: {status: "%RESPONSE_CODE%", user.agent: "%REQ(USER-AGENT)%"}}
   defaultProviders: {accessLogging: [short], tracing: [jaeger]}
+podMonitor: {enabled: true}

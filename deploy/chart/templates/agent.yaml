@@ -87,7 +87,7 @@ spec:
         {{- include "isthmus.labels" . | nindent 8 }}
         {{- include "isthmus.more" (list .Values.agent.podLabels 8) }}
       annotations:
-        isthmus.dev/config: {{ include "isthmus.agentToml" . | sha256sum | trunc 16 }}
+        isthmus.dev/config: {{ include "isthmus.agentToml" . | sha256sum | trunc 16 | quote }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

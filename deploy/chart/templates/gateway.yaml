@@ -83,8 +83,12 @@ spec:
         {{- include "isthmus.labels" . | nindent 8 }}
         {{- include "isthmus.more" (list .Values.gateway.podLabels 8) }}
       annotations:
-        isthmus.dev/config: {{ include "isthmus.gatewayToml" . | sha256sum | trunc 16 }}
-        {{- with .Values.podAnnotations }}
+        isthmus.dev/config: {{ include "isthmus.gatewayToml" . | sha256sum | trunc 16 | quote }}
+        {{- $scrape := dict }}
+        {{- if dig "telemetry" "enabled" false .Values.AsMap }}
+        {{- $scrape = dict "prometheus.io/scrape" "true" "prometheus.io/port" "15020" }}
+        {{- end }}
+        {{- with merge (dict) (.Values.podAnnotations | default dict) $scrape }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
     spec:

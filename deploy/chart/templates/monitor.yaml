@@ -23,8 +23,27 @@ spec:
         - sourceLabels: [__meta_kubernetes_pod_label_app_kubernetes_io_name]
           regex: isthmus-(agent|gateway)
           targetLabel: cluster
-          replacement: {{ .Values.cluster }}
+          replacement: {{ .Values.cluster | quote }}
         {{- end }}
+{{- if and .Values.cluster (dig "telemetry" "enabled" false .Values.AsMap) }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: {{ .Release.Name }}-proxies
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "isthmus.labels" . | nindent 4 }}
+    {{- include "isthmus.more" (list .Values.podMonitor.labels 4) }}
+spec:
+  # The name of the port selects sidecars and ingress gateways.
+  namespaceSelector: {any: true}
+  selector: {}
+  podMetricsEndpoints:
+    - port: isthmus-metrics
+      relabelings:
+        - {targetLabel: cluster, replacement: {{ .Values.cluster | quote }}}
+{{- end }}
 {{- end }}
 {{- if dig "alerts" "enabled" false .Values.AsMap }}
 {{- $groups := list }}

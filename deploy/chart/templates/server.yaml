@@ -111,7 +111,7 @@ spec:
         {{- include "isthmus.labels" . | nindent 8 }}
         {{- include "isthmus.more" (list .Values.server.podLabels 8) }}
       annotations:
-        isthmus.dev/config: {{ printf "%v %v" (omit .Values.server "maxUnavailable" "addedMembers") .Values.clusterset | sha256sum | trunc 16 }}
+        isthmus.dev/config: {{ printf "%v %v" (omit .Values.server "maxUnavailable" "addedMembers") .Values.clusterset | sha256sum | trunc 16 | quote }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
