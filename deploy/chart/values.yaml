@@ -316,7 +316,7 @@ sidecars:
 
 # Metrics, access logs and traces of sidecars and ingress gateways. Reference: docs/reference/telemetry.md.
 telemetry:
-  # New pods report Istio's standard metrics, and follow Telemetry resources. Requires sidecars.enabled.
+  # New pods report Istio's standard metrics, and follow Telemetry resources. Restarts the east-west gateways. Requires sidecars.enabled.
   enabled: false
   # Providers by their name in Telemetry resources, beside the built-in prometheus, envoy and envoy-json. For example:
   #   jaeger: {protocol: otlp-grpc, service: "observability/jaeger:4317"}

@@ -92,11 +92,8 @@ pub fn render(settings: &Settings, pod: &Pod) -> String {
         http_listener("metrics", METRICS_PORT, &to_admin(metrics::ALL_STATS))
     };
     let mut listeners = vec![http_listener("ready", READY_PORT, &to_admin("/ready")), metrics];
-    // Envoy rewrites a page of metrics in pieces of this size, instead of buffering it.
-    let buffer_limit =
-        settings.telemetry.then(|| ("per_connection_buffer_limit_bytes".to_owned(), (32 * 1024).into()));
-    let mut admin = admin_cluster();
-    as_object(&mut admin).extend(buffer_limit);
+    let admin =
+        if settings.telemetry { metrics::with_buffer_limit(admin_cluster()) } else { admin_cluster() };
     let mut clusters = vec![agent_cluster(settings), admin];
     listeners.extend(probes::listeners(probes));
     clusters.extend(probes::clusters(probes).chain(metrics::clusters(&pod.scrape_targets)));

@@ -11,6 +11,8 @@ use federation_model::{ClusterId, ServiceId};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use crate::edges::EdgeCollector;
+
 /// How long the last failed calls count if no further calls are made.
 const FAILURE_LIFETIME: Duration = Duration::from_secs(60);
 
@@ -24,6 +26,7 @@ pub struct CallCollector(Arc<Shared>);
 #[derive(Debug, Default)]
 struct Shared {
     collected: Mutex<Collected>,
+    edges: EdgeCollector,
     failures_changed: Notify,
 }
 
@@ -92,6 +95,11 @@ impl CallCollector {
     pub fn recovered(&self, cluster: &ClusterId) {
         let mut collected = self.0.collected.lock().unwrap_or_else(PoisonError::into_inner);
         collected.failing.retain(|(_, target), _| target.as_ref().is_some_and(|target| target != cluster));
+    }
+
+    /// The traffic by workload.
+    pub fn edges(&self) -> &EdgeCollector {
+        &self.0.edges
     }
 
     /// Removes and returns all calls.

@@ -8,7 +8,7 @@
 //!
 //! Reading order: [`node`] (Envoy's metadata) → [`config`] → [`resource`] (names and versions) → [`build`]
 //! (configuration to resources; pure) → [`session`] (protocol; pure) → [`status`] → [`server`] (streams) →
-//! [`bootstrap`] (Envoy's own configuration). [`envoy_stats`] receives statistics for [`calls`] and [`open_connections`], and
+//! [`bootstrap`] (Envoy's own configuration). [`envoy_stats`] receives statistics for [`calls`], [`edges`] and [`open_connections`], and
 //! [`plain_text`] connections without mTLS. `telemetry` adds metrics, access logs and traces to the resources of a pod.
 //!
 //! Tests: `build/tests.rs` compares resources with snapshots; `session/*/tests.rs` test the protocol.
@@ -19,6 +19,7 @@ pub mod build;
 pub mod calls;
 pub mod config;
 mod credential;
+pub mod edges;
 pub mod envoy_stats;
 mod metrics;
 pub mod node;

@@ -13,7 +13,9 @@ use tokio_util::sync::CancellationToken;
 
 pub use self::grpc::AdsService;
 use crate::build::Encoder;
+use crate::calls::CallCollector;
 use crate::config::{ConfigReceiver, MeshReceiver};
+use crate::envoy_stats::EnvoyStats;
 use crate::metrics::{ProxyCollector, XdsMetrics};
 use crate::open_connections::OpenConnections;
 use crate::status::XdsStatus;
@@ -63,9 +65,10 @@ impl XdsServer {
         }
     }
 
-    /// Where the statistics of sidecars report their open connections.
-    pub fn open_connections(&self) -> OpenConnections {
-        self.connections.clone()
+    /// The service that receives the statistics of the same Envoys.
+    pub fn stats(&self, calls: CallCollector) -> EnvoyStats {
+        let Self { connections, config, mesh, stop, .. } = self.clone();
+        EnvoyStats { calls, connections, config, mesh, stop }
     }
 
     /// The clusters that workloads have requested.

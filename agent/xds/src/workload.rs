@@ -5,6 +5,8 @@ use std::fmt;
 use federation_model::Namespace;
 use futures::future::{BoxFuture, Shared};
 
+use crate::node::NodeInfo;
+
 /// The service account whose token a stream has shown. It replaces what the node's metadata says.
 #[derive(Clone)]
 pub struct Workload {
@@ -19,6 +21,13 @@ pub struct Workload {
 }
 
 impl Workload {
+    /// Replaces what a node claims to be.
+    pub(crate) fn apply_to(&self, node: &mut NodeInfo) {
+        node.id = self.node_id(&node.id);
+        node.meta.namespace = Some(self.namespace.clone());
+        node.meta.service_account = Some(self.service_account.clone());
+    }
+
     /// The id of its node, `namespace/pod`. The name that Envoy sends counts only if the token names no pod.
     pub(crate) fn node_id(&self, claimed: &str) -> String {
         format!("{}/{}", self.namespace, self.pod.as_deref().unwrap_or(claimed))

@@ -11,6 +11,9 @@ proxy_protocol = true
 hbone_listen = "{{ .Values.listenAddress }}:15008"
 {{- end }}
 http_listen = "{{ .Values.listenAddress }}:15020"
+{{- if dig "telemetry" "enabled" false .Values.AsMap }}
+standard_metrics = true
+{{- end }}
 
 [limits]
 max_connections = {{ int .Values.gateway.maxConnections }}

@@ -23,6 +23,7 @@ use crate::listen::Protocol;
 use crate::listen::threads::Listeners;
 use crate::metrics::Metrics;
 use crate::proxy_state::ProxyState;
+use crate::standard_metrics::StandardMetrics;
 use crate::status::StatusPage;
 use crate::tracker::CloseReason;
 use crate::{memory, probe};
@@ -72,6 +73,7 @@ impl Gateway {
         build_info::register(&mut registry, process.name);
         let mut proxy = ProxyState::new(config.limits, Metrics::new(&mut registry));
         proxy.expects_proxy_header = config.proxy_protocol;
+        proxy.standard_metrics = config.standard_metrics.then(|| StandardMetrics::register(&mut registry));
         let proxy = Arc::new(proxy);
         let identity = proxy.identity.clone();
         let expires_at = move || identity.get().map(|identity| identity.not_after());

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use federation_model::calls::{CallStats, Latencies};
+use federation_model::edge::{Edge, Edges, Protocol, WorkloadId};
 use federation_model::{ClusterId, ServiceId};
 use tokio::time::Instant;
 
@@ -13,9 +14,12 @@ use crate::relay::Direction;
 /// The service, and the cluster that served the call; `None` if no target was reachable.
 pub type CallKey = (ServiceId, Option<ClusterId>);
 
+/// The protocol for the service graph; `None` if the calls are no edge of this gateway.
+type EdgeProtocol = Option<Protocol>;
+
 /// Calls since the last report. Its size is limited by the imported services and their targets.
 #[derive(Debug, Default)]
-pub struct CallRecorder(Mutex<HashMap<CallKey, Arc<CallCounters>>>);
+pub struct CallRecorder(Mutex<HashMap<(CallKey, EdgeProtocol), Arc<CallCounters>>>);
 
 #[derive(Debug, Default)]
 struct CallCounters {
@@ -38,20 +42,20 @@ pub struct RecordedCall {
 }
 
 impl CallRecorder {
-    fn counters(&self, key: CallKey) -> Arc<CallCounters> {
-        Arc::clone(self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(key).or_default())
+    fn counters(&self, key: CallKey, edge: EdgeProtocol) -> Arc<CallCounters> {
+        Arc::clone(self.0.lock().unwrap_or_else(PoisonError::into_inner).entry((key, edge)).or_default())
     }
 
     /// Records a connection for which no target was reachable.
-    pub fn failed(&self, service: &ServiceId) {
-        let counters = self.counters((service.clone(), None));
+    pub fn failed(&self, service: &ServiceId, protocol: Protocol) {
+        let counters = self.counters((service.clone(), None), Some(protocol));
         counters.connections.fetch_add(1, Ordering::Relaxed);
         counters.failed_connections.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Records that the endpoints in `cluster` did not accept a connection, so that another target is tried.
     pub fn attempt_failed(&self, service: &ServiceId, cluster: &ClusterId) {
-        let counters = self.counters((service.clone(), Some(cluster.clone())));
+        let counters = self.counters((service.clone(), Some(cluster.clone())), None);
         counters.failed_attempts.fetch_add(1, Ordering::Relaxed);
     }
 
@@ -60,29 +64,32 @@ impl CallRecorder {
         &self,
         service: &ServiceId,
         cluster: &ClusterId,
+        edge: EdgeProtocol,
         accepted_at: Instant,
         sent: usize,
     ) -> Arc<RecordedCall> {
-        let counters = self.counters((service.clone(), Some(cluster.clone())));
+        let counters = self.counters((service.clone(), Some(cluster.clone())), edge);
         counters.connections.fetch_add(1, Ordering::Relaxed);
         counters.bytes_sent.fetch_add(sent as u64, Ordering::Relaxed);
         let sent_at = AtomicU64::new(u64::from(sent > 0));
         Arc::new(RecordedCall { counters, accepted_at, sent_at, answered: AtomicBool::new(false) })
     }
 
-    /// Removes and returns the calls since the last time.
-    pub fn take(&self) -> HashMap<CallKey, CallStats> {
-        let mut calls = HashMap::new();
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).retain(|key, counters| {
+    /// Removes and returns the calls since the last time, and their edges from the `local` cluster.
+    pub fn take(&self, local: Option<&ClusterId>) -> (HashMap<CallKey, CallStats>, Edges) {
+        let (mut calls, mut edges) = (HashMap::<_, CallStats>::new(), Edges::new());
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).retain(|(key, protocol), counters| {
             let stats = counters.take();
             let is_idle = stats.is_empty();
             if !is_idle {
-                calls.insert(key.clone(), stats);
+                calls.entry(key.clone()).or_default().add(&stats);
+                let edge = |protocol| Edge::to_import(WorkloadId::unknown(local.cloned()), key, protocol);
+                edges.extend(protocol.map(|protocol| (edge(protocol).into(), stats)));
             }
             // Open connections continue to use their counters.
             !is_idle || Arc::strong_count(counters) > 1
         });
-        calls
+        (calls, edges)
     }
 }
 
@@ -138,13 +145,18 @@ mod tests {
     async fn latency_is_the_time_until_the_first_response() {
         let (calls, service, west) =
             (CallRecorder::default(), testing::parse("demo/a"), testing::parse("west"));
-        let call = calls.connected(&service, &west, Instant::now(), 0);
+        let call = calls.connected(&service, &west, None, Instant::now(), 0);
         tokio::time::advance(Duration::from_secs(5)).await;
         call.moved(Direction::ToServer, 10);
         tokio::time::advance(Duration::from_millis(80)).await;
         call.moved(Direction::ToClient, 20);
-        calls.failed(&service);
-        let stats = calls.take();
+        calls.failed(&service, Protocol::Tcp);
+        let (stats, edges) = calls.take(None);
+        assert_eq!(
+            edges.values().map(CallStats::failed_calls).collect::<Vec<_>>(),
+            [1],
+            "the server reports the other one"
+        );
         let west = &stats[&(service.clone(), Some(west))];
         assert_eq!((west.connections, west.bytes_sent, west.bytes_received), (1, 10, 20));
         assert!(west.latencies.percentile(99).unwrap().abs_diff(80_000) < 6_000, "{west:?}");
@@ -152,8 +164,8 @@ mod tests {
         assert_eq!((failed.connections, failed.failed_connections), (1, 1));
         // Later traffic of the open connection is part of the next report.
         call.moved(Direction::ToClient, 5);
-        assert_eq!(calls.take().values().map(|stats| stats.bytes_received).collect::<Vec<_>>(), [5]);
+        assert_eq!(calls.take(None).0.values().map(|stats| stats.bytes_received).collect::<Vec<_>>(), [5]);
         drop(call);
-        assert!(calls.take().is_empty() && calls.0.lock().unwrap().is_empty());
+        assert!(calls.take(None).0.is_empty() && calls.0.lock().unwrap().is_empty());
     }
 }

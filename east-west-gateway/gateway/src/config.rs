@@ -51,6 +51,9 @@ pub struct Config {
     /// Listen address of the admin endpoint: `/livez`, `/readyz`, `/metrics`, `/config` and `/status`.
     #[serde(default = "default_http_listen")]
     pub http_listen: SocketAddr,
+    /// Whether `/metrics` has Istio's standard TCP metrics for pods without a sidecar.
+    #[serde(default)]
+    pub standard_metrics: bool,
     /// Listeners for local clients.
     #[serde(default)]
     pub egress: Egress,

@@ -37,7 +37,7 @@ async fn relay(
 ) {
     let bytes = proxy.metrics.bytes(direction);
     let _open = proxy.metrics.connection_opened(direction, Mode::Datagrams);
-    let activity = Activity::new(&tracked);
+    let activity = Activity::new(&mut tracked);
     let outcome = {
         let dropped = &proxy.metrics.datagrams_dropped;
         let mut copy = pin!(copy(&mut client, &mut server, relay::flows(&activity, &bytes), dropped));

@@ -24,6 +24,7 @@ pub mod probe;
 pub mod proxy_header;
 pub mod proxy_state;
 pub mod relay;
+pub mod standard_metrics;
 pub mod status;
 pub mod tls;
 pub mod tracker;

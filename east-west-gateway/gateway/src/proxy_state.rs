@@ -23,6 +23,7 @@ use crate::health::{HealthKey, HealthTracker};
 use crate::metrics::Metrics;
 use crate::probe::{ATTEMPT_DELAY, PeerLinks};
 use crate::relay::RelayLimits;
+use crate::standard_metrics::{CountedConnection, SeriesKey, StandardMetrics};
 use crate::tls::Credentials;
 use crate::tracker::ConnectionTracker;
 use crate::tracker::peer_activity::PeerActivities;
@@ -50,6 +51,8 @@ pub struct ProxyState {
     pub calls: CallRecorder,
     /// Metrics.
     pub metrics: Metrics,
+    /// Istio's standard metrics, if they are enabled.
+    pub standard_metrics: Option<StandardMetrics>,
     /// One task for each connection. A panic is logged and affects only that connection.
     pub connections: Tasks,
     /// Limits ingress connections.
@@ -87,6 +90,7 @@ impl ProxyState {
             sessions: Sessions::default(),
             calls: CallRecorder::default(),
             metrics,
+            standard_metrics: None,
             connections: Tasks::new(),
             ingress_permits: permits(),
             egress_permits: permits(),
@@ -126,6 +130,11 @@ impl ProxyState {
     /// Identity and bundles for TLS handshakes.
     pub fn credentials(&self) -> Credentials<'_> {
         Credentials { identity: &self.identity, bundles: &self.bundles }
+    }
+
+    /// Counts a connection in the standard metrics, if they are enabled.
+    pub fn count(&self, key: impl FnOnce() -> SeriesKey) -> Option<CountedConnection> {
+        self.standard_metrics.as_ref()?.count(key(), &self.current()?.config)
     }
 
     /// Whether more than half of the possible sessions of datagrams are open.

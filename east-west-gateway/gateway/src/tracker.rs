@@ -18,6 +18,7 @@ pub use peer_activity::{PeerActivity, PeerConnection};
 use crate::applied_config::AppliedConfig;
 use crate::calls::RecordedCall;
 use crate::metrics::Direction;
+use crate::standard_metrics::CountedConnection;
 
 /// All open connections of the gateway. Clones share the list.
 #[derive(Debug, Clone, Default)]
@@ -57,7 +58,7 @@ impl ConnectionTracker {
         inner.next = inner.next.wrapping_add(1);
         let (close, closed) = oneshot::channel();
         inner.tracked.insert(key, Entry { kind, close: Some(close) });
-        Ok(TrackedConnection { key, closed, tracker: self.clone(), peer: None, call: None })
+        Ok(TrackedConnection { key, closed, tracker: self.clone(), peer: None, call: None, counted: None })
     }
 
     /// Applies a configuration: closes all connections that it forbids and returns their number.
@@ -108,6 +109,8 @@ pub struct TrackedConnection {
     /// Boxed, because most connections have none.
     peer: Option<Box<PeerConnection>>,
     call: Option<Arc<RecordedCall>>,
+    /// Its series of the standard metrics, until the relay takes it.
+    pub counted: Option<CountedConnection>,
 }
 
 impl TrackedConnection {

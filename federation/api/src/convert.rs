@@ -4,11 +4,12 @@
 //! sender's identity is not converted: it comes from its certificate.
 //!
 //! Reading order: [`ConvertError`] and `field` → [`service_id`], [`gateway`] → [`cluster`], [`bundle`], [`vip`],
-//! [`export`], [`item`] → [`registration`], [`failover_inputs`], [`policy`] → [`measurements`], [`request_counts`], [`health`] →
+//! [`export`], [`item`] → [`registration`], [`failover_inputs`], [`policy`] → [`measurements`], [`edge`], [`request_counts`], [`health`] →
 //! [`gateway_config`].
 
 pub mod bundle;
 pub mod cluster;
+pub mod edge;
 mod endpoint_list;
 mod error;
 pub mod export;

@@ -12,6 +12,7 @@ mod proxy;
 mod setup;
 mod snapshot;
 mod token;
+mod top;
 mod trust;
 mod values;
 
@@ -35,6 +36,7 @@ pub use self::setup::{
 };
 pub use self::snapshot::SnapshotCommand;
 pub use self::token::{TokenCommand, TokenFormat};
+pub use self::top::{TopArgs, TopOrder};
 pub use self::trust::{ClustersCommand, TrustCommand};
 pub(crate) use self::values::parse_service;
 use self::values::{parse_key, parse_seconds, parse_service_or_host};
@@ -235,7 +237,7 @@ pub enum Verb {
         #[command(flatten)]
         clusters: ClustersArgs,
     },
-    /// Show current traffic between clusters: rates, failures and latencies.
+    /// Show the traffic to imported services within the last minute: rates, failures and latencies.
     #[command(after_help = TRAFFIC_EXAMPLES)]
     Traffic {
         /// Service: echo.demo, demo/echo or echo.demo.svc.clusterset.local. All services if absent.
@@ -245,6 +247,11 @@ pub enum Verb {
         #[arg(long, value_name = "CLUSTER")]
         from: Option<ClusterId>,
     },
+    /// Show rate, failures, latency and mTLS by workload, as in the dashboard's graph.
+    ///
+    /// Rates count requests, and connections for TCP. Without the chart value telemetry.enabled, only traffic to imported services is known.
+    #[command(after_help = top::EXAMPLES)]
+    Top(TopArgs),
     /// Print a sign-in link to the dashboard.
     ///
     /// The link works once, within a few minutes, and only on the server that issued it. The session lasts eight hours.

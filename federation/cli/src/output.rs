@@ -18,6 +18,11 @@ pub trait Report: Serialize {
 
 /// Prints a report to standard output.
 pub fn print(report: &impl Report, format: Format) -> Result<(), Failure> {
+    print_frame(report, format, false).map(drop)
+}
+
+/// The same for a repeated report, which `clears` the terminal first. Returns whether the output is still open.
+pub fn print_frame(report: &impl Report, format: Format, clears: bool) -> Result<bool, Failure> {
     let text = match format {
         Format::Table => report.to_text(),
         Format::Json => {
@@ -25,15 +30,19 @@ pub fn print(report: &impl Report, format: Format) -> Result<(), Failure> {
             json.map(|line| line + "\n").map_err(|error| Failure::new(Kind::Refused, error.to_string()))?
         }
     };
-    write(text.as_bytes())
+    write_unless_closed([if clears { "\x1b[H\x1b[2J" } else { "" }, &text].concat().as_bytes())
 }
 
 /// Writes to standard output. A closed pipe (`| head`) is not a failure.
 pub fn write(bytes: &[u8]) -> Result<(), Failure> {
+    write_unless_closed(bytes).map(drop)
+}
+
+fn write_unless_closed(bytes: &[u8]) -> Result<bool, Failure> {
     let mut out = std::io::stdout().lock();
     match out.write_all(bytes).and_then(|()| out.flush()) {
         Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => Err(Failure::from_io(error)),
-        _ => Ok(()),
+        written => Ok(written.is_ok()),
     }
 }
 
@@ -62,6 +71,15 @@ pub fn format_micros(micros: u32) -> String {
         0..995 => format!("0.{:02} ms", micros.div_ceil(10)),
         995..9_950 => format!("{}.{} ms", (micros + 50) / 1_000, (micros + 50) % 1_000 / 100),
         _ => format!("{} ms", (u64::from(micros) + 500) / 1_000),
+    }
+}
+
+/// Formats a size with at least two digits, for example `9999 B` and `10 kB`.
+pub fn format_bytes(bytes: u64) -> String {
+    match bytes {
+        0..10_000 => format!("{bytes} B"),
+        10_000..10_000_000 => format!("{} kB", bytes / 1_000),
+        _ => format!("{} MB", bytes / 1_000_000),
     }
 }
 

@@ -29,6 +29,7 @@ pub mod simulate;
 pub mod snapshot;
 pub mod status;
 pub mod token;
+pub mod top;
 pub mod traffic;
 pub mod trust;
 mod uninstall;
@@ -71,6 +72,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Traffic { service, from } => {
             print(&traffic::fetch(&connect().await?, service.as_ref(), from.as_ref()).await?, output)
         }
+        Verb::Top(arguments) => top::run(&connect().await?, &arguments, output).await,
         Verb::Dashboard => {
             let link = dashboard::open(&connect().await?).await?;
             eprint!("{}", link.note());

@@ -132,7 +132,7 @@ impl AdminClient {
         Ok(self.call(self.timing.response_timeout, wire::MembersRequest {}, method).await?.members)
     }
 
-    /// Reads the calls between clusters within the last seconds.
+    /// Reads the calls between clusters within the last minute.
     pub async fn traffic(
         &self,
         request: wire::TrafficRequest,

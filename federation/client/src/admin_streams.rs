@@ -1,10 +1,11 @@
-//! Calls of operators with streamed responses: backup and audit log.
+//! Calls of operators with streamed responses: backup, service graph and audit log.
 
 use std::time::Duration;
 
 use federation_api::federation as wire;
 use federation_api::federation::admin_client::AdminClient as AdminStub;
 use federation_kit::backoff::Backoff;
+use federation_model::graph::TimeRange;
 use tokio::time::timeout;
 use tonic::Streaming;
 use tonic::transport::Channel;
@@ -43,6 +44,21 @@ impl AdminClient {
             write(&piece.bytes).map_err(StreamError::Callback)?;
         }
         Ok(())
+    }
+
+    /// Reads the edges of the service graph that each cluster has reported.
+    ///
+    /// # Errors
+    /// When the call fails.
+    pub async fn graph(&self, range: TimeRange) -> Result<Vec<wire::ClusterEdges>, ClientError> {
+        let method = |mut stub: AdminStub<Channel>, request| async move { stub.graph(request).await };
+        let request = wire::GraphRequest { range: range.as_str().to_owned() };
+        let (server, mut stream) = self.call_first(self.timing().response_timeout, request, method).await?;
+        let mut clusters = Vec::new();
+        while let Some(cluster) = self.next(&server, &mut stream).await? {
+            clusters.push(cluster);
+        }
+        Ok(clusters)
     }
 
     /// Passes the changes after the number `after` to `handle`, oldest first.

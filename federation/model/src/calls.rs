@@ -1,8 +1,10 @@
 //! Statistics of calls from one cluster to one service, as measured by the cluster's gateways and Envoys.
 
 mod latencies;
+mod rates;
 
 pub use latencies::Latencies;
+pub use rates::{Figures, Rates, whole_per_minute};
 
 use crate::health::Cause;
 
@@ -24,6 +26,8 @@ pub struct CallStats {
     pub requests: u32,
     /// Requests without a response, or with a status of 500 and above.
     pub failed_requests: u32,
+    /// In a sum with requests: the connections whose requests no proxy counted, and the failed ones of them. [`Self::add`] sets it.
+    pub opaque_connections: [u32; 2],
     /// Attempts to reach this target cluster that failed, so that another one was tried.
     pub failed_attempts: u32,
     /// Bytes from the client.
@@ -47,6 +51,10 @@ impl CallStats {
 
     /// Adds the calls of another interval or proxy.
     pub fn add(&mut self, other: &Self) {
+        if self.requests > 0 || other.requests > 0 {
+            let ([all, failed], [more, more_failed]) = (self.opaque(), other.opaque());
+            self.opaque_connections = [all.saturating_add(more), failed.saturating_add(more_failed)];
+        }
         self.connections = self.connections.saturating_add(other.connections);
         self.failed_connections = self.failed_connections.saturating_add(other.failed_connections);
         self.requests = self.requests.saturating_add(other.requests);
@@ -57,14 +65,32 @@ impl CallStats {
         self.latencies.add(&other.latencies);
     }
 
-    /// Failed calls in thousandths of all calls; `None` without calls. A call is a request, or a connection if no proxy
-    /// parsed requests.
+    /// Requests, and the connections whose requests no proxy counted.
+    pub fn calls(&self) -> u32 {
+        let [connections, _] = self.opaque();
+        self.requests.saturating_add(connections)
+    }
+
+    /// The failed ones of [`Self::calls`].
+    pub fn failed_calls(&self) -> u32 {
+        let [_, connections] = self.opaque();
+        self.failed_requests.saturating_add(connections).max(self.failed_connections).min(self.calls())
+    }
+
+    fn opaque(&self) -> [u32; 2] {
+        if self.requests == 0 { [self.connections, self.failed_connections] } else { self.opaque_connections }
+    }
+
+    /// Rate, errors and latency, if these are the calls within an interval.
+    pub fn figures(&self, interval_ms: u32) -> Figures {
+        let mut rates = Rates::default();
+        rates.add(self, interval_ms);
+        rates.figures()
+    }
+
+    /// Failed calls in thousandths of all calls; `None` without calls.
     pub fn failed_share(&self) -> Option<u32> {
-        let (all, failed) = match self.requests {
-            0 => (self.connections, self.failed_connections),
-            requests => (requests, self.failed_requests.max(self.failed_connections)),
-        };
-        (all > 0).then(|| share(failed, all))
+        (self.calls() > 0).then(|| self.figures(60_000).failed_share)
     }
 
     /// Whether the target cluster accepted no connection. Its failed requests are no reason: they reached it.
@@ -94,6 +120,17 @@ fn share(part: u32, all: u32) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn sum_counts_the_requests_of_envoys_and_the_connections_of_gateways() {
+        let envoy = CallStats { connections: 2, requests: 85, failed_requests: 1, ..CallStats::default() };
+        let gateway = CallStats { connections: 40, failed_connections: 2, ..CallStats::default() };
+        for parts in [[&envoy, &gateway, &gateway], [&gateway, &gateway, &envoy]] {
+            let mut sum = CallStats::default();
+            parts.into_iter().for_each(|part| sum.add(part));
+            assert_eq!((sum.calls(), sum.failed_calls()), (165, 5));
+        }
+    }
 
     #[test]
     fn single_failed_request_is_no_problem_and_failed_connection_is() {

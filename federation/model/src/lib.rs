@@ -14,6 +14,7 @@
 //! | configuration of gateways and Envoys | [`data_plane`], [`client_rules`], [`endpoint_selector`], [`proxy_imports`] |
 //! | limits for several clusters | [`request_counts`] |
 //! | health | [`measurements`] and [`calls`] → [`health`] |
+//! | service graph | [`workload_info`], [`edge`] → [`graph`] |
 //! | texts for operators | [`reported_status`] |
 //! | collections | [`shared_map`], [`sorted_lookup`] |
 //! | sample values for tests | [`testing`] |
@@ -30,12 +31,14 @@ pub mod cluster;
 pub mod command;
 pub mod data_plane;
 pub mod drain;
+pub mod edge;
 pub mod endpoint;
 pub mod endpoint_list;
 pub mod endpoint_selector;
 pub mod export;
 pub mod failover;
 pub mod failover_inputs;
+pub mod graph;
 pub mod health;
 pub mod ids;
 pub mod import;

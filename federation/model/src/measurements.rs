@@ -8,6 +8,7 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use crate::calls::CallStats;
+use crate::edge::Edges;
 use crate::failover_inputs::FailoverInputs;
 use crate::ids::{ClusterId, ServiceId, UnixMillis};
 
@@ -44,6 +45,10 @@ pub struct Measurements {
     pub interval_ms: u32,
     /// Calls by service and target cluster, where the target is known.
     pub calls: BTreeMap<(ServiceId, Option<ClusterId>), CallStats>,
+    /// The traffic between workloads within the same period.
+    pub edges: Edges,
+    /// Whether edges were dropped, because there were too many.
+    pub has_more_edges: bool,
     /// The clusters that have recently accepted no connection to a service, and for how long, in milliseconds.
     pub failing_targets: BTreeMap<(ServiceId, ClusterId), u64>,
     /// Connected Envoys, by the pod (`namespace/name`) or node id. At most [`MAX_PROXIES`]; those with a problem have
@@ -125,8 +130,6 @@ pub struct ClusterSignals {
     pub inputs: Arc<FailoverInputs>,
     /// Whether it has gateways, but none is connected to its agent.
     pub gateways_stopped: bool,
-    /// Whether an Envoy is connected to its agent. Its clients need no gateway.
-    pub has_envoys: bool,
     /// The last calls to each service that had failures.
     pub failing_calls: BTreeMap<ServiceId, CallStats>,
     /// The exporting clusters of each service that accept no connection, and since when. Calls may use other clusters.

@@ -13,6 +13,7 @@ use crate::cluster::{Cluster, Gateway, Lease};
 use crate::command::Registration;
 use crate::data_plane::GatewayConfig;
 use crate::drain::Traffic;
+use crate::edge::{self, Edge, Name, Security, WorkloadId};
 use crate::endpoint::Endpoint;
 use crate::endpoint_list::{EndpointClass, EndpointState, ListedEndpoint};
 use crate::export::{
@@ -140,4 +141,20 @@ pub fn listed_endpoint(labels: &[(&str, &str)]) -> ListedEndpoint {
 pub fn bundle(trust_domain: &str, sequence: u64, cas: &[u8]) -> Bundle {
     let authorities = cas.iter().map(|byte| CaCertificate(vec![*byte])).collect();
     Bundle::new(parse(trust_domain), authorities, sequence, 0)
+}
+
+/// HTTP with mTLS between two workloads, which are written as `namespace/name@cluster`. Both parts are optional.
+pub fn edge(source: &str, host: &str, destination: &str) -> Edge {
+    let [source, destination] = [source, destination].map(|text| {
+        let (workload, cluster) = text.split_once('@').unwrap_or((text, ""));
+        let (namespace, name) = workload.split_once('/').unwrap_or_default();
+        WorkloadId::new(cluster.parse().ok(), namespace, name)
+    });
+    Edge {
+        source,
+        host: Name::new(host),
+        destination,
+        protocol: edge::Protocol::Http,
+        security: Security::Mtls,
+    }
 }

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::ClusterId;
+use crate::{ClusterId, SpiffeId, TrustDomain};
 
 /// Longest value, in bytes. It is that of a name in Kubernetes.
-const MAX_LENGTH: usize = 253;
+pub const MAX_LENGTH: usize = 253;
 
 /// The values of Istio's standard labels for a workload. An empty one is unknown.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -55,16 +55,60 @@ impl WorkloadInfo {
         let values = [name, namespace, app, version, canonical_service, canonical_revision];
         let mut text = String::new();
         for value in values.map(String::as_str).into_iter().chain([cluster.as_str()]) {
-            let is_allowed = |c: &char| c.is_ascii_alphanumeric() || "._-".contains(*c);
-            text.extend(value.chars().filter(is_allowed).take(MAX_LENGTH).chain([':']));
+            text.extend(value.chars().filter(|c| is_name_character(*c)).take(MAX_LENGTH).chain([':']));
         }
         text
     }
+
+    /// The workload and the cluster of a peer. Its verified `id` overrides its `description`, and an invalid description is ignored.
+    pub fn identify(
+        description: Option<&str>,
+        id: Option<&SpiffeId>,
+        clusters: &BTreeMap<TrustDomain, ClusterId>,
+    ) -> (Self, Option<ClusterId>) {
+        let (mut workload, cluster) = description.and_then(Self::parse).unwrap_or_default();
+        if let Some(namespace) = id.and_then(SpiffeId::namespace) {
+            namespace.clone_into(&mut workload.namespace);
+        }
+        (workload, id.and_then(|id| clusters.get(id.trust_domain()).cloned()).or(cluster))
+    }
+
+    fn parse(description: &str) -> Option<(Self, Option<ClusterId>)> {
+        let valid = |value: &str| {
+            (value.len() <= MAX_LENGTH && value.chars().all(is_name_character)).then(|| value.to_owned())
+        };
+        let values: Vec<String> =
+            description.strip_suffix(':')?.splitn(7, ':').map(valid).collect::<Option<_>>()?;
+        let [name, namespace, app, version, canonical_service, canonical_revision, cluster] =
+            values.try_into().ok()?;
+        Some((
+            Self { name, namespace, app, version, canonical_service, canonical_revision },
+            cluster.parse().ok(),
+        ))
+    }
+}
+
+pub(crate) fn is_name_character(character: char) -> bool {
+    character.is_ascii_alphanumeric() || "._-".contains(character)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn identity_overrides_the_description() {
+        use crate::testing::parse;
+
+        let (id, clusters) =
+            (parse("spiffe://west.lab/ns/demo/sa/a"), [(parse("west.lab"), parse("west"))].into());
+        for (description, name) in
+            [("web:bank:::web:v1:east:", "web"), ("w\"b:demo:::::west:", ""), ("web:", "")]
+        {
+            let (workload, cluster) = WorkloadInfo::identify(Some(description), Some(&id), &clusters);
+            assert_eq!((&*workload.name, &*workload.namespace, cluster), (name, "demo", Some(parse("west"))));
+        }
+    }
 
     #[test]
     fn description_follows_the_precedence_of_labels() {

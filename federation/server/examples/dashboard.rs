@@ -64,7 +64,16 @@ async fn show(sample: SampleClusterset, screenshots: Option<PathBuf>) {
             }
         }
     };
+    let report = async {
+        loop {
+            for n in (0..sample.clusters).filter(|n| *n != 2) {
+                federation.agent(0, &sample.cluster(n)).measure(sample.report(n)).await.unwrap();
+            }
+            tokio::time::sleep(Duration::from_secs(5)).await;
+        }
+    };
     tokio::select! {
+        () = report => {}
         () = sample.renew_leases(node, &[2]) => {}
         () = until => {}
     }
@@ -76,6 +85,8 @@ async fn save_screenshots(address: &str, sample: SampleClusterset, directory: &P
     let (cluster, service) = (sample.cluster(0), sample.service(11));
     let pages = [
         ("overview", String::new()),
+        ("graph", "graph".to_owned()),
+        ("namespace", "graph?namespace=shop".to_owned()),
         ("map", "map".to_owned()),
         ("cluster", format!("map?cluster={cluster}")),
         ("latency", format!("latency?from={cluster}&to={}", sample.cluster(3))),

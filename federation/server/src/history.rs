@@ -1,11 +1,14 @@
-//! What happened within the last day: problems, links and calls. Each server records it by itself and keeps it on disk.
+//! What happened within the last day: problems, links and calls. Each server records it by itself.
 //!
-//! Reading order: [`incidents`], [`links`] and [`traffic`] (pure, limited in size) → [`files`].
+//! Reading order: [`window`], [`rates`], [`incidents`], [`links`], [`failovers`] and [`traffic`] (pure, limited in size) → [`files`].
 
+pub(crate) mod failovers;
 pub(crate) mod files;
 pub(crate) mod incidents;
 pub(crate) mod links;
+pub(crate) mod rates;
 pub(crate) mod traffic;
+mod window;
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -16,15 +19,19 @@ use federation_model::measurements::Measurements;
 use federation_model::{ClusterId, UnixMillis};
 use tokio::time::{MissedTickBehavior, interval};
 
+use self::failovers::Failovers;
 use self::files::HistoryFiles;
 use self::incidents::Incidents;
 use self::links::LinkHistory;
+use self::rates::RateWindows;
 use self::traffic::{RecentCalls, TrafficHistory};
 
 /// Interval at which changed incidents are written to disk.
 const SAVE_INTERVAL: Duration = Duration::from_secs(2);
 /// The resolution of the recent traffic.
 const MINUTE_MILLIS: u64 = 60_000;
+/// How long links and failovers are kept.
+const DAY_MILLIS: u64 = 86_400_000;
 
 /// Clones share the history.
 #[derive(Debug, Clone, Default)]
@@ -34,6 +41,8 @@ pub struct History(Arc<Shared>);
 struct Shared {
     incidents: Mutex<Incidents>,
     links: Mutex<LinkHistory>,
+    rates: Mutex<RateWindows>,
+    failovers: Mutex<Failovers>,
     recent_calls: Mutex<RecentCalls>,
     traffic: Mutex<TrafficHistory>,
 }
@@ -42,6 +51,8 @@ impl History {
     /// Records the links and calls of one report.
     pub(crate) fn add(&self, cluster: &ClusterId, measurements: &Measurements, now: UnixMillis) {
         self.links().add(cluster, measurements, now);
+        self.rates().add(cluster, measurements, now);
+        self.failovers().add(cluster, measurements, now);
         self.recent_calls().add(cluster, measurements);
     }
 
@@ -57,6 +68,16 @@ impl History {
     /// The measured links.
     pub(crate) fn links(&self) -> MutexGuard<'_, LinkHistory> {
         self.0.links.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The current rates, and the service graph.
+    pub(crate) fn rates(&self) -> MutexGuard<'_, RateWindows> {
+        self.0.rates.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// When traffic moved between clusters.
+    pub(crate) fn failovers(&self) -> MutexGuard<'_, Failovers> {
+        self.0.failovers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The recorded calls.
@@ -92,6 +113,8 @@ impl History {
                     let calls = std::mem::take(&mut *history.recent_calls());
                     let periods = history.traffic().close_minute(calls, now);
                     files.append_traffic(&periods, now);
+                    history.rates().expire(now);
+                    history.failovers().expire(now);
                 })
                 .await;
             }

@@ -172,8 +172,6 @@ impl DomainCa {
         description: Option<&str>,
         lifetime: Lifetime,
     ) -> Result<Vec<CertificateDer<'static>>, TrustError> {
-        /// The attribute `description` (RFC 4519).
-        const DESCRIPTION: [u64; 4] = [2, 5, 4, 13];
         if id.trust_domain() != &self.domain {
             return Err(TrustError::OtherDomain {
                 domain: self.domain.clone(),
@@ -189,7 +187,7 @@ impl DomainCa {
         // With an empty subject, the SPIFFE id is the only name, and the SAN is critical (RFC 5280 section 4.2.1.6).
         params.distinguished_name = DistinguishedName::new();
         if let Some(description) = description {
-            params.distinguished_name.push(DnType::from_oid(&DESCRIPTION), description);
+            params.distinguished_name.push(DnType::from_oid(&crate::svid::DESCRIPTION), description);
         }
         params.subject_alt_names = vec![uri(id.to_string())?];
         params.is_ca = IsCa::ExplicitNoCa;

@@ -1,5 +1,7 @@
 //! Parses X509-SVIDs and checks the rules that do not depend on the issuer (X509-SVID sections 2 to 5).
 
+use std::sync::Arc;
+
 use federation_model::{Serial, SpiffeId, TrustDomain};
 use rustls_pki_types::CertificateDer;
 use x509_parser::certificate::X509Certificate;
@@ -9,6 +11,8 @@ use x509_parser::prelude::FromDer;
 use crate::lifetime::Lifetime;
 use crate::peer_error::PeerError;
 
+/// The attribute `description` (RFC 4519).
+pub(crate) const DESCRIPTION: [u64; 4] = [2, 5, 4, 13];
 /// Maximum size of a certificate, in bytes of DER.
 pub const MAX_CERTIFICATE_BYTES: usize = 16 * 1024;
 
@@ -21,6 +25,8 @@ pub struct Svid {
     pub lifetime: Lifetime,
     /// Serial number.
     pub serial: Serial,
+    /// The `description` in the subject. It only names the workload in telemetry.
+    pub description: Option<Arc<str>>,
 }
 
 impl Svid {
@@ -51,7 +57,10 @@ impl Svid {
             (Some(_), Some(_)) => return Err(PeerError::SeveralIds),
         };
         let serial = Serial::new(certificate.raw_serial()).ok_or(PeerError::Malformed)?;
-        Ok(Self { id, lifetime: validity(&certificate), serial })
+        let mut attributes = certificate.subject().iter_attributes();
+        let description = attributes.find(|it| it.attr_type().iter().is_some_and(|oid| oid.eq(DESCRIPTION)));
+        let description = description.and_then(|it| it.as_str().ok()).map(Arc::from);
+        Ok(Self { id, lifetime: validity(&certificate), serial, description })
     }
 }
 

@@ -32,6 +32,8 @@ pub struct VerifiedPeer {
     pub ca_id: CaId,
     /// Serial number of the leaf certificate.
     pub serial: Serial,
+    /// See [`Svid::description`].
+    pub description: Option<std::sync::Arc<str>>,
 }
 
 /// Verifies a chain, leaf first. Only the bundle of the leaf's own trust domain is consulted.
@@ -44,11 +46,11 @@ pub fn verify_peer(
     now: UnixTime,
 ) -> Result<VerifiedPeer, PeerError> {
     let (leaf, intermediates) = split(chain)?;
-    let Svid { id, serial, .. } = Svid::parse(leaf)?;
+    let Svid { id, serial, description, .. } = Svid::parse(leaf)?;
     let domain = id.trust_domain();
     let anchors = bundles.get(domain).ok_or_else(|| PeerError::UnknownTrustDomain(domain.clone()))?;
     let ca_id = verify_path(leaf, intermediates, anchors, domain, now)?;
-    let peer = VerifiedPeer { id, ca_id, serial };
+    let peer = VerifiedPeer { id, ca_id, serial, description };
     if bundles.revokes(&peer) { Err(PeerError::Revoked) } else { Ok(peer) }
 }
 

@@ -2,6 +2,8 @@
 //!
 //! While the file `/tmp/not-ready` exists, the path `/ready` returns status 503, so that Kubernetes sends no traffic.
 
+mod behavior;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -13,6 +15,8 @@ use axum::routing::get;
 use axum::{Json, Router};
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
+
+pub use self::behavior::Behavior;
 
 /// The identity of a sample backend.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,10 +48,11 @@ pub struct BackendResponse {
 pub async fn serve(
     listen: SocketAddr,
     pod: Pod,
+    behavior: Behavior,
     stop: impl Future<Output = ()> + Send + 'static,
 ) -> anyhow::Result<()> {
     let listener = TcpListener::bind(listen).await.with_context(|| format!("cannot listen on {listen}"))?;
-    let router = Router::new().route("/ready", get(ready)).fallback(respond).with_state(pod);
+    let router = behavior.apply(Router::new().fallback(respond).with_state(pod))?.route("/ready", get(ready));
     axum::serve(listener, router).with_graceful_shutdown(stop).await.context("the sample backend failed")
 }
 

@@ -69,6 +69,7 @@ impl Measuring {
             let nodes = self.xds.nodes();
             let missing = self.pods_without_sidecar.as_ref().map(|pods| pods.borrow().clone());
             let ir = self.ir.as_ref().and_then(|mesh| Some(mesh.borrow().clone()?.ir));
+            let (edges, has_more_edges) = self.calls.edges().take();
             let measurements = Measurements {
                 version: build_info::version().to_owned(),
                 agents: BTreeMap::new(),
@@ -79,6 +80,8 @@ impl Measuring {
                 interval_ms,
                 failing_targets: self.calls.failing_targets(),
                 calls: self.calls.take(),
+                edges,
+                has_more_edges,
                 proxies: proxy_states(nodes),
                 policy_problems: policy_problems(&self.problems),
                 pods_without_sidecar: missing.into_iter().flatten().take(MAX_PODS).collect(),

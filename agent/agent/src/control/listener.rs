@@ -9,8 +9,8 @@ use agent_envoy_api::envoy::service::accesslog::v3::access_log_service_server::A
 use agent_envoy_api::envoy::service::metrics::v3::metrics_service_server::MetricsServiceServer;
 use agent_envoy_api::envoy::service::ratelimit::v3::rate_limit_service_server::RateLimitServiceServer;
 use agent_xds::{
-    AdsService, CallCollector, ConfigReceiver, EnvoyStats, MeshReceiver, PlainTextClients, PlainTextLog,
-    UsedClusters, XdsServer, XdsStatus,
+    AdsService, CallCollector, ConfigReceiver, MeshReceiver, PlainTextClients, PlainTextLog, UsedClusters,
+    XdsServer, XdsStatus,
 };
 use federation_api::MAX_LOCAL_MESSAGE_BYTES;
 use federation_api::gateway::gateway_control_server::GatewayControlServer;
@@ -61,7 +61,6 @@ pub struct LocalApi {
     reports: GatewayReports,
     status: XdsStatus,
     plaintext: PlainTextClients,
-    config: ConfigReceiver,
 }
 
 impl LocalApi {
@@ -81,9 +80,9 @@ impl LocalApi {
         let (reports, status) = (GatewayReports::default(), XdsStatus::default());
         let xds =
             XdsServer::new(config.clone(), Arc::clone(&issuer), status.clone(), stop.child_token(), registry);
-        let control = GatewayControlService::new(config.clone(), issuer, reports.clone(), stop.child_token());
+        let control = GatewayControlService::new(config, issuer, reports.clone(), stop.child_token());
         let plaintext = PlainTextClients::default();
-        Ok(Self { incoming, tls: None, limits: None, xds, control, stop, reports, status, plaintext, config })
+        Ok(Self { incoming, tls: None, limits: None, xds, control, stop, reports, status, plaintext })
     }
 
     /// Lets standalone Envoys follow routes and policies.
@@ -157,10 +156,8 @@ impl LocalApi {
     /// # Errors
     /// If a listener fails.
     pub async fn run(self, stop: impl Future<Output = ()> + Send) -> Result<(), LocalApiError> {
-        let Self { incoming, tls, limits, xds, control, stop: streams, reports, plaintext, config, .. } =
-            self;
-        let envoy_stats =
-            EnvoyStats::new(reports.calls, xds.open_connections(), config, streams.child_token());
+        let Self { incoming, tls, limits, xds, control, stop: streams, reports, plaintext, .. } = self;
+        let envoy_stats = xds.stats(reports.calls.clone());
         let stopping = async {
             stop.await;
             // Both servers watch this token. Their shutdown waits for the streams, which end with it.
@@ -168,7 +165,7 @@ impl LocalApi {
             futures::future::pending::<()>().await;
         };
         let plaintext = PlainTextLog::new(plaintext, streams.child_token());
-        let (xds_for_pods, stats_of_pods) = (xds.clone(), (envoy_stats.clone(), plaintext.clone()));
+        let (xds_for_pods, stats_of_pods) = (xds.clone(), (reports.calls, plaintext.clone()));
         let local = Server::builder()
             .add_service(AdsService::new(xds, MAX_LOCAL_MESSAGE_BYTES))
             .add_optional_service(limits.map(RateLimitServiceServer::new))
@@ -202,17 +199,19 @@ const MAX_STATS_BYTES: usize = 16 << 20;
 async fn serve_tls(
     tls: Tls,
     control: GatewayControlService,
-    (xds, (stats, plaintext)): (XdsServer, (EnvoyStats, PlainTextLog)),
+    (xds, (calls, plaintext)): (XdsServer, (CallCollector, PlainTextLog)),
     stop: CancellationToken,
 ) -> Result<(), tonic::transport::Error> {
     let Tls { incoming, authorizer, mesh, .. } = tls;
     let all_accounts = || authorizer.for_all_accounts();
     let (mesh, limits) = mesh.unzip();
-    let stats =
-        mesh.is_some().then(|| MetricsServiceServer::new(stats).max_decoding_message_size(MAX_STATS_BYTES));
-    let plaintext = mesh.is_some().then(|| AccessLogServiceServer::new(plaintext));
+    let xds = mesh.map(|mesh| xds.with_mesh(mesh));
+    let stats = xds
+        .as_ref()
+        .map(|xds| MetricsServiceServer::new(xds.stats(calls)).max_decoding_message_size(MAX_STATS_BYTES));
+    let plaintext = xds.is_some().then(|| AccessLogServiceServer::new(plaintext));
     let limits = limits.map(RateLimitServiceServer::new);
-    let sidecars = mesh.map(|mesh| AdsService::new(xds.with_mesh(mesh), MAX_REQUEST_BYTES));
+    let sidecars = xds.map(|xds| AdsService::new(xds, MAX_REQUEST_BYTES));
     let control = GatewayControlServer::new(control)
         .max_decoding_message_size(MAX_REQUEST_BYTES)
         .max_encoding_message_size(MAX_LOCAL_MESSAGE_BYTES);

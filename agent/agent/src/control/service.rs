@@ -6,10 +6,12 @@ use std::sync::Arc;
 use agent_xds::calls::Calls;
 use agent_xds::{CallCollector, ConfigReceiver};
 use federation_api::convert::ConvertError;
+use federation_api::convert::edge::edges_from_wire;
 use federation_api::convert::measurements::calls_from_wire;
 use federation_api::gateway as wire;
 use federation_model::CaId;
 use federation_model::data_plane::GatewayConfig;
+use federation_model::edge::MAX_EDGES;
 use federation_model::measurements::MAX_CALLS;
 use federation_trust::{CertificateIssuer, csr, infra};
 use futures::future::BoxFuture;
@@ -188,11 +190,14 @@ impl GatewayControl for GatewayControlService {
         &self,
         request: Request<wire::CalledRequest>,
     ) -> Result<Response<wire::CalledResponse>, Status> {
-        let calls = request.into_inner().calls;
+        let wire::CalledRequest { calls, edges } = request.into_inner();
         let too_many = || Status::invalid_argument(format!("calls: more than {MAX_CALLS}"));
         let calls = (calls.len() <= MAX_CALLS).then_some(calls).ok_or_else(too_many)?;
         let calls: Result<Calls, ConvertError> = calls.into_iter().map(calls_from_wire).collect();
         let calls = calls.map_err(|error| Status::invalid_argument(format!("calls: {error}")))?;
+        let has_more = edges.len() >= MAX_EDGES;
+        let edges = edges_from_wire(edges).map_err(|error| Status::invalid_argument(error.to_string()))?;
+        self.reports.calls.edges().add(edges, has_more);
         self.reports.calls.add(calls);
         Ok(Response::new(wire::CalledResponse {}))
     }

@@ -103,6 +103,10 @@ impl FollowerStream {
         match update.measurements.map(Measurements::try_from) {
             Some(Ok(mut measurements)) => {
                 self.plane.calls.add(std::mem::take(&mut measurements.calls));
+                self.plane
+                    .calls
+                    .edges()
+                    .add(std::mem::take(&mut measurements.edges), measurements.has_more_edges);
                 self.registration.set_measurements(measurements);
             }
             Some(Err(error)) => {

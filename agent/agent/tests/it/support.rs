@@ -142,6 +142,7 @@ pub struct LocalApiServer {
     pub config: ConfigSender,
     pub status: XdsStatus,
     pub gateways: Gateways,
+    pub calls: agent_xds::CallCollector,
     pub stop: CancellationToken,
     pub task: JoinHandle<()>,
     pub dir: TempDir,
@@ -168,11 +169,11 @@ impl LocalApiServer {
 
     /// Runs an API that is bound to the [`socket`] in `dir`.
     pub fn run(api: LocalApi, config: ConfigSender, dir: TempDir) -> Self {
-        let (status, gateways) = (api.xds_status(), api.gateways());
+        let (status, gateways, calls) = (api.xds_status(), api.gateways(), api.calls());
         let stop = CancellationToken::new();
         let stopped = stop.clone().cancelled_owned();
         let task = tokio::spawn(async move { api.run(stopped).await.unwrap() });
-        Self { address: socket(&dir), config, status, gateways, stop, task, dir }
+        Self { address: socket(&dir), config, status, gateways, calls, stop, task, dir }
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod changes;
 mod collectors;
+mod edges;
 mod metrics;
 
 use federation_kit::testing::eventually;

@@ -10,8 +10,8 @@ use crate::as_object;
 use crate::scrape::{self, Target};
 
 pub(super) const ALL_STATS: &str = "/stats/prometheus";
-/// The statistics at [`scrape::PATH`]: `^(istio|server|tracing|access_logs)\.`. Those of clusters would be thousands of series.
-const FILTER: &str = "%5E(istio%7Cserver%7Ctracing%7Caccess_logs)%5C.";
+/// The statistics at [`scrape::PATH`]. All those of clusters would be thousands of series, so it has only what the alerts need.
+const FILTER: &str = r"^(istio|server|tracing|access_logs)\.|\.upstream_rq_(total|retry)$|^cluster\.telemetry/[^.]*\.upstream_rq_.xx";
 /// The filter that gives the standard metrics their labels. The agent sends its script.
 const LABELS: &str = "telemetry_labels";
 
@@ -35,16 +35,26 @@ pub(super) fn listener(targets: &[Target]) -> Value {
         )
     });
     let route = |path: &str, target: String| json!({ "match": { "path": path }, "route": { "cluster": ADMIN, "timeout": "0s", "prefix_rewrite": target } });
+    let encode =
+        |c: char| if c.is_ascii_alphanumeric() { c.to_string() } else { format!("%{:02X}", u32::from(c)) };
+    let selected: String = FILTER.chars().map(encode).collect();
     let routes = json!({ "virtual_hosts": [{
         "name": ADMIN,
         "domains": ["*"],
         // The scripts need the text format.
         "request_headers_to_remove": ["accept"],
-        "routes": [route(ALL_STATS, ALL_STATS.to_owned()), route(scrape::PATH, format!("{ALL_STATS}?filter={FILTER}&"))],
+        "routes": [route(ALL_STATS, ALL_STATS.to_owned()), route(scrape::PATH, format!("{ALL_STATS}?filter={selected}&"))],
     }] });
     let mut manager = manager(ADMIN, ALL_STATS, merge.into_iter().chain([labels]).collect());
     as_object(&mut manager).insert("route_config".to_owned(), routes);
-    http_listener("metrics", METRICS_PORT, &manager)
+    with_buffer_limit(http_listener("metrics", METRICS_PORT, &manager))
+}
+
+/// Makes Envoy read, rewrite and send a page in small pieces. It would keep the memory of larger buffers.
+pub(super) fn with_buffer_limit(mut listener_or_cluster: Value) -> Value {
+    as_object(&mut listener_or_cluster)
+        .insert("per_connection_buffer_limit_bytes".to_owned(), (16 * 1024).into());
+    listener_or_cluster
 }
 
 pub(super) fn clusters(targets: &[Target]) -> impl Iterator<Item = Value> {

@@ -35,7 +35,7 @@ use super::{external, inbound_capture};
 use crate::resource::Resource;
 
 /// Istio's names of the service for unknown destinations that are allowed, and for those that are blocked.
-pub(super) const PASSTHROUGH: &str = "PassthroughCluster";
+pub(crate) const PASSTHROUGH: &str = "PassthroughCluster";
 pub(super) const BLOCKED: &str = "BlackHoleCluster";
 /// How often the bytes of an open outbound connection are reported.
 const TCP_INTERVAL: Duration = Duration::from_secs(15);

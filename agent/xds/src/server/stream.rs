@@ -161,10 +161,8 @@ impl XdsServer {
                 return Some(Err(Status::invalid_argument(format!("{error}{source}"))));
             }
         };
-        if let Some(workload @ Workload { namespace, service_account, .. }) = workload {
-            node.id = workload.node_id(&node.id);
-            node.meta.namespace = Some(namespace.clone());
-            node.meta.service_account = Some(service_account.clone());
+        if let Some(workload) = workload {
+            workload.apply_to(&mut node);
         }
         let Some(status) = self.status.add_stream(&node.id, node.version.clone()) else {
             return Some(Err(Status::resource_exhausted("too many Envoys are connected to this agent")));

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use federation_api::convert::edge::edges_to_wire;
 use federation_api::convert::measurements::calls_to_wire;
 use federation_api::gateway as wire;
 use tokio::time::{Interval, MissedTickBehavior, interval, timeout};
@@ -38,11 +39,15 @@ impl CallReporter {
 
     /// Sends the calls since the last report, if there were any. They are lost if the agent does not respond.
     pub(super) async fn report(&mut self, agent: &mut AgentClient) {
-        let calls = self.proxy.calls.take();
+        let (calls, edges) =
+            self.proxy.calls.take(self.proxy.current().as_ref().map(|applied| &applied.config.cluster));
         if calls.is_empty() || self.unsupported {
             return;
         }
-        let request = wire::CalledRequest { calls: calls.iter().map(calls_to_wire).collect() };
+        let request = wire::CalledRequest {
+            calls: calls.iter().map(calls_to_wire).collect(),
+            edges: edges_to_wire(&edges),
+        };
         if let Ok(Err(status)) = timeout(CALL_TIMEOUT, agent.called(request)).await {
             self.unsupported = status.code() == Code::Unimplemented;
             tracing::debug!(%status, "the agent did not accept the traffic statistics");

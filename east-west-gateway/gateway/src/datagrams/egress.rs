@@ -11,6 +11,7 @@ use east_west_gateway_route::pick::{self, Choice, MAX_ATTEMPTS};
 use east_west_gateway_route::{ClientKey, RefusalReason};
 use federation_kit::udp::{Batch, Client, DatagramSocket};
 use federation_model::data_plane::{ServicePortId, Target, Via};
+use federation_model::edge::Protocol;
 use federation_trust::verify::VerifiedPeer;
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
@@ -120,7 +121,7 @@ async fn run(
         Ok((server, tracked)) => super::relay(&proxy, Direction::Egress, [client, server], tracked).await,
         Err(reason) => {
             proxy.metrics.connection_refused(reason);
-            proxy.calls.failed(&port.service);
+            proxy.calls.failed(&port.service, Protocol::Udp);
             tracing::debug!(service = %port.service, port = port.port, reason = reason.label(), "datagrams rejected");
         }
     }
@@ -154,7 +155,7 @@ async fn connect(
             DatagramSession { direction: Direction::Egress, port: port.clone(), peer, to: target.address };
         let tracked =
             proxy.tracker.register(ConnectionKind::Datagrams(Box::new(session))).map_err(refusal)?;
-        let call = proxy.calls.connected(&port.service, &target.cluster, started, 0);
+        let call = proxy.calls.connected(&port.service, &target.cluster, Some(Protocol::Udp), started, 0);
         return Ok((server, tracked.with_peer(watch_peer(proxy, target)).with_call(call)));
     }
     Err(RefusalReason::Unreachable)

@@ -7,6 +7,7 @@ use east_west_gateway_route::health::Failure;
 use east_west_gateway_route::pick::{self, Choice, MAX_ATTEMPTS};
 use east_west_gateway_route::{ClientKey, RefusalReason};
 use federation_model::data_plane::{ServicePortId, Target};
+use federation_model::edge::Protocol;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
@@ -17,6 +18,7 @@ use crate::listen::Accepted;
 use crate::metrics::{Direction, Mode};
 use crate::proxy_state::ProxyState;
 use crate::relay;
+use crate::standard_metrics::{Reporter, SeriesKey};
 use crate::tls::preamble::{self, ConnectReply};
 use crate::tracker::{CloseReason, ConnectionKind, TrackedConnection};
 use crate::tunnel::NotOpened;
@@ -35,7 +37,8 @@ pub(super) async fn handle(proxy: Arc<ProxyState>, accepted: Accepted, port: Ser
         Err(reason) => {
             proxy.metrics.connection_refused(reason);
             if matches!(reason, RefusalReason::Unreachable | RefusalReason::NoEndpoint) {
-                proxy.calls.failed(&port.service);
+                proxy.calls.failed(&port.service, Protocol::Tcp);
+                proxy.count(|| SeriesKey::new(Reporter::Source, &port.service, None).failed(reason));
             }
             tracing::debug!(service = %port.service, port = port.port, reason = reason.label(), "outbound connection refused");
             // A reset shows the client that the connection failed, instead of an empty response.
@@ -68,11 +71,8 @@ async fn connect(
     let dial = |target| dial_target(proxy, target, address, is_http, key);
     while let Some((target, mut server)) = connect_first(proxy, port, &mut order, dial).await {
         proxy.health.record_success(None, target.address);
-        let verified = match &server {
-            Upstream::Local(_) => None,
-            Upstream::Remote(_, verified) | Upstream::Tunnelled(_, verified) => Some(verified.clone().into()),
-        };
-        let kind = ConnectionKind::Outbound { port: port.clone(), server: verified };
+        let kind =
+            ConnectionKind::Outbound { port: port.clone(), server: server.peer().cloned().map(Box::new) };
         let tracked = match proxy.tracker.register(kind) {
             Ok(tracked) => tracked,
             // The gateway was revoked during the handshake. Another one may still be trusted.
@@ -87,7 +87,17 @@ async fn connect(
             ConnectReply::Connected => {
                 proxy.health.record_success(Some(port), target.address);
                 proxy.metrics.bytes(Direction::Egress).from_client.inc_by(buffered.len() as u64);
-                let call = proxy.calls.connected(&port.service, &target.cluster, accepted_at, buffered.len());
+                tracked.counted =
+                    proxy.count(|| SeriesKey::new(Reporter::Source, &port.service, server.peer()));
+                tracked
+                    .counted
+                    .iter()
+                    .for_each(|counted| counted.moved(relay::Direction::ToServer, buffered.len()));
+                // A sidecar with telemetry reports this connection for the graph, and knows its requests.
+                let edge =
+                    server.peer().is_none_or(|peer| peer.description.is_none()).then_some(Protocol::Tcp);
+                let call =
+                    proxy.calls.connected(&port.service, &target.cluster, edge, accepted_at, buffered.len());
                 return Ok(ConnectedUpstream { server, tracked: tracked.with_call(call) });
             }
             ConnectReply::Unreachable => {

@@ -28,6 +28,16 @@ pub(super) enum Upstream {
     Tunnelled(Result<TunnelStream, NotOpened>, VerifiedPeer),
 }
 
+impl Upstream {
+    /// `None` without mTLS.
+    pub(super) fn peer(&self) -> Option<&VerifiedPeer> {
+        match self {
+            Self::Local(_) => None,
+            Self::Remote(_, peer) | Self::Tunnelled(_, peer) => Some(peer),
+        }
+    }
+}
+
 /// Tries the targets in this order and records failures.
 pub(crate) async fn connect_first<'a, U, F: Future<Output = Result<U, DialError>>>(
     proxy: &ProxyState,

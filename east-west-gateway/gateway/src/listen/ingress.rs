@@ -21,6 +21,7 @@ use crate::probe::ping;
 use crate::proxy_header;
 use crate::proxy_state::ProxyState;
 use crate::relay;
+use crate::standard_metrics::{Reporter, SeriesKey};
 use crate::tls::{self, ClientTlsStream, InboundConnection, RequestedAccess, preamble};
 use crate::tracker::{CloseReason, ConnectionKind, TrackedConnection};
 use crate::tunnel;
@@ -181,7 +182,9 @@ impl Terminated {
         let now = proxy.current().ok_or(RefusalReason::NotReady)?;
         let route = authorize(&now.config, &self.target, &self.caller.id)?.service;
         let order = order(route, subset, key.filter(|_| route.sticky))?;
-        let mut server = proxy.dial_endpoint(&order, FirstData::Unknown).await?;
+        let mut server = proxy.dial_endpoint(&order, FirstData::Unknown).await.inspect_err(|reason| {
+            proxy.count(|| self.series().failed(*reason));
+        })?;
         if route.proxy_protocol {
             let name_client = async {
                 let header = proxy_header::encode(client, server.peer_addr()?, &self.caller.id)?;
@@ -190,6 +193,10 @@ impl Terminated {
             name_client.await.map_err(|_disconnected| RefusalReason::Unreachable)?;
         }
         Ok(server)
+    }
+
+    fn series(&self) -> SeriesKey {
+        SeriesKey::new(Reporter::Destination, &self.target.service, Some(&self.caller))
     }
 
     /// Forwards data until the connection ends.
@@ -201,6 +208,7 @@ impl Terminated {
     ) {
         let bytes = proxy.metrics.bytes(Direction::Ingress);
         let _open = proxy.metrics.connection_opened(Direction::Ingress, Mode::Terminate);
+        self.tracked.counted = proxy.count(|| self.series());
         let reset = |_client: &_, server: &_| relay::reset(server);
         let limits = &proxy.relay_limits;
         let outcome = relay::relay(&mut client, &mut server, &bytes, limits, &mut self.tracked, reset).await;

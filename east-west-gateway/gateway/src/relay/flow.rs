@@ -9,6 +9,7 @@ use tokio::time::Instant;
 
 use super::{RelayLimits, RelayOutcome};
 use crate::calls::RecordedCall;
+use crate::standard_metrics::CountedConnection;
 use crate::tracker::{PeerActivity, TrackedConnection};
 
 /// Time of the last traffic in either direction.
@@ -21,6 +22,7 @@ pub struct Activity {
     peer_activity: Option<Arc<PeerActivity>>,
     /// Statistics, if a local client made the connection.
     call: Option<Arc<RecordedCall>>,
+    counted: Option<CountedConnection>,
 }
 
 /// Direction of traffic.
@@ -34,14 +36,23 @@ pub enum Direction {
 
 impl Activity {
     /// Starts the idle timeout.
-    pub fn new(connection: &TrackedConnection) -> Self {
+    pub fn new(connection: &mut TrackedConnection) -> Self {
         let (peer_activity, call) = (connection.peer_activity().cloned(), connection.call().cloned());
-        Self { start: Instant::now(), last: AtomicU64::new(0), peer_activity, call }
+        Self {
+            start: Instant::now(),
+            last: AtomicU64::new(0),
+            peer_activity,
+            call,
+            counted: connection.counted.take(),
+        }
     }
 
     fn touch(&self, direction: Direction, bytes: usize) {
         if let Some(call) = &self.call {
             call.moved(direction, bytes);
+        }
+        if let Some(counted) = &self.counted {
+            counted.moved(direction, bytes);
         }
         let millis = u64::try_from(self.start.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.last.store(millis, Ordering::Relaxed);

@@ -39,6 +39,7 @@ fn gateway(domain: &str) -> VerifiedPeer {
         id: format!("spiffe://{domain}/isthmus/gateway").parse().unwrap(),
         ca_id: ca(domain).id(),
         serial: "4f0a".parse().unwrap(),
+        description: None,
     }
 }
 

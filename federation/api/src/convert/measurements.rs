@@ -11,6 +11,7 @@ use federation_model::measurements::{
 };
 use federation_model::{ClusterId, ServiceId};
 
+use super::edge::{edges_from_wire, edges_to_wire};
 use super::{ConvertError, Problem, field};
 use crate::federation as wire;
 
@@ -35,6 +36,8 @@ impl TryFrom<wire::Measurements> for Measurements {
             envoys: from.envoys,
             interval_ms: from.interval_millis,
             calls: field::map("calls", from.calls, MAX_CALLS, calls_from_wire)?,
+            edges: edges_from_wire(from.edges)?,
+            has_more_edges: from.has_more_edges,
             failing_targets: field::map("failing_targets", from.failing_targets, MAX_CALLS, |target| {
                 let service = field::nested("service", target.service)?;
                 Ok(((service, field::parse("cluster", &target.cluster)?), target.failing_millis))
@@ -104,6 +107,8 @@ impl From<&Measurements> for wire::Measurements {
             envoys: from.envoys,
             interval_millis: from.interval_ms,
             calls: from.calls.iter().map(calls_to_wire).collect(),
+            edges: edges_to_wire(&from.edges),
+            has_more_edges: from.has_more_edges,
             failing_targets: from.failing_targets.iter().map(failing).collect(),
             proxies: from.proxies.iter().map(proxy).collect(),
             policy_problems: from.policy_problems.clone(),
@@ -177,35 +182,49 @@ fn gateway_state(from: wire::GatewayState) -> Result<(String, GatewayState), Con
 ///
 /// # Errors
 /// If a name or the histogram is invalid.
-pub fn calls_from_wire(from: wire::Calls) -> Result<CallsOfService, ConvertError> {
-    let key =
-        (field::nested("service", from.service)?, field::optional("target_cluster", &from.target_cluster)?);
+pub fn calls_from_wire(mut from: wire::Calls) -> Result<CallsOfService, ConvertError> {
+    let key = (
+        field::nested("service", from.service.take())?,
+        field::optional("target_cluster", &from.target_cluster)?,
+    );
+    Ok((key, stats_from_wire(from)?))
+}
+
+pub(super) fn stats_from_wire(from: wire::Calls) -> Result<CallStats, ConvertError> {
     let (buckets, counts) = (from.latency_buckets, from.latency_counts);
     if buckets.len() != counts.len() || buckets.len() > MAX_BUCKETS {
         let problem = Problem::Contradiction("not one bucket for each count");
         return Err(ConvertError::new("latency_buckets", problem));
     }
-    let stats = CallStats {
+    Ok(CallStats {
         connections: from.connections,
         failed_connections: from.failed_connections,
         requests: from.requests,
         failed_requests: from.failed_requests,
+        opaque_connections: [from.opaque_connections, from.failed_opaque_connections],
         failed_attempts: from.failed_attempts,
         bytes_sent: from.bytes_sent,
         bytes_received: from.bytes_received,
         latencies: Latencies::from_buckets(buckets.into_iter().zip(counts)),
-    };
-    Ok((key, stats))
+    })
 }
 
 /// Converts the calls to one service.
 pub fn calls_to_wire(
     ((service, target), stats): (&(ServiceId, Option<ClusterId>), &CallStats),
 ) -> wire::Calls {
+    let target_cluster = field::text_or_empty(target.as_ref());
+    wire::Calls { service: Some(service.into()), target_cluster, ..stats_to_wire(stats) }
+}
+
+pub(super) fn stats_to_wire(stats: &CallStats) -> wire::Calls {
     let (latency_buckets, latency_counts) = stats.latencies.buckets().unzip();
+    let [opaque_connections, failed_opaque_connections] = stats.opaque_connections;
     wire::Calls {
-        service: Some(service.into()),
-        target_cluster: field::text_or_empty(target.as_ref()),
+        service: None,
+        target_cluster: String::new(),
+        opaque_connections,
+        failed_opaque_connections,
         connections: stats.connections,
         failed_connections: stats.failed_connections,
         requests: stats.requests,

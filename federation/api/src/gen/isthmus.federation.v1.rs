@@ -638,6 +638,40 @@ pub struct Measurements {
     /// The leader and the replicas that are connected to it. Empty if the agent has no replicas.
     #[prost(message, repeated, tag = "15")]
     pub agents: ::prost::alloc::vec::Vec<AgentReplica>,
+    /// The traffic between workloads within the same period as `calls`.
+    #[prost(message, repeated, tag = "16")]
+    pub edges: ::prost::alloc::vec::Vec<Edge>,
+    /// Whether edges were dropped, because there were too many.
+    #[prost(bool, tag = "17")]
+    pub has_more_edges: bool,
+}
+/// The traffic from one workload to another.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Edge {
+    #[prost(message, optional, tag = "1")]
+    pub source: ::core::option::Option<WorkloadId>,
+    /// The host name of the service; empty if it is unknown.
+    #[prost(string, tag = "2")]
+    pub host: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "3")]
+    pub destination: ::core::option::Option<WorkloadId>,
+    #[prost(enumeration = "EdgeProtocol", tag = "4")]
+    pub protocol: i32,
+    #[prost(enumeration = "EdgeSecurity", tag = "5")]
+    pub security: i32,
+    /// Without service and target cluster.
+    #[prost(message, optional, tag = "6")]
+    pub calls: ::core::option::Option<Calls>,
+}
+/// Unknown parts are empty.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WorkloadId {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub namespace: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AgentReplica {
@@ -767,6 +801,11 @@ pub struct Calls {
     /// Attempts to reach the target cluster that failed, so that another one was tried.
     #[prost(uint32, tag = "11")]
     pub failed_attempts: u32,
+    /// In a sum with requests: the connections whose requests no proxy counted, and the failed ones of them.
+    #[prost(uint32, tag = "12")]
+    pub opaque_connections: u32,
+    #[prost(uint32, tag = "13")]
+    pub failed_opaque_connections: u32,
 }
 /// From one server to all others: when something changes, and otherwise every second.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -862,6 +901,75 @@ pub struct CallHealth {
 pub struct CallsHealth {
     #[prost(message, repeated, tag = "1")]
     pub unhealthy: ::prost::alloc::vec::Vec<CallHealth>,
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum EdgeProtocol {
+    Unspecified = 0,
+    Http = 1,
+    Grpc = 2,
+    Tcp = 3,
+    Udp = 4,
+}
+impl EdgeProtocol {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "EDGE_PROTOCOL_UNSPECIFIED",
+            Self::Http => "EDGE_PROTOCOL_HTTP",
+            Self::Grpc => "EDGE_PROTOCOL_GRPC",
+            Self::Tcp => "EDGE_PROTOCOL_TCP",
+            Self::Udp => "EDGE_PROTOCOL_UDP",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "EDGE_PROTOCOL_UNSPECIFIED" => Some(Self::Unspecified),
+            "EDGE_PROTOCOL_HTTP" => Some(Self::Http),
+            "EDGE_PROTOCOL_GRPC" => Some(Self::Grpc),
+            "EDGE_PROTOCOL_TCP" => Some(Self::Tcp),
+            "EDGE_PROTOCOL_UDP" => Some(Self::Udp),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum EdgeSecurity {
+    Unspecified = 0,
+    Plaintext = 1,
+    /// mTLS between the clusters.
+    Gateway = 2,
+    /// mTLS between the workloads.
+    Mtls = 3,
+}
+impl EdgeSecurity {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "EDGE_SECURITY_UNSPECIFIED",
+            Self::Plaintext => "EDGE_SECURITY_PLAINTEXT",
+            Self::Gateway => "EDGE_SECURITY_GATEWAY",
+            Self::Mtls => "EDGE_SECURITY_MTLS",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "EDGE_SECURITY_UNSPECIFIED" => Some(Self::Unspecified),
+            "EDGE_SECURITY_PLAINTEXT" => Some(Self::Plaintext),
+            "EDGE_SECURITY_GATEWAY" => Some(Self::Gateway),
+            "EDGE_SECURITY_MTLS" => Some(Self::Mtls),
+            _ => None,
+        }
+    }
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -2441,6 +2549,23 @@ pub struct CallerTraffic {
     #[prost(message, repeated, tag = "3")]
     pub calls: ::prost::alloc::vec::Vec<Calls>,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GraphRequest {
+    /// 1m, 15m, 1h or 24h.
+    #[prost(string, tag = "1")]
+    pub range: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ClusterEdges {
+    /// The time that the cluster's reports cover.
+    #[prost(uint32, tag = "1")]
+    pub interval_millis: u32,
+    #[prost(message, repeated, tag = "2")]
+    pub edges: ::prost::alloc::vec::Vec<Edge>,
+    /// Whether a limit dropped some edges.
+    #[prost(bool, tag = "3")]
+    pub is_truncated: bool,
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AuditRequest {
     /// Returns only changes after this number.
@@ -3038,7 +3163,7 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("isthmus.federation.v1.Admin", "Catalog"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns the calls between clusters within the last seconds.
+        /// Returns the calls between clusters within the last minute.
         pub async fn traffic(
             &mut self,
             request: impl tonic::IntoRequest<super::TrafficRequest>,
@@ -3062,6 +3187,31 @@ pub mod admin_client {
             req.extensions_mut()
                 .insert(GrpcMethod::new("isthmus.federation.v1.Admin", "Traffic"));
             self.inner.unary(req, path, codec).await
+        }
+        /// Streams the edges of the service graph, one message for each reporting cluster.
+        pub async fn graph(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GraphRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::ClusterEdges>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/isthmus.federation.v1.Admin/Graph",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("isthmus.federation.v1.Admin", "Graph"));
+            self.inner.server_streaming(req, path, codec).await
         }
         /// Creates a sign-in link to the dashboard of the responding server.
         pub async fn open_dashboard(
@@ -3258,11 +3408,22 @@ pub mod admin_server {
             &self,
             request: tonic::Request<super::CatalogRequest>,
         ) -> std::result::Result<tonic::Response<super::CatalogResponse>, tonic::Status>;
-        /// Returns the calls between clusters within the last seconds.
+        /// Returns the calls between clusters within the last minute.
         async fn traffic(
             &self,
             request: tonic::Request<super::TrafficRequest>,
         ) -> std::result::Result<tonic::Response<super::TrafficResponse>, tonic::Status>;
+        /// Server streaming response type for the Graph method.
+        type GraphStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::ClusterEdges, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Streams the edges of the service graph, one message for each reporting cluster.
+        async fn graph(
+            &self,
+            request: tonic::Request<super::GraphRequest>,
+        ) -> std::result::Result<tonic::Response<Self::GraphStream>, tonic::Status>;
         /// Creates a sign-in link to the dashboard of the responding server.
         async fn open_dashboard(
             &self,
@@ -4240,6 +4401,52 @@ pub mod admin_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/isthmus.federation.v1.Admin/Graph" => {
+                    #[allow(non_camel_case_types)]
+                    struct GraphSvc<T: Admin>(pub Arc<T>);
+                    impl<
+                        T: Admin,
+                    > tonic::server::ServerStreamingService<super::GraphRequest>
+                    for GraphSvc<T> {
+                        type Response = super::ClusterEdges;
+                        type ResponseStream = T::GraphStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GraphRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::graph(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GraphSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

@@ -342,6 +342,9 @@ pub struct ProbedResponse {}
 pub struct CalledRequest {
     #[prost(message, repeated, tag = "1")]
     pub calls: ::prost::alloc::vec::Vec<crate::federation::Calls>,
+    /// Those of the calls that no sidecar reports for the service graph.
+    #[prost(message, repeated, tag = "2")]
+    pub edges: ::prost::alloc::vec::Vec<crate::federation::Edge>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CalledResponse {}

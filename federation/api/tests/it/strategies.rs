@@ -472,6 +472,11 @@ fn call_stats() -> impl Strategy<Value = CallStats> {
                 failed_connections,
                 requests,
                 failed_requests,
+                opaque_connections: if requests > 0 {
+                    [connections / 2, failed_connections / 2]
+                } else {
+                    [0; 2]
+                },
                 failed_attempts,
                 bytes_sent: sent,
                 bytes_received: received,
@@ -512,7 +517,10 @@ pub(crate) fn measurements() -> impl Strategy<Value = Measurements> {
     let proxies = (btree_map("[a-z]{1,9}", proxy, 0..3), btree_set("[a-z]{1,9}", 0..3), rules);
     (failover_inputs(), (gateways, proxies), (calls, failing), links, any::<[u32; 2]>()).prop_map(
         |(inputs, (gateways, proxies), (calls, failing_targets), links, [envoys, interval_ms])| {
+            let edge = testing::edge("demo/a@east", "b.demo.svc.cluster.local", "@west");
             Measurements {
+                edges: calls.values().map(|stats| (edge.clone().into(), stats.clone())).collect(),
+                has_more_edges: envoys % 2 == 0,
                 links,
                 version: "2".to_owned(),
                 agents: [("a".to_owned(), AgentReplica { version: "3".to_owned(), is_leader: true, envoys })]

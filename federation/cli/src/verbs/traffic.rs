@@ -1,16 +1,16 @@
-//! `traffic`: the calls between clusters within the last seconds.
+//! `traffic`: the calls between clusters within the last minute.
 
 use std::collections::BTreeMap;
 
 use federation_api::convert::measurements::calls_from_wire;
 use federation_api::federation::{CallerTraffic, TrafficRequest};
-use federation_model::calls::CallStats;
+use federation_model::calls::{CallStats, whole_per_minute};
 use federation_model::{ClusterId, ServiceId};
 use serde::Serialize;
 
 use crate::client::Client;
 use crate::failure::{Failure, Kind};
-use crate::output::{Report, Table, format_micros, format_share};
+use crate::output::{Report, Table, format_bytes, format_micros, format_share};
 
 /// The calls between clusters.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -28,6 +28,8 @@ pub struct TrafficRow {
     pub service: String,
     /// The cluster that served the calls; absent if unknown.
     pub served_by: Option<String>,
+    /// Requests per minute, and connections whose requests no proxy counted. The dashboard shows this rate.
+    pub per_minute: u64,
     /// Requests per minute. Zero if only a gateway sees the calls.
     pub requests_per_minute: u64,
     /// New connections per minute.
@@ -68,7 +70,7 @@ pub fn report(callers: Vec<CallerTraffic>) -> Result<Traffic, Failure> {
         let of_caller = of_caller.map_err(|error| Failure::new(Kind::Refused, error.to_string()))?;
         let successful = of_caller.iter().filter(|(_, stats)| stats.has_calls());
         calls.extend(successful.map(|((service, target), stats)| {
-            row(&caller, service, target.as_ref(), stats, u64::from(interval_millis.max(1)))
+            row(&caller, service, target.as_ref(), stats, interval_millis.max(1))
         }));
     }
     Ok(Traffic { calls })
@@ -79,33 +81,36 @@ fn row(
     service: &ServiceId,
     served_by: Option<&ClusterId>,
     stats: &CallStats,
-    interval_ms: u64,
+    interval_ms: u32,
 ) -> TrafficRow {
-    let per = |millis: u64, count: u64| count.saturating_mul(millis).div_ceil(interval_ms);
+    let per_second = |bytes: u64| bytes.saturating_mul(1_000).div_ceil(interval_ms.into());
+    let per_minute = |count| whole_per_minute(count, interval_ms);
     TrafficRow {
         from: from.to_owned(),
         service: service.to_string(),
         served_by: served_by.map(ToString::to_string),
-        requests_per_minute: per(60_000, stats.requests.into()),
-        connections_per_minute: per(60_000, stats.connections.into()),
+        per_minute: per_minute(stats.calls()),
+        requests_per_minute: per_minute(stats.requests),
+        connections_per_minute: per_minute(stats.connections),
         failed_share: stats.failed_share().unwrap_or_default(),
         p50_micros: stats.latencies.percentile(50),
         p95_micros: stats.latencies.percentile(95),
         p99_micros: stats.latencies.percentile(99),
-        sent_bytes_per_second: per(1_000, stats.bytes_sent),
-        received_bytes_per_second: per(1_000, stats.bytes_received),
+        sent_bytes_per_second: per_second(stats.bytes_sent),
+        received_bytes_per_second: per_second(stats.bytes_received),
     }
 }
 
 impl Report for Traffic {
     fn to_text(&self) -> String {
         if self.calls.is_empty() {
-            return "No traffic in the last few seconds\n".to_owned();
+            return "No traffic in the last minute\n".to_owned();
         }
         let headings = [
             "FROM",
             "SERVICE",
             "SERVED BY",
+            "RATE/MIN",
             "REQ/MIN",
             "CONN/MIN",
             "FAILED",
@@ -123,6 +128,7 @@ impl Report for Traffic {
                 row.from.clone(),
                 row.service.clone(),
                 row.served_by.clone().unwrap_or_default(),
+                row.per_minute.to_string(),
                 requests.map(|requests| requests.to_string()).unwrap_or_default(),
                 row.connections_per_minute.to_string(),
                 format_share(row.failed_share),
@@ -134,13 +140,5 @@ impl Report for Traffic {
             ]);
         }
         table.to_text()
-    }
-}
-
-fn format_bytes(bytes: u64) -> String {
-    match bytes {
-        0..10_000 => format!("{bytes} B"),
-        10_000..10_000_000 => format!("{} kB", bytes / 1_000),
-        _ => format!("{} MB", bytes / 1_000_000),
     }
 }

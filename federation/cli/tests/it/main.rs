@@ -10,3 +10,4 @@ mod plain_text;
 mod reports;
 mod sample;
 mod snapshot;
+mod top;

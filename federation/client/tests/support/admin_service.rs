@@ -190,6 +190,16 @@ impl Admin for Service {
         Ok(Response::new(wire::TrafficResponse::default()))
     }
 
+    type GraphStream = ResponseStream<wire::ClusterEdges>;
+
+    async fn graph(
+        &self,
+        request: Request<wire::GraphRequest>,
+    ) -> Result<Response<Self::GraphStream>, Status> {
+        authorize(request)?;
+        Ok(Response::new(Box::pin(stream::empty())))
+    }
+
     async fn open_dashboard(
         &self,
         request: Request<wire::OpenDashboardRequest>,

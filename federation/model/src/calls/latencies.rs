@@ -43,6 +43,11 @@ impl Latencies {
         self.buckets().find(reaches).map(|(bucket, _)| middle(bucket))
     }
 
+    /// The 50th, 95th and 99th percentile.
+    pub fn percentiles(&self) -> Option<[u32; 3]> {
+        Some([self.percentile(50)?, self.percentile(95)?, self.percentile(99)?])
+    }
+
     fn add_bucket(&mut self, bucket: u8, count: u32) {
         match self.0.binary_search_by_key(&bucket, |(bucket, _)| *bucket) {
             _ if count == 0 => {}

@@ -158,6 +158,15 @@ impl ClustersetCalls {
     }
 }
 
+impl CallProblem {
+    /// A cluster without a gateway reaches no service, while others can reach some.
+    pub(super) fn worst_caller(&self) -> Option<&ClusterId> {
+        let has_no_gateway =
+            |caller: &&ClusterId| self.cause == Cause::NoGateway && self.clusters.contains(caller);
+        self.callers.iter().find(has_no_gateway).or_else(|| self.callers.first())
+    }
+}
+
 impl Group<'_> {
     fn into_problem(self, key: &CallProblemKey, since: UnixMillis) -> CallProblem {
         let state = self.services.values().copied().min().unwrap_or(HealthState::Degraded);

@@ -229,8 +229,8 @@ impl CallerView<'_> {
             return Some(CallHealth::from_obstacles(HealthState::Down, &unusable));
         }
         if self.own.gateways_stopped {
-            let state = if self.own.has_envoys { HealthState::Degraded } else { HealthState::Down };
-            return Some(CallHealth::new(state, Cause::NoGateway, own(), None));
+            // Only clients with an Envoy need no gateway, and nothing measures the failures of the others.
+            return Some(CallHealth::new(HealthState::Down, Cause::NoGateway, own(), None));
         }
         if let Some((cause, most)) = self.own.failing_calls.get(service).and_then(|calls| calls.failure()) {
             let state = if most { HealthState::Down } else { HealthState::Degraded };

@@ -9,6 +9,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Extension, Json, Router};
 use federation_model::ServiceId;
+use federation_model::graph::TimeRange;
 use serde::Deserialize;
 use tokio::time::Instant;
 
@@ -17,7 +18,9 @@ use super::live::live;
 use super::runbooks::runbook;
 use super::sessions::SESSION_LIFETIME;
 use super::state::{Busy, DashboardState};
-use super::views::{AuditQuery, EntryKind, MAX_SEARCH_BYTES, ServicesQuery, TimelineQuery, View};
+use super::views::{
+    AuditQuery, EntryKind, GraphFilter, GraphQuery, MAX_SEARCH_BYTES, ServicesQuery, TimelineQuery, View,
+};
 
 /// The clusterset's time in milliseconds since 1970. Pages show all times relative to it.
 const TIME_HEADER: HeaderName = HeaderName::from_static("isthmus-time");
@@ -40,6 +43,7 @@ pub(super) fn routes() -> Router<Arc<DashboardState>> {
             get(async |State(state): ApiState, path, query| respond(&state, cluster(path, query)).await),
         )
         .route("/latency", get(async |State(state): ApiState, query| respond(&state, latency(query)).await))
+        .route("/graph", get(async |State(state): ApiState, query| respond(&state, graph(query)).await))
         .route("/map", get(async |State(state): ApiState, query| respond(&state, map(query)).await))
         .route("/timeline", get(async |State(state): ApiState, query| respond(&state, timeline(query)).await))
         .route("/services", get(async |State(state): ApiState, query| respond(&state, services(query)).await))
@@ -71,6 +75,9 @@ struct Params {
     q: String,
     show: String,
     cluster: String,
+    namespace: String,
+    node: String,
+    by: String,
     page: u32,
     sort: String,
     port: Option<NonZeroU16>,
@@ -87,6 +94,25 @@ fn text(text: &str) -> Option<String> {
     (text.len() <= MAX_SEARCH_BYTES).then(|| text.to_lowercase())
 }
 
+/// An empty parameter is absent. `None` if it is invalid.
+fn optional<T: std::str::FromStr>(text: &str) -> Option<Option<T>> {
+    if text.is_empty() { Some(None) } else { text.parse().ok().map(Some) }
+}
+
+fn graph(Query(params): Query<Params>) -> Option<View> {
+    /// The longest id is that of an external service.
+    const MAX_NODE_BYTES: usize = 253;
+    Some(View::Graph(GraphQuery {
+        range: optional(&params.window)?.unwrap_or(TimeRange::MINUTE),
+        grouping: optional(&params.by)?,
+        cluster: optional(&params.cluster)?,
+        namespace: text(&params.namespace)?,
+        text: text(params.q.trim())?,
+        node: (params.node.len() <= MAX_NODE_BYTES).then(|| params.node.to_lowercase())?,
+        show: GraphFilter::parse(&params.show)?,
+    }))
+}
+
 fn search(Query(params): Query<Params>) -> Option<View> {
     text(&params.q).map(View::Search)
 }
@@ -96,10 +122,7 @@ fn cluster(Path(cluster): Path<String>, Query(params): Query<Params>) -> Option<
 }
 
 fn map(Query(params): Query<Params>) -> Option<View> {
-    match params.cluster.as_str() {
-        "" => Some(View::Map(None)),
-        cluster => cluster.parse().ok().map(|cluster| View::Map(Some(cluster))),
-    }
+    optional(&params.cluster).map(View::Map)
 }
 
 fn latency(Query(params): Query<Params>) -> Option<View> {
@@ -114,19 +137,13 @@ fn timeline(Query(params): Query<Params>) -> Option<View> {
         ("", "") => None,
         (from, to) => Some((from.parse().ok()?, to.parse().ok()?)),
     };
-    let kind = match params.show.as_str() {
-        "" => None,
-        kind => Some(kind.parse::<EntryKind>().ok()?),
-    };
+    let kind = optional::<EntryKind>(&params.show)?;
     let (window, text) = (params.window.parse().ok()?, text(&params.q)?);
     Some(View::Timeline(TimelineQuery { window, range, kind, text }))
 }
 
 fn services(Query(params): Query<Params>) -> Option<View> {
-    let cluster = match params.cluster.as_str() {
-        "" => None,
-        cluster => Some(cluster.parse().ok()?),
-    };
+    let cluster = optional(&params.cluster)?;
     let (text, show, sort) = (text(&params.q)?, params.show.parse().ok()?, params.sort.parse().ok()?);
     Some(View::Services(ServicesQuery { text, show, cluster, sort, page: params.page }))
 }

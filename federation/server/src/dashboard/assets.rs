@@ -14,8 +14,9 @@ use sha2::{Digest, Sha256};
 use super::state::DashboardState;
 
 /// Paths that serve `index.html`. Its script selects the page by the path.
-const PAGES: [&str; 11] = [
+const PAGES: [&str; 12] = [
     "/dashboard/",
+    "/dashboard/graph",
     "/dashboard/map",
     "/dashboard/latency",
     "/dashboard/services",
@@ -43,10 +44,14 @@ files!(
     "charts.css",
     "chart.js",
     "export.js",
+    "figures.js",
     "find.js",
+    "graph.css",
     "health.js",
     "problems.js",
     "table.js",
+    "vendor/dagre.js",
+    "vendor/dagre-license.txt",
     "vendor/uplot.js",
     "vendor/uplot.css",
     "vendor/uplot-license.txt",
@@ -68,6 +73,9 @@ files!(
     "traffic.js",
     "format.js",
     "pages/audit.js",
+    "pages/diagram.js",
+    "pages/graph.js",
+    "pages/link.js",
     "pages/layout.js",
     "pages/latency.js",
     "pages/map.js",

@@ -23,6 +23,7 @@ runbooks!(
     "control-plane-down",
     "failover-active",
     "gateway-saturated",
+    "mesh",
     "problems",
     "propagation-slow",
     "quorum-at-risk",

@@ -3,6 +3,7 @@
 mod audit;
 mod calls;
 mod cluster;
+mod graph;
 mod latency;
 mod map;
 mod overview;
@@ -21,6 +22,7 @@ use federation_model::{ClusterId, ServiceId};
 use serde::Serialize;
 
 pub(super) use self::audit::Query as AuditQuery;
+pub(super) use self::graph::{Query as GraphQuery, Show as GraphFilter};
 pub(super) use self::problems::HealthSummary;
 pub(super) use self::services::{MAX_SEARCH_BYTES, Query as ServicesQuery};
 pub(super) use self::timeline::{EntryKind, Query as TimelineQuery};
@@ -41,6 +43,7 @@ pub(super) enum View {
     Map(Option<ClusterId>),
     /// Latency between all clusters, and the history of one link.
     Latency(Option<ClusterPair>),
+    Graph(GraphQuery),
     Services(ServicesQuery),
     /// One service and the routing of one of its ports.
     Service(ServiceId, Option<NonZeroU16>),
@@ -61,6 +64,10 @@ impl View {
             Self::Map(None) => json(&map::map(snapshot)),
             Self::Map(Some(cluster)) => json(&map::cluster_map(snapshot, cluster)?),
             Self::Latency(pair) => json(&latency::latency(snapshot, pair.as_ref())?),
+            Self::Graph(query) => {
+                let edges = snapshot.past.rates().edges(query.range, snapshot.now);
+                json(&graph::graph(&edges, query))
+            }
             Self::Services(query) => json(&services::services(snapshot, query)),
             Self::Service(service, port) => json(&service::service(snapshot, service, *port)?),
             Self::Timeline(query) => json(&timeline::timeline(snapshot, query)),

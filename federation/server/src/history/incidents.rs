@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use federation_model::UnixMillis;
-use federation_model::health::{Problem, Severity};
+use federation_model::health::{Cause, Problem, Severity};
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of incidents. The oldest ones are dropped.
@@ -69,7 +69,7 @@ impl Incidents {
             if let Some(known) = self.all.iter_mut().rev().find(is_same) {
                 self.changed |= known.to.take().is_some();
                 // The text of the worst severity is kept, with the last numbers.
-                if critical >= known.critical {
+                if critical >= known.critical && known.problem == code {
                     self.changed |= critical != known.critical;
                     (known.critical, known.text) = (critical, problem.to_string());
                 }
@@ -94,13 +94,42 @@ impl Incidents {
 
 impl Incident {
     fn is(&self, problem: &str, subject: &str) -> bool {
-        self.problem == problem && self.subject == subject
+        // After the start of a gateway, other clusters need some probes until they use it again.
+        let is_recovering =
+            self.problem == Cause::NoGateway.code() && problem == Cause::GatewaysUnreachable.code();
+        (self.problem == problem || is_recovering) && self.subject == subject
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn recovery_of_a_gateway_belongs_to_its_incident() {
+        use federation_model::health::{CallProblem, HealthState};
+
+        let mut incidents = Incidents::default();
+        for (since, cause) in [(0, Cause::NoGateway), (10_000, Cause::GatewaysUnreachable)] {
+            let (since, clusters) = (UnixMillis(since), vec!["west".parse().unwrap()]);
+            let problem = CallProblem {
+                state: HealthState::Down,
+                cause,
+                clusters,
+                callers: vec![],
+                services: vec![],
+                down: 1,
+                degraded: 0,
+                since,
+            };
+            incidents.update(&[Problem::Calls(problem)], since);
+        }
+        incidents.update(&[], UnixMillis(20_000));
+        assert_eq!(
+            incidents.iter().map(|it| (&*it.problem, it.to)).collect::<Vec<_>>(),
+            [("no_gateway", Some(20_000))]
+        );
+    }
 
     #[test]
     fn incident_lasts_as_long_as_its_problem() {

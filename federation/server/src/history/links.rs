@@ -6,21 +6,30 @@ use federation_model::calls::Latencies;
 use federation_model::measurements::{LinkSample, Measurements};
 use federation_model::{ClusterId, UnixMillis};
 
-use super::push_exact;
+use super::{DAY_MILLIS, push_exact};
 
 /// Maximum number of stored samples of all links together.
 const MAX_TOTAL: usize = 200_000;
-/// How long samples are kept, in milliseconds.
-const DAY_MILLIS: u64 = 86_400_000;
 /// Minimum time between two samples of a link, in milliseconds.
 const MIN_INTERVAL_MILLIS: u64 = 15_000;
 
 /// Source and target cluster of a link.
 pub(crate) type ClusterPair = (ClusterId, ClusterId);
 
-/// The samples of each link, oldest first.
+/// The samples of each link.
 #[derive(Debug, Default)]
-pub(crate) struct LinkHistory(BTreeMap<ClusterPair, VecDeque<StoredSample>>);
+pub(crate) struct LinkHistory(BTreeMap<ClusterPair, Samples>);
+
+#[derive(Debug, Default)]
+struct Samples {
+    /// Oldest first.
+    stored: VecDeque<StoredSample>,
+    /// Of the calls since the last one.
+    latencies: Latencies,
+}
+
+/// A sample with its time, and the 50th, 95th and 99th percentile of the calls since the one before.
+pub(crate) type HistorySample = (UnixMillis, LinkSample, Option<[u32; 3]>);
 
 /// A compact [`LinkSample`]. The round trips are buckets of [`Latencies`], which are exact to 6 %; zero: not measured.
 #[derive(Debug)]
@@ -30,11 +39,12 @@ struct StoredSample {
     probes: u32,
     lost: u32,
     round_trip: [u8; 3],
+    calls: [u8; 3],
     reachable: bool,
 }
 
 impl StoredSample {
-    fn new(sample: &LinkSample, now: UnixMillis) -> Self {
+    fn new(sample: &LinkSample, calls: &Latencies, now: UnixMillis) -> Self {
         let [probes, lost] =
             [sample.probes, sample.lost].map(|count| u32::try_from(count).unwrap_or(u32::MAX));
         Self {
@@ -42,6 +52,7 @@ impl StoredSample {
             probes,
             lost,
             round_trip: sample.round_trip_micros.unwrap_or_default().map(Latencies::bucket),
+            calls: calls.percentiles().unwrap_or_default().map(Latencies::bucket),
             reachable: sample.reachable,
         }
     }
@@ -50,13 +61,15 @@ impl StoredSample {
         UnixMillis(u64::from(self.at) * 1_000)
     }
 
-    fn sample(&self) -> LinkSample {
-        LinkSample {
+    fn sample(&self) -> HistorySample {
+        let micros = |buckets: [u8; 3]| (buckets != [0; 3]).then(|| buckets.map(Latencies::middle));
+        let link = LinkSample {
             reachable: self.reachable,
-            round_trip_micros: (self.round_trip != [0; 3]).then(|| self.round_trip.map(Latencies::middle)),
+            round_trip_micros: micros(self.round_trip),
             probes: self.probes.into(),
             lost: self.lost.into(),
-        }
+        };
+        (self.at(), link, micros(self.calls))
     }
 }
 
@@ -65,13 +78,20 @@ impl LinkHistory {
     /// always are.
     pub(crate) fn add(&mut self, from: &ClusterId, measurements: &Measurements, now: UnixMillis) {
         let interval = self.interval();
-        for (to, sample) in &measurements.links {
-            let samples = self.0.entry((from.clone(), to.clone())).or_default();
+        for ((_, to), calls) in &measurements.calls {
+            if let Some(samples) = to.as_ref().and_then(|to| self.0.get_mut(&(from.clone(), to.clone()))) {
+                samples.latencies.add(&calls.latencies);
+            }
+        }
+        // The agent still has the last probes of a stopped gateway.
+        for (to, sample) in measurements.links.iter().filter(|_| !measurements.gateways_stopped()) {
+            let Samples { stored: samples, latencies } =
+                self.0.entry((from.clone(), to.clone())).or_default();
             let is_due = samples
                 .back()
                 .is_none_or(|last| last.reachable != sample.reachable || now.since(last.at()) >= interval);
             if is_due {
-                push_exact(samples, StoredSample::new(sample, now));
+                push_exact(samples, StoredSample::new(sample, &std::mem::take(latencies), now));
             }
             while samples.front().is_some_and(|oldest| now.since(oldest.at()) > DAY_MILLIS) {
                 samples.pop_front();
@@ -86,8 +106,8 @@ impl LinkHistory {
     }
 
     /// The samples of one link.
-    pub(crate) fn of(&self, pair: &ClusterPair) -> Vec<(UnixMillis, LinkSample)> {
-        self.0.get(pair).into_iter().flatten().map(|stored| (stored.at(), stored.sample())).collect()
+    pub(crate) fn of(&self, pair: &ClusterPair) -> Vec<HistorySample> {
+        self.0.get(pair).into_iter().flat_map(|samples| &samples.stored).map(StoredSample::sample).collect()
     }
 }
 
@@ -106,7 +126,7 @@ mod tests {
             let links = [(testing::parse("west"), sample)].into();
             let measurements = Measurements { links, ..Measurements::default() };
             history.add(&east, &measurements, UnixMillis(seconds * 1_000));
-            history.of(&pair).iter().map(|(at, _)| at.0 / 1_000).collect::<Vec<_>>()
+            history.of(&pair).iter().map(|(at, ..)| at.0 / 1_000).collect::<Vec<_>>()
         };
         assert_eq!(add(0, true), [0]);
         assert_eq!(add(5, true), [0]);

@@ -26,7 +26,7 @@ type Pair = (ServiceId, Option<ClusterId>);
 pub(crate) struct Point {
     /// The first minute, since 1970.
     pub(crate) minute: u32,
-    /// Requests; connections if no proxy parsed requests.
+    /// See [`CallStats::calls`].
     pub(crate) calls_per_minute: f32,
     /// Failed calls in thousandths.
     pub(crate) failed: u16,
@@ -199,9 +199,8 @@ fn summary(stats: &CallStats) -> (u32, u16, Sizes) {
     let kilobytes = u32::try_from(kilobytes).unwrap_or(u32::MAX);
     let percentile =
         |percent| stats.latencies.percentile(percent).map_or(0, |micros| Latencies::bucket(micros.max(1)));
-    let calls = if stats.requests > 0 { stats.requests } else { stats.connections };
     let failed = u16::try_from(stats.failed_share().unwrap_or_default()).unwrap_or(1_000);
-    (calls, failed, [Latencies::bucket(kilobytes), percentile(50), percentile(95), percentile(99)])
+    (stats.calls(), failed, [Latencies::bucket(kilobytes), percentile(50), percentile(95), percentile(99)])
 }
 
 fn minute_of(now: UnixMillis) -> u32 {

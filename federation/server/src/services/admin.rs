@@ -298,6 +298,16 @@ impl Admin for AdminService {
         traffic::traffic(&self.0, request.into_inner()).map(Response::new)
     }
 
+    type GraphStream = ResponseStream<wire::ClusterEdges>;
+
+    async fn graph(
+        &self,
+        request: Request<wire::GraphRequest>,
+    ) -> Result<Response<Self::GraphStream>, Status> {
+        self.operator(&request)?;
+        traffic::graph(&self.0, request.get_ref()).map(Response::new)
+    }
+
     async fn open_dashboard(
         &self,
         request: Request<wire::OpenDashboardRequest>,

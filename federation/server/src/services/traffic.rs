@@ -1,11 +1,12 @@
-//! `Traffic`: the calls between clusters within the last seconds, for `isthmus traffic`.
+//! `Traffic` and `Graph`: the figures of the dashboard, for `isthmus traffic` and `isthmus top`.
 
 use federation_api::convert::measurements::calls_to_wire;
 use federation_api::federation as wire;
 use federation_model::{ClusterId, ServiceId};
-use tonic::Status;
+use tonic::{Code, Status};
 
-use super::Context;
+use super::{Context, ResponseStream};
+use crate::history::rates::CallKey;
 
 pub(super) fn traffic(
     context: &Context,
@@ -20,16 +21,27 @@ pub(super) fn traffic(
     let clusters: Vec<ClusterId> =
         context.node.read(|state, _| state.clusters().map(|cluster| cluster.id.clone()).collect());
     let traffic = |cluster: ClusterId| {
-        let measurements = context.health.live.of(&cluster)?;
-        let calls = measurements.calls.iter();
-        let selected = calls.filter(|((of, _), _)| service.as_ref().is_none_or(|service| service == of));
+        let select = |(of, _): &CallKey| service.as_ref().is_none_or(|service| service == of);
+        let sum = context.health.history.rates().calls(&cluster, context.node.now(), select)?;
         Some(wire::CallerTraffic {
             caller: cluster.to_string(),
-            interval_millis: measurements.interval_ms,
-            calls: selected.map(calls_to_wire).collect(),
+            interval_millis: sum.interval_ms,
+            calls: sum.calls.iter().map(calls_to_wire).collect(),
         })
     };
     let selected =
         clusters.into_iter().filter(|cluster| caller.as_ref().is_none_or(|caller| caller == cluster));
     Ok(wire::TrafficResponse { callers: selected.filter_map(traffic).collect() })
+}
+
+pub(super) fn graph(
+    context: &Context,
+    request: &wire::GraphRequest,
+) -> Result<ResponseStream<wire::ClusterEdges>, Status> {
+    let range = request
+        .range
+        .parse()
+        .map_err(|error: &str| context.refuse(Code::InvalidArgument, "invalid", error))?;
+    let clusters = context.health.history.rates().edges(range, context.node.now());
+    Ok(Box::pin(futures::stream::iter(clusters.into_iter().map(|edges| Ok((&edges).into())))))
 }

@@ -3,8 +3,12 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use federation_api::federation::MeasureRequest;
+use federation_model::calls::{CallStats, Latencies};
 use federation_model::command::Registration;
+use federation_model::edge::{Edge, Security};
 use federation_model::link::Percentiles;
+use federation_model::measurements::Measurements;
 use federation_model::testing;
 use federation_model::{
     Bundle, Command, Export, FailoverInputs, Gateway, InstanceId, Link, Recovery, RoundTrip, ServicePort,
@@ -65,7 +69,11 @@ impl SampleClusterset {
     /// Creates the clusters, links and exports.
     pub(crate) async fn create(self, node: &Node) {
         let clusters = (0..self.clusters).flat_map(|n| [self.registration(n), self.bundle(n)]);
-        let inputs = (0..self.clusters).map(|n| self.measured_links(n));
+        let inputs = (0..self.clusters).map(|n| Command::PutFailoverInputs {
+            cluster: self.cluster(n).parse().unwrap(),
+            instance: instance(),
+            inputs: self.measured_links(n),
+        });
         let exports = (0..self.services).flat_map(|n| self.exports(n));
         let mut all: Vec<Command> = clusters.chain(inputs).chain(exports).collect();
         while !all.is_empty() {
@@ -117,7 +125,7 @@ impl SampleClusterset {
     }
 
     /// The latency measured by cluster `n`, derived from the distance of the regions.
-    fn measured_links(self, n: usize) -> Command {
+    fn measured_links(self, n: usize) -> Arc<FailoverInputs> {
         let link = |to: usize| {
             let between = ROUND_TRIP_MILLIS[n % REGIONS.len()][to % REGIONS.len()];
             let took = |percent: u32| {
@@ -128,8 +136,41 @@ impl SampleClusterset {
             (self.cluster(to).parse().unwrap(), Link { round_trip, loss_percent, recovery: Recovery::Stable })
         };
         let links = (0..self.clusters).filter(|to| *to != n).map(link).collect();
-        let inputs = Arc::new(FailoverInputs { links, ..FailoverInputs::default() });
-        Command::PutFailoverInputs { cluster: self.cluster(n).parse().unwrap(), instance: instance(), inputs }
+        Arc::new(FailoverInputs { links, ..FailoverInputs::default() })
+    }
+
+    /// Five seconds of the traffic of a cluster. The services of a namespace form a tree, and some call the next namespaces. Every
+    /// 50th one has failures, and every 30th no mTLS.
+    pub(crate) fn report(self, cluster: usize) -> MeasureRequest {
+        let width = NAMESPACES.len();
+        let home = |service: usize| (service % width + service / 64) % self.clusters;
+        let workload = |service| format!("{}@{}", self.service(service), self.cluster(home(service)));
+        let inside = (width..self.services).map(|n| ((n / width - 1) / 4 * width + n % width, n));
+        let across = (1..width).map(|n| ((n - 1) / 3 + width, n));
+        let mut report = Measurements {
+            inputs: self.measured_links(cluster),
+            interval_ms: 5_000,
+            ..Measurements::default()
+        };
+        for (client, server) in inside.chain(across).filter(|(client, _)| home(*client) == cluster) {
+            let service: federation_model::ServiceId = testing::parse(&self.service(server));
+            let requests = 10 + u32::try_from(2_000 / server).unwrap();
+            let millis =
+                ROUND_TRIP_MILLIS[cluster % REGIONS.len()][home(server) % REGIONS.len()] + 10 + requests % 9;
+            let latencies = Latencies::from_buckets([(Latencies::bucket(millis * 1_100), requests)]);
+            let stats = CallStats {
+                requests,
+                failed_requests: u32::from(server % 50 == 32) * 9,
+                latencies,
+                ..CallStats::default()
+            };
+            let security = if server % 30 == 10 { Security::Plaintext } else { Security::Mtls };
+            let edge =
+                Edge { security, ..testing::edge(&workload(client), &service.host(), &workload(server)) };
+            report.edges.insert(edge.into(), stats.clone());
+            report.calls.insert((service, self.cluster(home(server)).parse().ok()), stats);
+        }
+        MeasureRequest { instance: instance().to_string(), measurements: Some((&report).into()) }
     }
 
     pub(crate) fn service(self, n: usize) -> String {

@@ -7,3 +7,4 @@ mod health_views;
 mod healthy_lab;
 mod prometheus;
 mod runbooks;
+mod same_numbers;

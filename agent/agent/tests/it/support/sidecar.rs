@@ -92,6 +92,11 @@ impl Sidecar {
 
     /// With `telemetry`, Envoy has the metrics listener of a pod, and merges the metrics of these targets.
     pub async fn start_with(telemetry: Option<&[Target]>) -> Self {
+        Self::start_edited(telemetry, |_| {}).await
+    }
+
+    /// The same with a change of the bootstrap for telemetry.
+    pub async fn start_edited(telemetry: Option<&[Target]>, change: impl FnOnce(&mut Value)) -> Self {
         let port = PORT_IN_USE.lock().await;
         let mut mesh = Mesh::start().await;
         let pod = unused_address();
@@ -101,7 +106,10 @@ impl Sidecar {
         let (node, types) = ("demo/client", ["cds", "lds", "rds", "vhds"]);
         let envoy = match telemetry {
             Some(targets) => {
-                let edit = |bootstrap: &mut Value| add_metrics_listener(bootstrap, pod, targets);
+                let edit = |bootstrap: &mut Value| {
+                    add_metrics_listener(bootstrap, pod, targets);
+                    change(bootstrap);
+                };
                 Envoy::start_with(edit, &mesh.agent, node, Protocol::Delta, meta, &types).await
             }
             None => Envoy::start(&mesh.agent, node, Protocol::Delta, meta, &types).await,

@@ -14,6 +14,7 @@ use tokio::net::TcpListener;
 use super::{apply, get, start, telemetry};
 use crate::support::mesh::PORT;
 use crate::support::resources::settings;
+use crate::support::scrape::Page;
 use crate::support::sidecar::{Answer, Sidecar};
 use crate::support::{DEADLINE, port, unused_address};
 
@@ -22,11 +23,11 @@ const TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
 /// The bodies by path.
 type Received = Arc<Mutex<BTreeMap<String, String>>>;
 
-/// A sidecar whose provider `collector` has a protocol. The collector never responds.
-async fn with_collector(protocol: CollectorProtocol) -> (Sidecar, Received) {
+/// A sidecar whose provider `collector` has a protocol. The collector never responds, and has no endpoint unless it `is_up`.
+async fn with_collector(protocol: CollectorProtocol, is_up: bool) -> (Sidecar, Received) {
     let (listener, received) = (TcpListener::bind((unused_address(), 0)).await.unwrap(), Received::default());
     let mut sidecar = start().await;
-    sidecar.add_endpoints("collector", "undeclared", &[listener.local_addr().unwrap()]);
+    sidecar.add_endpoints("collector", "undeclared", listener.local_addr().ok().filter(|_| is_up).as_slice());
     let bodies = Arc::clone(&received);
     let record = async move |uri: Uri, body: Bytes| {
         bodies
@@ -83,7 +84,7 @@ async fn otlp_collector_receives_spans_and_logs() {
         (CollectorProtocol::OtlpGrpc, "TraceService/Export", "LogsService/Export"),
         (CollectorProtocol::OtlpHttp, "/v1/traces", "/v1/logs"),
     ] {
-        let (sidecar, received) = with_collector(protocol).await;
+        let (sidecar, received) = with_collector(protocol, true).await;
         send_traced(&sidecar).await;
         wait_received(&received, spans, &["client.demo", "user-ana", "istio.cluster_id"]).await;
         wait_received(&received, logs, &["client.demo", "/orders", TRACE]).await;
@@ -95,7 +96,17 @@ async fn otlp_collector_receives_spans_and_logs() {
 
 #[tokio::test]
 async fn zipkin_continues_a_w3c_trace_with_b3_headers() {
-    let (sidecar, received) = with_collector(CollectorProtocol::Zipkin).await;
+    let (sidecar, received) = with_collector(CollectorProtocol::Zipkin, true).await;
     assert_eq!(send_traced(&sidecar).await["x-b3-traceid"], TRACE);
     wait_received(&received, "/api/v2/spans", &[TRACE, "user-ana"]).await;
+}
+
+#[tokio::test]
+async fn batches_for_a_stopped_collector_are_counted() {
+    let (sidecar, _) = with_collector(CollectorProtocol::OtlpGrpc, false).await;
+    send_traced(&sidecar).await;
+    let labels = [r#"envoy_cluster_name="telemetry/demo/collector_"#, r#"envoy_response_code_class="5""#];
+    let is_counted =
+        async || Page::scrape(sidecar.pod).await.sum("envoy_cluster_upstream_rq_xx", &labels) > 0;
+    eventually(DEADLINE, is_counted).await.unwrap();
 }

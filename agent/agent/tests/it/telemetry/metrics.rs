@@ -2,6 +2,7 @@
 
 use agent_inject::scrape::Target;
 use axum::routing;
+use federation_kit::testing::eventually;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -10,7 +11,7 @@ use super::{apply, get, start, telemetry, wait_sum};
 use crate::support::ingress::unused_port;
 use crate::support::scrape::Page;
 use crate::support::sidecar::Sidecar;
-use crate::support::unused_address;
+use crate::support::{DEADLINE, unused_address};
 
 const REQUESTS: &str = "istio_requests_total";
 
@@ -101,6 +102,22 @@ async fn series_are_bounded_and_drops_are_counted() {
     }
     let page = wait_sum(&sidecar, "envoy_server_stats_overflow_counter", &[], 5).await;
     assert_eq!(page.series(REQUESTS, &[]).count(), 1_000);
+}
+
+#[tokio::test]
+async fn idle_series_expire() {
+    let mut sidecar =
+        Sidecar::start_edited(Some(&[]), |bootstrap| bootstrap["stats_eviction_interval"] = "4s".into())
+            .await;
+    sidecar.add_service("web", &[("web", "v1")]).await;
+    apply(&mut sidecar, &[]).await;
+    let is_counted = async || {
+        get(&sidecar, "/", &[]).await;
+        Page::scrape(sidecar.pod).await.sum(REQUESTS, &[]) > 0
+    };
+    eventually(DEADLINE, is_counted).await.unwrap();
+    let is_empty = async || !Page::scrape(sidecar.pod).await.0.keys().any(|name| name.starts_with("istio_"));
+    eventually(DEADLINE, is_empty).await.unwrap();
 }
 
 #[tokio::test]

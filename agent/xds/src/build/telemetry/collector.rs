@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_envoy_api::envoy::config::cluster::v3::Cluster;
 use agent_envoy_api::envoy::config::core::v3::{GrpcService, HttpService, HttpUri, grpc_service, http_uri};
 use agent_ir::{Backend, BackendId};
 use agent_policy::telemetry::{Collector, CollectorProtocol};
@@ -15,7 +16,7 @@ use crate::resource::Resource;
 
 /// Maximum number of batches that wait for a collector, and of those in flight. Envoy drops further ones.
 const MAX_BATCHES: u32 = 32;
-/// Time after which a batch is dropped.
+/// Time after which a batch is dropped. Envoy 1.40 ignores it for gRPC.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) fn name(collector: &Collector) -> String {
@@ -47,7 +48,11 @@ pub(crate) fn cluster(collector: &Collector, backend: Option<&Arc<Backend>>) -> 
         ..ConnectionLimits::default()
     });
     let Upstream { cluster, endpoints, .. } = Upstream::new(name(collector), &backend, Proxy::Ingress);
-    (cluster, endpoints)
+    // Batches are no calls of the application, and their failures are dropped telemetry.
+    let renamed = |cluster| {
+        Resource::new(&Cluster { alt_stat_name: format!("telemetry/{}", collector.service), ..cluster })
+    };
+    (cluster.body.to_msg().map_or(cluster, renamed), endpoints)
 }
 
 /// How Envoy sends to a collector: with gRPC, or with HTTP to `path`.

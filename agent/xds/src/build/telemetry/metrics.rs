@@ -145,7 +145,7 @@ fn printable(expression: &str) -> String {
     inner.filter(|inner| !inner.contains(['(', ')'])).unwrap_or(expression).replace(['\r', '\n'], " ")
 }
 
-/// The format that `labels.lua` parses: reporter, overridden labels, flags, status, gRPC status, service, and the peer's identity and
+/// The format that `labels.lua` and `envoy_stats/standard.rs` parse: reporter, overridden labels, flags, status, gRPC status, service, and the peer's identity and
 /// subject. It has nothing that a client without a valid certificate can choose.
 fn key(overrides: &TagOverrides, to: Destination, outcome: Outcome) -> String {
     let overridden: String = overrides.keys().flat_map(|name| [name, ","]).collect();

@@ -97,10 +97,8 @@ fn disconnected_agents_make_the_health_unknown_or_degraded() {
 }
 
 #[test]
-fn callers_without_a_gateway_need_an_envoy() {
+fn calls_from_a_cluster_without_a_gateway_are_down() {
     let mut setup = Setup::new();
     setup.signals("east").gateways_stopped = true;
-    assert_eq!(setup.health().0, HealthState::Down);
-    setup.signals("east").has_envoys = true;
-    assert_eq!(setup.health(), (HealthState::Degraded, Some(Cause::NoGateway), "east".to_owned(), None));
+    assert_eq!(setup.health(), (HealthState::Down, Some(Cause::NoGateway), "east".to_owned(), None));
 }

@@ -17,7 +17,7 @@ impl Problem {
             | Self::ServerLagging { .. }
             | Self::DiskFull { .. }
             | Self::MixedVersions { .. } => "isthmus members".to_owned(),
-            Self::Calls(calls) => match (calls.services.first(), calls.callers.first()) {
+            Self::Calls(calls) => match (calls.services.first(), calls.worst_caller()) {
                 (Some(service), Some(caller)) => format!("isthmus explain {service} --from {caller}"),
                 _ => "isthmus services".to_owned(),
             },

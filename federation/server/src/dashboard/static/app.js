@@ -20,6 +20,7 @@ import { moveTraffic } from "./traffic.js";
  */
 const PAGES = [
   { path: "", title: "Overview", load: () => import("./pages/overview.js") },
+  { path: "graph", title: "Graph", load: () => import("./pages/graph.js") },
   { path: "map", title: "Map", load: () => import("./pages/map.js") },
   { path: "latency", title: "Latency", load: () => import("./pages/latency.js") },
   { path: "services", title: "Services", load: () => import("./pages/services.js") },
@@ -43,8 +44,8 @@ const main = document.getElementById("page");
 let shown = { path: null, event: null, refreshOn: null };
 let request = new AbortController();
 let lastEvent = { revision: 0, news: 0, audit: 0 };
-/** The catalog change that the cluster bar was rendered for. */
-let clustersVersion = -1;
+/** The catalog change and the health that the cluster bar was rendered for. */
+let clustersVersion = null;
 
 function currentPage() {
   const parts = location.pathname.replace(/^\/dashboard\/?|\/$/g, "").split("/").map(decode);
@@ -131,7 +132,9 @@ function handleEvent(event) {
   lastEvent = event;
   showHealth(event.health);
   if (document.hidden) return;
-  if (event.news !== clustersVersion) refreshClusters(event.news);
+  // While there are problems, each evaluation can blame other clusters.
+  const version = `${event.news} ${event.health?.problems > 0 && event.health.at}`;
+  if (version !== clustersVersion) refreshClusters(version);
   const healthChanged = shown.event?.health?.text !== event.health?.text || shown.event?.health?.problems !== event.health?.problems;
   if (shown.refreshOn && (healthChanged || shown.event[shown.refreshOn] !== event[shown.refreshOn])) show();
 }
@@ -188,6 +191,6 @@ try {
   render(PAGES[0], errorView(error));
   throw error;
 }
-refreshClusters(0);
+refreshClusters(null);
 show();
 listen(handleEvent);

@@ -8,11 +8,11 @@ const drawn = new Map();
 
 /**
  * A chart of `series`, a list of `{ label, color, values, fill, dashed }` with one value per time; null leaves a gap. `format`
- * turns a value into text. The axis reaches at least to `least`.
+ * turns a value into text. The axis reaches at least to `least`. `marks` are events, `{ at, text }`, the oldest first.
  */
-export function chart({ key, label, times, series, format, least = 0 }) {
+export function chart({ key, label, times, series, format, least = 0, marks = [] }) {
   const element = h("div", { class: "chart", "data-key": key, "data-chart": key, role: "img", "aria-label": label });
-  element.chart = { times, series, format, least };
+  element.chart = { times, series, format, least, marks };
   return element;
 }
 
@@ -74,10 +74,28 @@ function options(element, series, format, least) {
     height: HEIGHT,
     ms: 1,
     scales: { y: { range: (_plot, _min, max) => [0, Math.max(max ?? 0, least, Number.EPSILON) * 1.1] } },
+    hooks: { draw: [(plot) => drawMarks(plot, element.chart.marks, color("--text"))] },
+    padding: [18, 24, 0, 0],
     cursor: { y: false },
     axes: [axis, { ...axis, size: 66, values: (_plot, values) => values.map((value) => (value === null ? "" : format(value))) }],
     series: [{ value: (_plot, at) => (at ? new Date(at).toLocaleString() : "–") }, ...series.map(line)],
   };
+}
+
+/** A vertical line for each event. Its text is left out if it would cover the one before. */
+function drawMarks(plot, marks, color) {
+  const { ctx: canvas, bbox: area } = plot;
+  canvas.save();
+  Object.assign(canvas, { fillStyle: color, font: `${11 * devicePixelRatio}px system-ui, sans-serif`, textAlign: "right", textBaseline: "bottom" });
+  let used = 0;
+  for (const { at, text } of marks) {
+    const x = plot.valToPos(at, "x", true);
+    if (x < area.left || x > area.left + area.width) continue;
+    canvas.fillRect(x, 0, devicePixelRatio, area.top + area.height);
+    if (x - canvas.measureText(` ${text} `).width > used) canvas.fillText(`${text} `, x, area.top - 2);
+    used = x;
+  }
+  canvas.restore();
 }
 
 /** The color of a CSS variable as `rgb(…)`, which a canvas understands. */

@@ -9,7 +9,7 @@ let grafana = null;
 export const setGrafana = (url) => (grafana = url?.replace(/\/$/, "") ?? null);
 
 /** The Grafana dashboard with metrics of a page. */
-const GRAFANA_PAGES = { latency: "isthmus-latency", services: "isthmus-services", clusters: "isthmus-agents" };
+const GRAFANA_PAGES = { graph: "isthmus-mesh-overview", latency: "isthmus-latency", services: "isthmus-services", clusters: "isthmus-agents" };
 
 /** Links for the footer of a page with this API path. */
 export const exportLinks = (request) =>

@@ -25,8 +25,8 @@ export function names(all, most = 3) {
   return `${all.slice(0, most).join(", ")} and ${all.length - most} others`;
 }
 
-/** Calls per minute: `0`, `4.5`, `120`. */
-export const rate = (value) => (value > 0 && value < 10 ? value.toFixed(1).replace(".0", "") : number(Math.round(value)));
+/** Calls per minute: `0`, `<0.1`, `4.5`, `120`. */
+export const rate = (value) => (value > 0 && value < 0.05 ? "<0.1" : number(value < 10 ? Math.round(value * 10) / 10 : Math.round(value)));
 
 /** `5.4 MB`. */
 export function bytes(value) {

@@ -17,7 +17,7 @@ const LABELS = {
   unknown: "unknown",
   drained: "drained",
   lost: "disconnected",
-  down: "no healthy endpoints",
+  down: "down",
   bad: "problem",
   good: "recovered",
   asked: "operator action",
@@ -39,6 +39,9 @@ export function icon(state, label = LABELS[state]) {
 
 /** The state of a cluster that an icon shows: its own, or that of the problems that it causes. */
 export const clusterState = ({ standing, severity }) => (standing === "well" && severity ? severity : standing);
+
+/** The share of its normal traffic that an operator has set for a cluster. */
+export const drainLabel = (traffic) => (traffic < 100 ? `Drained to ${traffic} % of its normal traffic.` : "Not drained.");
 
 export const stateLabel = (state) => LABELS[state];
 

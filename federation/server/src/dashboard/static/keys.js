@@ -4,7 +4,7 @@ import { redrawCharts } from "./chart.js";
 import { h } from "./dom.js";
 
 const SHORTCUTS = [
-  ["1 … 8", "Go to a page"],
+  ["1 … 9", "Go to a page"],
   ["j  k", "Next or previous row"],
   ["Enter", "Open the selected row"],
   ["/", "Search on this page"],

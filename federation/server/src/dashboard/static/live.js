@@ -30,7 +30,7 @@ export function listen(onEvent) {
       const event = JSON.parse(message.data);
       setClock(event.now);
       lostAt = null;
-      showStatus("on", h("i", { "aria-hidden": "true" }), h("span", { class: "label" }, "live "), h("b", { title: "revision" }, number(event.revision)));
+      showStatus("on", h("i", { "aria-hidden": "true" }), h("span", { class: "label" }, "live, "), "revision ", h("b", null, number(event.revision)));
       onEvent(event);
     });
     source.addEventListener("error", () => {

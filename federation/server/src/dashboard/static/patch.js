@@ -8,9 +8,11 @@ export function patch(old, next) {
     if (old.data !== next.data) old.data = next.data;
   } else {
     patchAttributes(old, next);
+    const { value } = next;
     // A chart draws its own content.
     if (next.chart) old.chart = next.chart;
     else patchChildren(old, next);
+    if (old.nodeName === "SELECT" && old.form?.dataset.search && old !== document.activeElement) old.value = value;
   }
 }
 

@@ -1,73 +1,84 @@
-//! Live traffic, as the pages show it.
+//! The calls to imported services within the last minute, as the pages show them.
 
-use federation_model::calls::CallStats;
+use std::collections::BTreeMap;
+
+use federation_model::calls::{CallStats, Figures, Rates, whole_per_minute};
 use federation_model::{ClusterId, ServiceId};
 use serde::Serialize;
 
 use crate::dashboard::snapshot::DashboardSnapshot;
+use crate::history::rates::CallKey;
 
-/// Calls from one cluster to one service within the last seconds.
+/// Calls from one cluster to one service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct CallRates {
-    pub(super) from: String,
-    pub(super) service: String,
+    from: String,
+    service: String,
     /// The cluster that served the calls, if known.
-    pub(super) to: Option<String>,
-    /// Requests per minute; connections if no proxy parsed requests.
-    pub(super) per_minute: u64,
-    pub(super) connections_per_minute: u64,
+    to: Option<String>,
+    /// See [`Figures::per_minute`].
+    per_minute: u64,
+    connections_per_minute: u64,
     /// Failed calls in thousandths.
-    pub(super) failed: u32,
+    failed: u32,
     /// The 50th, 95th and 99th percentile in microseconds, if measured.
-    pub(super) latency: Option<[u32; 3]>,
+    latency: Option<[u32; 3]>,
     /// In both directions.
-    pub(super) bytes_per_second: u64,
+    bytes_per_second: u64,
 }
 
-impl CallRates {
-    fn new(
-        from: &ClusterId,
-        (service, to): &(ServiceId, Option<ClusterId>),
-        stats: &CallStats,
-        interval_ms: u32,
-    ) -> Self {
-        let per =
-            |millis: u64, count: u64| count.saturating_mul(millis).div_ceil(u64::from(interval_ms.max(1)));
-        let calls = if stats.requests > 0 { stats.requests } else { stats.connections };
-        let percentile = |percent| stats.latencies.percentile(percent);
-        Self {
-            from: from.to_string(),
-            service: service.to_string(),
-            to: to.as_ref().map(ToString::to_string),
-            per_minute: per(60_000, calls.into()),
-            connections_per_minute: per(60_000, stats.connections.into()),
-            failed: stats.failed_share().unwrap_or_default(),
-            latency: percentile(50)
-                .zip(percentile(95))
-                .zip(percentile(99))
-                .map(|((p50, p95), p99)| [p50, p95, p99]),
-            bytes_per_second: per(1_000, stats.bytes_sent.saturating_add(stats.bytes_received)),
-        }
-    }
-}
-
-/// The calls within the last seconds that `select` accepts by calling cluster, service and target; most calls first.
+/// The calls that `select` accepts by calling cluster, service and target; most calls first.
 pub(super) fn rates(
     snapshot: &DashboardSnapshot,
     select: impl Fn(&ClusterId, &ServiceId, Option<&ClusterId>) -> bool,
 ) -> Vec<CallRates> {
     let mut rates = Vec::new();
-    for cluster in snapshot.state.clusters() {
-        let Some(measurements) = snapshot.live.of(&cluster.id) else { continue };
-        let selected = measurements
-            .calls
-            .iter()
-            .filter(|((service, to), calls)| calls.has_calls() && select(&cluster.id, service, to.as_ref()));
-        let interval = measurements.interval_ms;
-        rates.extend(selected.map(|(key, stats)| CallRates::new(&cluster.id, key, stats, interval)));
-    }
-    rates.sort_by(|a, b| {
-        b.per_minute.cmp(&a.per_minute).then_with(|| (&a.from, &a.service).cmp(&(&b.from, &b.service)))
+    for_each(snapshot, select, |from, (service, to), stats, interval_ms| {
+        let figures = stats.figures(interval_ms);
+        rates.push(CallRates {
+            from: from.to_string(),
+            service: service.to_string(),
+            to: to.as_ref().map(ToString::to_string),
+            per_minute: figures.whole_per_minute(),
+            connections_per_minute: whole_per_minute(stats.connections, interval_ms),
+            failed: figures.failed_share,
+            latency: figures.latency_micros,
+            bytes_per_second: figures.bytes_per_second,
+        });
     });
+    rates.sort_by_key(|row| std::cmp::Reverse(row.per_minute));
     rates
+}
+
+/// Adds up the calls with the same key. Calls without a key are left out.
+pub(super) fn sums<K: Ord>(
+    snapshot: &DashboardSnapshot,
+    key: impl Fn(&ClusterId, &CallKey) -> Option<K>,
+) -> BTreeMap<K, Figures> {
+    let mut sums: BTreeMap<K, Rates> = BTreeMap::new();
+    let all = |_: &_, _: &_, _: Option<&_>| true;
+    for_each(snapshot, all, |from, call, stats, interval_ms| {
+        if let Some(key) = key(from, call) {
+            sums.entry(key).or_default().add(stats, interval_ms);
+        }
+    });
+    sums.into_iter().map(|(key, rates)| (key, rates.figures())).collect()
+}
+
+/// The last argument of `visit` is the interval in milliseconds.
+fn for_each(
+    snapshot: &DashboardSnapshot,
+    select: impl Fn(&ClusterId, &ServiceId, Option<&ClusterId>) -> bool,
+    mut visit: impl FnMut(&ClusterId, &CallKey, &CallStats, u32),
+) {
+    for from in snapshot.state.clusters().map(|cluster| &cluster.id) {
+        let sum = snapshot
+            .past
+            .rates()
+            .calls(from, snapshot.now, |(service, to)| select(from, service, to.as_ref()));
+        let Some(sum) = sum else { continue };
+        for (call, stats) in sum.calls.iter().filter(|(_, stats)| stats.has_calls()) {
+            visit(from, call, stats, sum.interval_ms);
+        }
+    }
 }

@@ -9,6 +9,7 @@ use federation_model::{Cluster, ClusterId, Export, Import, Lease, SharedMap, Tra
 use serde::Serialize;
 
 use super::calls::{CallRates, rates};
+use super::latency::present;
 use super::overview::{ClusterState, last_heartbeat};
 use super::problems::{ProblemRow, severity_of};
 use super::service::{CallerHealth, rank};
@@ -147,7 +148,14 @@ pub(super) fn cluster(
         since: snapshot.health.now.0.saturating_sub(proxy.connected_ms),
         problem: proxy.problem.clone(),
     });
-    let links = snapshot.inputs(id);
+    let links = snapshot.state.clusters().filter_map(|to| {
+        let (link, _) = present(snapshot, id, &to.id)?;
+        Some(LinkRow {
+            to: to.id.to_string(),
+            micros: link.round_trip_micros.map(|[p50, ..]| p50),
+            answers: link.reachable,
+        })
+    });
     let mut outgoing = rates(snapshot, |from, _, _| from == id);
     let mut incoming = rates(snapshot, |from, _, to| from != id && to == Some(id));
     outgoing.truncate(MAX_CALLS);
@@ -195,15 +203,7 @@ pub(super) fn cluster(
         exports: sorted,
         imported,
         unhealthy: unhealthy.take(MAX_ROWS).collect(),
-        links: links
-            .links
-            .iter()
-            .map(|(to, link)| LinkRow {
-                to: to.to_string(),
-                micros: link.round_trip.map(|round_trip| round_trip.p50.micros()),
-                answers: link.is_reachable(),
-            })
-            .collect(),
+        links: links.collect(),
         outgoing,
         incoming,
         drain: preview_drain.then(|| preview(snapshot, cluster, &exports)),

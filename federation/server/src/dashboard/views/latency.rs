@@ -1,12 +1,18 @@
-//! Latency between the clusters, as their gateways measure it.
+//! Latency between the clusters: the round trips of their gateways, and the latency of calls.
 
+use federation_model::calls::Figures;
 use federation_model::link::Percentiles;
 use federation_model::measurements::LinkSample;
 use federation_model::{Cluster, ClusterId, Recovery};
 use serde::Serialize;
 
+use super::calls::sums;
 use crate::dashboard::snapshot::DashboardSnapshot;
+use crate::history::failovers::Failover;
 use crate::history::links::ClusterPair;
+
+/// Maximum number of failovers of a link.
+const MAX_FAILOVERS: usize = 200;
 
 /// The latency matrix.
 #[derive(Debug, Serialize)]
@@ -15,6 +21,8 @@ pub(super) struct Latency {
     clusters: Vec<ClusterRef>,
     /// For each cluster, in the same order, its links to all clusters; `None` if not measured.
     rows: Vec<Vec<Option<LinkSummary>>>,
+    /// The calls within the last minute, in the same order as `rows`.
+    calls: Vec<Vec<Option<Figures>>>,
     /// The requested link and its reverse.
     pair: Option<[LinkDetails; 2]>,
 }
@@ -44,6 +52,10 @@ struct LinkDetails {
     /// Samples over time: timestamp, the three percentiles, lost probes since the last sample in percent, and whether the
     /// target responded.
     history: Vec<(u64, u32, u32, u32, u8, bool)>,
+    /// For each of these samples, the 50th, 95th and 99th percentile of the calls since the one before.
+    call_history: Vec<Option<[u32; 3]>>,
+    /// The latest first.
+    failovers: Vec<Failover>,
     /// Number of probes in the history, and of the lost ones.
     probes: u64,
     lost_probes: u64,
@@ -51,9 +63,16 @@ struct LinkDetails {
     interval_millis: u64,
 }
 
-/// A link at present: as measured, or else as replicated, which is rounded.
-fn present(snapshot: &DashboardSnapshot, from: &ClusterId, to: &ClusterId) -> Option<(LinkSample, u8)> {
+/// A link at present: as measured, or else as replicated, which is rounded. A cluster without a gateway measures none.
+pub(super) fn present(
+    snapshot: &DashboardSnapshot,
+    from: &ClusterId,
+    to: &ClusterId,
+) -> Option<(LinkSample, u8)> {
     let measurements = snapshot.live.of(from);
+    if measurements.as_ref().is_some_and(|measurements| measurements.gateways_stopped()) {
+        return None;
+    }
     let inputs = snapshot.inputs(from);
     let link = inputs.links.get(to)?;
     let replicated = || {
@@ -92,7 +111,12 @@ pub(super) fn latency(snapshot: &DashboardSnapshot, requested: Option<&ClusterPa
         id: cluster.id.to_string(),
         region: cluster.region.as_ref().map(ToString::to_string),
     };
+    let calls = sums(snapshot, |from, (_, to)| Some((from.clone(), to.clone()?)));
+    let calls_of = |from: &&Cluster| {
+        clusters.iter().map(|to| calls.get(&(from.id.clone(), to.id.clone())).copied()).collect()
+    };
     Some(Latency {
+        calls: clusters.iter().map(calls_of).collect(),
         rows: clusters.iter().map(row).collect(),
         clusters: clusters.iter().map(cluster_ref).collect(),
         pair,
@@ -105,7 +129,9 @@ fn link_details(snapshot: &DashboardSnapshot, from: &ClusterId, to: &ClusterId) 
     let recovery = snapshot.inputs(from).links.get(to).map(|link| link.recovery);
     let mut points = Vec::new();
     let (mut probes, mut lost, mut before) = (0, 0, None::<LinkSample>);
-    for (at, sample) in history {
+    let call_history = history.iter().map(|(.., calls)| *calls).collect();
+    let failovers = snapshot.past.failovers().between(from, to).take(MAX_FAILOVERS).cloned().collect();
+    for (at, sample, _) in history {
         // Gateways count from their start, so a lower number means that one was restarted.
         let since = |now: u64, then: u64| now.checked_sub(then).unwrap_or(now);
         let [sent, missing] = before
@@ -126,6 +152,8 @@ fn link_details(snapshot: &DashboardSnapshot, from: &ClusterId, to: &ClusterId) 
             _ => None,
         },
         history: points,
+        call_history,
+        failovers,
         probes,
         lost_probes: lost,
         interval_millis: snapshot.past.links().interval(),

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use federation_model::health::Severity;
-use federation_model::{Cluster, ClusterId, Link, Region};
+use federation_model::{Cluster, ClusterId, Region};
 use serde::Serialize;
 
-use super::calls::rates;
+use super::calls::sums;
+use super::latency::present;
 use super::overview::{ClusterState, last_heartbeat};
 use super::problems::severity_of;
 use crate::dashboard::snapshot::DashboardSnapshot;
@@ -78,17 +79,18 @@ struct ClusterDetails {
 /// Adds the present calls to the planned routes. Calls on other routes, for example during a failover, get a route without
 /// planned services. `node` maps a cluster to its node on the map; calls within a region are a route from it to itself.
 fn add_traffic(snapshot: &DashboardSnapshot, routes: &mut Vec<Route>, node: impl Fn(&str) -> Option<String>) {
-    for rate in rates(snapshot, |from, _, to| to.is_some_and(|to| to != from)) {
-        let ends = rate.to.as_deref().and_then(&node).zip(node(&rate.from));
-        let Some((to, from)) = ends else { continue };
+    let sums = sums(snapshot, |from, (_, to)| {
+        node(from.as_str()).zip(node(to.as_ref().filter(|to| *to != from)?.as_str()))
+    });
+    for ((from, to), figures) in sums {
         let index = routes.iter().position(|route| route.from == from && route.to == to);
         let index = index.unwrap_or_else(|| {
             routes.push(new_route(&from, &to, 0));
             routes.len() - 1
         });
         if let Some(route) = routes.get_mut(index) {
-            route.calls = route.calls.saturating_add(rate.per_minute);
-            route.failed = route.failed.saturating_add(rate.per_minute * u64::from(rate.failed) / 1_000);
+            route.calls = figures.whole_per_minute();
+            route.failed = route.calls.saturating_mul(figures.failed_share.into()) / 1_000;
         }
     }
 }
@@ -157,10 +159,10 @@ fn new_route(from: &str, to: &str, services: u32) -> Route {
 }
 
 fn cluster_route(snapshot: &DashboardSnapshot, from: &ClusterId, to: &ClusterId, services: u32) -> Route {
-    let link = snapshot.failover_inputs(from).links.get(to);
+    let link = present(snapshot, from, to).map(|(sample, _)| sample);
     Route {
-        micros: link.and_then(|link| link.round_trip).map(|round_trip| round_trip.p50.micros()),
-        answers: link.is_none_or(Link::is_reachable),
+        micros: link.as_ref().and_then(|link| link.round_trip_micros).map(|[p50, ..]| p50),
+        answers: link.is_none_or(|link| link.reachable),
         ..new_route(from.as_str(), to.as_str(), services)
     }
 }

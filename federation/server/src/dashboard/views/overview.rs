@@ -1,8 +1,13 @@
 //! The overview: problems, clusters and recent events. Also the summary that every page shows.
 
+use std::collections::BTreeMap;
+
+use federation_model::calls::{Figures, Rates};
 use federation_model::cluster::LEASE_MILLIS;
+use federation_model::edge::Security;
+use federation_model::graph::{ClusterEdges, TimeRange};
 use federation_model::health::{HealthState, Severity};
-use federation_model::{Cluster, Lease, Traffic};
+use federation_model::{Cluster, ClusterId, Lease, Traffic};
 use serde::Serialize;
 
 use super::problems::{HealthSummary, ProblemRow, problems, severity_of};
@@ -29,6 +34,10 @@ pub(super) struct Overview {
     services_down: usize,
     services_weak: usize,
     exports: u32,
+    /// All edges of the service graph within the last minute.
+    calls: Figures,
+    /// Their rates per minute, by the part of the path that has mTLS.
+    security: BTreeMap<Security, f64>,
     clusters: Vec<ClusterRow>,
     /// The latest first.
     events: Vec<Event>,
@@ -67,7 +76,12 @@ struct ClusterRow {
     traffic: u8,
     /// The target of a drain in progress, in percent.
     traffic_to: Option<u8>,
+    /// Number of addresses for other clusters.
     gateways: usize,
+    /// Number of gateways that are connected to its agent, if that is known.
+    running_gateways: Option<usize>,
+    /// The calls of its clients within the last minute.
+    calls: Figures,
     version: Option<String>,
 }
 
@@ -129,8 +143,10 @@ pub(super) fn summary(snapshot: &DashboardSnapshot) -> Summary {
 
 pub(super) fn overview(snapshot: &DashboardSnapshot) -> Overview {
     let catalog = snapshot.catalog();
+    let edges = snapshot.past.rates().edges(TimeRange::MINUTE, snapshot.now);
+    let totals = Totals::new(&edges);
     let mut clusters: Vec<ClusterRow> =
-        snapshot.state.clusters().map(|cluster| cluster_row(snapshot, cluster)).collect();
+        snapshot.state.clusters().map(|cluster| cluster_row(snapshot, cluster, &totals)).collect();
     clusters.sort_by(|a, b| (a.standing, &a.region, &a.id).cmp(&(b.standing, &b.region, &b.id)));
     let mut events = timeline::events(&snapshot.state);
     let mut entries = timeline::entries(snapshot, &events);
@@ -151,13 +167,40 @@ pub(super) fn overview(snapshot: &DashboardSnapshot) -> Overview {
         services_down: count(snapshot, HealthState::Down),
         services_weak: count(snapshot, HealthState::Degraded),
         exports: catalog.clusters_by_id.values().fold(0, |sum, summary| sum.saturating_add(summary.exports)),
+        calls: totals.all.figures(),
+        security: totals
+            .by_security
+            .iter()
+            .map(|(security, rates)| (*security, rates.figures().per_minute))
+            .collect(),
         clusters,
         events,
         entries,
     }
 }
 
-fn cluster_row(snapshot: &DashboardSnapshot, cluster: &Cluster) -> ClusterRow {
+#[derive(Default)]
+struct Totals<'a> {
+    all: Rates,
+    by_security: BTreeMap<Security, Rates>,
+    by_client: BTreeMap<Option<&'a ClusterId>, Rates>,
+}
+
+impl<'a> Totals<'a> {
+    fn new(clusters: &'a [ClusterEdges]) -> Self {
+        let mut totals = Self::default();
+        for (edge, stats, interval_ms) in federation_model::graph::all_edges(clusters) {
+            totals.all.add(stats, interval_ms);
+            // A client without a certificate counts for the cluster of its server.
+            let client = edge.source.cluster.as_ref().or(edge.destination.cluster.as_ref());
+            totals.by_client.entry(client).or_default().add(stats, interval_ms);
+            totals.by_security.entry(edge.security).or_default().add(stats, interval_ms);
+        }
+        totals
+    }
+}
+
+fn cluster_row(snapshot: &DashboardSnapshot, cluster: &Cluster, totals: &Totals<'_>) -> ClusterRow {
     let summary = snapshot.catalog().clusters_by_id.get(&cluster.id).copied().unwrap_or_default();
     let drain = snapshot.state.drains().get(&cluster.id);
     ClusterRow {
@@ -173,6 +216,11 @@ fn cluster_row(snapshot: &DashboardSnapshot, cluster: &Cluster) -> ClusterRow {
         traffic: cluster.traffic.get(),
         traffic_to: drain.map(|drain| drain.to.get()).filter(|to| *to != cluster.traffic.get()),
         gateways: cluster.gateways.len(),
+        running_gateways: snapshot
+            .live
+            .of(&cluster.id)
+            .map(|it| it.gateways.values().filter(|gateway| gateway.connected).count()),
+        calls: totals.by_client.get(&Some(&cluster.id)).map(Rates::figures).unwrap_or_default(),
         version: snapshot.agent_version(&cluster.id),
     }
 }

@@ -1,12 +1,11 @@
 //! The list of services: filtered, sorted and paged.
 
-use std::collections::BTreeMap;
-
+use federation_model::calls::Figures;
 use federation_model::health::HealthState;
 use federation_model::{ClusterId, Export, ServiceId};
 use serde::Serialize;
 
-use super::calls::rates;
+use super::calls::sums;
 use crate::dashboard::snapshot::DashboardSnapshot;
 use crate::health::catalog::ServiceSummary;
 
@@ -155,15 +154,15 @@ pub(super) fn services(snapshot: &DashboardSnapshot, query: &Query) -> Services 
             && exports(summary)
     };
     let mut found: Vec<&ServiceSummary> = catalog.services.iter().filter(matches).collect();
-    let calls = calls_by_service(snapshot);
-    let calls_of = |summary: &ServiceSummary| calls.get(summary.text.as_str()).copied().unwrap_or_default();
+    let calls = sums(snapshot, |_, (service, _)| Some(service.clone()));
+    let calls_of = |summary: &ServiceSummary| calls.get(&summary.service).copied().unwrap_or_default();
     // Stable sorts keep the order by name.
     match query.sort {
         Sort::State => found.sort_by_key(|summary| health(summary)),
         Sort::Name => {}
         Sort::Ready => found.sort_by_key(|summary| summary.ready),
-        Sort::Calls => found.sort_by_key(|summary| std::cmp::Reverse(calls_of(summary).0)),
-        Sort::Failed => found.sort_by_key(|summary| std::cmp::Reverse(failed_share(calls_of(summary)))),
+        Sort::Calls => found.sort_by_key(|summary| std::cmp::Reverse(calls_of(summary).whole_per_minute())),
+        Sort::Failed => found.sort_by_key(|summary| std::cmp::Reverse(calls_of(summary).failed_share)),
     }
     let last_page = found.len().saturating_sub(1) / PAGE;
     let page = usize::try_from(query.page).unwrap_or(usize::MAX).min(last_page);
@@ -193,23 +192,7 @@ pub(super) fn count(snapshot: &DashboardSnapshot, state: HealthState) -> usize {
     calls.unhealthy.keys().filter(|service| calls.worst(service) == state).count()
 }
 
-/// Calls per minute and failed ones, from all clusters.
-fn calls_by_service(snapshot: &DashboardSnapshot) -> BTreeMap<String, (u64, u64)> {
-    let mut calls: BTreeMap<String, (u64, u64)> = BTreeMap::new();
-    for rate in rates(snapshot, |_, _, _| true) {
-        let failed = rate.per_minute.saturating_mul(rate.failed.into()) / 1_000;
-        let sum = calls.entry(rate.service).or_default();
-        *sum = (sum.0.saturating_add(rate.per_minute), sum.1.saturating_add(failed));
-    }
-    calls
-}
-
-/// In thousandths.
-fn failed_share((calls, failed): (u64, u64)) -> u64 {
-    failed.saturating_mul(1_000).checked_div(calls).unwrap_or(0)
-}
-
-fn row(snapshot: &DashboardSnapshot, summary: &ServiceSummary, calls: (u64, u64)) -> Row {
+fn row(snapshot: &DashboardSnapshot, summary: &ServiceSummary, calls: Figures) -> Row {
     let exports: Vec<&Export> = snapshot.state.exports_of(&summary.service).collect();
     let exporter = |export: &&Export| Exporter {
         cluster: export.cluster.to_string(),
@@ -228,8 +211,8 @@ fn row(snapshot: &DashboardSnapshot, summary: &ServiceSummary, calls: (u64, u64)
         disagree: summary.conflicting,
         ready: summary.ready,
         total: summary.total,
-        calls: calls.0,
-        failed: failed_share(calls),
+        calls: calls.whole_per_minute(),
+        failed: calls.failed_share.into(),
         ports: exports.first().map(|export| ports(export)).unwrap_or_default(),
         vip: vip(snapshot, &summary.service),
         exporters: exports.iter().take(MAX_LISTED).map(exporter).collect(),

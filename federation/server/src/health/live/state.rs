@@ -108,7 +108,6 @@ impl Live {
                 .or_else(replicated)
                 .unwrap_or_default(),
             gateways_stopped: live.is_some_and(|live| live.measurements.gateways_stopped()),
-            has_envoys: live.is_some_and(|live| live.measurements.envoys > 0),
             failing_calls: live
                 .into_iter()
                 .flat_map(|live| &live.failing_calls)

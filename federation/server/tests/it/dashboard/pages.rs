@@ -1,6 +1,9 @@
 //! Every page in Chromium: its texts, its layout, and no script errors or violations of the Content-Security-Policy.
 
+use std::time::Duration;
+
 use federation_api::federation::{self as wire, DrainRequest, OpenDashboardRequest, publish_request};
+use federation_kit::testing::eventually;
 use federation_model::endpoint_list::{EndpointState, ListedEndpoint};
 use federation_model::{Command, EndpointId, Export, Operator, SessionNumber, Traffic, testing};
 use serde_json::Value;
@@ -14,13 +17,14 @@ use crate::streams::Publisher;
 const SAMPLE: SampleClusterset = SampleClusterset { clusters: 6, services: 130 };
 
 /// Every page, and texts that it must show.
-const PAGES: [(&str, &[&str]); 12] = [
+const PAGES: [(&str, &[&str]); 13] = [
     ("", &["lab needs attention", "no ready endpoints", "isthmus explain", "Runbook", "dublin", "server"]),
+    ("graph", &["No traffic within this time range"]),
     ("map", &["No traffic at present", "eu-west", "dublin", "boston"]),
     ("map?cluster=oslo", &["Outbound", "Inbound", "oslo.lab", "198.51.100.2:15443"]),
     ("clusters/oslo", &["Agent", "Gateways", "Preview a drain", "Links to other clusters"]),
     ("clusters/oslo?drain=true", &["Its clients would use", "no other cluster serves it"]),
-    ("latency?from=oslo&to=boston", &["Median round trips", "oslo to boston", "boston to oslo", "100 ms"]),
+    ("latency?from=oslo&to=boston", &["median round trip", "oslo to boston", "boston to oslo", "100, "]),
     ("services?q=cart", &["shop/cart", "fleet/cart", "Down"]),
     (
         "services/shop/cart",
@@ -87,7 +91,7 @@ async fn pages_update_live_and_work_with_the_keyboard() -> anyhow::Result<()> {
     browser.wait_for_texts(&["30 %", "operator ana drained oslo to 30 %"]).await?;
 
     // Opens the services page, searches, and opens the first result.
-    browser.press("4").await?;
+    browser.press("5").await?;
     browser.wait_for_texts(&["130 services"]).await?;
     browser.press("/").await?;
     for key in ["q", "u", "o", "t"] {
@@ -117,6 +121,8 @@ async fn envoys_of_a_cluster_are_listed() -> anyhow::Result<()> {
         connected_millis: 1_000,
         problem: problem.to_owned(),
     };
+    let page = format!("http://{}/dashboard/clusters/east", federation.servers[0].http);
+    browser.open(&page, &["All healthy", "live"]).await?;
     let measurements = wire::Measurements {
         outlook: Some(wire::Outlook::default()),
         envoys: 2,
@@ -126,9 +132,14 @@ async fn envoys_of_a_cluster_are_listed() -> anyhow::Result<()> {
     };
     let request = wire::MeasureRequest { instance: instance('a'), measurements: Some(measurements) };
     federation.agent(0, "east").measure(request).await?;
-    let page = format!("http://{}/dashboard/clusters/east", federation.servers[0].http);
     let texts = ["2 Envoys", "shop/web-1", "rejected: lds: invalid", "restart shop/old-1"];
-    browser.open(&page, &texts).await?;
+    browser.wait_for_texts(&texts).await?;
+    // The cluster bar follows the health, although the catalog has not changed.
+    let is_marked = "document.querySelector('#clusters :is(.weak, .lost)') !== null";
+    eventually(Duration::from_secs(60), async || {
+        browser.evaluate(is_marked).await.is_ok_and(|found| found == true)
+    })
+    .await?;
     assert_eq!(browser.take_errors(), [""; 0]);
     federation.stop().await;
     Ok(())
@@ -226,14 +237,14 @@ async fn operator_drains_a_cluster_from_its_page() -> anyhow::Result<()> {
         dashboard.federation.admin(0).open_dashboard(OpenDashboardRequest {}).await?.into_inner().secret;
     let url = format!("https://{}/dashboard/", dashboard.federation.servers[0].dashboard);
     browser.open(&format!("{url}#link={secret}"), &["lab needs attention"]).await?;
-    browser.open(&format!("{url}clusters/oslo"), &["Receives 100 % of its normal traffic", "Drain…"]).await?;
+    browser.open(&format!("{url}clusters/oslo"), &["Not drained", "Drain…"]).await?;
     browser.evaluate("document.querySelector('.panel a.button').click()").await?;
     browser.wait_for_texts(&["A drain would make", "Its clients would use", "Drain oslo"]).await?;
     browser.evaluate("document.querySelector('form.traffic button').click()").await?;
     browser.wait_for_texts(&["no other cluster serves", "Drain anyway"]).await?;
     browser.evaluate("document.querySelector('form.traffic select').value = 0").await?;
     browser.evaluate("document.querySelector('form.traffic button[name=force]').click()").await?;
-    browser.wait_for_texts(&["Receives 0 % of its normal traffic", "Undrain oslo"]).await?;
+    browser.wait_for_texts(&["Drained to 0 % of its normal traffic", "Undrain oslo"]).await?;
     browser.open(&format!("{url}timeline"), &["operator ana drained oslo to 0 %"]).await?;
     dashboard.end().await;
     Ok(())

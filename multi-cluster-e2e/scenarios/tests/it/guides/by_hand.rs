@@ -108,7 +108,7 @@ async fn guide_without_kubernetes_ends_with_a_call_that_works() -> anyhow::Resul
 
     let endpoint: SocketAddr = pick()?.parse()?;
     let pod = Pod { cluster: "east".to_owned(), service: "echo".to_owned(), pod: "echo-1".to_owned() };
-    tokio::spawn(backend::serve(endpoint, pod, std::future::pending()));
+    tokio::spawn(backend::serve(endpoint, pod, backend::Behavior::default(), std::future::pending()));
     let blocks = LoopbackBlock::reserve(2, PortChoice::Random)?;
     let mut dns_of_west = None;
     for (cluster, block) in ["east", "west"].into_iter().zip(&blocks) {

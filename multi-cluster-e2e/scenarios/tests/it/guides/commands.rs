@@ -143,7 +143,9 @@ fn runbooks() -> anyhow::Result<Vec<String>> {
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_of_guides_and_runbooks_work_in_the_lab() -> anyhow::Result<()> {
     let mut pages =
-        ["README.md", "docs/guides/geo-failover.md", "docs/guides/dashboard.md"].map(String::from).to_vec();
+        ["README.md", "docs/guides/geo-failover.md", "docs/guides/dashboard.md", "docs/guides/telemetry.md"]
+            .map(String::from)
+            .to_vec();
     pages.extend(runbooks()?);
     // The last one, because it removes clusters.
     pages.push("docs/guides/trust.md".to_owned());

@@ -17,6 +17,7 @@ struct RuleFile {
 
 #[derive(Debug, Deserialize)]
 struct Group {
+    name: String,
     rules: Vec<Rule>,
 }
 
@@ -25,6 +26,9 @@ struct Group {
 pub(crate) struct Rule {
     /// Name of the alert; `None` for a recording rule.
     pub(crate) alert: Option<String>,
+    /// Name of its group.
+    #[serde(skip)]
+    pub(crate) group: String,
     /// PromQL expression.
     pub(crate) expr: String,
     #[serde(default)]
@@ -60,7 +64,9 @@ pub(crate) fn rules() -> anyhow::Result<Vec<Rule>> {
     let mut rules = Vec::new();
     for path in list("deploy/alerts", "yaml")? {
         let file: RuleFile = read(&path)?;
-        rules.extend(file.groups.into_iter().flat_map(|group| group.rules));
+        for group in file.groups {
+            rules.extend(group.rules.into_iter().map(|rule| Rule { group: group.name.clone(), ..rule }));
+        }
     }
     Ok(rules)
 }

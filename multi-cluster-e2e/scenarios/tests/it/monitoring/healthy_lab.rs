@@ -32,7 +32,8 @@ async fn healthy_lab_fills_all_panels_and_fires_no_alert() -> anyhow::Result<()>
 
     let end = Instant::now() + DATA_TIMEOUT;
     let (mut panels, mut empty) = (0, Vec::new());
-    for dashboard in dashboards()? {
+    // This lab has no sidecars. `multi-cluster-e2e/pods/monitoring.py` tests the dashboards and rules of the mesh.
+    for dashboard in dashboards()?.into_iter().filter(|dashboard| !dashboard.name.starts_with("mesh-")) {
         for query in dashboard.queries()? {
             // The timeout is for all queries together, because they wait for the same data.
             let left = end.saturating_duration_since(Instant::now()).max(Duration::from_secs(1));
@@ -76,6 +77,7 @@ async fn check_rules(prometheus: &Prometheus<'_>) -> anyhow::Result<()> {
     let in_name = |c: char| c.is_ascii_alphanumeric() || "_:".contains(c);
     let metrics: BTreeSet<&str> = rules
         .iter()
+        .filter(|rule| rule.group != "isthmus-mesh")
         .flat_map(|rule| rule.expr.split(|c| !in_name(c)))
         .filter(|name| ["isthmus_", "isthmus:", "envoy_"].iter().any(|prefix| name.starts_with(prefix)))
         .filter(|name| !LABELS.contains(name))

@@ -3,7 +3,7 @@
 import { operator } from "../api.js";
 import { h, page, servicePage } from "../dom.js";
 import { bytes, count, millis, number, percent, rate } from "../format.js";
-import { clusterState, emptyState, icon, readyBar, stateLabel } from "../icons.js";
+import { clusterState, drainLabel, emptyState, icon, readyBar, stateLabel } from "../icons.js";
 import { problemList } from "../problems.js";
 import { table } from "../table.js";
 import { time } from "../time.js";
@@ -18,10 +18,10 @@ export function view(data, params) {
   const path = `clusters/${encodeURIComponent(id)}`;
   return [
     h("h1", null, icon(clusterState(data)), id),
-    h("p", { class: "lead" }, [data.region, data.zone].filter(Boolean).join(" · ") || "no region", " · ", h("a", { href: page("map", { cluster: id }) }, "Routes on the map")),
+    h("p", { class: "lead" }, [data.region, data.zone].filter(Boolean).join(" · ") || "no region", " · ", h("a", { href: page("map", { cluster: id }) }, "Routes on the map"), " · ", h("a", { href: page("graph", { cluster: id }) }, "Graph")),
     data.problems.length > 0 && problemList(data.problems),
     h("div", { class: "columns" }, agent(data), gateways(data)),
-    h("section", { class: "panel" }, h("h2", null, "Traffic"), h("p", null, `Receives ${data.traffic} % of its normal traffic.`), drainPreview(data, params, path)),
+    h("section", { class: "panel" }, h("h2", null, "Drain"), h("p", null, drainLabel(data.traffic)), drainPreview(data, params, path)),
     imports(data),
     calls("Outbound traffic", data.outgoing),
     calls("Inbound traffic", data.incoming),
@@ -109,7 +109,7 @@ const imports = ({ imported, unhealthy: rows }) =>
   );
 
 /** Live calls, most frequent first. */
-export function calls(title, rows, none = "None within the last seconds.") {
+export function calls(title, rows, none = "None within the last minute.") {
   const latency = (index) => (row) => (row.latency === null ? "–" : `${millis(row.latency[index])} ms`);
   return h(
     "section",
@@ -129,7 +129,7 @@ export function calls(title, rows, none = "None within the last seconds.") {
             { title: "Failed", kind: "number", sort: ({ failed }) => failed, cell: ({ failed }) => (failed > 0 ? h("span", { class: "problem" }, percent(failed)) : "0 %") },
             { title: "p50", kind: "number secondary", sort: (row) => row.latency?.[0] ?? 0, cell: latency(0) },
             { title: "p95", kind: "number secondary", sort: (row) => row.latency?.[1] ?? 0, cell: latency(1) },
-            { title: "p99", kind: "number", sort: (row) => row.latency?.[2] ?? 0, cell: latency(2) },
+            { title: "p99", kind: "number secondary", sort: (row) => row.latency?.[2] ?? 0, cell: latency(2) },
             { title: "Data", kind: "number secondary", sort: (row) => row.bytes_per_second, cell: (row) => `${bytes(row.bytes_per_second)}/s` },
           ],
         }),

@@ -46,7 +46,7 @@ export function layout(regions, width) {
     const gap = (width - used) / (row.length + 1);
     const height = Math.max(...row.map((box) => box.height));
     // Every second region is lower, which leaves room for routes.
-    const offset = row.length > 2 ? 84 : row.length > 1 ? 26 : 0;
+    const offset = row.length > 2 ? (compact ? 84 : 220) : row.length > 1 ? 26 : 0;
     let left = gap;
     row.forEach((box, index) => {
       box.left = left;
@@ -95,7 +95,7 @@ export function outline(region, margin = 0) {
 }
 
 /**
- * The SVG path between two nodes or two regions, and the position of its label. It bends to the right of its direction, so
+ * The SVG path between two nodes or two regions, and its point at a part of its length. It bends to the right of its direction, so
  * that the two directions do not overlap.
  */
 export function route(from, to) {
@@ -110,7 +110,27 @@ export function route(from, to) {
     return { x: a.x + x * scale, y: a.y + y * scale };
   };
   const [start, end] = [edge(from, control), edge(to, control)];
-  const labelAt = { x: (start.x + 2 * control.x + end.x) / 4, y: (start.y + 2 * control.y + end.y) / 4 };
+  const along = (axis, part) => (1 - part) ** 2 * start[axis] + 2 * part * (1 - part) * control[axis] + part ** 2 * end[axis];
+  const pointAt = (part) => ({ x: along("x", part), y: along("y", part) });
   const line = `M${start.x.toFixed(1)} ${start.y.toFixed(1)}Q${control.x.toFixed(1)} ${control.y.toFixed(1)} ${end.x.toFixed(1)} ${end.y.toFixed(1)}`;
-  return { line, labelAt };
+  return { line, pointAt };
+}
+
+/**
+ * Returns a function that finds a free position for the label of a route, near its middle. It returns undefined if there is none; the
+ * tooltip and the table still have the figure. Routes between regions pass behind them, so `avoidsRegions` keeps labels outside.
+ */
+export function labelPlacer(regions, avoidsRegions) {
+  const box = (x, y, text, height = 16) => ({ x, y, width: Math.max(30, text.length * 8), height });
+  const contents = (region) => [
+    box(region.x, region.top + region.height - 13, region.name || "no region"),
+    ...[...region.nodes].map(([id, { x, y }]) => box(x, y + 8, label(id), 46)),
+  ];
+  const used = avoidsRegions ? [...regions] : regions.flatMap(contents);
+  const isFree = (a) => used.every((b) => 2 * Math.abs(a.x - b.x) > a.width + b.width || 2 * Math.abs(a.y - b.y) > a.height + b.height);
+  return (text, pointAt) => {
+    const found = [0.5, 0.4, 0.6, 0.3, 0.7, 0.2, 0.8].map(pointAt).map(({ x, y }) => box(x, y, text)).find(isFree);
+    if (found) used.push(found);
+    return found;
+  };
 }

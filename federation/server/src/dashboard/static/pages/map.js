@@ -2,9 +2,9 @@
 
 import { h, page, s } from "../dom.js";
 import { count, millis, number, rate } from "../format.js";
-import { clusterState, emptyState, icon, readyBar, stateLabel } from "../icons.js";
+import { clusterState, drainLabel, emptyState, icon, readyBar, stateLabel } from "../icons.js";
 import { time } from "../time.js";
-import { label, layout, outline, route } from "./layout.js";
+import { label, labelPlacer, layout, outline, route } from "./layout.js";
 
 export const refreshOn = "revision";
 export const request = ({ cluster = "" }) => `map?${new URLSearchParams(cluster && { cluster })}`;
@@ -37,8 +37,10 @@ function map({ clusters, between, flows: routes, chosen: selected }) {
   const positions = between === "regions" ? new Map(regions.map((region) => [region.name, region])) : new Map(regions.flatMap((region) => [...region.nodes]));
   const dense = routes.length > MAX_LABELED_ROUTES;
   const most = Math.max(1, ...routes.map(({ calls }) => calls));
+  const placeLabel = labelPlacer(regions, between === "regions");
   const drawRoute = ({ from, to, services, micros, answers: reachable, calls, failed }) => {
-    const { line, labelAt } = route(positions.get(from), positions.get(to));
+    const { line, pointAt } = route(positions.get(from), positions.get(to));
+    const labelAt = !dense && calls > 0 && placeLabel(`${rate(calls)}/min`, pointAt);
     const inbound = selected && from !== selected.id;
     const latency = !reachable ? "; gateways unreachable" : micros === null ? "" : `; ${millis(micros)} ms round trip`;
     const failures = failed > 0 ? `, ${rate(failed)} of them fail` : "";
@@ -49,7 +51,7 @@ function map({ clusters, between, flows: routes, chosen: selected }) {
       s("title", null, text),
       s("path", { class: "line", d: line, "stroke-width": (1 + ((dense ? 4 : 6) * Math.sqrt(calls)) / Math.sqrt(most)).toFixed(1), "marker-end": "url(#arrow)" }),
       calls > 0 && s("path", { class: "direction", d: line }),
-      !dense && calls > 0 && s("text", { x: labelAt.x.toFixed(1), y: (labelAt.y + 3.5).toFixed(1) }, `${rate(calls)}/min`),
+      labelAt && s("text", { x: labelAt.x.toFixed(1), y: (labelAt.y + 3.5).toFixed(1) }, `${rate(calls)}/min`),
     );
   };
   const lines = routes.filter(({ from, to }) => from !== to && positions.has(from) && positions.has(to)).map(drawRoute);
@@ -77,7 +79,7 @@ const drawRegion = (region, calls) =>
   );
 
 function drawNode(cluster, { x, y }, selected) {
-  const text = `${cluster.id}: ${stateLabel(clusterState(cluster))}, ${count(cluster.exports, "export")}, ${cluster.traffic} % of its normal traffic`;
+  const text = `${cluster.id}: ${stateLabel(clusterState(cluster))}, ${count(cluster.exports, "export")}. ${drainLabel(cluster.traffic)}`;
   const state = icon(clusterState(cluster), "");
   for (const [name, value] of Object.entries({ x: x - 8, y: y - 8, width: 16, height: 16 })) state.setAttribute(name, value.toFixed(1));
   return s(
@@ -105,7 +107,7 @@ function details({ chosen: cluster, clusters, flows: routes }) {
   return h(
     "aside",
     { class: "details" },
-    h("p", null, `Receives ${clusters.find(({ id }) => id === cluster.id).traffic} % of its normal traffic. `, h("a", { href: page(`clusters/${encodeURIComponent(cluster.id)}`) }, "Page of the cluster")),
+    h("p", null, drainLabel(clusters.find(({ id }) => id === cluster.id).traffic), " ", h("a", { href: page(`clusters/${encodeURIComponent(cluster.id)}`) }, "Page of the cluster")),
     h(
       "dl",
       { class: "facts" },

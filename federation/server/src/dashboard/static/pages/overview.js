@@ -1,7 +1,8 @@
 // The overview: problems, key figures, clusters and what happened last.
 
 import { h, page } from "../dom.js";
-import { number } from "../format.js";
+import { failures, latency } from "../figures.js";
+import { number, percent, rate } from "../format.js";
 import { clusterState, emptyState, icon, readyBar } from "../icons.js";
 import { problemList } from "../problems.js";
 import { table } from "../table.js";
@@ -29,6 +30,9 @@ export function view(data) {
 }
 
 function stats(data) {
+  const { calls } = data;
+  // Only sidecars with telemetry report full mTLS.
+  const { mtls = 0, gateway = 0, plaintext = 0 } = data.security;
   const connected = data.clusters.filter((cluster) => cluster.standing !== "lost").length;
   const reachable = data.servers - data.servers_silent;
   const stat = (name, value, note, path) =>
@@ -42,6 +46,9 @@ function stats(data) {
     stat("Clusters", `${connected} of ${data.clusters.length}`, "connected", page("map")),
     stat("Services", number(data.services), data.services > 0 && ([down, degraded].filter(Boolean).join(", ") || "all healthy"), page("services")),
     stat("Exports", number(data.exports), null, page("services")),
+    stat("Traffic", `${rate(calls.per_minute)}/min`, calls.latency_micros && `p95 ${latency(calls, 1)}`, page("graph")),
+    stat("Failed", failures(calls), null, page("graph", { show: "failing" })),
+    mtls > 0 && stat("Full mTLS", percent(Math.floor(1000 * (mtls / (mtls + gateway + plaintext)))), null, page("graph", { show: "plaintext" })),
     stat("Servers", `${reachable} of ${data.servers}`, leader, page("servers")),
   );
 }
@@ -56,21 +63,20 @@ const clusters = (rows) =>
       rows,
       attributes: ({ id, standing }) => ({ "data-key": id, class: standing }),
       columns: [
-        { title: "Cluster", head: true, sort: ({ id }) => id, cell: (cluster) => h("a", { href: page(`clusters/${encodeURIComponent(cluster.id)}`), "data-row": true }, icon(clusterState(cluster)), cluster.id) },
+        { title: "Cluster", head: true, sort: ({ id }) => id, cell: (cluster) => h("a", { href: page(`clusters/${encodeURIComponent(cluster.id)}`), "data-row": true }, icon(clusterState(cluster)), cluster.id, drain(cluster)) },
         { title: "Region", kind: "secondary", sort: ({ region }) => region, cell: ({ region, zone }) => [region, zone].filter(Boolean).join(" · ") || "–" },
-        { title: "Last heartbeat", sort: ({ heard }) => -heard, cell: ({ heard }) => time(heard) },
-        { title: "Ready endpoints", sort: ({ ready, total }) => (total > 0 ? ready / total : 1), cell: ({ ready, total }) => (total > 0 ? readyBar(ready, total) : "–") },
+        { title: "Heartbeat", kind: "secondary", sort: ({ heard }) => -heard, cell: ({ heard }) => time(heard) },
+        { title: "Endpoints", sort: ({ ready, total }) => (total > 0 ? ready / total : 1), cell: ({ ready, total }) => (total > 0 ? readyBar(ready, total) : "–") },
         { title: "Exports", kind: "secondary number", sort: ({ exports }) => exports, cell: ({ id, exports }) => h("a", { href: page("services", { cluster: id }) }, number(exports)) },
-        { title: "Traffic", kind: "number", sort: (row) => row.traffic, cell: traffic },
-        { title: "Gateways", kind: "secondary number", sort: ({ gateways }) => gateways, cell: ({ gateways }) => gateways },
-        { title: "Agent version", kind: "secondary", sort: ({ version }) => version, cell: ({ version }) => version ?? "–" },
+        { title: "Sent/min", kind: "number", sort: ({ calls }) => calls.per_minute, cell: ({ id, calls }) => h("a", { href: page("graph", { cluster: id }) }, rate(calls.per_minute)) },
+        { title: "Failed", kind: "number", sort: ({ calls }) => calls.failed_share, cell: ({ calls }) => failures(calls) },
+        { title: "Gateways", kind: "secondary number", sort: (row) => row.running_gateways, cell: ({ running_gateways: running }) => (running === null ? "–" : h("span", { class: running === 0 && "failing" }, `${running} running`)) },
+        { title: "Version", kind: "secondary", sort: ({ version }) => version, cell: ({ version }) => version ?? "–" },
       ],
     }),
   );
 
-function traffic({ traffic: present, traffic_to: target }) {
-  return target === null ? `${present} %` : [`${present} → `, h("b", null, `${target} %`)];
-}
+const drain = ({ traffic, traffic_to: target }) => (traffic < 100 || target !== null) && h("small", null, `drained to ${traffic}${target === null ? "" : ` → ${target}`} %`);
 
 function latest(entries) {
   const entry = ({ severity, text, from, to }) => h("li", { "data-key": `${from} ${text}` }, icon(severity), h("span", null, text, to === null && h("em", null, " ongoing")), time(from));

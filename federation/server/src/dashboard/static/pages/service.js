@@ -20,7 +20,7 @@ export function view(data) {
   return [
     h("p", { class: "breadcrumb" }, h("a", { href: page("services") }, "Services")),
     h("h1", null, h("span", { class: "namespace" }, `${namespace}/`), name),
-    h("p", { class: "lead" }, h("code", null, data.host), data.vip && [" at ", h("code", null, data.vip)], data.headless && " (headless: clients choose an endpoint)"),
+    h("p", { class: "lead" }, h("code", null, data.host), data.vip && [" at ", h("code", null, data.vip)], data.headless && " (headless: clients choose an endpoint)", " · ", h("a", { href: page("graph", { by: "service", node: `svc/${data.service}` }) }, "Graph")),
     data.conflicts.length > 0 && h("ol", { class: "problems" }, data.conflicts.map(conflict)),
     callers(data.callers),
     calls("Live traffic", data.calls),

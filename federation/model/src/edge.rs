@@ -1,0 +1,139 @@
+//! The traffic from one workload to another, as a cluster reports it. [`crate::graph`] combines the edges of all clusters.
+//!
+//! Exactly one proxy reports a request or connection: the client's Envoy, else the server's sidecar, else the client's east-west gateway.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::Serialize;
+use smol_str::SmolStr;
+
+use crate::calls::CallStats;
+use crate::ids::{ClusterId, MAX_LABEL, ServiceId};
+use crate::spiffe_id::SpiffeId;
+use crate::trust_domain::TrustDomain;
+use crate::workload_info::{MAX_LENGTH, is_name_character};
+
+/// Maximum number of edges in the report of a cluster.
+pub const MAX_EDGES: usize = 2_000;
+
+/// The traffic within an interval. The histories of a server share the keys.
+pub type Edges = BTreeMap<Arc<Edge>, CallStats>;
+
+/// What requests or connections have in common.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Edge {
+    /// The client.
+    pub source: WorkloadId,
+    /// The host name of the service.
+    pub host: Name<MAX_LENGTH>,
+    /// The server.
+    pub destination: WorkloadId,
+    /// The protocol that the reporting proxy parsed.
+    pub protocol: Protocol,
+    /// Which part of the path has mTLS.
+    pub security: Security,
+}
+
+/// A workload, as far as it is known.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct WorkloadId {
+    /// Its cluster.
+    pub cluster: Option<ClusterId>,
+    /// Its namespace.
+    pub namespace: Name<MAX_LABEL>,
+    /// Its Deployment or other controller.
+    pub name: Name<MAX_LABEL>,
+}
+
+/// At most `MAX` letters, digits and `._-*`, so that it is safe in terminals. Empty if it is unknown.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Name<const MAX: usize>(SmolStr);
+
+/// The protocol of an edge.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Protocol {
+    /// Counted in requests.
+    Http,
+    /// Counted in requests.
+    Grpc,
+    /// Counted in connections.
+    Tcp,
+    /// Counted in sessions.
+    Udp,
+}
+
+/// Which part of a path has mTLS. The minimum of several is the weakest known one.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Security {
+    /// None. The application can use TLS itself.
+    Plaintext,
+    /// The part between the clusters.
+    Gateway,
+    /// The whole path between the workloads.
+    Mtls,
+    /// No connection was established, or the proxy has no telemetry.
+    #[default]
+    Unknown,
+}
+
+impl<const MAX: usize> Name<MAX> {
+    /// Drops other characters, and the end of a long text.
+    pub fn new(text: &str) -> Self {
+        Self(text.chars().filter(|c| is_name_character(*c) || *c == '*').take(MAX).collect())
+    }
+
+    /// The text.
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+impl WorkloadId {
+    /// A workload of which only the cluster can be known.
+    pub fn unknown(cluster: Option<ClusterId>) -> Self {
+        Self { cluster, ..Self::default() }
+    }
+
+    /// See [`Name::new`].
+    pub fn new(cluster: Option<ClusterId>, namespace: &str, name: &str) -> Self {
+        Self { cluster, namespace: Name::new(namespace), name: Name::new(name) }
+    }
+}
+
+impl Security {
+    /// For a connection between a workload of the trust domain `local` and a peer with this certificate.
+    pub fn with_peer(peer: Option<&SpiffeId>, local: &TrustDomain) -> Self {
+        match peer {
+            Some(peer) if !peer.is_gateway() => Self::Mtls,
+            Some(gateway) if gateway.trust_domain() != local => Self::Gateway,
+            _ => Self::Plaintext,
+        }
+    }
+}
+
+impl Edge {
+    /// For a proxy that knows only the cluster of the server. The security is that of an east-west gateway.
+    pub fn to_import(
+        source: WorkloadId,
+        (service, target): &(ServiceId, Option<ClusterId>),
+        protocol: Protocol,
+    ) -> Self {
+        let security = match target {
+            None => Security::Unknown,
+            Some(_) if *target == source.cluster => Security::Plaintext,
+            Some(_) => Security::Gateway,
+        };
+        let (host, destination) = (Name::new(&service.host()), WorkloadId::unknown(target.clone()));
+        Self { source, host, destination, protocol, security }
+    }
+
+    /// The namespace and name of its Service. `None` for an external or unknown one.
+    pub fn service(&self) -> Option<(&str, &str)> {
+        let (name, rest) = self.host.as_str().split_once('.')?;
+        let (namespace, domain) = rest.split_once('.')?;
+        domain.starts_with("svc.").then_some((namespace, name))
+    }
+}
