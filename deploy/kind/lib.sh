@@ -127,6 +127,18 @@ load_images() {
     done
 }
 
+# static_image NAME BINARY...: builds an image with only these static binaries, and prints its name.
+static_image() (
+    name=$1
+    shift
+    stage=$(mktemp -d)
+    trap 'rm -rf "$stage"' EXIT
+    install -D -m 755 -t "$stage/rootfs/usr/local/bin" "$@"
+    output=$(docker build --quiet --file "$root/deploy/images/prebuilt.Dockerfile" --tag "$name" "$stage" 2>&1) ||
+        fail "could not build $name: $output"
+    printf '%s\n' "$name"
+)
+
 # tool NAME: path of the installed program; provides it if it is missing.
 tool() {
     command -v "$1" 2>/dev/null || printf '%s/%s\n' "$("$root/deploy/setup/kubernetes.sh" "$1")" "$1"

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Tests the standard metrics and access logs in a kind lab with two clusters.
+# Tests telemetry with Prometheus, Jaeger and Flagger in a kind lab with two clusters.
 #
 #   deploy/kind/telemetry.sh [--from DIR] [--keep] [PYTEST_ARGUMENT...]
 #
@@ -12,6 +12,6 @@ here=$(cd "$(dirname "$0")" && pwd)
 from_and_keep "$@"
 [ ! -f "$state/clusters" ] || fail "a kind lab is already running; remove it first: deploy/kind/down.sh"
 remove_at_end
-"$here/up.sh" --clusters east,west --set telemetry.enabled=true --no-samples ${from:+--from "$from"} >/dev/null
+"$here/up.sh" --clusters east,west --telemetry --no-samples ${from:+--from "$from"} >/dev/null
 # shellcheck disable=SC2086 # arguments
-"$root/multi-cluster-e2e/pods/run.sh" telemetry.py $rest
+"$root/multi-cluster-e2e/pods/run.sh" telemetry.py monitoring.py canary.py alerts.py $rest

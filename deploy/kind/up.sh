@@ -2,7 +2,7 @@
 # Starts the kind lab: kind clusters connected by Isthmus, with a sample application.
 #
 #   deploy/kind/up.sh [--clusters east,west,south] [--profile dev|release] [--from DIR] [--no-samples] [--set KEY=VALUE]
-#                     [--workers CLUSTER=N] [--dual-stack] [--shared-root] [--empty] [--release DIR]
+#                     [--workers CLUSTER=N] [--dual-stack] [--shared-root] [--telemetry] [--empty] [--release DIR]
 #
 #   --clusters     names of the clusters; each one also runs a federation server
 #   --profile      build profile (default: dev, which builds faster)
@@ -12,6 +12,7 @@
 #   --workers      give one cluster N more nodes
 #   --dual-stack   give pods and Services IPv4 and IPv6 addresses
 #   --shared-root  issue the CAs of all clusters from one root
+#   --telemetry    add Prometheus, Jaeger and a sample with sidecars; requires micromamba, mamba or conda
 #   --empty        only create the clusters and load the images
 #   --release      install the chart and the debug build of another checkout with helm, for example of an earlier release
 #
@@ -23,11 +24,13 @@ here=$(cd "$(dirname "$0")" && pwd)
 . "$here/lib.sh"
 
 clusters='east west south' profile=dev from='' samples=true values='' workers='' dual_stack=false checkout='' shared_root='' empty=false
+telemetry=''
 while [ $# -gt 0 ]; do
     case $1 in
     --no-samples) samples=false ;;
     --shared-root) shared_root=$1 ;;
     --empty) empty=true samples=false ;;
+    --telemetry) telemetry=$here/telemetry ;;
     --dual-stack) dual_stack=true ;;
     --clusters | --profile | --from | --set | --workers | --release)
         [ $# -ge 2 ] || fail "$1 requires a value" 64
@@ -48,6 +51,7 @@ done
 for name in $clusters; do
     case $name in *[!a-z0-9-]* | -* | *-) fail "$name is not a valid cluster name" 64 ;; esac
 done
+[ -z "$telemetry" ] || . "$telemetry/steps.sh"
 begin=$(now)
 mkdir -p "$state"
 one_at_a_time "$state/.lock"
@@ -79,8 +83,9 @@ new_cluster() {
 }
 new_images() {
     set -- --profile "$profile" --tag kind --envoy "$envoy" ${from:+--from "$from"}
-    [ "$samples" = false ] || set -- "$@" --sample
+    [ "$samples$telemetry" = false ] || set -- "$@" --sample
     "$root/deploy/images/build.sh" "$@" >"$state/images.new"
+    [ -z "$telemetry" ] || build_telemetry_image >>"$state/images.new"
     mv "$state/images.new" "$state/images"
     done_in "$began" "images are built: $(tr '\n' ' ' <"$state/images")"
 }
@@ -132,7 +137,8 @@ add() {
     cluster=$1
     shift
     "$state/isthmus" "$@" --context "kind-$cluster" --server-address "$(node_of "$cluster")" --values "$here/values.yaml" \
-        --set "$(values_of "$cluster")" >"$state/$cluster.log" 2>&1 || fail "isthmus $1 failed in $cluster: $(cat "$state/$cluster.log")"
+        ${telemetry:+--values "$telemetry/values.yaml"} --set "$(values_of "$cluster")" >"$state/$cluster.log" 2>&1 ||
+        fail "isthmus $1 failed in $cluster: $(cat "$state/$cluster.log")"
 }
 join() { add "$1" join --with-server; }
 # shellcheck disable=SC2086 # names
@@ -175,6 +181,7 @@ if [ "$samples" = true ]; then
         ;;
     esac
 fi
+[ -z "$telemetry" ] || deploy_telemetry
 done_in "$begin" "total"
 
 cat <<TEXT
@@ -189,3 +196,4 @@ Try:
   cargo run -p multi-cluster-e2e-lab -- kind-check      (all checks)
   deploy/kind/down.sh                                   (remove the lab)
 TEXT
+[ -z "$telemetry" ] || print_telemetry_commands

@@ -47,3 +47,19 @@ install_debian() {
         output=$({ apt-get update -q && DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends "$@"; } 2>&1) ||
         fail "apt could not install $*: $output" 69
 }
+
+# Prints the client for conda-forge. The pinned packages are for Linux x86-64.
+find_conda() {
+    [ "$(uname -sm)" = 'Linux x86_64' ] && { command -v micromamba || command -v mamba || command -v conda; }
+}
+
+# from_conda DIRECTORY NAME PACKAGE SHA256: puts the program NAME of a package into a temporary directory. helm3 is helm there.
+from_conda() {
+    say "downloading $2"
+    if [ ! -d "$1/$3" ] && ! "$(find_conda || echo micromamba)" create --quiet --yes --no-deps --prefix "$1/$3" --channel conda-forge "$3" >"$1/log" 2>&1; then
+        say "could not download $3: $(tail -n 5 "$1/log")"
+        return 1
+    fi
+    cp "$1/$3/bin/${2%3}" "$1/$2"
+    printf '%s  %s\n' "$4" "$1/$2" | sha256sum --check --status || fail "$2 of $3 does not have the pinned hash"
+}

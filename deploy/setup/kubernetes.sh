@@ -4,7 +4,7 @@
 #   deploy/setup/kubernetes.sh              the programs for tests: kube-apiserver, kube-controller-manager, kubectl, etcd
 #   deploy/setup/kubernetes.sh --all        also the programs for the kind lab: kubelet, kubeadm, kube-proxy,
 #                                           kube-scheduler, kind, coredns, containerd, its shim, ctr, helm, kubeconform
-#   deploy/setup/kubernetes.sh NAME...      only these programs; there are also helm3, actionlint and syft
+#   deploy/setup/kubernetes.sh NAME...      only these programs; there are also helm3, actionlint, syft and flagger
 #   deploy/setup/kubernetes.sh --version    only print the version of Kubernetes
 #
 # If micromamba, mamba or conda is installed on Linux x86-64, the programs in PREBUILT come from conda-forge. Go builds all
@@ -48,6 +48,7 @@ kubeconform             github.com/yannh/kubeconform       v0.8.0  h1:loDYd3a3sp
 helm3                   helm.sh/helm/v3                    v3.14.4 h1:6FSpEfqyDalHq3kUr4gOMThhgY55kXUEjdQoyODYnrM= cmd/helm
 actionlint              github.com/rhysd/actionlint        v1.7.12 h1:vQ4GeJN86C0QH+gTUQcs8McmK62OLT3kmakPMtEWYnY= cmd/actionlint
 syft                    github.com/anchore/syft            v1.42.3 h1:eIeeGyqfXm/C8wpBWU50xFbOjdL37VbLatMj9nEJ6n4= cmd/syft
+flagger                 github.com/fluxcd/flagger          v1.36.1 h1:X2PumtNwZz9YSGaOtZLFm2zAKLgHhFkbNv8beg7ifyc= cmd/flagger
 '
 FOR_TESTS='kube-apiserver kube-controller-manager kubectl etcd'
 FOR_KIND='kubelet kubeadm kube-proxy kube-scheduler kind coredns containerd containerd-shim-runc-v2 ctr helm kubeconform'
@@ -64,13 +65,12 @@ cache=$(cache_directory)
 directory=$cache/kubernetes
 stamps=$directory/.built
 
-conda=$(command -v micromamba || command -v mamba || command -v conda) || conda=''
 # The first run decides, so that all programs of Kubernetes have the same version.
 if [ -n "${ISTHMUS_COMPILE:-}" ]; then
     version=$COMPILED_VERSION
 elif [ -f "$directory/.version" ]; then
     version=$(cat "$directory/.version")
-elif [ -n "$conda" ] && [ "$(uname -sm)" = 'Linux x86_64' ]; then
+elif find_conda >/dev/null; then
     version=$PREBUILT_VERSION
 fi
 [ "${version:-}" = "$PREBUILT_VERSION" ] || version=$COMPILED_VERSION PREBUILT=''
@@ -95,7 +95,7 @@ is_there() {
 }
 missing() {
     for name in $wanted; do
-        [ -n "$(recipe "$name")" ] || fail "unknown program $name; available: $FOR_TESTS $FOR_KIND helm3 actionlint syft" 64
+        [ -n "$(recipe "$name")" ] || fail "unknown program $name; available: $FOR_TESTS $FOR_KIND helm3 actionlint syft flagger" 64
         is_there "$name" || printf '%s\n' "$name"
     done
 }
@@ -139,15 +139,6 @@ fail_build() {
 stamp=k8s.io/component-base/version
 flags="-s -w -X $stamp.gitVersion=$COMPILED_VERSION -X $stamp.gitMajor=1 -X $stamp.gitMinor=36 -X $stamp.gitTreeState=clean"
 
-# download NAME PACKAGE SHA256
-download() {
-    say "downloading $1"
-    prefix=$building/$2
-    [ -d "$prefix" ] || "${conda:-micromamba}" create --quiet --yes --no-deps --prefix "$prefix" --channel conda-forge "$2" >"$building/log" 2>&1 ||
-        fail "could not download $2: $(tail -n 5 "$building/log"); to build it with Go, set ISTHMUS_COMPILE=1" 69
-    cp "$prefix/bin/${1%3}" "$building/$1"
-    printf '%s  %s\n' "$3" "$building/$1" | sha256sum --check --status || fail "$1 of $2 does not have the pinned hash"
-}
 # build_pinned NAME: a program of kubernetes/go.mod.
 build_pinned() {
     need_go
@@ -177,7 +168,7 @@ for name in $absent; do
     set -- $(recipe "$name")
     case $# in
     2) build_pinned "$name" ;;
-    3) download "$@" ;;
+    3) from_conda "$building" "$@" || fail "to build $name with Go, set ISTHMUS_COMPILE=1" 69 ;;
     *) build_tool "$@" ;;
     esac
     keep "$name"

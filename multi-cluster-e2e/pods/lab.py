@@ -79,6 +79,19 @@ def pod_field(namespace: str, app: str, field: str, cluster: str = "west") -> st
     return kubectl("-n", namespace, "get", "pods", "-l", f"app={app}", "-o", f"jsonpath={{.items[*].{field}}}", cluster=cluster)
 
 
+def proxy_status(namespace: str, app: str, field: str, cluster: str = "west") -> str:
+    return pod_field(namespace, app, f'status.initContainerStatuses[?(@.name=="isthmus-proxy")].{field}', cluster)
+
+
+@contextmanager
+def stopped(namespace: str, workload: str, cluster: str) -> Iterator[None]:
+    kubectl("-n", namespace, "scale", workload, "--replicas=0", cluster=cluster)
+    try:
+        yield
+    finally:
+        kubectl("-n", namespace, "scale", workload, "--replicas=1", cluster=cluster)
+
+
 def host(service: str, namespace: str = MESHED, domain: str = "cluster") -> str:
     return f"{service}.{namespace}.svc.{domain}.local"
 

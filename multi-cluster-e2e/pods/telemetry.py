@@ -1,4 +1,4 @@
-"""The standard metrics and access logs of real pods. The lab needs `--set telemetry.enabled=true`."""
+"""The standard metrics and access logs of real pods. The lab needs `--telemetry`."""
 
 import json
 import re

@@ -5,6 +5,7 @@ import socket
 import ssl
 import time
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from http.client import HTTPConnection, HTTPException, HTTPResponse
 from pathlib import Path
 from typing import Any
@@ -124,6 +125,15 @@ def load(host: str, keeps_connection: bool, flag: str) -> dict[str, int]:
         if not keeps_connection:
             connection.close()
     return results
+
+
+def repeat(calls: list[list[Any]], flag: str) -> None:
+    """Runs functions of this module side by side, at most once a second, and ignores their results."""
+    while is_running(flag):
+        with ThreadPoolExecutor(len(calls)) as pool:
+            for name, *arguments in calls:
+                pool.submit(globals()[name], *arguments)
+            time.sleep(1)
 
 
 def stall(host: str, count: int, flag: str) -> int:

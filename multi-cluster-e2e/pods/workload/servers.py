@@ -60,6 +60,8 @@ class Http(BaseHTTPRequestHandler):
                 self.reply(503, {})
             case "status":
                 self.reply(int(argument), {})
+            case "metrics":
+                self.reply(200, {}, b"".join(b'orders_total{shop="%d"} 1\n' % shop for shop in range(5000)))
             case "redirect":
                 self.reply(
                     302,
