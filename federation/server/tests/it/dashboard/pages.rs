@@ -122,7 +122,7 @@ async fn envoys_of_a_cluster_are_listed() -> anyhow::Result<()> {
         problem: problem.to_owned(),
     };
     let page = format!("http://{}/dashboard/clusters/east", federation.servers[0].http);
-    browser.open(&page, &["All healthy", "live"]).await?;
+    browser.open(&page, &["Gateways", "live"]).await?;
     let measurements = wire::Measurements {
         outlook: Some(wire::Outlook::default()),
         envoys: 2,
