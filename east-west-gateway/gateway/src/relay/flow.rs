@@ -20,7 +20,13 @@ pub struct Activity {
     last: AtomicU64,
     /// Activity of the remote gateway, if the connection goes to one.
     peer_activity: Option<Arc<PeerActivity>>,
-    /// Statistics, if a local client made the connection.
+    /// Boxed, because relayed connections have none.
+    statistics: Option<Box<Statistics>>,
+}
+
+#[derive(Debug)]
+struct Statistics {
+    /// Only if a local client made the connection.
     call: Option<Arc<RecordedCall>>,
     counted: Option<CountedConnection>,
 }
@@ -37,22 +43,17 @@ pub enum Direction {
 impl Activity {
     /// Starts the idle timeout.
     pub fn new(connection: &mut TrackedConnection) -> Self {
-        let (peer_activity, call) = (connection.peer_activity().cloned(), connection.call().cloned());
-        Self {
-            start: Instant::now(),
-            last: AtomicU64::new(0),
-            peer_activity,
-            call,
-            counted: connection.counted.take(),
-        }
+        let (call, counted) = (connection.call().cloned(), connection.counted.take());
+        let statistics =
+            (call.is_some() || counted.is_some()).then(|| Box::new(Statistics { call, counted }));
+        let peer_activity = connection.peer_activity().cloned();
+        Self { start: Instant::now(), last: AtomicU64::new(0), peer_activity, statistics }
     }
 
     fn touch(&self, direction: Direction, bytes: usize) {
-        if let Some(call) = &self.call {
-            call.moved(direction, bytes);
-        }
-        if let Some(counted) = &self.counted {
-            counted.moved(direction, bytes);
+        if let Some(Statistics { call, counted }) = self.statistics.as_deref() {
+            call.iter().for_each(|call| call.moved(direction, bytes));
+            counted.iter().for_each(|counted| counted.moved(direction, bytes));
         }
         let millis = u64::try_from(self.start.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.last.store(millis, Ordering::Relaxed);
