@@ -63,6 +63,7 @@ const CALLS: &[(&str, Allowed, EmptyMessageResult)] = &[
     ("isthmus.federation.v1.Admin/RemoveCluster", Allowed::Admins, Some((INVALID, "bad_cluster"))),
     ("isthmus.federation.v1.Admin/Catalog", Allowed::Admins, None),
     ("isthmus.federation.v1.Admin/Traffic", Allowed::Admins, None),
+    ("isthmus.federation.v1.Admin/Graph", Allowed::Admins, Some((INVALID, "invalid"))),
     ("isthmus.federation.v1.Admin/OpenDashboard", Allowed::Admins, None),
     ("isthmus.federation.v1.Admin/Audit", Allowed::Admins, None),
     ("isthmus.federation.v1.Admin/Backup", Allowed::Admins, None),
