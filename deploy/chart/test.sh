@@ -131,7 +131,7 @@ for helm in helm3 helm; do
     kubectl delete crd --selector app.kubernetes.io/part-of=isthmus >/dev/null
 done
 # Argo CD has no `lookup`, but passes the kinds of the cluster.
-"$bin/helm" template isthmus "$here" --values "$here/ci/agent-values.yaml" --api-versions networking.istio.io/v1alpha3/EnvoyFilter 2>/dev/null |
+"$bin/helm" template isthmus "$here" --values "$here/ci/agent-values.yaml" --api-versions extensions.istio.io/v1alpha1/WasmPlugin 2>/dev/null |
     grep -q 'name: .*\.istio\.io$' && problem "the chart replaces the CRDs of Istio"
 grep -q 'name: virtualservices.networking.istio.io$' agent.yaml || problem "helm template renders no CRDs"
 [ "$problems" = 0 ] || fail "$problems problems"

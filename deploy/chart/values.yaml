@@ -18,6 +18,9 @@ podVips: false
 trustDomain: ""
 # DNS domain of the Services in this cluster.
 clusterDomain: cluster.local
+# The meaning of resources where Istio's differs: isthmus or istio. Changing it moves the pods of Istio Gateways.
+# Reference: docs/reference/istio.md.
+semantics: isthmus
 # Federation servers (host:port), as reachable from pods of this cluster. Default: the api addresses in server.members.
 servers: []
 
@@ -299,11 +302,17 @@ sidecars:
   # DaemonSet in kube-system, so that pods comply with the restricted pod security standard.
   capture: pod
   # Whether the labels istio-injection=enabled and sidecar.istio.io/inject, and Istio's annotations of pods, mean the same
-  # as those of Isthmus. Remove Istio's own injection first.
+  # as those of Isthmus; with Istio's semantics also istio.io/rev. Remove Istio's own injection first.
   istio: false
   # Namespaces whose policies apply to the whole mesh, beside that of the release. For resources that were written for Istio:
   # [istio-system].
   rootNamespaces: []
+  # Namespaces that may have EnvoyFilters, beside the root namespaces; "*" for all. A patch can bypass the policies of its pods.
+  envoyFilterNamespaces: []
+  # Trust domains whose workloads AuthorizationPolicies treat as the local ones with the same namespace and service account.
+  trustDomainAliases: []
+  # Whether the cluster.local name of a Service also reaches the clusters that export it. Local endpoints come first.
+  clusterLocalFailover: false
   # Whether pods with a sidecar can connect to other destinations than Services and pods: ALLOW_ANY or
   # REGISTRY_ONLY.
   outboundTrafficPolicy: ALLOW_ANY
@@ -341,6 +350,25 @@ ingress:
   serviceType: LoadBalancer
   # The ports of Istio Gateways that this Service has. Their other ports get a Service of type ClusterIP.
   publishedPorts: [80, 443]
+  # Also creates the GatewayClass istio, once that of Istio is deleted.
+  istioClass: false
+  # How gateways learn the address of a client behind a load balancer.
+  topology:
+    # The number of proxies before a gateway that append to X-Forwarded-For.
+    trustedProxies: 0
+    # Whether each connection must begin with a PROXY protocol header.
+    proxyProtocol: false
+  # With Istio's semantics: the gateways that the agent runs while an Istio Gateway selects them. Remove those that you run yourself.
+  # Reference: docs/reference/istio-gateway.md.
+  gateways:
+    - name: istio-ingressgateway
+      namespace: istio-system
+      labels: {app: istio-ingressgateway, istio: ingressgateway}
+    - name: istio-egressgateway
+      namespace: istio-system
+      labels: {app: istio-egressgateway, istio: egressgateway}
+      topology: {trustedProxies: 0, proxyProtocol: false}
+      parameters: {serviceType: ClusterIP}
 
 dns:
   # How CoreDNS forwards names under clusterset.local to the agent. manage: the agent adds a stub zone to the configuration

@@ -50,7 +50,7 @@ spec:
                     mode: {type: string, nullable: true, description: ALLOW_ANY or REGISTRY_ONLY.}
                 egress:
                   <<: &list {type: array, nullable: true}
-                  description: "The known destinations, with REGISTRY_ONLY."
+                  description: The known destinations.
                   items:
                     <<: *object
                     properties:

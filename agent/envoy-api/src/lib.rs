@@ -21,3 +21,6 @@ mod generated {
 }
 
 pub use generated::{envoy, google, io, opentelemetry, xds};
+
+/// The encoded `FileDescriptorSet` of all messages, to convert them to JSON.
+pub const DESCRIPTORS: &[u8] = include_bytes!("gen/descriptors.bin");

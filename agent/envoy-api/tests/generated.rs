@@ -11,11 +11,11 @@ fn crate_dir() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
 }
 
-fn files_in(dir: &Path) -> anyhow::Result<BTreeMap<String, String>> {
+fn files_in(dir: &Path) -> anyhow::Result<BTreeMap<String, Vec<u8>>> {
     let entries = fs::read_dir(dir)?.map(|entry| {
         let path = entry?.path();
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        Ok((name, fs::read_to_string(path)?))
+        Ok((name, fs::read(path)?))
     });
     entries.collect()
 }
@@ -24,6 +24,7 @@ fn generate(out: &Path) -> anyhow::Result<()> {
     let protos = crate_dir().join("proto");
     let mut compiler = Compiler::new([&protos])?;
     compiler.include_imports(true).open_files(files_in(&protos)?.keys())?;
+    fs::write(out.join("descriptors.bin"), compiler.encode_file_descriptor_set())?;
     let mut prost = tonic_prost_build::Config::new();
     prost.enable_type_names().type_name_domain(["."], "type.googleapis.com").include_file("packages.rs");
     tonic_prost_build::configure()

@@ -13,7 +13,7 @@ pub(crate) const PROXY: &str = "isthmus-proxy";
 pub(crate) const CAPTURE: &str = "isthmus-capture";
 const VOLUME: &str = "isthmus-identity";
 /// Threads of Envoy. The default is one per core of the node.
-const CONCURRENCY: &str = "2";
+const CONCURRENCY: u8 = 2;
 /// On a saturated node, a working Envoy needs seconds to respond. That must not take its pod out of the Services.
 const PROBE_TIMEOUT_SECONDS: i32 = 10;
 
@@ -61,11 +61,11 @@ pub(crate) fn proxy(settings: &Settings, options: &PodOptions, pod: &bootstrap::
     let resources = if is_gateway { &built_in } else { &settings.resources };
     let args: [&[&str]; _] = [
         &["--config-yaml", &bootstrap::render(settings, pod)],
-        &["--concurrency", CONCURRENCY],
+        &["--concurrency", &options.concurrency.map_or(CONCURRENCY, u8::from).to_string()],
         &["--disable-hot-restart"],
         // Only for connections that must end, such as those of revoked identities. The default is 10 minutes.
         &["--drain-time-s", "5"],
-        &["--log-level", "warning"],
+        &["--log-level", options.log_level.as_deref().unwrap_or("warning")],
         // It warns about stable parts of the API that are marked as unfinished.
         &["--component-log-level", "misc:error"],
     ];

@@ -2,6 +2,8 @@
 
 mod availability;
 mod drain;
+pub(crate) mod injected;
+mod parameters;
 mod services;
 
 use std::collections::BTreeMap;
@@ -9,11 +11,14 @@ use std::num::NonZeroU16;
 
 use k8s_openapi::api::apps::v1::{Deployment, DeploymentSpec};
 use k8s_openapi::api::core::v1::{
-    Lifecycle, LocalObjectReference, PodSecurityContext, PodSpec, PodTemplateSpec, ServiceAccount, Sysctl,
+    Container, Lifecycle, LocalObjectReference, PodSecurityContext, PodSpec, PodTemplateSpec, ServiceAccount,
+    Sysctl,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta, OwnerReference};
 use serde_json::{Value, json};
 
+pub use self::injected::GATEWAY_POD_LABEL;
+pub use self::parameters::{DeclaredGateway, DeclaredPort, Parameters};
 pub use self::services::{Exposure, ServiceType, internal_name};
 use crate::options::PodOptions;
 use crate::{Settings, bootstrap, containers, scrape};
@@ -22,16 +27,22 @@ use crate::{Settings, bootstrap, containers, scrape};
 pub const GATEWAY_LABEL: &str = "gateway.networking.k8s.io/gateway-name";
 /// The label of objects that the agent creates for Gateways.
 pub const MANAGED_LABEL: (&str, &str) = ("app.kubernetes.io/managed-by", "isthmus-gateway");
+/// The annotation of a Deployment whose number of pods the agent keeps. Otherwise it sets the number only once.
+pub const FIXED_REPLICAS: &str = "isthmus.dev/fixed-replicas";
 /// Longest name of a Service.
 const MAX_NAME: usize = 63;
 
 /// A Gateway, as far as its Envoys need to know it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct GatewayPods {
     /// The namespace of the Gateway and of its Envoys.
     pub namespace: String,
     /// Its name. For Istio Gateways, which share Envoys, their selector as in `istio=ingressgateway`.
     pub name: String,
+    /// The name of the Deployment and the Service.
+    pub deployment: String,
+    /// The name of the ServiceAccount.
+    pub account: String,
     /// Its uid, so that its deletion deletes the Envoys. `None` for Istio Gateways.
     pub uid: Option<String>,
     /// Labels for all objects.
@@ -42,6 +53,10 @@ pub struct GatewayPods {
     pub ports: Vec<(NonZeroU16, bool)>,
     /// How clients reach it.
     pub exposure: Exposure,
+    /// For a [`DeclaredGateway`]: the published ports of its Service, with those of the pods.
+    pub declared_ports: Option<BTreeMap<NonZeroU16, NonZeroU16>>,
+    /// Changes of the objects.
+    pub parameters: Parameters,
 }
 
 /// The name of the ServiceAccount, the Deployment and the Service for a Gateway. A long name, or one with dots, is replaced by a
@@ -67,9 +82,12 @@ pub fn resource_name(gateway: &str) -> String {
 impl GatewayPods {
     /// The ServiceAccount, the Deployment, the Services and the PodDisruptionBudget. There is no Service without ports.
     pub fn objects(&self, settings: &Settings) -> Vec<Value> {
-        let metadata = self.metadata(resource_name(&self.name));
+        let mut metadata = self.metadata(self.deployment.clone());
+        if self.parameters.replicas.is_some() {
+            metadata.annotations.get_or_insert_default().insert(FIXED_REPLICAS.into(), "true".into());
+        }
         let account = ServiceAccount {
-            metadata: metadata.clone(),
+            metadata: self.metadata(self.account.clone()),
             automount_service_account_token: Some(false),
             ..Default::default()
         };
@@ -118,29 +136,44 @@ impl GatewayPods {
         {
             metadata.annotations.get_or_insert_default().extend(scrape::annotations());
         }
-        let pod = bootstrap::Pod { is_gateway: true, ..bootstrap::Pod::default() };
-        let mut envoy = containers::proxy(settings, &PodOptions::default(), &pod);
-        envoy.lifecycle = Some(Lifecycle { pre_stop: Some(drain::hook()), ..Default::default() });
-        // Envoy listens on the ports of the Gateway, also below 1024, without a privilege.
-        let sysctl = Sysctl { name: "net.ipv4.ip_unprivileged_port_start".into(), value: "0".into() };
+        let envoy = Container {
+            resources: Some(self.parameters.requirements()),
+            ..envoy(settings, &PodOptions::default())
+        };
         let secrets = settings.pull_secrets.iter().map(|name| LocalObjectReference { name: name.clone() });
         let spec = PodSpec {
             image_pull_secrets: Some(secrets.collect::<Vec<_>>()).filter(|secrets| !secrets.is_empty()),
-            service_account_name: Some(resource_name(&self.name)),
+            service_account_name: Some(self.account.clone()),
+            node_selector: self.parameters.node_selector.clone(),
             automount_service_account_token: Some(false),
             containers: vec![envoy],
             volumes: Some(vec![containers::volume(settings)]),
-            security_context: Some(PodSecurityContext { sysctls: Some(vec![sysctl]), ..Default::default() }),
+            security_context: Some(PodSecurityContext {
+                sysctls: Some(vec![unprivileged_ports()]),
+                ..Default::default()
+            }),
             termination_grace_period_seconds: Some(drain::SECONDS.into()),
             ..self.placement()
         };
         DeploymentSpec {
-            replicas: self.is_replicated().then(|| self.exposure.replicas.get().into()),
+            replicas: (self.is_replicated() || self.parameters.replicas.is_some())
+                .then(|| self.replicas().into()),
             selector: LabelSelector { match_labels: Some(self.selector()), match_expressions: None },
             template: PodTemplateSpec { metadata: Some(metadata), spec: Some(spec) },
             ..Default::default()
         }
     }
+}
+
+fn envoy(settings: &Settings, options: &PodOptions) -> Container {
+    let pod = bootstrap::Pod { is_gateway: true, ..bootstrap::Pod::default() };
+    let lifecycle = Some(Lifecycle { pre_stop: Some(drain::hook()), ..Default::default() });
+    Container { lifecycle, ..containers::proxy(settings, options, &pod) }
+}
+
+/// Lets Envoy listen on ports below 1024 without a privilege.
+fn unprivileged_ports() -> Sysctl {
+    Sysctl { name: "net.ipv4.ip_unprivileged_port_start".into(), value: "0".into() }
 }
 
 #[cfg(test)]

@@ -7,8 +7,9 @@
 pub mod bootstrap;
 pub mod capture;
 mod containers;
+pub mod fields;
 pub mod gateway;
-mod istio;
+pub mod istio;
 pub mod manifest;
 pub mod node_capture;
 pub mod options;
@@ -117,12 +118,19 @@ pub fn inject(pod: &mut Value, settings: &Settings) -> Result<(), NotInjected> {
         translated = istio::translate(&annotations);
         annotations.extend(translated.clone());
     }
-    let options = PodOptions::parse(&annotations).map_err(|mut invalid| {
+    let mut options = PodOptions::parse(&annotations).map_err(|mut invalid| {
         if translated.contains_key(invalid.annotation) {
             invalid.annotation = istio::name_of(invalid.annotation);
         }
         invalid
     })?;
+    if settings.istio_annotations {
+        istio::add_options(&annotations, &mut options)?;
+        if istio::is_gateway(&annotations) && gateway::injected::complete(pod, settings, &options) {
+            add_volumes(object(pod, "spec"), settings, &options);
+            return Ok(());
+        }
+    }
     check(pod)?;
     let scrape_targets = scrape::targets(&annotations).filter(|_| settings.telemetry);
     let scrape = scrape_targets.as_ref().map(|_| scrape::annotations()).unwrap_or_default();
@@ -135,16 +143,12 @@ pub fn inject(pod: &mut Value, settings: &Settings) -> Result<(), NotInjected> {
     // The pod stays JSON, because the typed Pod drops fields that k8s-openapi does not know.
     let spec = object(pod, "spec");
     let capture = settings.capture_image.as_ref().map(|image| containers::capture(image, &options));
+    let mut proxy = json!(containers::proxy(settings, &options, &for_bootstrap));
+    array(as_object(&mut proxy), "volumeMounts").extend(options.mounts.clone());
     // First, so that other init containers can use the network.
-    let own = capture.into_iter().chain([containers::proxy(settings, &options, &for_bootstrap)]);
-    array(spec, "initContainers").splice(0..0, own.map(|container| json!(container)));
-    array(spec, "volumes").push(json!(containers::volume(settings)));
-    for name in &settings.pull_secrets {
-        let (secrets, secret) = (array(spec, "imagePullSecrets"), json!({ "name": name }));
-        if !secrets.contains(&secret) {
-            secrets.push(secret);
-        }
-    }
+    array(spec, "initContainers")
+        .splice(0..0, capture.map(|capture| json!(capture)).into_iter().chain([proxy]));
+    add_volumes(spec, settings, &options);
     let metadata = object_value(pod, "metadata");
     object(metadata, "labels").insert(SIDECAR_LABEL.to_owned(), json!("envoy"));
     // The agent reads only our names.
@@ -153,6 +157,18 @@ pub fn inject(pod: &mut Value, settings: &Settings) -> Result<(), NotInjected> {
         object(metadata, "annotations").insert(annotation, value.into());
     }
     Ok(())
+}
+
+/// Adds the volumes and pull secrets that the proxy needs.
+fn add_volumes(spec: &mut Map<String, Value>, settings: &Settings, options: &PodOptions) {
+    array(spec, "volumes")
+        .extend([json!(containers::volume(settings))].into_iter().chain(options.volumes.clone()));
+    for name in &settings.pull_secrets {
+        let (secrets, secret) = (array(spec, "imagePullSecrets"), json!({ "name": name }));
+        if !secrets.contains(&secret) {
+            secrets.push(secret);
+        }
+    }
 }
 
 fn check(pod: &Value) -> Result<(), NotInjected> {
@@ -182,7 +198,7 @@ fn check(pod: &Value) -> Result<(), NotInjected> {
 }
 
 /// The labels or annotations of a pod.
-fn texts(pod: &Value, field_name: &str) -> Annotations {
+pub fn texts(pod: &Value, field_name: &str) -> Annotations {
     let values = field(pod, &["metadata", field_name]).and_then(Value::as_object).into_iter().flatten();
     values.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned()))).collect()
 }

@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::num::NonZeroU8;
 
 use federation_model::sidecars::PortSet;
 use ipnet::IpNet;
+use serde_json::Value;
 
 /// Outgoing connections to these ports are not redirected.
 pub const EXCLUDE_OUTBOUND_PORTS: &str = "isthmus.dev/exclude-outbound-ports";
@@ -49,6 +51,14 @@ pub struct PodOptions {
     pub requests: BTreeMap<&'static str, String>,
     /// What the sidecar gets at most.
     pub limits: BTreeMap<&'static str, String>,
+    /// The number of Envoy's worker threads.
+    pub concurrency: Option<NonZeroU8>,
+    /// Envoy's log level.
+    pub log_level: Option<String>,
+    /// Additional volumes of the pod.
+    pub volumes: Vec<Value>,
+    /// Additional mounts of the sidecar.
+    pub mounts: Vec<Value>,
 }
 
 /// An annotation has an invalid value.
@@ -86,6 +96,7 @@ impl PodOptions {
             inbound_ports: inbound_ports(annotations)?,
             requests: quantities(CPU, MEMORY)?,
             limits: quantities(CPU_LIMIT, MEMORY_LIMIT)?,
+            ..Self::default()
         })
     }
 }
@@ -161,6 +172,6 @@ pub(crate) fn amount(quantity: &str) -> Option<f64> {
         .map(|value| value * factor)
 }
 
-fn invalid(annotation: &'static str, value: &str, expected: &'static str) -> InvalidAnnotation {
+pub(crate) fn invalid(annotation: &'static str, value: &str, expected: &'static str) -> InvalidAnnotation {
     InvalidAnnotation { annotation, value: value.chars().take(64).collect(), expected }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::core::v1::ResourceRequirements;
 use k8s_openapi::apimachinery::pkg::api::resource;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::options::{PodOptions, amount};
 
@@ -33,13 +34,15 @@ pub struct Quantities {
 
 /// A valid quantity. An invalid one would make the API server reject every pod.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "String")]
+#[serde(try_from = "Value")]
 struct Quantity(String);
 
-impl TryFrom<String> for Quantity {
+impl TryFrom<Value> for Quantity {
     type Error = String;
 
-    fn try_from(text: String) -> Result<Self, String> {
+    /// YAML reads `cpu: 2` as a number.
+    fn try_from(value: Value) -> Result<Self, String> {
+        let text = value.as_str().map_or_else(|| value.to_string(), String::from);
         match amount(&text) {
             Some(_) => Ok(Self(text)),
             None => Err(format!("{text:?} is not a quantity like 100m or 128Mi")),

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
-use agent_policy::{BackendTls, Domain, HashKey, TrafficPolicy};
+use agent_policy::{BackendTls, Certificate, Domain, HashKey, TrafficPolicy};
 use federation_model::data_plane::{EgressListener, ServicePortId};
 use federation_model::sidecars::{Topology, TopologyHints};
 use federation_model::workload_info::WorkloadInfo;
@@ -27,7 +27,7 @@ pub struct BackendId {
     pub port: ServicePortId,
     /// `None`: all endpoints.
     pub subset: Option<String>,
-    /// The first cluster IP or VIP of the service.
+    /// The first cluster IP or VIP of the service, or the address of one pod of a headless Service.
     pub address: Option<IpAddr>,
 }
 
@@ -59,6 +59,28 @@ pub struct Backend {
     pub has_gateway_target: bool,
     /// The workloads of the local endpoints.
     pub workloads: Workloads,
+    /// Whether its endpoints can be in other clusters.
+    pub spans_clusters: bool,
+    /// The contents of the Secret that its DestinationRule names. With an error, it has no endpoints.
+    pub credentials: Result<Credentials, SecretError>,
+}
+
+/// Why a client has no [`Credentials`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum SecretError {
+    /// It is a sidecar that the DestinationRule does not select.
+    NotAllowed,
+    /// The Secret cannot be used, for this reason.
+    Invalid(String),
+}
+
+/// What a client needs for TLS with a server outside of the mesh.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Credentials {
+    /// The client certificate.
+    pub certificate: Option<Arc<Certificate>>,
+    /// The accepted CA certificates, in PEM.
+    pub authorities: Option<String>,
 }
 
 /// Where the addresses of endpoints come from.
@@ -75,12 +97,16 @@ pub enum Discovery {
     },
     /// The only endpoint is the original destination of the connection, with this port.
     OriginalDestination(NonZeroU16),
+    /// The only endpoint is the Unix socket with this path.
+    Socket(String),
 }
 
 impl Backend {
     /// A backend with static endpoints.
     pub fn new(id: BackendId, port: EgressListener, policy: TrafficPolicy) -> Self {
         Self {
+            spans_clusters: id.domain == Domain::Clusterset,
+            credentials: Ok(Credentials::default()),
             id,
             port,
             policy,
@@ -91,6 +117,16 @@ impl Backend {
             has_gateway_target: false,
             workloads: Workloads::new(),
         }
+    }
+
+    /// The address of the pod, if it stands for one pod of a headless Service.
+    pub fn pod(&self) -> Option<IpAddr> {
+        self.id.address.filter(|_| self.port.vip.is_empty())
+    }
+
+    /// The name of the Secret with its [`Credentials`].
+    pub fn secret(&self) -> Option<&String> {
+        self.policy.origination()?.credential.as_ref()
     }
 
     /// The key for consistent hashing.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::num::NonZeroU16;
 
-use agent_policy::{Destination, Domain};
+use agent_policy::{Destination, Domain, HashKey};
 use federation_model::ServiceId;
 use federation_model::data_plane::{AppProtocol, ServicePortId};
 
@@ -23,10 +23,14 @@ pub struct CatalogEntry {
     pub tcp: BTreeMap<NonZeroU16, AppProtocol>,
     /// The UDP ports that an ingress gateway can use.
     pub udp: BTreeSet<NonZeroU16>,
-    /// The subsets that its DestinationRule defines.
+    /// The subsets that the DestinationRule of any client defines.
     pub subsets: BTreeSet<String>,
     /// Whether it has session affinity.
     pub sticky: bool,
+    /// Whether its endpoints can be in other clusters.
+    pub spans_clusters: bool,
+    /// The keys for consistent hashing that DestinationRules set, by port and subset.
+    pub hash_keys: BTreeMap<(NonZeroU16, Option<String>), HashKey>,
 }
 
 /// What a route is attached to. It supplies the domain and port that a destination omits.
@@ -72,6 +76,9 @@ impl Catalog {
     pub fn resolve(&self, to: &Destination, origin: Origin) -> Result<BackendId, Unresolved> {
         // `example.com` can be an external service, and `web` is a Service also in the routes of an external one.
         let domains: &[Domain] = match (to.service.domain, origin) {
+            (Some(Domain::Cluster), _) if self.get(Domain::Cluster, &to.service.id).is_none() => {
+                &[Domain::External]
+            }
             (Some(domain), _) => &[domain],
             (None, Origin::Service(Domain::External, _)) => {
                 &[Domain::External, Domain::Cluster, Domain::Clusterset]
@@ -89,6 +96,11 @@ impl Catalog {
         Err(closest)
     }
 
+    /// The key for consistent hashing that a DestinationRule sets for a backend.
+    pub fn hash_key(&self, id: &BackendId) -> Option<&HashKey> {
+        self.get(id.domain, &id.port.service)?.hash_keys.get(&(id.port.port, id.subset.clone()))
+    }
+
     /// The backend of an authorizer or a collector: a local Service, or else an imported one.
     pub fn provider(&self, ServicePortId { service, port }: &ServicePortId) -> Option<BackendId> {
         [Domain::Cluster, Domain::Clusterset].into_iter().find_map(|domain| {
@@ -98,7 +110,10 @@ impl Catalog {
     }
 
     fn resolve_in(&self, domain: Domain, to: &Destination, origin: Origin) -> Result<BackendId, Unresolved> {
-        let entry = self.get(domain, &to.service.id).ok_or(Unresolved::Service)?;
+        let id =
+            if domain == Domain::External { to.service.external_id() } else { Some(to.service.id.clone()) };
+        let id = id.ok_or(Unresolved::Service)?;
+        let entry = self.get(domain, &id).ok_or(Unresolved::Service)?;
         let ports = if origin == Origin::IngressUdp {
             entry.udp.clone()
         } else {
@@ -114,7 +129,7 @@ impl Catalog {
         if to.subset.as_ref().is_some_and(|subset| !entry.subsets.contains(subset)) {
             return Err(Unresolved::Subset);
         }
-        Ok(entry.id(domain, &to.service.id, port, to.subset.clone()))
+        Ok(entry.id(domain, &id, port, to.subset.clone()))
     }
 }
 

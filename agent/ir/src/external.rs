@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use agent_policy::{Client, EntryPort, ExternalHost, Hostname, Sidecar};
+use agent_policy::{Client, Clients, EntryPort, ExternalHost, Hostname, Sidecar};
 use federation_model::Namespace;
 use federation_model::data_plane::ServicePortId;
 use federation_model::sidecars::OutboundTrafficPolicy;
@@ -23,6 +23,21 @@ pub struct ExternalPort {
     pub backends: Vec<Arc<Backend>>,
     /// `None` for TCP and TLS.
     pub routes: Option<Arc<Routes>>,
+    /// The routes for TCP and TLS. The first match applies.
+    pub streams: Vec<StreamRoute>,
+    /// Whether connections would be the same without the ServiceEntry: it has no endpoints and rules.
+    pub is_transparent: bool,
+}
+
+/// A TCP or TLS route for an external service.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StreamRoute {
+    /// The clients to which it applies.
+    pub clients: Clients,
+    /// The name that they send; `None` for a TCP route.
+    pub sni: Option<Hostname>,
+    /// The backends with their weights. Connections to an unresolved one are closed.
+    pub to: Vec<(Option<BackendId>, u32)>,
 }
 
 impl ExternalPort {
@@ -32,7 +47,7 @@ impl ExternalPort {
     }
 
     /// A client prefers the ServiceEntry of its namespace, which has the lower rank. `None` if it is not exported to the client.
-    fn rank(&self, client: Option<&Namespace>) -> Option<bool> {
+    pub fn rank(&self, client: Option<&Namespace>) -> Option<bool> {
         let is_exported = self.host.entry.clients.includes(client.map(Namespace::as_str));
         is_exported.then_some(client != Some(&self.host.namespace))
     }
@@ -45,16 +60,26 @@ pub struct EgressScope {
     pub outbound: OutboundTrafficPolicy,
     /// Positions in [`Ir::external`].
     pub external: Vec<usize>,
+    /// The namespace of the client, if a TCP or TLS route names it.
+    namespace: Option<Namespace>,
     /// The resource that lists the allowed hosts, and the namespace of the client.
     restriction: Option<(Sidecar, Option<Namespace>)>,
 }
 
 impl EgressScope {
+    /// The TCP and TLS routes of a port that apply.
+    pub fn streams<'a>(&self, port: &'a ExternalPort) -> impl Iterator<Item = &'a StreamRoute> {
+        port.streams
+            .iter()
+            .filter(|route| route.clients.includes(self.namespace.as_ref().map(Namespace::as_str)))
+    }
+
     /// Whether it includes a service that a resource in `namespace` declares.
     pub fn includes(&self, id: &BackendId, namespace: &Namespace) -> bool {
         self.restriction.as_ref().is_none_or(|(sidecar, client)| {
             let client = Client { namespace: client.as_ref(), labels: &BTreeMap::new() };
-            Hostname::try_from(id.host()).is_ok_and(|host| sidecar.knows(client, namespace, &host))
+            Hostname::try_from(id.host())
+                .is_ok_and(|host| sidecar.knows(client, namespace, &host, id.port.port.get()))
         })
     }
 }
@@ -75,11 +100,14 @@ impl Ir {
     pub fn egress_scope(&self, client: Client<'_>) -> EgressScope {
         let sidecar = self.egress.select(client);
         let outbound = sidecar.and_then(|sidecar| sidecar.outbound).unwrap_or(self.outbound);
-        // With ALLOW_ANY, a sidecar also forwards connections to hosts that are not listed.
-        let restriction = sidecar
-            .filter(|sidecar| sidecar.hosts.is_some() && outbound == OutboundTrafficPolicy::RegistryOnly);
+        // With ALLOW_ANY, a sidecar also forwards connections to hosts that are not listed; in Istio without rules and mTLS.
+        let restricts = outbound == OutboundTrafficPolicy::RegistryOnly || self.egress.semantics.is_istio();
+        let restriction = sidecar.filter(|sidecar| sidecar.hosts.is_some() && restricts);
         let restriction = restriction.map(|sidecar| (sidecar.clone(), client.namespace.cloned()));
-        let scope = EgressScope { outbound, external: Vec::new(), restriction };
+        let mut named =
+            self.external.iter().flat_map(|port| &port.streams).flat_map(|route| route.clients.listed());
+        let namespace = named.find(|named| client.namespace == Some(named)).cloned();
+        let scope = EgressScope { outbound, namespace, external: Vec::new(), restriction };
         let mut preferred = BTreeMap::new();
         for (index, port) in self.external.iter().enumerate() {
             if let Some(rank) = port.rank(client.namespace)

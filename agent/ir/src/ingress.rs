@@ -1,6 +1,6 @@
 //! An ingress gateway with the backends of its routes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
@@ -14,12 +14,23 @@ use crate::{Backend, Unresolved, WorkloadClass};
 pub struct IngressGateway {
     /// Selects its policies.
     pub class: WorkloadClass,
+    /// The Envoys that belong to it.
+    pub members: GatewayMembers,
     /// Its listeners with their routes.
     pub listeners: Arc<Ingress>,
     /// The backend of each destination of these routes.
     pub backends: BTreeMap<(Destination, RouteProtocol), Result<Arc<Backend>, Unresolved>>,
     /// The weighted endpoints of each UDP listener.
     pub udp: BTreeMap<NonZeroU16, EgressListener>,
+}
+
+/// The Envoys of a gateway. Names have the form `namespace/name`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum GatewayMembers {
+    /// Those with this service account, which the agent created.
+    Account(String),
+    /// Those of these pods, which the user owns.
+    Pods(BTreeSet<String>),
 }
 
 /// What a route sends to its backends.

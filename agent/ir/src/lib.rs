@@ -17,19 +17,22 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use agent_policy::envoy_filter::EnvoyFilters;
 use agent_policy::telemetry::Telemetries;
-use agent_policy::{Domain, Sidecars};
-use federation_model::Namespace;
+use agent_policy::{Client, ClientClass, DestinationRules, Domain, Sidecars};
 use federation_model::data_plane::{EgressListener, GatewayConfig, ServicePortId, Target, Via};
 use federation_model::sidecars::{MeshPeer, OutboundTrafficPolicy, SidecarPod};
 
-pub use backend::{Backend, BackendId, Backends, Discovery, Workloads};
+pub use backend::{Backend, BackendId, Backends, Credentials, Discovery, SecretError, Workloads};
 pub use catalog::{Catalog, CatalogEntry, Origin, Unresolved};
-pub use external::{EgressScope, ExternalPort};
-pub use ingress::{IngressGateway, RouteProtocol};
+pub use external::{EgressScope, ExternalPort, StreamRoute};
+pub use ingress::{GatewayMembers, IngressGateway, RouteProtocol};
 pub use locality::LocalityOrder;
 pub use policies::{Policies, WorkloadClass};
 pub use routes::{RouteTable, Routes};
+
+/// Backends by the clients that use them.
+pub type ClientBackends = BTreeMap<ClientClass, Arc<Backends>>;
 
 /// The mesh of one cluster. A change of endpoints replaces only the fields that contain endpoints.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,6 +43,10 @@ pub struct Ir {
     pub catalog: Arc<Catalog>,
     /// The TCP ports of local and imported services, and their subsets.
     pub backends: Arc<Backends>,
+    /// The backends that differ for a class of sidecars, also external ones.
+    pub client_backends: Arc<ClientBackends>,
+    /// The DestinationRules, which define these classes.
+    pub rules: Arc<DestinationRules>,
     /// The endpoints of local Services, before routes and DestinationRules apply.
     pub local_ports: Arc<BTreeMap<ServicePortId, EgressListener>>,
     /// The HTTP routes of local and imported services.
@@ -54,7 +61,7 @@ pub struct Ir {
     pub pods: Arc<BTreeMap<IpAddr, MeshPeer>>,
     /// The same pods by `namespace/name`, also those without an address.
     pub sidecars: Arc<BTreeMap<String, Arc<SidecarPod>>>,
-    /// The ingress gateways by their service account (`namespace/name`). `None` until their Secrets are read.
+    /// The ingress gateways by their Deployment (`namespace/name`). `None` until their Secrets are read.
     pub ingresses: Option<BTreeMap<String, Arc<IngressGateway>>>,
     /// The security policies of each class of workloads.
     pub policies: Arc<Policies>,
@@ -62,20 +69,36 @@ pub struct Ir {
     pub authorizers: Arc<BTreeMap<String, BackendId>>,
     /// What proxies report.
     pub telemetry: Arc<Telemetries>,
+    /// Patches for the listeners of proxies.
+    pub envoy_filters: Arc<EnvoyFilters>,
 }
 
 impl Ir {
-    /// A backend, as clients in a namespace see it.
-    pub fn backend(&self, id: &BackendId, client: Option<&Namespace>) -> Option<&Arc<Backend>> {
-        match id.domain {
-            Domain::External => self.external_port(&id.port, client)?.backend(id),
+    /// A backend, as a client sees it.
+    pub fn backend(&self, id: &BackendId, client: Client<'_>) -> Option<&Arc<Backend>> {
+        self.own_backends(client).and_then(|(_, own)| own.get(id)).or_else(|| match id.domain {
+            Domain::External => self.external_port(&id.port, client.namespace)?.backend(id),
             _ => self.backends.get(id),
-        }
+        })
     }
 
-    /// The ingress gateway with this service account.
-    pub fn ingress(&self, account: &str) -> Option<&Arc<IngressGateway>> {
-        self.ingresses.as_ref()?.get(account)
+    /// The class of a client, and the backends that differ for it. `None` if there are none.
+    pub fn own_backends(&self, client: Client<'_>) -> Option<(&ClientClass, &Arc<Backends>)> {
+        self.client_backends.get_key_value(&self.rules.class(client.namespace?, client.labels))
+    }
+
+    /// The ingress gateway with this Deployment.
+    pub fn ingress(&self, name: &str) -> Option<&Arc<IngressGateway>> {
+        self.ingresses.as_ref()?.get(name)
+    }
+
+    /// The ingress gateway of a pod with a service account, and the name of its Deployment.
+    pub fn ingress_of(&self, pod: &str, account: &str) -> Option<(&String, &Arc<IngressGateway>)> {
+        let ranked = self.ingresses.iter().flatten().filter_map(|entry| match &entry.1.members {
+            GatewayMembers::Pods(pods) => pods.contains(pod).then_some((0, entry)),
+            GatewayMembers::Account(name) => (name == account).then_some((1, entry)),
+        });
+        ranked.min_by_key(|(rank, _)| *rank).map(|(_, entry)| entry)
     }
 
     /// How a sidecar connects to the address of a pod.

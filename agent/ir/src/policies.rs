@@ -15,6 +15,16 @@ pub enum WorkloadClass {
     Ingress(Namespace, GatewayTarget),
 }
 
+impl WorkloadClass {
+    /// Its namespace, and what selectors see.
+    pub fn target(&self) -> (&Namespace, PolicyTarget<'_>) {
+        match self {
+            Self::Pods(namespace, labels) => (namespace, PolicyTarget::Pod(labels.as_deref())),
+            Self::Ingress(namespace, gateway) => (namespace, PolicyTarget::Gateway(gateway)),
+        }
+    }
+}
+
 /// All policies, and the effective ones of the known classes.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Policies {
@@ -36,14 +46,7 @@ impl Policies {
 
     /// The policies of a class. That of a standalone Envoy is known only when it connects.
     pub fn get(&self, class: &WorkloadClass) -> Arc<EffectivePolicies> {
-        let select = || match class {
-            WorkloadClass::Pods(namespace, labels) => {
-                self.all.effective(namespace, PolicyTarget::Pod(labels.as_deref()))
-            }
-            WorkloadClass::Ingress(namespace, gateway) => {
-                self.all.effective(namespace, PolicyTarget::Gateway(gateway))
-            }
-        };
-        self.effective.get(class).cloned().unwrap_or_else(|| select().into())
+        let (namespace, target) = class.target();
+        self.effective.get(class).cloned().unwrap_or_else(|| self.all.effective(namespace, target).into())
     }
 }

@@ -19,6 +19,8 @@ pub struct Routes {
     pub destinations: BTreeMap<Destination, Result<BackendId, Unresolved>>,
     /// The key for consistent hashing.
     pub hash: Option<HashKey>,
+    /// Without one, the keys of the destinations.
+    pub destination_hashes: BTreeMap<Destination, HashKey>,
 }
 
 impl Routes {
@@ -32,8 +34,12 @@ impl Routes {
         let rules = PortRoutes::merge(resources, port.port.port);
         let origin = Origin::Service(port.domain, port.port.port);
         let destinations = rules.0.iter().flat_map(|rule| rule.action.destinations());
-        let destinations = destinations.map(|to| (to.clone(), catalog.resolve(to, origin))).collect();
-        Self { rules, destinations, hash }
+        let destinations: BTreeMap<_, _> =
+            destinations.map(|to| (to.clone(), catalog.resolve(to, origin))).collect();
+        let hashes = destinations
+            .iter()
+            .filter_map(|(to, id)| Some((to.clone(), catalog.hash_key(id.as_ref().ok()?)?.clone())));
+        Self { destination_hashes: hashes.collect(), rules, destinations, hash }
     }
 
     /// The backend of one of the destinations.

@@ -73,6 +73,8 @@ const GATEWAY_API: &str = "gateway.networking.k8s.io";
 const MCS: &str = "multicluster.x-k8s.io";
 const NETWORKING: &str = "networking.istio.io";
 const SECURITY: &str = "security.istio.io";
+const EXTENSIONS: &str = "extensions.istio.io";
+const UNSUPPORTED: &str = "reports that these resources have no effect";
 const TELEMETRY: &str = "telemetry.istio.io";
 const COORDINATION: &str = "coordination.k8s.io";
 const ADMISSION: &str = "admissionregistration.k8s.io";
@@ -141,6 +143,16 @@ pub const RULES: &[Rule] = &[
     rule(Cluster, SECURITY, "peerauthentications/status", &["patch"], VALIDATION_STATUS),
     rule(Cluster, SECURITY, "requestauthentications/status", &["patch"], VALIDATION_STATUS),
     rule(Cluster, SECURITY, "authorizationpolicies/status", &["patch"], VALIDATION_STATUS),
+    rule(Cluster, NETWORKING, "envoyfilters", READ, "reads patches for proxies"),
+    rule(Cluster, NETWORKING, "envoyfilters/status", &["patch"], VALIDATION_STATUS),
+    rule(Cluster, NETWORKING, "proxyconfigs", READ, UNSUPPORTED),
+    rule(Cluster, NETWORKING, "proxyconfigs/status", &["patch"], VALIDATION_STATUS),
+    rule(Cluster, NETWORKING, "workloadgroups", READ, UNSUPPORTED),
+    rule(Cluster, NETWORKING, "workloadgroups/status", &["patch"], VALIDATION_STATUS),
+    rule(Cluster, EXTENSIONS, "wasmplugins", READ, UNSUPPORTED),
+    rule(Cluster, EXTENSIONS, "wasmplugins/status", &["patch"], VALIDATION_STATUS),
+    rule(Cluster, EXTENSIONS, "trafficextensions", READ, UNSUPPORTED),
+    rule(Cluster, EXTENSIONS, "trafficextensions/status", &["patch"], VALIDATION_STATUS),
     rule(Cluster, TELEMETRY, "telemetries", READ, "reads what proxies report"),
     rule(Cluster, TELEMETRY, "telemetries/status", &["patch"], VALIDATION_STATUS),
     rule(Cluster, GATEWAY_API, "httproutes", READ, "reads where requests of sidecars and Gateways go"),

@@ -1,4 +1,4 @@
-//! Reads the Secrets and ConfigMaps that Gateways refer to.
+//! Reads the Secrets and ConfigMaps that Gateways and DestinationRules refer to.
 //!
 //! The agent may only read them by name, and not list all Secrets of the cluster. It therefore reads them again periodically.
 
@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_inject::gateway::Parameters;
 use agent_objects::ObjectKey;
 use agent_plan::ingress::contents::{Certificate, Contents, Reference};
 use base64::Engine;
@@ -74,6 +75,7 @@ pub async fn run(
         next.certificates.retain(|key, _| wanted.contains(&Reference::Certificate(key.clone())));
         next.authorities.retain(|key, _| wanted.contains(&Reference::Authorities(key.clone())));
         next.secret_authorities.retain(|key, _| wanted.contains(&Reference::SecretAuthorities(key.clone())));
+        next.parameters.retain(|key, _| wanted.contains(&Reference::Parameters(key.clone())));
         known.retain(|reference| wanted.contains(reference));
         for (reference, result) in results {
             // Without an answer, the last content remains.
@@ -94,6 +96,10 @@ pub async fn run(
                 Reference::Authorities(key) => {
                     next.authorities.insert(key.clone(), result.and_then(|data| authorities(&data)));
                 }
+                Reference::Parameters(key) => {
+                    next.parameters
+                        .insert(key.clone(), result.and_then(|data| Parameters::from_patches(&data)));
+                }
                 Reference::SecretAuthorities(key) => {
                     next.secret_authorities.insert(key.clone(), result.and_then(|data| authorities(&data)));
                 }
@@ -112,7 +118,7 @@ pub async fn run(
 async fn read(client: &Client, reference: &Reference) -> Option<Texts> {
     let (resource, ObjectKey { namespace, name }) = match reference {
         Reference::Certificate(key) | Reference::SecretAuthorities(key) => ("secrets", key),
-        Reference::Authorities(key) => ("configmaps", key),
+        Reference::Authorities(key) | Reference::Parameters(key) => ("configmaps", key),
     };
     let response =
         call::get(client, &format!("/api/v1/namespaces/{namespace}/{resource}/{name}")).await.ok()?;

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use agent_objects::{GLOBAL_NAMESPACE, PeerAuthentication, Table};
 use agent_plan::mesh::route_checks::{self, RouteFinding};
-use agent_plan::mesh::{PeerPolicies, RootNamespaces};
+use agent_plan::mesh::{ISTIO_ROOT, PeerPolicies, RootNamespaces};
 use agent_plan::source_state::{Problem, Reason};
+use agent_plan::translate::MeshSettings;
 
 use crate::merge::merge;
 use crate::object::{Contents, Found};
@@ -31,9 +32,10 @@ impl Analysis {
 }
 
 /// Analyses files: their names and contents. Documents without a `kind`, and kinds that do not concern Isthmus, are ignored.
-/// `root` has the root namespaces beside `isthmus-system`.
-pub fn analyze(files: &[(String, Vec<u8>)], root: &RootNamespaces) -> Analysis {
-    let root = GLOBAL_NAMESPACE.parse().into_iter().chain(root.iter().cloned()).collect();
+/// `isthmus-system` is always a root namespace.
+pub fn analyze(files: &[(String, Vec<u8>)], mut settings: MeshSettings) -> Analysis {
+    let implied = [GLOBAL_NAMESPACE].into_iter().chain(settings.semantics.is_istio().then_some(ISTIO_ROOT));
+    settings.root = implied.flat_map(str::parse).chain(settings.root.iter().cloned()).collect();
     let mut problems = Vec::new();
     let mut found: Vec<(&str, Vec<Found>)> = Vec::new();
     for (name, bytes) in files {
@@ -50,11 +52,11 @@ pub fn analyze(files: &[(String, Vec<u8>)], root: &RootNamespaces) -> Analysis {
     }
     let (objects, duplicates) = merge(found.iter().map(|(name, objects)| (*name, objects.as_slice())));
     problems.extend(duplicates);
-    let findings = route_checks::check_files(&objects, &root);
+    let findings = route_checks::check_files(&objects, &settings);
     problems.extend(findings.into_iter().filter_map(|finding| locate(finding, &found)));
     problems.sort_by(|a, b| (&a.file, a.line, a.column).cmp(&(&b.file, b.line, b.column)));
     let count = found.iter().map(|(_, objects)| objects.len()).sum();
-    Analysis { objects: count, problems, policies: objects.peer_authentications, root }
+    Analysis { objects: count, problems, policies: objects.peer_authentications, root: settings.root }
 }
 
 /// Adds the position of its field to a finding.

@@ -120,6 +120,14 @@ impl Contents {
                 let error = Diagnostic::at(document, &base.clone().join(field), message);
                 match verdict {
                     Verdict::Invalid => self.errors.push(error),
+                    // Users expect an effect of each Istio resource.
+                    _ if node
+                        .get("apiVersion")
+                        .and_then(Node::text)
+                        .is_some_and(|api| api.contains(".istio.io/")) =>
+                    {
+                        self.warnings.push(Diagnostic { reason: Reason::NotSupported, ..error })
+                    }
                     Verdict::Unsupported => self.warnings.push(error),
                     Verdict::Unused => self.warnings.push(Diagnostic { reason: Reason::NotRead, ..error }),
                 }
@@ -129,7 +137,9 @@ impl Contents {
 }
 
 /// The kinds in which other objects can show an error.
-const COMPARED_KINDS: [&str; 10] = [
+const COMPARED_KINDS: [&str; 12] = [
+    "EnvoyFilter",
+    "PeerAuthentication",
     "VirtualService",
     "DestinationRule",
     "HTTPRoute",
@@ -208,7 +218,7 @@ enum Type<'a> {
 }
 
 /// APIs for service meshes. Objects of unsupported kinds are reported, because users expect an effect.
-const MESH_APIS: [&str; 2] = ["networking.istio.io", "gateway.networking.k8s.io"];
+const MESH_APIS: [&str; 2] = [".istio.io", "gateway.networking.k8s.io"];
 const SECURITY_API: &str = "security.istio.io";
 
 fn type_of(node: &Node) -> Result<Type<'_>, Finding> {
@@ -241,7 +251,12 @@ fn type_of(node: &Node) -> Result<Type<'_>, Finding> {
         None => {
             let short = |text: &str| text.chars().take(64).collect::<String>();
             let (kind, api_version) = (short(kind), short(api_version));
-            Ok(if MESH_APIS.contains(&group) {
+            Ok(if kind == "IstioOperator" {
+                Type::Unused(
+                    Reason::NotSupported,
+                    format!("{kind} has no effect here: isthmus migrate turns it into chart values"),
+                )
+            } else if MESH_APIS.iter().any(|api| group.ends_with(api)) {
                 let message = format!("{kind} ({api_version}) has no effect: Isthmus does not support it");
                 Type::Unused(Reason::NotSupported, message)
             } else {

@@ -57,8 +57,11 @@ pub fn review(object: &Value) -> Option<Objection> {
     let (key, json) = (Document::from_value(object).ok()?.key().clone(), object.to_string());
     let finding = (kind.decode)(&Document::from_json(key, &json))
         .err()
-        .filter(|finding| finding.verdict == Verdict::Invalid)?;
-    let is_certain = group == "isthmus.dev" || (kind.resource.is_of_istio() && is_invalid_in_istio(&finding));
+        .filter(|finding| finding.verdict == Verdict::Invalid || kind.resource.is_of_istio())?;
+    let is_certain = group == "isthmus.dev"
+        || (kind.resource.is_of_istio()
+            && finding.verdict == Verdict::Invalid
+            && is_invalid_in_istio(&finding));
     Some(Objection { resource: &kind.resource, finding, is_certain })
 }
 
@@ -115,16 +118,15 @@ mod tests {
             (policy, operation(json!({ "methods": "GET" })), Some(true)),
             (policy, operation(json!({ "methods": null })), Some(false)),
             (policy, operation(json!({ "ports": ["0"] })), Some(true)),
-            (policy, operation(json!({ "paths": ["/a/**"] })), Some(false)),
+            (policy, operation(json!({ "notPaths": ["/a/**"] })), Some(false)),
             (policy, source(json!({ "ipBlocks": ["10.0.0/8"] })), Some(true)),
             (policy, source(json!({ "trustDomains": ["a"] })), Some(false)),
             (policy, when("source.name"), Some(true)),
             (policy, when("experimental.envoy.filters.a[b]"), Some(false)),
             (policy, json!({ "targetRefs": [{ "kind": "Service", "name": "web" }] }), Some(false)),
             ("PeerAuthentication", json!({ "mtls": { "mode": "strict" } }), Some(true)),
-            ("RequestAuthentication", json!({ "jwtRules": [{ "issuer": "a" }] }), Some(false)),
             ("DestinationRule", balancer("ROUND"), Some(true)),
-            ("DestinationRule", balancer("PASSTHROUGH"), Some(false)),
+            ("DestinationRule", balancer("PASSTHROUGH"), None),
             ("RateLimitPolicy", json!({ "limits": [{ "requests": 1, "paths": ["/a/**"] }] }), Some(true)),
         ] {
             assert_eq!(objection(kind, &spec).map(|objection| objection.is_certain), expected, "{spec}");

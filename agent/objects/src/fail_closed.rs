@@ -11,7 +11,7 @@ type Fields = Map<String, Value>;
 /// The fields that select workloads.
 const SELECTION: [&str; 3] = ["selector", "targetRef", "targetRefs"];
 /// A JWKS that verifies no token.
-const NO_KEYS: &str = r#"{"keys":[{"kty":"none"}]}"#;
+pub(crate) const NO_KEYS: &str = r#"{"keys":[{"kty":"none"}]}"#;
 
 /// Whether workloads are more open without a resource of this kind.
 pub fn is_security_policy(resource: &Resource) -> bool {
@@ -113,7 +113,9 @@ impl Policy {
 
     /// A rule without the conditions that cannot be read.
     fn widen(&self, rule: &Value) -> Value {
-        let is_readable = |list: &str, entry: &Value| self.accepts(json!({ "rules": [{ list: [entry] }] }));
+        let is_readable = |list: &str, entry: &Value| {
+            self.accepts(json!({ "action": "DENY", "rules": [{ list: [entry] }] }))
+        };
         let alternatives = |list: &str, part: &str| -> Vec<Value> {
             let widen = |entry: &Value| {
                 let mut fields = entry.get(part)?.as_object()?.clone();

@@ -52,6 +52,9 @@ pub struct HttpRoute {
     /// The Gateways and ListenerSets, as written.
     #[serde(default)]
     pub gateways: Vec<ParentRef>,
+    /// The parents that are ServiceEntries.
+    #[serde(default)]
+    pub service_entries: Vec<ParentRef>,
     /// The hosts that clients of Gateways request; empty: all.
     #[serde(default)]
     pub hostnames: Vec<Hostname>,
@@ -65,6 +68,9 @@ pub struct GrpcRoute {
     /// The Gateways and ListenerSets, as written.
     #[serde(default)]
     pub gateways: Vec<ParentRef>,
+    /// The parents that are ServiceEntries.
+    #[serde(default)]
+    pub service_entries: Vec<ParentRef>,
     /// The hosts that clients of Gateways request; empty: all.
     #[serde(default)]
     pub hostnames: Vec<Hostname>,
@@ -114,16 +120,18 @@ fn decode<R: Rule>(document: &Document<'_>) -> Result<HttpRoute, Finding> {
     // Parents come first, because routes of other parents can have rules that only these understand.
     let Parents { parent_refs } = document.spec()?;
     let (parents, clients) = parents::services(&parent_refs.0, &namespace)?;
+    let service_entries: Vec<_> =
+        parent_refs.0.iter().filter(|parent| parent.is_service_entry()).cloned().collect();
     let gateways: Vec<_> = parent_refs.0.into_iter().filter(ParentRef::is_gateway).collect();
-    if parents.is_empty() && gateways.is_empty() {
-        let message = "has no Gateway, ListenerSet, Service or ServiceImport";
+    if parents.is_empty() && gateways.is_empty() && service_entries.is_empty() {
+        let message = "has no Gateway, ListenerSet, Service, ServiceImport or ServiceEntry";
         return Err(Finding::unused(FieldPath::of(&["spec", "parentRefs"]), message));
     }
     let verdict = if parents.is_empty() { Verdict::Unsupported } else { Verdict::Invalid };
     let (hostnames, rules, created) =
         decode_rules::<R>(document, &namespace).map_err(|finding| Finding { verdict, ..finding })?;
     let routes = HttpRoutes { parents, clients, rules, order: Order::MostSpecific, created };
-    Ok(HttpRoute { routes, gateways, hostnames })
+    Ok(HttpRoute { routes, gateways, service_entries, hostnames })
 }
 
 /// The hostnames, the rules, and when the route was created.
@@ -161,7 +169,8 @@ impl Kind for GrpcRoute {
     const RESOURCE: Resource = resource("GRPCRoute", "GRPCRoutes", &["v1"]);
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
-        let HttpRoute { routes, gateways, hostnames } = decode::<rules::GrpcRouteRule>(document)?;
-        Ok(Self { routes, gateways, hostnames })
+        let HttpRoute { routes, gateways, service_entries, hostnames } =
+            decode::<rules::GrpcRouteRule>(document)?;
+        Ok(Self { routes, gateways, service_entries, hostnames })
     }
 }

@@ -6,14 +6,16 @@
 //! Reading order: `values` → `host` → `text_match` → `headers` → `http_match` → `forward` → `http_route` → `places` → `rules` →
 //! `virtual_service`; `connection_pool` → `traffic_policy` → `destination_rule`; `workload_entry` → `service_entry`; `sidecar`;
 //! `gateway_tls` → `gateway`; `selection` → `access_values` → `access_conditions` → `authorization_policy`; `request_authentication`;
-//! `telemetry`.
+//! `telemetry`; `envoy_filter`; `unsupported`.
 
 mod access_conditions;
 mod access_values;
 mod authorization_policy;
+mod client_tls;
 mod connection_pool;
 mod cors;
 mod destination_rule;
+mod envoy_filter;
 mod fault;
 mod forward;
 mod gateway;
@@ -37,6 +39,7 @@ mod telemetry;
 mod text_match;
 mod tls_route;
 mod traffic_policy;
+mod unsupported;
 mod values;
 mod virtual_service;
 mod workload_entry;
@@ -51,6 +54,8 @@ pub(crate) use access_values::PathText;
 pub use gateway::{IstioGateway, Server, ServerHost, ServerKind, ServerTls};
 pub use request_authentication::is_key_set;
 pub(crate) use selection::{Selector, TargetRef, selection};
+pub use unsupported::{ProxyConfig, TrafficExtension, WasmPlugin, WorkloadGroup};
+pub use values::parse_duration;
 pub use virtual_service::{Delegation, ForGateways, TlsRule, VirtualService};
 
 /// A resource with its creation time, which decides between contradicting resources.

@@ -89,8 +89,8 @@ pub use gateway_api::{
     backend_tls_policy, gateway, listener,
 };
 pub use istio::{
-    Delegation, ForGateways, IstioGateway, Server, ServerHost, ServerKind, ServerTls, TlsRule,
-    VirtualService, is_key_set,
+    Delegation, ForGateways, IstioGateway, ProxyConfig, Server, ServerHost, ServerKind, ServerTls, TlsRule,
+    TrafficExtension, VirtualService, WasmPlugin, WorkloadGroup, is_key_set, parse_duration,
 };
 pub use key::{ObjectKey, Table};
 pub use kind::{AnyKind, AnyObject, Kind, Stored, decode};

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use agent_policy::envoy_filter::EnvoyFilter;
 use agent_policy::telemetry::Telemetry;
 use agent_policy::{
     AuthorizationPolicy, DestinationRule, RateLimitPolicy, RequestAuthentication, ServiceEntry, Sidecar,
@@ -16,8 +17,9 @@ use serde::{Deserialize, Serialize};
 use crate::serialize::{pairs, slices};
 use crate::{
     AnyKind, BackendTlsPolicy, FailoverPolicyResource, Gateway, GatewayClass, GrpcRoute, HttpRoute,
-    IstioGateway, ListenerSet, ObjectKey, PeerAuthentication, ReferenceGrant, ServiceExport, Slices, Stored,
-    Table, TcpRoute, TlsRoute, UdpRoute, VirtualService,
+    IstioGateway, ListenerSet, ObjectKey, PeerAuthentication, ProxyConfig, ReferenceGrant, ServiceExport,
+    Slices, Stored, Table, TcpRoute, TlsRoute, TrafficExtension, UdpRoute, VirtualService, WasmPlugin,
+    WorkloadGroup,
 };
 
 /// Declares [`LocalObjects`], [`KINDS`] and [`TABLE_KINDS`] from the list of kinds at the end of this file.
@@ -140,4 +142,14 @@ kinds! {
     backend_tls_policies: BackendTlsPolicy,
     /// Istio Gateways.
     istio_gateways: IstioGateway,
+    /// EnvoyFilters, also those of namespaces that may have none.
+    envoy_filters: EnvoyFilter,
+    /// Always empty: each resource is reported as unsupported.
+    proxy_configs: ProxyConfig,
+    /// The same.
+    workload_groups: WorkloadGroup,
+    /// The same.
+    wasm_plugins: WasmPlugin,
+    /// The same.
+    traffic_extensions: TrafficExtension,
 }

@@ -70,6 +70,7 @@ fn every_kind_is_listed_once() {
             "backend_tls_policies",
             "destination_rules",
             "endpoint_slices",
+            "envoy_filters",
             "failover_policies",
             "gateway_classes",
             "gateways",
@@ -79,6 +80,7 @@ fn every_kind_is_listed_once() {
             "listener_sets",
             "namespaces",
             "peer_authentications",
+            "proxy_configs",
             "rate_limit_policies",
             "reference_grants",
             "request_authentications",
@@ -89,9 +91,12 @@ fn every_kind_is_listed_once() {
             "tcp_routes",
             "telemetries",
             "tls_routes",
+            "traffic_extensions",
             "udp_routes",
             "virtual_services",
+            "wasm_plugins",
             "workload_entries",
+            "workload_groups",
         ]
     );
 }

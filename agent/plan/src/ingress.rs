@@ -1,12 +1,13 @@
 //! Gateways of the Gateway API: what their Envoys accept, and the status of all objects that take part.
 //!
 //! Reading order: [`contents`] (Secrets and ConfigMaps) → `listeners` → `attachment` (which routes a listener serves) → `hosts`
-//! → `build` → `status`. [`istio`] does the same for Istio Gateways.
+//! → `build` → `deployment` → `status`. [`istio`] does the same for Istio Gateways.
 
 mod attachment;
 pub mod backend_tls;
 mod build;
 pub mod contents;
+mod deployment;
 mod grants;
 mod hosts;
 pub mod istio;
@@ -15,19 +16,20 @@ mod status;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::num::NonZeroU16;
 use std::sync::Arc;
 
+use agent_inject::gateway::Exposure;
 use agent_objects::listener::{Listener, NamespacesFrom};
 use agent_objects::{
     BackendTlsPolicy, Gateway, GatewayClass, Kind, ListenerSet, LocalObjects, ObjectKey, ParentRef,
 };
-use agent_policy::Ingress;
-use federation_model::{Namespace, ServiceId};
+use agent_policy::{GatewayTarget, Ingress};
+use federation_model::Namespace;
 use serde_json::Value;
 
 use self::backend_tls::{BackendPolicies, TargetPorts};
 use self::contents::Contents;
+pub use self::deployment::PlannedGateway;
 use self::grants::Grants;
 use crate::conditions::Cause;
 use crate::mesh::{RouteFinding, RouteKey};
@@ -48,6 +50,8 @@ pub struct Input<'a> {
     pub contents: &'a Contents,
     /// Which Envoys run.
     pub states: &'a BTreeMap<ObjectKey, EnvoyState>,
+    /// The settings of all gateways.
+    pub exposure: &'a Exposure,
 }
 
 /// The Envoys of a Gateway in the API server.
@@ -94,17 +98,6 @@ pub struct PlannedStatus {
     pub known: Value,
 }
 
-/// A Gateway of this controller.
-#[derive(Debug, Clone, PartialEq)]
-pub struct PlannedGateway {
-    /// The object. `None` for [`istio`], where several Gateways share the Envoys.
-    pub object: Option<Arc<Gateway>>,
-    /// What its Envoys accept.
-    pub ingress: Arc<Ingress>,
-    /// The services that its routes name.
-    pub(crate) services: BTreeSet<ServiceId>,
-}
-
 /// What Gateways say about a route.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RouteResult {
@@ -149,7 +142,7 @@ pub fn relevant(objects: &LocalObjects) -> LocalObjects {
 
 /// Plans all Gateways.
 pub fn plan(input: Input<'_>) -> Ingresses {
-    let Input { objects, namespaces, ports, contents, states } = input;
+    let Input { objects, namespaces, ports, contents, states, exposure } = input;
     let planner = Planner {
         grants: Grants(&objects.reference_grants),
         backends: BackendPolicies::new(objects, ports, contents),
@@ -188,14 +181,22 @@ pub fn plan(input: Input<'_>) -> Ingresses {
         }
         let state = states.get(key).unwrap_or(&no_state);
         let (certificate, refs) = planner.client_certificate((key, gateway));
-        planned.statuses.extend(status::of_gateway((key, gateway), &refs, &sets, &listeners, state));
-        let ingress = Arc::new(planner.ingress(certificate, &listeners));
+        let (pods, topology, parameters) = deployment::of_gateway((key, gateway), contents, exposure);
+        planned.statuses.extend(status::of_gateway(
+            (key, gateway),
+            [&parameters, &refs],
+            &sets,
+            &listeners,
+            state,
+        ));
+        let ingress = Ingress { topology, ..planner.ingress(certificate, &listeners) };
         let attached = listeners.iter().flat_map(|listener| &listener.routes);
         let services = attached.flat_map(|attached| build::destinations(&attached.route.rules));
         let services = services.map(|to| to.service.id.clone()).collect();
-        planned
-            .gateways
-            .insert(key.clone(), PlannedGateway { object: Some(Arc::clone(gateway)), ingress, services });
+        let target = GatewayTarget::new(&key.name, pods.labels.clone());
+        let mut gateway = PlannedGateway { services, ..PlannedGateway::managed(pods, target) }.with(ingress);
+        gateway.pods.take_if(|_| parameters.is_err());
+        planned.gateways.insert(key.clone(), gateway);
     }
     for (key, policy) in &objects.backend_tls_policies {
         if let Some(result) = planner.backends.results.get(key) {
@@ -228,14 +229,6 @@ impl<'a> Planner<'a> {
         let is_allowed =
             |own: &ObjectKey| self.selects(namespaces, NamespacesFrom::None, &key.namespace, &own.namespace);
         sets.into_iter().map(|(key, set)| (key, set, is_allowed(key))).collect()
-    }
-}
-
-impl PlannedGateway {
-    /// The ports of its Service, and whether each is for UDP.
-    pub fn ports(&self) -> impl Iterator<Item = (NonZeroU16, bool)> {
-        let tcp = self.ingress.tcp.keys().map(|port| (*port, false));
-        tcp.chain(self.ingress.udp.keys().map(|port| (*port, true)))
     }
 }
 

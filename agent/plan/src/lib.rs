@@ -38,7 +38,7 @@ pub mod source_state;
 pub mod translate;
 pub mod vip_view;
 
-pub use agent_objects::LocalObjects;
+pub use agent_objects::{LocalObjects, parse_duration};
 pub use agent_policy::{Hostname, set_cluster_domain};
 pub use conditions::with_times;
 pub use derive::{ClusterFacts, LocalViewBuilder, derive_local_view};

@@ -5,6 +5,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
+use agent_inject::gateway::MANAGED_LABEL;
+use agent_inject::istio::Topology;
 use agent_objects::{LocalObjects, ObjectKey, Resource, RouteObject, Slices};
 use agent_policy::Domain;
 use federation_model::data_plane::{AppProtocol, EgressListener, ServicePortId, Target, Via};
@@ -20,6 +22,7 @@ mod external;
 mod gateway_access;
 mod peers;
 pub mod route_checks;
+mod route_scope;
 mod route_status;
 mod routing;
 mod shared_policies;
@@ -29,7 +32,7 @@ mod topology;
 
 pub(crate) use access::by_namespace;
 pub use access::security_policies;
-pub use agent_policy::RootNamespaces;
+pub use agent_policy::{ISTIO_ROOT, RootNamespaces, Semantics};
 pub use external::{host_id, host_name};
 pub use gateway_access::add_gateway_access;
 pub use peers::{PeerPolicies, Peers};
@@ -54,7 +57,7 @@ pub struct MeshObjects {
     pub namespaces: NamespaceLabels,
     /// The pods with a sidecar, by namespace and name.
     pub pods: BTreeMap<ObjectKey, Arc<MeshPod>>,
-    /// The other pods. Only their addresses, labels and workloads matter.
+    /// The other pods, also those of gateways.
     pub pods_without_sidecar: BTreeMap<ObjectKey, Arc<MeshPod>>,
     /// The zones of nodes.
     pub zones: BTreeMap<Arc<str>, Arc<Zone>>,
@@ -69,6 +72,13 @@ impl MeshObjects {
     /// The labels of all pods.
     pub fn pod_labels(&self) -> PodLabels {
         self.by_address(|pod| Arc::clone(&pod.labels))
+    }
+
+    /// The pods of ingress and egress gateways.
+    pub(crate) fn gateway_pods(&self) -> impl Iterator<Item = &Arc<MeshPod>> {
+        let is_managed =
+            |pod: &MeshPod| pod.labels.get(MANAGED_LABEL.0).is_some_and(|manager| manager == MANAGED_LABEL.1);
+        self.pods_without_sidecar.values().filter(move |pod| pod.gateway.is_some() || is_managed(pod))
     }
 
     /// A part of each pod, by its addresses.
@@ -110,6 +120,8 @@ pub struct MeshPod {
     pub inbound_ports: PortSet,
     /// Its node; `None` until it is scheduled.
     pub node: Option<String>,
+    /// Set for a gateway whose Deployment the user owns.
+    pub gateway: Option<Topology>,
 }
 
 /// A Service.

@@ -1,49 +1,45 @@
 //! The translation from resources to the [`Ir`].
 //!
-//! Reading order: [`Translator::translate`] → `catalog` → `backends` → `external` → `gateways`. [`crate::mesh`] and [`crate::ingress`]
-//! have the rules for precedence and attachment.
+//! Reading order: [`Translator::translate`] → `catalog` → `backends` → `client_tls` → `headless` → `external` → `clients` → `gateways`.
+//! [`crate::mesh`] and [`crate::ingress`] have the rules for precedence and attachment.
 
 mod backends;
 mod catalog;
+mod client_tls;
+mod clients;
 mod external;
 mod gateways;
+mod headless;
+mod settings;
+mod workloads;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use agent_ir::memo::{Memo, MemoTable};
-use agent_ir::{BackendId, Backends, Catalog, ExternalPort, Ir, Policies, RouteTable, Routes, WorkloadClass};
-use agent_objects::{LocalObjects, ObjectKey, PeerAuthentication, Table};
-use agent_policy::telemetry::{Providers, Telemetries, Telemetry};
-use agent_policy::{
-    AuthorizationPolicy, Authorizer, ByNamespace, DestinationRule, Domain, HashKey, RootNamespaces, Routing,
-    SecurityPolicies, ServiceRoutes, TcpRule,
+use agent_ir::{
+    BackendId, Backends, Catalog, ClientBackends, ExternalPort, Ir, Policies, RouteTable, Routes,
+    WorkloadClass,
 };
-use federation_model::data_plane::{EgressListener, GatewayConfig, ServicePortId};
-use federation_model::sidecars::{MeshPeer, OutboundTrafficPolicy, SidecarPod};
-use federation_model::{Namespace, ServiceId};
+use agent_objects::{LocalObjects, ObjectKey, Table};
+use agent_policy::envoy_filter::{EnvoyFilter, EnvoyFilters};
+use agent_policy::telemetry::{Telemetries, Telemetry};
+use agent_policy::{
+    AuthorizationPolicy, ByNamespace, Client, DestinationRules, Domain, HashKey, Routing, SecurityPolicies,
+    ServiceRoutes, StreamRule,
+};
+use federation_model::ServiceId;
+use federation_model::data_plane::GatewayConfig;
 
 pub(crate) use self::catalog::catalog;
+pub(crate) use self::client_tls::secret_users;
 use self::gateways::GatewayPlanner;
+use self::headless::HeadlessPods;
+pub use self::settings::MeshSettings;
+use self::workloads::{Pods, WorkloadInput, Workloads};
 use crate::ingress::contents::{Contents, Reference};
 use crate::ingress::{EnvoyState, Ingresses};
-use crate::mesh::{self, MeshObjects, PeerPolicies, Peers, PodExports, PodLabels};
-
-/// The mesh-wide settings of the agent.
-#[derive(Debug, Clone, Default)]
-pub struct MeshSettings {
-    /// The root namespaces.
-    pub root: RootNamespaces,
-    /// Where the Envoys of Istio Gateways run. `None` disables ingress gateways.
-    pub ingress_namespace: Option<Namespace>,
-    /// The default for connections to unknown destinations.
-    pub outbound: OutboundTrafficPolicy,
-    /// The providers of `CUSTOM` policies.
-    pub authorizers: Arc<BTreeMap<String, Authorizer>>,
-    /// The providers of Telemetries.
-    pub telemetry: Arc<Providers>,
-}
+use crate::mesh::{self, MeshObjects};
 
 /// Everything that a translation reads.
 #[derive(Debug, Clone, Copy)]
@@ -73,7 +69,7 @@ pub struct Translation {
     pub ingresses: Arc<Ingresses>,
     /// The Services, pods and routes that were translated.
     pub mesh: Arc<MeshObjects>,
-    /// The Secrets and ConfigMaps that ingress gateways need.
+    /// The Secrets and ConfigMaps that ingress gateways and DestinationRules need.
     pub references: BTreeSet<Reference>,
 }
 
@@ -83,37 +79,30 @@ pub struct Translation {
 /// a new Secret or JWKS has been read.
 #[derive(Debug, Default)]
 pub struct Translator {
-    settings: MeshSettings,
+    settings: Arc<MeshSettings>,
     routing: Memo<LocalObjects, Routing>,
-    workloads: Memo<(Arc<MeshObjects>, Table<PeerAuthentication>, PodExports), Workloads>,
+    workloads: Memo<WorkloadInput, Workloads>,
     catalog: Memo<(Services, Arc<Routing>), Catalog>,
     backends: Memo<BackendInput, Backends>,
     port_routes: MemoTable<BackendId, RouteInput, Routes>,
-    routes: Memo<(Arc<Catalog>, Arc<Routing>), RouteTable>,
+    client_backends: Memo<(BackendInput, ExternalInput, Arc<Contents>), ClientBackends>,
+    routes: Memo<(Arc<Catalog>, Arc<Routing>, HeadlessPods), RouteTable>,
     external: Memo<ExternalInput, Vec<Arc<ExternalPort>>>,
     gateways: GatewayPlanner,
     policies: Memo<(Arc<SecurityPolicies>, BTreeSet<WorkloadClass>), Policies>,
     telemetry: Memo<Table<Telemetry>, Telemetries>,
+    envoy_filters: Memo<Table<EnvoyFilter>, EnvoyFilters>,
+    /// Whether all Secrets in use were read once.
+    has_secrets: bool,
 }
 
-type Pods = BTreeMap<IpAddr, MeshPeer>;
 type ByService<T> = BTreeMap<(Domain, ServiceId), T>;
 /// Local and imported services.
 type Services = (Arc<MeshObjects>, Arc<GatewayConfig>);
 type BackendInput =
-    (Services, Arc<Workloads>, Arc<Catalog>, ByService<Arc<DestinationRule>>, ByService<Vec<TcpRule>>);
+    (Services, Arc<Workloads>, Arc<Catalog>, Arc<DestinationRules>, ByService<Vec<StreamRule>>, HeadlessPods);
 type RouteInput = (Vec<ServiceRoutes>, Option<HashKey>, Arc<Catalog>);
 type ExternalInput = (Arc<Catalog>, Arc<Routing>, Arc<Pods>);
-
-/// Local pods and endpoints with their mTLS modes.
-#[derive(Debug, PartialEq, Eq)]
-struct Workloads {
-    ports: Arc<BTreeMap<ServicePortId, EgressListener>>,
-    pods: Arc<Pods>,
-    labels: PodLabels,
-    infos: agent_ir::Workloads,
-    sidecars: Arc<BTreeMap<String, Arc<SidecarPod>>>,
-}
 
 /// The results of the first steps, which the later ones read.
 struct Context<'a> {
@@ -122,6 +111,8 @@ struct Context<'a> {
     workloads: &'a Workloads,
     routing: &'a Routing,
     catalog: &'a Catalog,
+    settings: &'a MeshSettings,
+    contents: &'a Contents,
 }
 
 /// Translates resources once, with default settings and without Secrets.
@@ -140,33 +131,50 @@ pub fn translate(objects: &LocalObjects, mesh: MeshObjects, federation: GatewayC
 impl Translator {
     /// A translator for one cluster.
     pub fn new(settings: MeshSettings) -> Self {
-        Self { settings, ..Self::default() }
+        Self { settings: settings.into(), ..Self::default() }
     }
 
     /// Translates all resources.
     pub fn translate(&mut self, input: Input<'_>) -> Translation {
-        let Input { objects, mesh, federation, .. } = input;
-        let routing = self
-            .routing
-            .get(mesh::routing_resources(objects), |objects| mesh::routing(objects, &self.settings.root));
-        let workloads = self.workloads(input);
+        let (Input { objects, mesh, federation, contents, .. }, settings) =
+            (input, &Arc::clone(&self.settings));
+        let routing =
+            self.routing.get(mesh::routing_resources(objects), |objects| mesh::routing(objects, settings));
+        let key = (mesh.clone(), objects.peer_authentications.clone(), mesh::pod_exports(mesh, federation));
+        let workloads = self.workloads.get(key, |input| Workloads::new(input, federation, &settings.root));
         let services = (mesh.clone(), federation.clone());
-        let catalog = self
-            .catalog
-            .get((services.clone(), routing.clone()), |_| catalog(mesh, &federation.egress, &routing));
-        let context =
-            Context { mesh, federation, workloads: &workloads, routing: &routing, catalog: &catalog };
-
-        let rules = routing.destination_rules.clone();
-        let key = (services, workloads.clone(), catalog.clone(), rules, routing.tcp.clone());
-        let backends = self.backends.get(key, |_| context.backends());
+        let catalog = self.catalog.get((services.clone(), routing.clone()), |_| {
+            catalog(mesh, &federation.egress, &routing, settings)
+        });
+        let context = Context {
+            mesh,
+            federation,
+            workloads: &workloads,
+            routing: &routing,
+            catalog: &catalog,
+            settings,
+            contents,
+        };
+        let (rules, headless) = (routing.destination_rules.clone(), context.headless_pods());
+        let local_key = (
+            services,
+            workloads.clone(),
+            catalog.clone(),
+            rules.clone(),
+            routing.tcp.clone(),
+            headless.clone(),
+        );
+        let backends = self.backends.get(local_key.clone(), |_| context.backends(&headless));
         let key = (catalog.clone(), routing.clone(), workloads.pods.clone());
-        let external = self.external.get(key, |_| context.external_ports());
-        let (references, planned) = self.gateways.plan(input, self.settings.ingress_namespace.as_ref());
+        let external = self.external.get(key.clone(), |_| context.external_ports());
+        let client_backends = self
+            .client_backends
+            .get((local_key, key, contents.clone()), |_| context.client_backends(&external, &headless));
+        let (mut references, planned) = self.gateways.plan(input, settings);
         let policies = self.policies(input, planned.as_deref());
-        let ir = Ir {
+        let mut ir = Ir {
             federation: federation.clone(),
-            routes: self.routes(&catalog, &routing),
+            routes: self.routes(&context, (catalog.clone(), routing.clone(), headless)),
             local_ports: workloads.ports.clone(),
             egress: routing.sidecars.clone(),
             outbound: self.settings.outbound,
@@ -181,43 +189,50 @@ impl Translator {
                 resources: mesh::by_namespace(resources),
                 providers: Arc::clone(&self.settings.telemetry),
             }),
+            envoy_filters: self.envoy_filters.get(objects.envoy_filters.clone(), |resources| {
+                let mut resources = mesh::by_namespace(resources);
+                resources.retain(|namespace, _| settings.allows_envoy_filters(namespace));
+                EnvoyFilters { root: settings.root.clone(), resources }
+            }),
             catalog,
             backends,
+            client_backends,
+            rules,
             external,
             policies,
         };
+        references.extend(client_tls::references(&ir).filter(|_| settings.ingress_namespace.is_some()));
+        self.has_secrets |= references.iter().all(|reference| contents.has(reference));
+        ir.ingresses.take_if(|_| !self.has_secrets);
         Translation { ir: ir.into(), ingresses: planned.unwrap_or_default(), mesh: mesh.clone(), references }
     }
 
-    fn workloads(&mut self, Input { objects, mesh, federation, .. }: Input<'_>) -> Arc<Workloads> {
-        let key = (mesh.clone(), objects.peer_authentications.clone(), mesh::pod_exports(mesh, federation));
-        self.workloads.get(key, |(mesh, policies, exports)| {
-            let policies = PeerPolicies::new(policies, &self.settings.root);
-            let peers = Peers::new(mesh, &policies, &federation.trust_domain);
-            Workloads {
-                ports: mesh::ports(mesh, &peers, &federation.cluster).into(),
-                pods: peers.0.into(),
-                labels: mesh.pod_labels(),
-                infos: mesh.by_address(|pod| Arc::clone(&pod.workload)),
-                sidecars: mesh::sidecar_pods(mesh, &policies, exports).into(),
-            }
-        })
-    }
-
-    fn routes(&mut self, catalog: &Arc<Catalog>, routing: &Arc<Routing>) -> Arc<RouteTable> {
-        self.routes.get((catalog.clone(), routing.clone()), |_| {
+    fn routes(
+        &mut self,
+        context: &Context<'_>,
+        key: (Arc<Catalog>, Arc<Routing>, HeadlessPods),
+    ) -> Arc<RouteTable> {
+        self.routes.get(key, |(catalog, routing, headless)| {
             let ports = catalog.ports().filter_map(|(id, _, entry)| {
                 let resources = routing.http.get(&(id.domain, id.port.service.clone()));
-                let policy = backends::traffic_policy(backends::destination_rule(routing, &id), &id);
                 // In Envoy, the key for consistent hashing is part of a route.
-                let needs_routes = resources.is_some() || policy.hash_key(false).is_some();
-                let hash = policy.hash_key(entry.sticky);
+                let hash = catalog.hash_key(&id).cloned();
+                let needs_routes = resources.is_some() || hash.is_some();
+                let hash = hash.or_else(|| {
+                    context
+                        .rule_for(&id, &id.port.service.namespace, Client::UNKNOWN)?
+                        .0
+                        .hash_key(entry.sticky)
+                });
                 needs_routes.then(|| (id, (resources.cloned().unwrap_or_default(), hash, catalog.clone())))
             });
             let routes = self.port_routes.update(ports, |id, (resources, hash, catalog)| {
                 Routes::new(id, resources, hash.clone(), catalog)
             });
-            routes.into_iter().map(|(id, routes)| (id.clone(), routes.clone())).collect()
+            headless::with_pod_routes(
+                routes.into_iter().map(|(id, routes)| (id.clone(), routes.clone())).collect(),
+                headless,
+            )
         })
     }
 
@@ -226,7 +241,7 @@ impl Translator {
             authorizers: self.settings.authorizers.clone(),
             jwks: input.jwks.clone(),
             shared: input.shared_policies.clone(),
-            ..mesh::security_policies(input.objects, &self.settings.root)
+            ..self.settings.security_policies(input.objects, &input.federation.trust_domain)
         };
         if let Some(last) = self.policies.last() {
             all.wait_for_keys(&last.all);

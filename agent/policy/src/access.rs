@@ -3,6 +3,7 @@
 //! A request is denied if an authorizer denies it, or if a policy of [`PolicyAction::Deny`] matches it. Otherwise it is allowed if the
 //! workload has no policies of [`PolicyAction::Allow`], or if one of them matches.
 
+mod aliases;
 mod authorizer;
 mod decide;
 mod effective;
@@ -22,6 +23,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Text;
 
+pub use aliases::TrustDomainAliases;
 pub use authorizer::{Authorizer, AuthorizerProtocol};
 pub use decide::{Call, Connection, Decision, Sent, Verdict};
 pub use effective::{Authorization, EffectivePolicies, NamedRule, RuleSet};

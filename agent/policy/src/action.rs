@@ -17,6 +17,9 @@ pub enum Action {
         status: u16,
         /// The body.
         body: String,
+        /// Changes of its headers.
+        #[serde(default)]
+        headers: HeaderChanges,
     },
 }
 
@@ -47,6 +50,9 @@ pub struct Redirect {
     pub path: Option<PathRewrite>,
     /// 301, 302, 303, 307 or 308.
     pub status: u16,
+    /// Changes of the headers of the response.
+    #[serde(default)]
+    pub headers: HeaderChanges,
 }
 
 /// The port of a redirect.
@@ -67,6 +73,8 @@ pub enum PathRewrite {
     Full(String),
     /// Replaces the prefix that the rule matched, or the whole path if the rule matched an exact one.
     Prefix(String),
+    /// The same without regard to segments: with `/` instead of `/api`, `/api/users` becomes `//users`.
+    LiteralPrefix(String),
     /// Replaces each match. `\1` stands for the first group.
     Regex {
         /// What is replaced.
@@ -85,4 +93,7 @@ pub struct HeaderChanges {
     pub add: Vec<(String, String)>,
     /// Removes a header.
     pub remove: Vec<String>,
+    /// Whether the values are in Envoy's format, with variables such as `%REQ(x)%`. Otherwise they are literal.
+    #[serde(default)]
+    pub has_variables: bool,
 }

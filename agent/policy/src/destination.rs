@@ -70,6 +70,24 @@ pub struct Destination {
     pub subset: Option<String>,
 }
 
+impl ServiceRef {
+    /// Its complete name in each domain that it can mean.
+    pub fn hosts(&self) -> impl Iterator<Item = String> {
+        let domains = [Domain::Cluster, Domain::Clusterset, Domain::External].into_iter();
+        domains
+            .filter(|domain| self.domain.is_none_or(|own| own == *domain))
+            .map(|domain| domain.host(&self.id))
+    }
+
+    /// Its id as the host of a ServiceEntry, which can also have the form of a Service's name.
+    pub fn external_id(&self) -> Option<ServiceId> {
+        match self.domain {
+            None | Some(Domain::External) => Some(self.id.clone()),
+            Some(domain) => Hostname::try_from(domain.host(&self.id)).ok()?.id(),
+        }
+    }
+}
+
 impl fmt::Display for ServiceRef {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.domain {

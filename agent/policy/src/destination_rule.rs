@@ -5,13 +5,17 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Clients, LocalityLb, ServiceRef};
+use crate::{Clients, Hostname, LocalityLb, ServerTls, ServiceRef, TlsMode};
 
 /// What one resource says about the use of a service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DestinationRule {
-    /// The service.
-    pub service: ServiceRef,
+    /// The services.
+    #[serde(rename = "service")]
+    pub host: RuleHost,
+    /// If not empty, it applies only to the clients of its namespace that have these labels.
+    #[serde(default)]
+    pub selector: BTreeMap<String, String>,
     /// The clients to which it applies.
     pub clients: Clients,
     /// For all subsets and ports.
@@ -24,7 +28,25 @@ pub struct DestinationRule {
     pub created: String,
 }
 
+/// The services of a [`DestinationRule`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum RuleHost {
+    /// One service.
+    Service(ServiceRef),
+    /// A wildcard that can include Services.
+    Wildcard(Hostname),
+}
+
 impl DestinationRule {
+    /// The names of the Secrets that it uses.
+    pub fn credentials(&self) -> impl Iterator<Item = &String> {
+        let of_subsets =
+            self.subsets.values().flat_map(|subset| subset.ports.values().chain([&subset.policy]));
+        let policies = self.ports.values().chain([&self.policy]).chain(of_subsets);
+        policies.filter_map(|policy| policy.origination()?.credential.as_ref())
+    }
+
     /// What applies to a port of the service or of one of its subsets. The settings of a port replace the others completely,
     /// those of a subset only where it has some.
     pub fn policy_of(&self, port: u16, subset: Option<&Subset>) -> TrafficPolicy {
@@ -98,6 +120,11 @@ pub struct TrafficPolicy {
 }
 
 impl TrafficPolicy {
+    /// The settings for TLS with a server outside of the mesh.
+    pub fn origination(&self) -> Option<&ServerTls> {
+        if let Some(TlsMode::Server(tls)) = &self.tls { Some(tls) } else { None }
+    }
+
     /// The key for consistent hashing. The load balancer of a DestinationRule overrides session affinity.
     pub fn hash_key(&self, has_session_affinity: bool) -> Option<HashKey> {
         match &self.balancing {
@@ -119,6 +146,8 @@ pub enum Balancing {
     Random,
     /// The same one for the same key.
     Hash(HashKey),
+    /// The address that the client connects to.
+    Passthrough,
 }
 
 /// What decides which endpoint a request goes to.
@@ -142,7 +171,7 @@ pub enum HashKey {
 }
 
 /// Limits for the connections and requests of one client. `None`: unlimited.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ConnectionLimits {
     /// Open connections.
     pub connections: Option<u32>,
@@ -158,6 +187,34 @@ pub struct ConnectionLimits {
     pub idle_timeout: Option<Duration>,
     /// How long it may take to connect.
     pub connect_timeout: Option<Duration>,
+    /// How long an HTTP connection gets new requests.
+    pub max_duration: Option<Duration>,
+    /// Open requests of an HTTP/2 connection.
+    pub concurrent_streams: Option<u32>,
+    /// TCP keepalive.
+    pub keepalive: Option<Keepalive>,
+    /// `None`: the port declares it.
+    pub http_version: Option<HttpVersion>,
+}
+
+/// TCP keepalive. `None` is the default of the kernel.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Keepalive {
+    /// Idle time before the first probe.
+    pub time: Option<Duration>,
+    /// Time between probes.
+    pub interval: Option<Duration>,
+    /// Number of unanswered probes that end the connection.
+    pub probes: Option<u32>,
+}
+
+/// The version of HTTP that endpoints get.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum HttpVersion {
+    /// HTTP/2.
+    Http2,
+    /// That of the request.
+    OfClient,
 }
 
 /// When a failing endpoint gets no requests for a while.
@@ -167,6 +224,8 @@ pub struct OutlierDetection {
     pub server_errors: Option<u32>,
     /// Consecutive responses with status 502, 503 or 504; 0: they do not matter.
     pub gateway_errors: Option<u32>,
+    /// Consecutive failed connections.
+    pub local_errors: Option<u32>,
     /// How often endpoints are examined.
     pub interval: Option<Duration>,
     /// How long an endpoint is left out. The time grows each time.
@@ -175,26 +234,4 @@ pub struct OutlierDetection {
     pub max_ejected_percent: Option<u32>,
     /// If fewer endpoints are healthy, all get requests; in percent.
     pub min_healthy_percent: Option<u32>,
-}
-
-/// How connections to the endpoints are encrypted.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum TlsMode {
-    /// Not at all.
-    Disable,
-    /// With the identities of the mesh.
-    Mesh,
-    /// With the certificate of a server outside of the mesh.
-    Server(ServerTls),
-}
-
-/// What a client expects of a server outside of the mesh.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ServerTls {
-    /// The name that is sent (SNI); `None`: the host.
-    pub sni: Option<String>,
-    /// Names of which the certificate must have one. Empty: that of the SNI.
-    pub names: Vec<String>,
-    /// Whether any certificate is accepted.
-    pub is_unverified: bool,
 }

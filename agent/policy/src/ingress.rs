@@ -24,6 +24,26 @@ pub struct Ingress {
     pub certificates: BTreeMap<String, Arc<Certificate>>,
     /// Service ports that expect TLS, but not with the identities of the mesh.
     pub backend_tls: BTreeMap<(Domain, ServicePortId), BackendTls>,
+    /// The ports on which Envoy listens, where a Service maps those in `tcp` to others.
+    pub target_ports: BTreeMap<NonZeroU16, NonZeroU16>,
+    /// What lies between clients and the gateway.
+    pub topology: GatewayTopology,
+}
+
+impl Ingress {
+    /// Whether a port terminates mTLS with the identities of the mesh.
+    pub fn accepts_mesh_mtls(&self) -> bool {
+        self.tcp.values().any(|port| matches!(port, TcpPort::Tls(hosts) if hosts.values().any(|host| matches!(host, TlsHost::Mesh(_)))))
+    }
+}
+
+/// How a gateway learns the address of a client behind a load balancer.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct GatewayTopology {
+    /// The number of proxies that append to `X-Forwarded-For`.
+    pub trusted_proxies: u32,
+    /// Whether each connection must begin with a PROXY protocol header.
+    pub proxy_protocol: bool,
 }
 
 /// Destinations with their weights. `None` is one that the resource must not use, or that does not exist.
@@ -49,14 +69,16 @@ pub enum TcpPort {
 pub enum TlsHost {
     /// They are forwarded as they are.
     Passthrough(Targets),
+    /// mTLS with the identities of the mesh ends here.
+    Mesh(Decrypted),
     /// TLS ends here.
     Terminate {
         /// The names of the certificates in [`Ingress::certificates`].
         certificates: Vec<String>,
         /// Whether clients need a certificate.
         clients: Option<ClientCertificates>,
-        /// The oldest accepted version.
-        min_version: TlsVersion,
+        /// Versions, cipher suites and conditions on client certificates.
+        options: TlsOptions,
         /// What happens to the data.
         then: Decrypted,
     },
@@ -91,9 +113,27 @@ pub enum ClientCertificateMode {
     Unverified,
 }
 
+/// Settings of a server that terminates TLS. An empty list restricts nothing.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct TlsOptions {
+    /// The oldest accepted version.
+    pub min_version: TlsVersion,
+    /// The newest one; `None`: TLS 1.3.
+    pub max_version: Option<TlsVersion>,
+    /// The cipher suites up to TLS 1.2.
+    pub cipher_suites: Vec<String>,
+    /// Names of which a client certificate must have one.
+    pub client_names: Vec<String>,
+}
+
 /// A version of TLS.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum TlsVersion {
+    /// TLS 1.0.
+    V1_0,
+    /// TLS 1.1.
+    V1_1,
     /// TLS 1.2.
     #[default]
     V1_2,
@@ -136,4 +176,10 @@ pub enum SubjectName {
     Dns(String),
     /// A URI, such as a SPIFFE id.
     Uri(String),
+}
+
+impl From<&String> for SubjectName {
+    fn from(name: &String) -> Self {
+        if name.contains("://") { Self::Uri(name.clone()) } else { Self::Dns(name.clone()) }
+    }
 }

@@ -3,16 +3,19 @@
 //!
 //! Reading order: [`Destination`] → [`Text`] → [`HttpMatch`] → [`Action`] → [`HttpRule`] → [`HttpRoutes`], which is what
 //! one resource says → [`PortRoutes`], which combines the resources for a service → [`Routing`]. [`DestinationRule`] says how
-//! clients use a service, [`ServiceEntry`] declares external services, [`Sidecar`] says what a sidecar may connect
+//! clients use a service, [`DestinationRules`] finds the one for a client,
+//! [`ServiceEntry`] declares external services, [`Sidecar`] says what a sidecar may connect
 //! to, and [`Ingress`] what an ingress gateway accepts. [`SecurityPolicies`] define authorization for a workload, and
 //! [`telemetry`] what its proxy reports.
 
 mod access;
 mod action;
+mod client_tls;
 mod cluster_domain;
 mod describe;
 mod destination;
 mod destination_rule;
+pub mod envoy_filter;
 mod forward;
 mod hostname;
 mod ingress;
@@ -22,6 +25,8 @@ mod port_routes;
 mod root;
 mod routes;
 mod routing;
+mod rule_lookup;
+mod semantics;
 mod service_entry;
 mod sidecar;
 mod tcp;
@@ -33,29 +38,32 @@ pub use access::{
     AuthorizerProtocol, ByNamespace, Call, ClaimHeader, ClientIdentity, Condition, Connection, Decision,
     EffectivePolicies, GatewayTarget, Glob, IpRange, LimitScope, NamedRule, PolicyAction, PolicyTarget,
     RateLimitPolicy, RequestAuthentication, RequestLimit, RuleSet, SecurityPolicies, Selection, Selective,
-    Sent, TokenHeader, TokenIssuer, TokenKeys, Verdict, any_reading, gateway_labels, glob_regex,
-    path_condition, selects_gateways,
+    Sent, TokenHeader, TokenIssuer, TokenKeys, TrustDomainAliases, Verdict, any_reading, gateway_labels,
+    glob_regex, path_condition, selects_gateways,
 };
 pub use action::{Action, HeaderChanges, PathRewrite, Redirect, RedirectPort};
+pub use client_tls::{ServerTls, TlsFiles, TlsMode};
 pub use cluster_domain::{DEFAULT_CLUSTER_DOMAIN, cluster_domain, set_cluster_domain};
 pub use destination::{Destination, Domain, ServiceRef};
 pub use destination_rule::{
-    Balancing, ConnectionLimits, DestinationRule, HashKey, OutlierDetection, ServerTls, Subset, TlsMode,
-    TrafficPolicy,
+    Balancing, ConnectionLimits, DestinationRule, HashKey, HttpVersion, Keepalive, OutlierDetection,
+    RuleHost, Subset, TrafficPolicy,
 };
 pub use forward::{Abort, Cors, Delay, Fault, Forward, Mirror, Retries, Share, WeightedDestination};
 pub use hostname::{Hostname, InvalidHostname};
 pub use ingress::{
-    BackendTls, Certificate, ClientCertificateMode, ClientCertificates, Decrypted, ENVOY_PORTS, HttpHosts,
-    Ingress, SubjectName, Targets, TcpPort, TlsHost, TlsVersion,
+    BackendTls, Certificate, ClientCertificateMode, ClientCertificates, Decrypted, ENVOY_PORTS,
+    GatewayTopology, HttpHosts, Ingress, SubjectName, Targets, TcpPort, TlsHost, TlsOptions, TlsVersion,
 };
 pub use locality::{Locality, LocalityLb, LocalityPattern, TopologyLabel, TopologyMatch};
-pub use matching::{HttpMatch, Request, ValueMatch, matches_labels};
+pub use matching::{HttpMatch, Request, ValueMatch, claim_path, matches_labels};
 pub use port_routes::{Client, PortRoute, PortRoutes, RouteKind, ServiceRoutes};
 pub use root::RootNamespaces;
 pub use routes::{Clients, HttpRoutes, HttpRule, Order, Parent, Precedence};
 pub use routing::Routing;
+pub use rule_lookup::{ClientClass, DestinationRules, RuleEntry};
+pub use semantics::{ISTIO_ROOT, Semantics};
 pub use service_entry::{EntryPort, ExternalHost, Resolution, ServiceEntry, WorkloadEntry};
-pub use sidecar::{EgressHost, EgressNamespace, Sidecar, Sidecars};
-pub use tcp::TcpRule;
+pub use sidecar::{EgressHost, EgressNamespace, IngressListener, Sidecar, Sidecars};
+pub use tcp::{StreamRule, TcpRule};
 pub use text::{Path, Pattern, PatternError, Text};

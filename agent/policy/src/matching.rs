@@ -20,7 +20,7 @@ pub struct HttpMatch {
     pub method: Option<Text>,
     /// The host, with its port if the client sends one.
     pub authority: Option<Text>,
-    /// Headers by lower-case name.
+    /// Headers by lower-case name, and [claims](claim_path).
     pub headers: Vec<(String, ValueMatch)>,
     /// Query parameters by name. Without a text, any value matches.
     pub query: Vec<(String, Option<Text>)>,
@@ -118,4 +118,15 @@ impl HttpMatch {
             Path::Text(Text::Regex(_)) => condition.matches(path),
         }
     }
+}
+
+/// The names that lead to a claim of a JWT, if the name of a header stands for one: `@request.auth.claims.a.b` or
+/// `@request.auth.claims[a][b]`.
+pub fn claim_path(header: &str) -> Option<Vec<String>> {
+    let path = header.strip_prefix("@request.auth.claims")?;
+    let names = match path.strip_prefix('.') {
+        Some(names) => names.split("."),
+        None => path.strip_prefix('[')?.strip_suffix(']')?.split("]["),
+    };
+    names.map(|name| (!name.is_empty()).then(|| name.to_owned())).collect()
 }

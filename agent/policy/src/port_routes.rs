@@ -86,6 +86,11 @@ pub struct Client<'a> {
     pub labels: &'a BTreeMap<String, String>,
 }
 
+impl Client<'_> {
+    /// A client that follows only the rules for all clients.
+    pub const UNKNOWN: Client<'static> = Client { namespace: None, labels: &BTreeMap::new() };
+}
+
 impl PortRoutes {
     /// Merges resources. The order within a resource remains if it says so. Otherwise more specific conditions come first, so that
     /// a rule for all requests in one resource hides no rule of another; then older resources.
@@ -181,7 +186,7 @@ mod tests {
         HttpRule {
             name: None,
             matches: vec![matching],
-            action: Action::Respond { status, body: String::new() },
+            action: Action::Respond { status, body: String::new(), headers: Default::default() },
         }
     }
 

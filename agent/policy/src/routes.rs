@@ -34,15 +34,22 @@ pub struct Parent {
 }
 
 /// The clients to which rules apply.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Clients {
     /// All.
+    #[default]
     All,
     /// Those in these namespaces.
     In(BTreeSet<Namespace>),
 }
 
 impl Clients {
+    /// The namespaces that it lists; none for [`Self::All`].
+    pub fn listed(&self) -> impl Iterator<Item = &Namespace> {
+        let listed = if let Self::In(namespaces) = self { Some(namespaces) } else { None };
+        listed.into_iter().flatten()
+    }
+
     /// Whether it includes a client in `namespace`. A client without a namespace is only in [`Self::All`].
     pub fn includes(&self, namespace: Option<&str>) -> bool {
         match self {

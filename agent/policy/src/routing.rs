@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use federation_model::ServiceId;
 
-use crate::{DestinationRule, Domain, ExternalHost, ServiceRoutes, Sidecars, TcpRule};
+use crate::{DestinationRules, Domain, ExternalHost, ServiceRoutes, Sidecars, StreamRule};
 
 /// What user resources say about services.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -13,9 +13,9 @@ pub struct Routing {
     /// HTTP routes.
     pub http: BTreeMap<(Domain, ServiceId), Vec<ServiceRoutes>>,
     /// Rules for TCP connections. The first one for a port applies.
-    pub tcp: BTreeMap<(Domain, ServiceId), Vec<TcpRule>>,
+    pub tcp: BTreeMap<(Domain, ServiceId), Vec<StreamRule>>,
     /// How clients use services.
-    pub destination_rules: BTreeMap<(Domain, ServiceId), Arc<DestinationRule>>,
+    pub destination_rules: Arc<DestinationRules>,
     /// External services, by their ids in [`Domain::External`]. Several resources can declare a host: the oldest is
     /// the first.
     pub external: BTreeMap<ServiceId, Vec<Arc<ExternalHost>>>,

@@ -9,10 +9,10 @@ use federation_model::Namespace;
 use federation_model::data_plane::AppProtocol;
 use serde::{Deserialize, Serialize};
 
-use crate::{Clients, DestinationRule, Hostname, ServiceRoutes};
+use crate::{Clients, Hostname, ServiceRoutes, StreamRule};
 
 /// Hosts that one resource declares. They have the same ports and endpoints.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServiceEntry {
     /// The hosts.
     pub hosts: Vec<Hostname>,
@@ -52,9 +52,10 @@ pub struct EntryPort {
 }
 
 /// Where the endpoints of a [`ServiceEntry`] come from.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Resolution {
     /// The only endpoint is the address to which the client connects.
+    #[default]
     Original,
     /// The endpoints have IP addresses.
     Static,
@@ -67,7 +68,7 @@ pub enum Resolution {
 /// An endpoint outside of Kubernetes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WorkloadEntry {
-    /// An IP address or a DNS name.
+    /// An IP address, a DNS name, or `unix://` with a path.
     pub address: String,
     /// Its ports by the names of those of the [`ServiceEntry`].
     pub ports: BTreeMap<String, NonZeroU16>,
@@ -77,6 +78,13 @@ pub struct WorkloadEntry {
     pub weight: u32,
     /// Its service account, if it accepts mTLS.
     pub service_account: Option<String>,
+}
+
+impl WorkloadEntry {
+    /// The path of its Unix socket, if it has one.
+    pub fn socket(&self) -> Option<&str> {
+        self.address.strip_prefix("unix://")
+    }
 }
 
 /// A host of a [`ServiceEntry`], with the resources that apply to it.
@@ -92,6 +100,6 @@ pub struct ExternalHost {
     pub workloads: Vec<Arc<WorkloadEntry>>,
     /// HTTP routes.
     pub routes: Vec<ServiceRoutes>,
-    /// How clients use the host.
-    pub rule: Option<Arc<DestinationRule>>,
+    /// TCP and TLS routes. The first match applies.
+    pub streams: Vec<StreamRule>,
 }

@@ -1,13 +1,15 @@
 //! What sidecars may connect to.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
 use federation_model::Namespace;
+use federation_model::data_plane::AppProtocol;
 use federation_model::sidecars::OutboundTrafficPolicy;
 use serde::{Deserialize, Serialize};
 
-use crate::RootNamespaces;
 use crate::{Client, Hostname};
+use crate::{ConnectionLimits, RootNamespaces, Semantics};
 
 /// What one resource says about the connections of sidecars.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -18,6 +20,14 @@ pub struct Sidecar {
     pub outbound: Option<OutboundTrafficPolicy>,
     /// The known destinations; `None`: all.
     pub hosts: Option<Vec<EgressHost>>,
+    /// Exceptions from `hosts`.
+    #[serde(default)]
+    pub excluded: Vec<EgressHost>,
+    /// Ports of the pod whose connections go to another address.
+    #[serde(default)]
+    pub ingress: BTreeMap<u16, IngressListener>,
+    /// Limits for the connections to the application.
+    pub inbound_limits: Option<ConnectionLimits>,
     /// When it was created, in RFC 3339. The oldest of several in the same scope applies.
     pub created: String,
 }
@@ -29,6 +39,17 @@ pub struct EgressHost {
     pub namespace: EgressNamespace,
     /// Its host.
     pub host: Hostname,
+    /// `None`: all ports that no other entry names.
+    pub port: Option<u16>,
+}
+
+/// A port of a pod.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct IngressListener {
+    /// Its protocol.
+    pub app: AppProtocol,
+    /// Where the application listens: a loopback address, or the unspecified one for that of the pod.
+    pub endpoint: Option<SocketAddr>,
 }
 
 /// The namespace of an [`EgressHost`].
@@ -49,6 +70,8 @@ pub struct Sidecars {
     pub by_namespace: BTreeMap<Namespace, Vec<Sidecar>>,
     /// Their resources without a selector apply to namespaces without any.
     pub root: RootNamespaces,
+    /// With Istio's, `hosts` also applies with `ALLOW_ANY`.
+    pub semantics: Semantics,
 }
 
 impl Sidecars {
@@ -68,14 +91,18 @@ impl Sidecars {
 
 impl Sidecar {
     /// Whether a host of this namespace is a known destination for a client.
-    pub fn knows(&self, client: Client<'_>, namespace: &Namespace, host: &Hostname) -> bool {
+    pub fn knows(&self, client: Client<'_>, namespace: &Namespace, host: &Hostname, port: u16) -> bool {
         let is_in = |allowed: &EgressNamespace| match allowed {
             EgressNamespace::Any => true,
             EgressNamespace::OfClient => client.namespace == Some(namespace),
             EgressNamespace::Named(name) => name == namespace,
         };
-        let mut hosts = self.hosts.iter().flatten();
-        self.hosts.is_none() || hosts.any(|known| is_in(&known.namespace) && known.host.covers(host))
+        let Some(hosts) = &self.hosts else { return true };
+        let port = Some(port)
+            .filter(|port| hosts.iter().chain(&self.excluded).any(|entry| entry.port == Some(*port)));
+        let matches =
+            |entry: &EgressHost| entry.port == port && is_in(&entry.namespace) && entry.host.covers(host);
+        hosts.iter().any(matches) && !self.excluded.iter().any(matches)
     }
 }
 
@@ -89,6 +116,7 @@ mod tests {
         let host = |(namespace, host): &(EgressNamespace, &str)| EgressHost {
             namespace: namespace.clone(),
             host: (*host).to_owned().try_into().unwrap(),
+            port: None,
         };
         Sidecar {
             selector: selector
@@ -98,6 +126,9 @@ mod tests {
             outbound: None,
             hosts: Some(hosts.iter().map(host).collect()),
             created: String::new(),
+            excluded: Default::default(),
+            inbound_limits: None,
+            ingress: Default::default(),
         }
     }
 
@@ -115,6 +146,7 @@ mod tests {
             ]
             .into(),
             root: "isthmus-system".parse().unwrap(),
+            semantics: Default::default(),
         };
         let shop = "shop".parse().unwrap();
         for (namespace, app, expected) in
@@ -145,7 +177,7 @@ mod tests {
             (&demo, "example.com", false),
         ] {
             let host = host.to_owned().try_into().unwrap();
-            assert_eq!(sidecar.knows(client, namespace, &host), expected, "{host}");
+            assert_eq!(sidecar.knows(client, namespace, &host, 80), expected, "{host}");
         }
     }
 }

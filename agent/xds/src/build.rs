@@ -2,7 +2,7 @@
 //!
 //! Reading order: [`Encoder`] → `backend` ([`cluster`], [`endpoint`], [`tls`]) → `virtual_host` → `outbound` and `inbound_capture`
 //! (sidecars) → `ingress` → `standalone` ([`listener`], [`route`], [`inbound`]). `access` has the filters of security policies,
-//! and `telemetry` instruments finished listeners.
+//! and `telemetry` and `envoy_filter` change finished listeners.
 
 mod access;
 mod access_log;
@@ -11,6 +11,7 @@ pub mod capture;
 pub mod cluster;
 mod destination;
 pub mod endpoint;
+pub(crate) mod envoy_filter;
 mod external;
 pub(crate) mod filter_state;
 mod http;
@@ -37,6 +38,7 @@ use agent_ir::Ir;
 use agent_ir::memo::Memo;
 use agent_policy::Client;
 use federation_model::data_plane::GatewayConfig;
+use federation_model::sidecars::SidecarPod;
 
 use self::access::AccessFilters;
 pub(crate) use self::access::deny_all;
@@ -48,6 +50,9 @@ use self::standalone::StandaloneBuilder;
 use crate::node::NodeInfo;
 use crate::resource::{Resource, ResourceType, Resources, Snapshot};
 use crate::role::Role;
+
+/// The beginning of the names of a gateway's filter chains for mTLS with the identities of the mesh.
+pub(crate) const MESH_CHAIN: &str = "mesh_";
 
 /// Encodes successive configurations, and shares encoded resources between versions and Envoys. A result depends only on its arguments.
 #[derive(Debug, Default)]
@@ -86,21 +91,32 @@ impl Encoder {
             Role::Sidecar { pod, .. } => {
                 let client = Client { namespace: node.meta.namespace.as_ref(), labels: &pod.labels };
                 let mut snapshot = self.outbound.build(ir, client, &pod.topology, ipv6, pods);
-                snapshot.add(
-                    ResourceType::Listener,
-                    [(inbound_capture::LISTENER.to_owned(), self.inbound.listener(pod, ipv6))].into(),
-                );
+                let resource = ir.egress.select(client);
+                let listener = self.inbound.listener(pod, resource, &node.meta, ipv6);
+                if let Some(limits) = resource.and_then(|resource| resource.inbound_limits.as_ref()) {
+                    let cluster = capture::application(limits);
+                    snapshot
+                        .resources_mut(ResourceType::Cluster)
+                        .offer([(cluster.name.clone(), Resource::new(&cluster))].into());
+                }
+                snapshot
+                    .add(ResourceType::Listener, [(inbound_capture::LISTENER.to_owned(), listener)].into());
                 snapshot.add(ResourceType::Extension, self.inbound.filters(&ir.federation, pod));
                 snapshot
             }
-            Role::Ingress { account, gateway } => {
-                self.ingresses.retain(|account, _| ir.ingress(account).is_some());
-                // Without a Gateway, Envoy gets no listeners.
-                gateway
-                    .map(|gateway| {
-                        self.ingresses.entry(account.clone()).or_default().build(ir, gateway, ipv6)
-                    })
-                    .unwrap_or_default()
+            // Without a Gateway, Envoy gets no listeners.
+            Role::Ingress(None) => Snapshot::default(),
+            Role::Ingress(Some((name, gateway))) => {
+                self.ingresses.retain(|name, _| ir.ingress(name).is_some());
+                let mut snapshot =
+                    self.ingresses.entry((*name).clone()).or_default().build(ir, gateway, ipv6);
+                if gateway.listeners.accepts_mesh_mtls() {
+                    snapshot.add(
+                        ResourceType::Extension,
+                        self.inbound.filters(&ir.federation, &SidecarPod::default()),
+                    );
+                }
+                snapshot
             }
             Role::Standalone => self.standalone.build(ir, &node.meta),
         };

@@ -10,8 +10,12 @@ use crate::node::NodeInfo;
 
 /// What an Envoy works for.
 pub(crate) enum Role<'a> {
-    Sidecar { pod: Arc<SidecarPod>, is_known: bool },
-    Ingress { account: String, gateway: Option<&'a Arc<IngressGateway>> },
+    Sidecar {
+        pod: Arc<SidecarPod>,
+        is_known: bool,
+    },
+    /// With the name of its Deployment.
+    Ingress(Option<(&'a String, &'a Arc<IngressGateway>)>),
     Standalone,
 }
 
@@ -24,7 +28,7 @@ impl<'a> Role<'a> {
         if meta.gateway {
             let account =
                 format!("{}/{account}", meta.namespace.as_ref().map_or("", |namespace| namespace.as_str()));
-            return Self::Ingress { gateway: ir.ingress(&account), account };
+            return Self::Ingress(ir.ingress_of(id, &account));
         }
         match ir.sidecars.get(id).filter(|pod| pod.service_account == account) {
             Some(pod) => Self::Sidecar { pod: Arc::clone(pod), is_known: true },
@@ -40,10 +44,10 @@ impl<'a> Role<'a> {
     pub(crate) fn workload(&self) -> Option<Arc<WorkloadInfo>> {
         match self {
             Self::Sidecar { pod, is_known } => is_known.then(|| Arc::clone(&pod.workload)),
-            Self::Ingress { account, gateway } => {
-                let WorkloadClass::Ingress(_, target) = &(*gateway)?.class else { return None };
-                // Its Deployment has the name of its service account.
-                let (namespace, name) = account.split_once('/')?;
+            Self::Ingress(found) => {
+                let (deployment, gateway) = (*found)?;
+                let WorkloadClass::Ingress(_, target) = &gateway.class else { return None };
+                let (namespace, name) = deployment.split_once('/')?;
                 Some(WorkloadInfo::new(name, namespace, target.labels()).into())
             }
             Self::Standalone => None,
@@ -57,8 +61,8 @@ impl<'a> Role<'a> {
             Self::Sidecar { pod, is_known } => {
                 WorkloadClass::Pods(namespace, is_known.then(|| Arc::clone(&pod.labels)))
             }
-            Self::Ingress { gateway: Some(gateway), .. } => gateway.class.clone(),
-            Self::Ingress { gateway: None, .. } => WorkloadClass::Ingress(namespace, Default::default()),
+            Self::Ingress(Some((_, gateway))) => gateway.class.clone(),
+            Self::Ingress(None) => WorkloadClass::Ingress(namespace, Default::default()),
             Self::Standalone => WorkloadClass::Pods(namespace, meta.labels.clone()),
         })
     }

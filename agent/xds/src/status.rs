@@ -143,6 +143,10 @@ impl StreamStatus {
             match acknowledgement {
                 Some(Acknowledgement::Ack { kind, version }) => {
                     entry.status.rejecting.remove(kind.short_name());
+                    // A corrected error must not hide one that remains.
+                    if let Some(error) = entry.status.rejecting.values().next() {
+                        entry.status.last_error = Some(error.clone());
+                    }
                     entry.status.acked.insert(kind.short_name(), version);
                     true
                 }

@@ -6,8 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use agent_ir::memo::{Memo, MemoTable};
-use agent_ir::{Backend, Ir, WorkloadClass};
-use agent_policy::PolicyTarget;
+use agent_ir::{Backend, Ir};
 use agent_policy::telemetry::{Collector, Mode};
 use federation_model::SpiffeId;
 
@@ -64,10 +63,7 @@ impl ProxyTelemetry {
         snapshot: &mut Snapshot,
     ) {
         let Some(class) = role.class(node).filter(|_| !matches!(role, Role::Standalone)) else { return };
-        let (namespace, target) = match &class {
-            WorkloadClass::Pods(namespace, labels) => (namespace, PolicyTarget::Pod(labels.as_deref())),
-            WorkloadClass::Ingress(namespace, gateway) => (namespace, PolicyTarget::Gateway(gateway)),
-        };
+        let (namespace, target) = class.target();
         let (config, workload) = (&ir.federation, role.workload().unwrap_or_default());
         let [client, server] =
             [Mode::Client, Mode::Server].map(|mode| ir.telemetry.signals(namespace, target, mode));

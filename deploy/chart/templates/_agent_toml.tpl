@@ -76,6 +76,14 @@ istio_annotations = true
 {{- with .Values.sidecars.rootNamespaces }}
 root_namespaces = {{ toJson . }}
 {{- end }}
+{{- if eq (toString .Values.semantics) "istio" }}
+semantics = "istio"
+{{- end }}
+{{- range $key, $value := pick .Values.sidecars "envoyFilterNamespaces" "trustDomainAliases" "clusterLocalFailover" }}
+{{- if $value }}
+{{ snakecase $key }} = {{ toJson $value }}
+{{- end }}
+{{- end }}
 outbound_traffic_policy = {{ .Values.sidecars.outboundTrafficPolicy | toJson }}
 webhook = "{{ .Values.listenAddress }}:{{ int .Values.sidecars.webhookPort }}"
 {{- if .Values.ingress.enabled }}
@@ -85,6 +93,17 @@ service_type = {{ .Values.ingress.serviceType | toJson }}
 replicas = {{ dig "replicas" 1 .Values.ingress }}
 {{- with include "isthmus.priorityClass" . }}
 priority_class = {{ toJson . }}
+{{- end }}
+{{- if .Values.ingress.istioClass }}
+istio_class = true
+{{- end }}
+{{- range $key, $value := .Values.ingress.topology }}
+{{- if $value }}
+topology.{{ snakecase $key }} = {{ toJson $value }}
+{{- end }}
+{{- end }}
+{{- if eq (toString .Values.semantics) "istio" }}
+gateways = {{ include "isthmus.inlineToml" (list "" (.Values.ingress.gateways | default list)) }}
 {{- end }}
 {{- if hasKey .Values.ingress "publishedPorts" }}
 published_ports = {{ toJson .Values.ingress.publishedPorts }}
@@ -135,5 +154,25 @@ zone = {{ toJson . }}
 {{- with .weight }}
 weight = {{ . }}
 {{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* A value as inline TOML; the argument is its key and the value. Keys become snake case, except those of labels and annotations. */}}
+{{- define "isthmus.inlineToml" }}
+{{- $value := last . }}
+{{- $parts := list }}
+{{- if kindIs "map" $value }}
+{{- $isLiteral := has (first .) (list "labels" "nodeSelector" "serviceAnnotations") }}
+{{- range $key, $inner := $value }}
+{{- $parts = append $parts (printf "%s = %s" (ternary (toJson $key) (snakecase $key) $isLiteral) (include "isthmus.inlineToml" (list $key $inner))) }}
+{{- end }}
+{{- printf "{%s}" (join ", " $parts) }}
+{{- else if kindIs "slice" $value }}
+{{- range $value }}
+{{- $parts = append $parts (include "isthmus.inlineToml" (list "" .)) }}
+{{- end }}
+{{- printf "[%s]" (join ", " $parts) }}
+{{- else }}
+{{- toJson $value }}
 {{- end }}
 {{- end }}

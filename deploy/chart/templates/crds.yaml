@@ -1,8 +1,8 @@
 {{- /* The CRDs are templates, because Helm never upgrades those in crds/. The chart leaves out those of other owners: `lookup` finds
-them, except in `helm template`. There, the kind EnvoyFilter shows that Istio is installed. */}}
+them, except in `helm template`. There, the kind WasmPlugin shows that Istio is installed. */}}
 {{- if .Values.agent.enabled }}
 {{- $switches := dict "isthmus.dev" "isthmus" "multicluster.x-k8s.io" "multicluster" "about.k8s.io" "about" "networking.istio.io" "istioNetworking" "security.istio.io" "istioSecurity" "telemetry.istio.io" "istioTelemetry" }}
-{{- $hasIstio := .Capabilities.APIVersions.Has "networking.istio.io/v1alpha3/EnvoyFilter" }}
+{{- $hasIstio := .Capabilities.APIVersions.Has "extensions.istio.io/v1alpha1/WasmPlugin" }}
 {{- range $path, $_ := .Files.Glob "files/crds/*.yaml" }}
 {{- $crd := $.Files.Get $path | fromYaml }}
 {{- $isEnabled := dig "crds" (get $switches $crd.spec.group) true $.Values.AsMap }}

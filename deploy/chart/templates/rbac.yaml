@@ -29,7 +29,7 @@ rules:
     resources: [peerauthentications, authorizationpolicies, requestauthentications]
     verbs: [get, list, watch]
   - apiGroups: [networking.istio.io]
-    resources: [virtualservices, gateways, destinationrules, serviceentries, workloadentries, sidecars]
+    resources: [virtualservices, gateways, destinationrules, serviceentries, workloadentries, sidecars, envoyfilters, proxyconfigs, workloadgroups]
     verbs: [get, list, watch]
   - apiGroups: [networking.istio.io]
     resources:
@@ -38,11 +38,16 @@ rules:
       - destinationrules/status
       - serviceentries/status
       - workloadentries/status
+      - envoyfilters/status
+      - proxyconfigs/status
+      - workloadgroups/status
       - sidecars/status
     verbs: [patch]
   - apiGroups: [security.istio.io]
     resources: [peerauthentications/status, authorizationpolicies/status, requestauthentications/status]
     verbs: [patch]
+  - {apiGroups: [extensions.istio.io], resources: [wasmplugins, trafficextensions], verbs: [get, list, watch]}
+  - {apiGroups: [extensions.istio.io], resources: [wasmplugins/status, trafficextensions/status], verbs: [patch]}
   - {apiGroups: [telemetry.istio.io], resources: [telemetries], verbs: [get, list, watch]}
   - {apiGroups: [telemetry.istio.io], resources: [telemetries/status], verbs: [patch]}
   - {apiGroups: [gateway.networking.k8s.io], resources: [httproutes, grpcroutes, tlsroutes, tcproutes, udproutes], verbs: [get, list, watch]}

@@ -28,6 +28,7 @@ webhooks:
       matchExpressions:
         - {key: isthmus.dev/inject, operator: In, values: [enabled]}
   {{- if .Values.sidecars.istio }}
+  {{- $isIstio := eq (toString .Values.semantics) "istio" }}
   - name: namespaces.istio.isthmus.dev
     {{- include "isthmus.webhook" . | nindent 4 }}
     namespaceSelector:
@@ -43,13 +44,32 @@ webhooks:
     {{- include "isthmus.webhook" . | nindent 4 }}
     namespaceSelector:
       matchExpressions:
-        - {key: istio-injection, operator: NotIn, values: [enabled]}
+        - {key: istio-injection, operator: NotIn, values: [enabled{{ if $isIstio }}, disabled{{ end }}]}
         - {key: isthmus.dev/inject, operator: DoesNotExist}
         - {key: kubernetes.io/metadata.name, operator: NotIn, values: {{ toJson $excluded }}}
     objectSelector:
       matchExpressions:
         - {key: isthmus.dev/inject, operator: DoesNotExist}
         - {key: sidecar.istio.io/inject, operator: In, values: ["true"]}
+  {{- if $isIstio }}
+  {{- range $scope := list "namespaces" "pods" }}
+  - name: {{ $scope }}.revision.isthmus.dev
+    {{- include "isthmus.webhook" $ | nindent 4 }}
+    namespaceSelector:
+      matchExpressions:
+        - {key: istio.io/rev, operator: {{ ternary "DoesNotExist" "Exists" (eq $scope "pods") }}}
+        - {key: istio-injection, operator: DoesNotExist}
+        - {key: isthmus.dev/inject, operator: DoesNotExist}
+        - {key: kubernetes.io/metadata.name, operator: NotIn, values: {{ toJson $excluded }}}
+    objectSelector:
+      matchExpressions:
+        {{- if eq $scope "pods" }}
+        - {key: istio.io/rev, operator: Exists}
+        {{- end }}
+        - {key: isthmus.dev/inject, operator: DoesNotExist}
+        - {key: sidecar.istio.io/inject, operator: NotIn, values: ["true", "false"]}
+  {{- end }}
+  {{- end }}
   {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

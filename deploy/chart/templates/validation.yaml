@@ -15,7 +15,7 @@ webhooks:
     clientConfig:
       service: {name: isthmus-agent, namespace: {{ .Release.Namespace }}, path: /validate, port: 443}
     rules:
-      - apiGroups: [security.istio.io, networking.istio.io, telemetry.istio.io, isthmus.dev]
+      - apiGroups: [security.istio.io, networking.istio.io, telemetry.istio.io, extensions.istio.io, isthmus.dev]
         apiVersions: ["*"]
         resources: ["*"]
         operations: [CREATE, UPDATE]

@@ -8,6 +8,7 @@ mod drain_target;
 mod explain;
 mod failover;
 mod members;
+mod migrate;
 mod proxy;
 mod setup;
 mod snapshot;
@@ -29,6 +30,7 @@ pub use self::drain_target::DrainTarget;
 pub use self::explain::RequestArgs;
 pub use self::failover::{FailoverCommand, RehearseArgs};
 pub use self::members::MembersCommand;
+pub use self::migrate::MigrateArgs;
 pub use self::proxy::{InjectArgs, KubectlArgs, PodArgs, ProxyCommand, Section};
 pub use self::setup::{
     ChartArgs, ClustersArgs, GatherArgs, InstallArgs, JoinArgs, NewClusterArgs, ProbeCommand, UninstallArgs,
@@ -372,6 +374,11 @@ pub enum Verb {
     /// compared with the Services and DestinationRules in the same files.
     #[command(after_help = ANALYZE_EXAMPLES)]
     Analyze(AnalyzeArgs),
+    /// Compare an Istio installation with Isthmus, and derive chart values from it. Changes nothing.
+    ///
+    /// Each resource is the same, differs, or is unsupported. Fails if one is unsupported.
+    #[command(after_help = migrate::EXAMPLES)]
+    Migrate(MigrateArgs),
     /// Inspect authorization for the services of a cluster.
     #[command(subcommand)]
     Authz(AuthzCommand),

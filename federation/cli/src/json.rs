@@ -77,6 +77,15 @@ pub(crate) fn without(value: &Value, keys: &[&str]) -> Value {
     Value::Object(entries.map(|(key, value)| (key.clone(), value.clone())).collect())
 }
 
+/// For Helm, null would remove the default.
+pub(crate) fn without_nulls(mut value: Value) -> Value {
+    if let Some(map) = value.as_object_mut() {
+        map.retain(|_, entry| !entry.is_null());
+        map.values_mut().for_each(|entry| *entry = without_nulls(entry.take()));
+    }
+    value
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;

@@ -17,6 +17,7 @@ pub mod failure;
 mod home;
 mod json;
 mod kubectl;
+mod migration;
 pub mod output;
 mod setup;
 pub mod verbs;

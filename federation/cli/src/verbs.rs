@@ -20,6 +20,7 @@ pub mod inject;
 mod install;
 mod join;
 pub mod members;
+pub mod migrate;
 pub mod plain_text;
 mod probe;
 pub mod proxy;
@@ -167,6 +168,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             print(&token::revoke(&connect().await?, &id).await?, output)
         }
         Verb::Analyze(arguments) => analyze::run(&arguments, output).await,
+        Verb::Migrate(arguments) => migrate::run(&arguments, output).await,
         Verb::Authz(command) => authz::run(command, output).await,
         Verb::Inject(arguments) => inject::run(&arguments, output).await,
         Verb::Proxy(command) => proxy::run(command, output).await,

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use agent_inject::Settings;
-use agent_inject::gateway::{Exposure, GatewayPods, ServiceType};
+use agent_inject::gateway::Exposure;
 use agent_kubernetes::apply::gateway_pods::{self, GatewayObjects};
 use agent_kubernetes::{Client, references};
 use agent_objects::ObjectKey;
 use agent_plan::SourceState;
 use agent_plan::ingress::contents::{Contents, Reference};
-use agent_plan::ingress::{EnvoyState, Ingresses, PlannedGateway};
+use agent_plan::ingress::{EnvoyState, Ingresses};
 use federation_kit::channel::send_if_changed;
 use federation_kit::daemon::Process;
 use federation_kit::drain::DrainWatcher;
@@ -49,8 +49,9 @@ impl IngressTask {
             references::run(client.clone(), references.subscribe(), contents, drain.clone()),
         );
         let (desired, source) = (pods.subscribe(), self.source.clone());
+        let classes: &[&str] = if self.exposure.istio_class { &["isthmus", "istio"] } else { &["isthmus"] };
         leadership.spawn_writer(process, "ingress pods", move |drain| {
-            gateway_pods::run(client.clone(), desired.clone(), source.clone(), envoys.clone(), drain)
+            gateway_pods::run(client.clone(), classes, desired.clone(), source.clone(), envoys.clone(), drain)
         });
         tasks.spawn("ingress gateways", self.follow(references, pods, drain.clone()));
     }
@@ -69,27 +70,11 @@ impl IngressTask {
                 && deployed.replace(Arc::clone(planned)).is_none_or(|last| !Arc::ptr_eq(&last, planned))
             {
                 let objects = planned.gateways.iter().map(|(key, gateway)| {
-                    (key.clone(), deployment(key, gateway, self.exposure.clone()).objects(&self.settings))
+                    let objects = gateway.pods.iter().flat_map(|pods| pods.objects(&self.settings)).collect();
+                    (key.clone(), (gateway.deployment.clone(), objects))
                 });
                 pods.send_if_modified(|last| last.replace(Arc::new(objects.collect())) != *last);
             }
         }
-    }
-}
-
-fn deployment(key: &ObjectKey, gateway: &PlannedGateway, mut exposure: Exposure) -> GatewayPods {
-    let object = gateway.object.as_ref();
-    if object.is_some_and(|object| object.is_internal) {
-        exposure.service_type = ServiceType::ClusterIP;
-    }
-    let infrastructure = object.map(|object| object.spec.infrastructure.clone()).unwrap_or_default();
-    GatewayPods {
-        namespace: key.namespace.to_string(),
-        name: key.name.to_string(),
-        uid: object.map(|object| object.state.uid.clone()),
-        labels: infrastructure.labels,
-        annotations: infrastructure.annotations,
-        ports: gateway.ports().collect(),
-        exposure,
     }
 }

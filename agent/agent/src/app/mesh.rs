@@ -6,7 +6,6 @@ use agent_objects::GLOBAL_NAMESPACE;
 use agent_plan::SourceState;
 use agent_plan::mesh::MeshObjects;
 use agent_plan::translate::{MeshSettings, Translation};
-use agent_policy::RootNamespaces;
 use agent_xds::MeshReceiver;
 use federation_kit::daemon::Process;
 use federation_kit::drain::DrainWatcher;
@@ -33,7 +32,7 @@ pub(super) async fn next(translations: &mut Translations, drain: &DrainWatcher) 
 /// The ends of the channels of a [`MeshPlanner`].
 #[derive(Debug)]
 pub(super) struct MeshChannels {
-    pub(super) root: RootNamespaces,
+    pub(super) settings: MeshSettings,
     pub(super) ir: MeshReceiver,
     pub(super) translations: Translations,
     pub(super) ingress: IngressInputs,
@@ -64,12 +63,5 @@ fn settings(config: &Config) -> Option<MeshSettings> {
             ..MeshSettings::default()
         });
     };
-    let sidecars = kubernetes.sidecars.as_ref()?;
-    Some(MeshSettings {
-        root: kubernetes.root_namespaces(),
-        ingress_namespace: sidecars.ingress.is_some().then(|| kubernetes.namespace.clone()),
-        outbound: sidecars.outbound_traffic_policy,
-        authorizers: Arc::clone(&sidecars.authorizers),
-        telemetry: sidecars.telemetry.clone().unwrap_or_default(),
-    })
+    kubernetes.sidecars.is_some().then(|| kubernetes.mesh_settings())
 }

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_plan::mesh::{Inventory, RootNamespaces, RouteChecks};
+use agent_plan::mesh::{Inventory, RouteChecks};
+use agent_plan::translate::MeshSettings;
 use federation_kit::drain::DrainWatcher;
 use tokio::sync::watch;
 
@@ -17,7 +18,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// The task, not started yet.
 #[derive(Debug)]
 pub(super) struct RouteCheckTask {
-    pub(super) root: RootNamespaces,
+    pub(super) settings: MeshSettings,
     pub(super) source: watch::Receiver<Arc<SourceState>>,
     pub(super) translations: Translations,
     /// Files declare no pods.
@@ -29,7 +30,7 @@ pub(super) struct RouteCheckTask {
 impl RouteCheckTask {
     /// Checks after each change until the drain.
     pub(super) async fn run(mut self, drain: DrainWatcher) {
-        let mut checks = RouteChecks::new(self.root.clone());
+        let mut checks = RouteChecks::new(self.settings.clone());
         let (mut in_resources, mut reported) = (Vec::new(), None);
         loop {
             let source = Arc::clone(&self.source.borrow_and_update());
@@ -108,11 +109,18 @@ mod tests {
             watch::channel(Arc::new(SourceState { objects, loaded: true, ..SourceState::default() }));
         let (problems, mut problems_seen) = watch::channel(Arc::default());
         let metrics = Metrics::register(&mut Registry::default());
-        let root = "isthmus-system".parse().unwrap();
+        let settings = MeshSettings::default();
         let (trigger, watcher) = drain::channel();
         let task = tokio::spawn(
-            RouteCheckTask { root, source: source_seen, translations, knows_pods: true, metrics, problems }
-                .run(watcher),
+            RouteCheckTask {
+                settings,
+                source: source_seen,
+                translations,
+                knows_pods: true,
+                metrics,
+                problems,
+            }
+            .run(watcher),
         );
         let found = problems_seen.wait_for(|found| !found.is_empty()).await.unwrap().clone();
         let found: Vec<String> = found.iter().map(ToString::to_string).collect();

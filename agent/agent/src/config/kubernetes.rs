@@ -9,6 +9,7 @@ use std::str::FromStr;
 
 use agent_kubernetes::coredns::RestartPolicy;
 use agent_plan::PortRange;
+use agent_plan::translate::MeshSettings;
 use agent_policy::RootNamespaces;
 use federation_model::{Namespace, ServiceId};
 use serde::Deserialize;
@@ -67,10 +68,23 @@ pub struct ControlConfig {
 }
 
 impl KubernetesConfig {
-    /// The namespaces whose resources apply to the whole mesh.
-    pub fn root_namespaces(&self) -> RootNamespaces {
+    /// The settings for the translation of resources.
+    pub fn mesh_settings(&self) -> MeshSettings {
         let added = self.sidecars.iter().flat_map(|sidecars| &sidecars.root_namespaces);
-        [&self.namespace].into_iter().chain(added).cloned().collect()
+        let root: RootNamespaces = [&self.namespace].into_iter().chain(added).cloned().collect();
+        let Some(sidecars) = self.sidecars.clone() else { return root.into() };
+        MeshSettings {
+            root,
+            ingress_namespace: sidecars.ingress.is_some().then(|| self.namespace.clone()),
+            ingress: sidecars.ingress.unwrap_or_default(),
+            outbound: sidecars.outbound_traffic_policy,
+            authorizers: sidecars.authorizers,
+            telemetry: sidecars.telemetry.unwrap_or_default(),
+            semantics: sidecars.semantics,
+            aliases: sidecars.trust_domain_aliases,
+            envoy_filter_namespaces: sidecars.envoy_filter_namespaces,
+            cluster_local_failover: sidecars.cluster_local_failover,
+        }
     }
 }
 

@@ -1,13 +1,13 @@
 //! The table `[sidecars]`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use agent_inject::gateway::Exposure;
 use agent_inject::resources::DefaultResources;
-use agent_policy::Authorizer;
 use agent_policy::telemetry::Providers;
+use agent_policy::{Authorizer, ISTIO_ROOT, Semantics, TrustDomainAliases};
 use federation_model::Namespace;
 use federation_model::sidecars::OutboundTrafficPolicy;
 use serde::Deserialize;
@@ -41,6 +41,14 @@ pub struct SidecarConfig {
     pub authorizers: Arc<BTreeMap<String, Authorizer>>,
     /// The providers that Telemetry resources can name. `None`: new pods get no telemetry.
     pub telemetry: Option<Arc<Providers>>,
+    /// Selects lookup rules and defaults.
+    pub semantics: Semantics,
+    /// Trust domains that AuthorizationPolicies treat as the local one.
+    pub trust_domain_aliases: TrustDomainAliases,
+    /// The namespaces beside the root namespaces that may have EnvoyFilters, or `*`.
+    pub envoy_filter_namespaces: BTreeSet<String>,
+    /// Whether a Service also has the endpoints that other clusters export under its name, after the local ones.
+    pub cluster_local_failover: bool,
 }
 
 #[derive(Debug, Deserialize)]
@@ -74,6 +82,19 @@ pub(super) struct RawSidecars {
     authorizers: BTreeMap<String, RawAuthorizer>,
     /// Enables the standard metrics and Telemetry resources for new pods.
     telemetry: Option<RawTelemetry>,
+    /// `isthmus` (default) or `istio`: the meaning of resources where the two differ. `istio` implies `istio_annotations` and the root
+    /// namespace `istio-system`.
+    #[serde(default)]
+    semantics: Semantics,
+    /// Trust domains that AuthorizationPolicies treat as the local one.
+    #[serde(default)]
+    trust_domain_aliases: TrustDomainAliases,
+    /// The namespaces beside the root namespaces that may have EnvoyFilters, or `*`.
+    #[serde(default)]
+    envoy_filter_namespaces: BTreeSet<String>,
+    /// Whether a Service also has the endpoints that other clusters export under its name, after the local ones.
+    #[serde(default)]
+    cluster_local_failover: bool,
 }
 
 /// Parses the table.
@@ -96,12 +117,20 @@ pub(super) fn parse(raw: RawSidecars, problems: &mut Problems) -> Option<Sidecar
         capture_image: raw.capture_image,
         pull_secrets: raw.pull_secrets,
         resources: raw.resources,
-        istio_annotations: raw.istio_annotations,
+        istio_annotations: raw.istio_annotations || raw.semantics.is_istio(),
         outbound_traffic_policy: raw.outbound_traffic_policy,
         webhook: webhook?,
         ingress: raw.ingress,
-        root_namespaces: raw.root_namespaces,
+        root_namespaces: raw
+            .root_namespaces
+            .into_iter()
+            .chain(ISTIO_ROOT.parse().ok().filter(|_| raw.semantics.is_istio()))
+            .collect(),
         authorizers: authorizers.into(),
+        semantics: raw.semantics,
+        trust_domain_aliases: raw.trust_domain_aliases,
+        envoy_filter_namespaces: raw.envoy_filter_namespaces,
+        cluster_local_failover: raw.cluster_local_failover,
         telemetry,
     })
 }

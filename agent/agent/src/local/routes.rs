@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use agent_inject::gateway::resource_name;
 use agent_ir::{Backend, BackendId, Discovery, ExternalPort, Ir, Routes};
-use agent_policy::{Domain, PortRoute};
+use agent_policy::{Client, Domain, PortRoute};
 use agent_xds::{MeshReceiver, PlainTextClients};
 use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
@@ -97,7 +97,7 @@ async fn gateway_page(
     let request = ClientRequest::parse(&parameters, &ir.pods).map_err(invalid)?.unwrap_or_default();
     let host = request.host().ok_or_else(|| invalid("add the host of the request: header=host: NAME"))?;
     // The Envoys of Istio Gateways are known by the name of their Deployment.
-    let gateway = [&resource_name(&name), &name]
+    let gateway = [&resource_name(&name), &name, &format!("{name}-istio")]
         .into_iter()
         .find_map(|name| ir.ingress(&format!("{namespace}/{name}")));
     let gateway = gateway
@@ -166,7 +166,7 @@ fn render_port(
 ) -> Value {
     let (routes, host) = (routes.cloned().unwrap_or_default(), id.host());
     let backend = |id: &BackendId| {
-        ir.backend(id, request.and_then(|request| request.client().namespace)).map(AsRef::as_ref)
+        ir.backend(id, request.map_or(Client::UNKNOWN, ClientRequest::client)).map(AsRef::as_ref)
     };
     let evaluate = |request: &ClientRequest| {
         evaluation::evaluate(
@@ -201,6 +201,9 @@ fn render_targets(backend @ Backend { id, discovery, .. }: &Backend) -> Vec<Valu
     let port = backend.preferring(None);
     let hosts = match discovery {
         Discovery::Static => &[],
+        Discovery::Socket(path) => {
+            return vec![render_target(0, &format!("unix://{path}"), 1, "outside", &Via::Plain)];
+        }
         Discovery::Dns { hosts, .. } => hosts.as_slice(),
         Discovery::OriginalDestination(port) => {
             return vec![render_target(

@@ -72,19 +72,24 @@ async fn respond(mut stream: impl AsyncRead + AsyncWrite + Unpin, request: &str)
     }
 }
 
+/// An export for all clusters, whose pods have sidecars.
+pub fn exported_route() -> IngressRoute {
+    IngressRoute {
+        scope: ExportScope::All,
+        end_to_end: true,
+        endpoints: Arc::default(),
+        sticky: false,
+        subsets: BTreeMap::new(),
+        clients: ClientRules::default(),
+        proxy_protocol: false,
+        traits: Default::default(),
+    }
+}
+
 impl Target {
     async fn start() -> Self {
         let mut sidecar = Sidecar::start().await;
-        let exported = IngressRoute {
-            scope: ExportScope::All,
-            end_to_end: true,
-            endpoints: Arc::default(),
-            sticky: false,
-            subsets: BTreeMap::new(),
-            clients: ClientRules::default(),
-            proxy_protocol: false,
-            traits: Default::default(),
-        };
+        let exported = exported_route();
         sidecar.gateways.ingress.insert(port("demo/web", 80), exported);
         let endpoint = SocketAddr::new(sidecar.pod, INBOUND);
         sidecar.cluster.extend(service("web", "10.96.0.1", ("undeclared", 80), &[endpoint]));

@@ -17,6 +17,7 @@ mod gateway_control;
 mod gateway_control_tls;
 mod golden;
 mod ingress;
+mod istio;
 mod jwks;
 mod routes_page;
 mod routing;

@@ -7,6 +7,8 @@ pub struct VirtualHost {
     pub domains: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, repeated, tag = "3")]
     pub routes: ::prost::alloc::vec::Vec<Route>,
+    #[prost(message, repeated, tag = "6")]
+    pub rate_limits: ::prost::alloc::vec::Vec<RateLimit>,
     #[prost(string, repeated, tag = "13")]
     pub request_headers_to_remove: ::prost::alloc::vec::Vec<
         ::prost::alloc::string::String,
@@ -123,6 +125,10 @@ pub struct RouteMatch {
     pub headers: ::prost::alloc::vec::Vec<HeaderMatcher>,
     #[prost(message, repeated, tag = "7")]
     pub query_parameters: ::prost::alloc::vec::Vec<QueryParameterMatcher>,
+    #[prost(message, repeated, tag = "13")]
+    pub dynamic_metadata: ::prost::alloc::vec::Vec<
+        super::super::super::r#type::matcher::v3::MetadataMatcher,
+    >,
     #[prost(oneof = "route_match::PathSpecifier", tags = "1, 2, 10, 14, 12, 15")]
     pub path_specifier: ::core::option::Option<route_match::PathSpecifier>,
 }
@@ -396,6 +402,8 @@ pub struct RouteAction {
     pub retry_policy_typed_config: ::core::option::Option<::prost_types::Any>,
     #[prost(message, repeated, tag = "15")]
     pub hash_policy: ::prost::alloc::vec::Vec<route_action::HashPolicy>,
+    #[prost(message, repeated, tag = "13")]
+    pub rate_limits: ::prost::alloc::vec::Vec<RateLimit>,
     #[prost(oneof = "route_action::ClusterSpecifier", tags = "1, 2, 3, 37")]
     pub cluster_specifier: ::core::option::Option<route_action::ClusterSpecifier>,
     #[prost(oneof = "route_action::HostRewriteSpecifier", tags = "6, 7, 29, 44")]
@@ -698,7 +706,7 @@ pub struct HeaderMatcher {
     pub invert_match: bool,
     #[prost(bool, tag = "14")]
     pub treat_missing_header_as_empty: bool,
-    #[prost(oneof = "header_matcher::HeaderMatchSpecifier", tags = "7, 13")]
+    #[prost(oneof = "header_matcher::HeaderMatchSpecifier", tags = "4, 9, 11, 7, 13")]
     pub header_match_specifier: ::core::option::Option<
         header_matcher::HeaderMatchSpecifier,
     >,
@@ -707,6 +715,12 @@ pub struct HeaderMatcher {
 pub mod header_matcher {
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum HeaderMatchSpecifier {
+        #[prost(string, tag = "4")]
+        ExactMatch(::prost::alloc::string::String),
+        #[prost(string, tag = "9")]
+        PrefixMatch(::prost::alloc::string::String),
+        #[prost(message, tag = "11")]
+        SafeRegexMatch(super::super::super::super::r#type::matcher::v3::RegexMatcher),
         #[prost(bool, tag = "7")]
         PresentMatch(bool),
         #[prost(message, tag = "13")]
@@ -799,7 +813,7 @@ pub struct RateLimit {
 pub mod rate_limit {
     #[derive(Clone, PartialEq, ::prost::Message)]
     pub struct Action {
-        #[prost(oneof = "action::ActionSpecifier", tags = "5, 6")]
+        #[prost(oneof = "action::ActionSpecifier", tags = "3, 4, 5, 6")]
         pub action_specifier: ::core::option::Option<action::ActionSpecifier>,
     }
     /// Nested message and enum types in `Action`.
@@ -808,8 +822,12 @@ pub mod rate_limit {
         pub struct HeaderValueMatch {
             #[prost(string, tag = "1")]
             pub descriptor_value: ::prost::alloc::string::String,
+            #[prost(message, optional, tag = "2")]
+            pub expect_match: ::core::option::Option<bool>,
             #[prost(message, repeated, tag = "3")]
             pub headers: ::prost::alloc::vec::Vec<super::super::HeaderMatcher>,
+            #[prost(string, tag = "4")]
+            pub descriptor_key: ::prost::alloc::string::String,
         }
         impl ::prost::Name for HeaderValueMatch {
             const NAME: &'static str = "HeaderValueMatch";
@@ -819,6 +837,39 @@ pub mod rate_limit {
             }
             fn type_url() -> ::prost::alloc::string::String {
                 "type.googleapis.com/envoy.config.route.v3.RateLimit.Action.HeaderValueMatch"
+                    .into()
+            }
+        }
+        #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+        pub struct RequestHeaders {
+            #[prost(string, tag = "1")]
+            pub header_name: ::prost::alloc::string::String,
+            #[prost(string, tag = "2")]
+            pub descriptor_key: ::prost::alloc::string::String,
+            #[prost(bool, tag = "3")]
+            pub skip_if_absent: bool,
+        }
+        impl ::prost::Name for RequestHeaders {
+            const NAME: &'static str = "RequestHeaders";
+            const PACKAGE: &'static str = "envoy.config.route.v3";
+            fn full_name() -> ::prost::alloc::string::String {
+                "envoy.config.route.v3.RateLimit.Action.RequestHeaders".into()
+            }
+            fn type_url() -> ::prost::alloc::string::String {
+                "type.googleapis.com/envoy.config.route.v3.RateLimit.Action.RequestHeaders"
+                    .into()
+            }
+        }
+        #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+        pub struct RemoteAddress {}
+        impl ::prost::Name for RemoteAddress {
+            const NAME: &'static str = "RemoteAddress";
+            const PACKAGE: &'static str = "envoy.config.route.v3";
+            fn full_name() -> ::prost::alloc::string::String {
+                "envoy.config.route.v3.RateLimit.Action.RemoteAddress".into()
+            }
+            fn type_url() -> ::prost::alloc::string::String {
+                "type.googleapis.com/envoy.config.route.v3.RateLimit.Action.RemoteAddress"
                     .into()
             }
         }
@@ -844,6 +895,10 @@ pub mod rate_limit {
         }
         #[derive(Clone, PartialEq, ::prost::Oneof)]
         pub enum ActionSpecifier {
+            #[prost(message, tag = "3")]
+            RequestHeaders(RequestHeaders),
+            #[prost(message, tag = "4")]
+            RemoteAddress(RemoteAddress),
             #[prost(message, tag = "5")]
             GenericKey(GenericKey),
             #[prost(message, tag = "6")]

@@ -23,6 +23,8 @@ pub struct JwtProvider {
     >,
     #[prost(message, repeated, tag = "15")]
     pub claim_to_headers: ::prost::alloc::vec::Vec<JwtClaimToHeader>,
+    #[prost(bool, tag = "17")]
+    pub clear_route_cache: bool,
     #[prost(oneof = "jwt_provider::JwksSourceSpecifier", tags = "4")]
     pub jwks_source_specifier: ::core::option::Option<jwt_provider::JwksSourceSpecifier>,
 }

@@ -120,6 +120,8 @@ pub struct MetadataMatcher {
     pub path: ::prost::alloc::vec::Vec<metadata_matcher::PathSegment>,
     #[prost(message, optional, tag = "3")]
     pub value: ::core::option::Option<ValueMatcher>,
+    #[prost(bool, tag = "4")]
+    pub invert: bool,
 }
 /// Nested message and enum types in `MetadataMatcher`.
 pub mod metadata_matcher {

@@ -371,5 +371,8 @@ pub mod xds {
                 include!("xds.r#type.matcher.v3.rs");
             }
         }
+        pub mod v3 {
+            include!("xds.r#type.v3.rs");
+        }
     }
 }

@@ -8,11 +8,15 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde_json::{Value, json};
 
-use super::{GatewayPods, resource_name};
+use super::GatewayPods;
 
 impl GatewayPods {
     pub(super) fn is_replicated(&self) -> bool {
-        self.exposure.replicas.get() > 1
+        self.replicas() > 1
+    }
+
+    pub(super) fn replicas(&self) -> u16 {
+        self.parameters.replicas.unwrap_or_else(|| self.exposure.replicas.get())
     }
 
     fn pods(&self) -> Option<LabelSelector> {
@@ -57,7 +61,7 @@ impl GatewayPods {
             unhealthy_pod_eviction_policy: Some("AlwaysAllow".into()),
             min_available: None,
         };
-        let metadata = self.metadata(resource_name(&self.name));
+        let metadata = self.metadata(self.deployment.clone());
         self.is_replicated().then(|| json!(PodDisruptionBudget { metadata, spec: Some(spec), status: None }))
     }
 }

@@ -3,7 +3,7 @@
 //! In Istio, the operator chooses the ports of the load balancer, and a Gateway cannot add one. Resources that were written for Istio
 //! rely on that, so their other ports stay inside the cluster here too.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
 
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
@@ -11,7 +11,8 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{GatewayPods, MAX_NAME, resource_name};
+use super::{DeclaredGateway, GatewayPods, MAX_NAME};
+use crate::istio::Topology;
 
 /// In Istio, the Service maps these ports to others. Gateways name the latter.
 const PORTS_OF_ISTIO: [(u16, u16); 2] = [(80, 8_080), (443, 8_443)];
@@ -42,6 +43,12 @@ pub struct Exposure {
     pub replicas: NonZeroU16,
     /// The PriorityClass of the pods.
     pub priority_class: Option<String>,
+    /// Whether the agent also creates the GatewayClass `istio`, and names the objects of its Gateways as Istio does.
+    pub istio_class: bool,
+    /// How gateways learn the address of a client behind a load balancer.
+    pub topology: Topology,
+    /// The pods for Istio Gateways, with Istio's semantics.
+    pub gateways: Vec<DeclaredGateway>,
 }
 
 impl Default for Exposure {
@@ -51,6 +58,26 @@ impl Default for Exposure {
             published_ports: [80, 443].into(),
             replicas: NonZeroU16::MIN,
             priority_class: None,
+            istio_class: false,
+            topology: Topology::default(),
+            gateways: Vec::new(),
+        }
+    }
+}
+
+impl Exposure {
+    /// The published ports of a gateway, with those of its pods.
+    pub fn ports_of(&self, gateway: &DeclaredGateway) -> BTreeMap<NonZeroU16, NonZeroU16> {
+        let default = |port: &u16| {
+            let target = PORTS_OF_ISTIO
+                .iter()
+                .find(|(published, _)| published == port)
+                .map_or(port, |(_, target)| target);
+            NonZeroU16::new(*port).zip(NonZeroU16::new(*target))
+        };
+        match &gateway.ports {
+            Some(ports) => ports.iter().map(|it| (it.port, it.target_port.unwrap_or(it.port))).collect(),
+            None => self.published_ports.iter().filter_map(default).collect(),
         }
     }
 }
@@ -66,19 +93,30 @@ type Port = (u16, u16, bool);
 
 impl GatewayPods {
     pub(super) fn services(&self) -> Vec<Value> {
-        let Exposure { service_type, published_ports, .. } = &self.exposure;
+        let service_type = self.parameters.service_type.unwrap_or(self.exposure.service_type);
         let is_internal = INTERNAL.iter().any(|word| self.name.contains(word));
-        let publishes_all = self.uid.is_some() || *service_type == ServiceType::ClusterIP;
-        let is_published =
-            |(port, ..): &Port| publishes_all || (!is_internal && published_ports.contains(port));
-        let own = self.ports.iter().map(|(port, is_udp)| (port.get(), port.get(), *is_udp));
-        let (published, others): (Vec<_>, Vec<_>) = own.chain(self.ports_of_istio()).partition(is_published);
-        let services = [(*service_type, published), (ServiceType::ClusterIP, others)]
+        let publishes_all = self.uid.is_some() || service_type == ServiceType::ClusterIP;
+        let declared =
+            self.declared_ports.iter().flatten().map(|(port, target)| (port.get(), target.get(), false));
+        let is_declared = |(port, ..): &Port| declared.clone().any(|(declared, ..)| declared == *port);
+        let is_published = |port: &Port| match self.declared_ports {
+            _ if publishes_all => true,
+            Some(_) => is_declared(port),
+            None => !is_internal && self.exposure.published_ports.contains(&port.0),
+        };
+        let own = self
+            .ports
+            .iter()
+            .map(|(port, is_udp)| (port.get(), port.get(), *is_udp))
+            .filter(|port| !is_declared(port));
+        let (published, others): (Vec<_>, Vec<_>) =
+            declared.clone().chain(own).chain(self.ports_of_istio()).partition(is_published);
+        let services = [(service_type, published), (ServiceType::ClusterIP, others)]
             .into_iter()
             .filter(|(_, ports)| !ports.is_empty());
-        let name = resource_name(&self.name);
+        let name = &self.deployment;
         services
-            .zip([name.clone(), internal_name(&name)])
+            .zip([name.clone(), internal_name(name)])
             .map(|((kind, ports), name)| json!(self.service(name, kind, &ports)))
             .collect()
     }
@@ -94,19 +132,34 @@ impl GatewayPods {
                 ..Default::default()
             }
         };
-        let spec = ServiceSpec {
+        let mut spec = ServiceSpec {
             type_: json!(kind).as_str().map(String::from),
             selector: Some(self.selector()),
             ports: Some(ports.iter().map(port).collect()),
             ..Default::default()
         };
-        Service { metadata: self.metadata(name), spec: Some(spec), status: None }
+        let parameters = if name == self.deployment { self.parameters.clone() } else { Default::default() };
+        let address = parameters.address.map(|address| address.to_string());
+        if kind == ServiceType::LoadBalancer {
+            spec.load_balancer_ip = address;
+            spec.load_balancer_class = parameters.load_balancer_class;
+            spec.load_balancer_source_ranges = parameters.load_balancer_source_ranges;
+        } else {
+            spec.cluster_ip = address;
+        }
+        spec.external_traffic_policy =
+            parameters.external_traffic_policy.filter(|_| kind != ServiceType::ClusterIP);
+        let mut metadata = self.metadata(name);
+        metadata.annotations.get_or_insert_default().extend(parameters.service_annotations);
+        Service { metadata, spec: Some(spec), status: None }
     }
 
     /// Additional ports of the Service.
     fn ports_of_istio(&self) -> impl Iterator<Item = Port> {
         let has = |port: u16| self.ports.iter().any(|(own, _)| own.get() == port);
-        let is_used = move |(port, target): &(u16, u16)| self.uid.is_none() && has(*target) && !has(*port);
+        let is_used = move |(port, target): &(u16, u16)| {
+            self.uid.is_none() && self.declared_ports.is_none() && has(*target) && !has(*port)
+        };
         PORTS_OF_ISTIO.into_iter().filter(is_used).map(|(port, target)| (port, target, false))
     }
 }
@@ -119,11 +172,13 @@ mod tests {
         let gateway = GatewayPods {
             namespace: "isthmus-system".to_owned(),
             name: selector.to_owned(),
+            deployment: crate::gateway::resource_name(selector),
             uid: None,
             labels: [].into(),
             annotations: [].into(),
             ports: ports.iter().map(|port| ((*port).try_into().unwrap(), false)).collect(),
             exposure: Exposure::default(),
+            ..Default::default()
         };
         let describe = |service: &Value| {
             let ports: Vec<_> = service["spec"]["ports"]

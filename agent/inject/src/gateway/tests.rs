@@ -9,11 +9,14 @@ fn pods() -> GatewayPods {
     GatewayPods {
         namespace: "shop".to_owned(),
         name: "web".to_owned(),
+        deployment: resource_name("web"),
+        account: resource_name("web"),
         uid: Some("u".to_owned()),
         labels: [("team".to_owned(), "a".to_owned())].into(),
         annotations: BTreeMap::new(),
         ports: vec![(80.try_into().unwrap(), false), (53.try_into().unwrap(), true)],
         exposure: Exposure { service_type: ServiceType::ClusterIP, ..Exposure::default() },
+        ..Default::default()
     }
 }
 
@@ -69,6 +72,7 @@ fn ingress_gateway_objects() {
     objects[1]["spec"]["template"]["spec"]["containers"][0]["args"][1] = json!("bootstrap");
     let istio = GatewayPods {
         name: "istio=ingressgateway".to_owned(),
+        deployment: "istio-ingressgateway".to_owned(),
         uid: None,
         annotations: [("note".to_owned(), "b".to_owned())].into(),
         exposure: Exposure { service_type: ServiceType::NodePort, ..Exposure::default() },
@@ -76,4 +80,30 @@ fn ingress_gateway_objects() {
     };
     objects.extend(istio.services());
     insta::assert_snapshot!(format!("{:#}", json!(objects)));
+}
+
+#[test]
+fn parameters_cannot_add_images_or_privileges() {
+    let read = |pod: &str| {
+        let patch = "spec: {replicas: 3, template: {spec: POD}}".replace("POD", pod);
+        Parameters::from_patches(&[("deployment".to_owned(), patch)].into())
+    };
+    assert_eq!(
+        read("{containers: [{name: istio-proxy, resources: {limits: {cpu: 1}}}]}").unwrap().replicas,
+        Some(3)
+    );
+    assert!(read("{hostPID: true}").unwrap_err().contains("hostPID"));
+    assert!(read("{containers: [{name: istio-proxy, image: a}]}").unwrap_err().contains("image"));
+}
+
+#[test]
+fn placeholder_of_a_gateway_becomes_envoy_without_a_sidecar() {
+    let mut pod = json!({
+        "metadata": {"annotations": {"inject.istio.io/templates": "gateway", "sidecar.istio.io/logLevel": "debug"}},
+        "spec": {"containers": [{"name": "istio-proxy", "image": "auto"}]},
+    });
+    crate::inject(&mut pod, &Settings { istio_annotations: true, ..settings() }).unwrap();
+    let envoy = &pod["spec"]["containers"][0];
+    assert_eq!((&envoy["image"], pod["spec"].get("initContainers")), (&json!("envoy:1"), None));
+    assert!(envoy["args"].as_array().unwrap().contains(&json!("debug")));
 }

@@ -3,29 +3,30 @@
 //! The API server changes nothing if an object is as desired. All objects are therefore applied again periodically, which also
 //! repairs deleted ones and tells the state of the Envoys. Gateways own their objects, so their deletion needs no write.
 
+mod cleanup;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_inject::gateway::{GATEWAY_LABEL, MANAGED_LABEL, internal_name};
+use agent_inject::gateway::{FIXED_REPLICAS, GATEWAY_LABEL, MANAGED_LABEL};
 use agent_objects::{GATEWAY_CONTROLLER, ObjectKey};
 use agent_plan::ingress::{EnvoyState, GatewayAddress};
 use federation_kit::backoff::Backoff;
 use federation_kit::channel::send_if_changed;
 use federation_kit::drain::DrainWatcher;
-use http::{Method, StatusCode};
+use http::StatusCode;
 use kube::Client;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use self::cleanup::{delete_managed, delete_others};
 use super::FIELD_MANAGER;
 use super::outcome::{Outcome, classify};
 use super::target::Part;
 use crate::call;
 
-/// The GatewayClass that users choose.
-const CLASS: &str = "isthmus";
 /// Time between two writes of the same objects.
 const INTERVAL: Duration = Duration::from_secs(30);
 /// The same while clients cannot connect yet.
@@ -40,8 +41,8 @@ const RESOURCES: [(&str, &str); 4] = [
     ("ServiceAccount", "/api/v1/namespaces/{}/serviceaccounts"),
 ];
 
-/// The objects of each Gateway.
-pub type GatewayObjects = BTreeMap<ObjectKey, Vec<Value>>;
+/// The name of each gateway's Deployment, and its objects. Without any, the existing ones stay as they are.
+pub type GatewayObjects = BTreeMap<ObjectKey, (String, Vec<Value>)>;
 
 /// The last write for a Gateway.
 struct Applied {
@@ -56,6 +57,7 @@ struct Applied {
 /// cluster.
 pub async fn run<T>(
     client: Client,
+    classes: &'static [&'static str],
     mut desired: watch::Receiver<Option<Arc<GatewayObjects>>>,
     mut cluster: watch::Receiver<T>,
     states: watch::Sender<Arc<BTreeMap<ObjectKey, EnvoyState>>>,
@@ -69,8 +71,8 @@ pub async fn run<T>(
             let update = async {
                 let mut next = BTreeMap::clone(&states.borrow());
                 next.retain(|key, _| wanted.contains_key(key));
-                applied.retain(|key, _| wanted.contains_key(key));
-                for (key, objects) in wanted.iter() {
+                applied.retain(|key, _| wanted.get(key).is_some_and(|(_, objects)| !objects.is_empty()));
+                for (key, (_, objects)) in wanted.iter().filter(|(_, (_, objects))| !objects.is_empty()) {
                     let last = applied.get(key);
                     if last.is_some_and(|last| last.objects == *objects && Instant::now() < last.next_at) {
                         continue;
@@ -95,8 +97,14 @@ pub async fn run<T>(
                 send_if_changed(&states, Arc::new(next));
                 if search_at <= Instant::now() {
                     search_at = Instant::now() + INTERVAL;
-                    if let Err(message) = apply_class(&client).await {
-                        tracing::warn!(message, "cannot create the GatewayClass {CLASS}, retrying");
+                    for class in classes {
+                        if let Err(message) = apply_class(&client, class).await {
+                            tracing::warn!(
+                                class,
+                                message,
+                                "cannot create the GatewayClass, retrying; delete it if it belongs to a removed controller"
+                            );
+                        }
                     }
                     if let Err(message) = delete_others(&client, &wanted).await {
                         tracing::warn!(message, "cannot delete the Envoys of former Gateways, retrying");
@@ -125,15 +133,15 @@ pub async fn run<T>(
 }
 
 /// Creates the GatewayClass, if the API server has the kind.
-async fn apply_class(client: &Client) -> Result<(), String> {
+async fn apply_class(client: &Client, name: &str) -> Result<(), String> {
     let class = json!({
         "apiVersion": "gateway.networking.k8s.io/v1",
         "kind": "GatewayClass",
-        "metadata": { "name": CLASS },
+        "metadata": { "name": name, "labels": { MANAGED_LABEL.0: MANAGED_LABEL.1 } },
         "spec": { "controllerName": GATEWAY_CONTROLLER },
     });
     let path = format!(
-        "/apis/gateway.networking.k8s.io/v1/gatewayclasses/{CLASS}?fieldManager={FIELD_MANAGER}&force=true"
+        "/apis/gateway.networking.k8s.io/v1/gatewayclasses/{name}?fieldManager={FIELD_MANAGER}&force=true"
     );
     match classify(Part::object, call::patch(client, &path, call::APPLY, &class).await) {
         Outcome::Done(_) | Outcome::NoSuchKind | Outcome::Gone => Ok(()),
@@ -160,10 +168,22 @@ async fn apply(client: &Client, objects: &[Value]) -> Result<EnvoyState, String>
                     "exists and does not belong to the Gateway; rename one of them".to_owned(),
                 ));
             }
+            // A cluster IP cannot change.
+            if object
+                .pointer("/spec/clusterIP")
+                .is_some_and(|wanted| current.pointer("/spec/clusterIP") != Some(wanted))
+            {
+                delete_managed(client, &path).await.map_err(describe)?;
+            }
         }
-        // The number of pods is set only once, and not by the apply, so that others can scale the Deployment.
+        // By default, the number of pods is set only once, and not by the apply, so that others can scale the Deployment.
         let mut object = object.clone();
-        let replicas = object.get_mut("spec").and_then(|spec| spec.as_object_mut()?.remove("replicas"));
+        let is_fixed =
+            object.pointer("/metadata/annotations").is_some_and(|all| all.get(FIXED_REPLICAS).is_some());
+        let replicas = object
+            .get_mut("spec")
+            .filter(|_| !is_fixed)
+            .and_then(|spec| spec.as_object_mut()?.remove("replicas"));
         let apply = format!("{path}?fieldManager={FIELD_MANAGER}&force=true");
         let mut result = call::patch(client, &apply, call::APPLY, &object).await;
         if let Some(replicas) =
@@ -187,56 +207,6 @@ async fn apply(client: &Client, objects: &[Value]) -> Result<EnvoyState, String>
         }
     }
     Ok(state)
-}
-
-/// Deletes the objects of Gateways that another controller manages now.
-async fn delete_others(client: &Client, wanted: &GatewayObjects) -> Result<(), String> {
-    let all = format!("/apis/apps/v1/deployments?labelSelector={}%3D{}", MANAGED_LABEL.0, MANAGED_LABEL.1);
-    let response = call::get(client, &all).await.map_err(|error| error.to_string())?;
-    if !response.status.is_success() {
-        return Err(response.error_status().message);
-    }
-    let list: Value = response.object().map_err(|error| error.to_string())?;
-    for deployment in list.get("items").and_then(Value::as_array).into_iter().flatten() {
-        let [namespace, name] =
-            ["/metadata/namespace", "/metadata/name"].map(|field| text(deployment, field));
-        let is_wanted = |kind: &str, name: &str| {
-            let fields = ["/kind", "/metadata/namespace", "/metadata/name"];
-            wanted
-                .values()
-                .flatten()
-                .any(|object| fields.map(|field| text(object, field)) == [kind, namespace, name])
-        };
-        let internal = internal_name(name);
-        let of_former =
-            RESOURCES.into_iter().map(|(kind, _)| (kind, name)).filter(|_| !is_wanted("Deployment", name));
-        let unused = Some(("Service", internal.as_str())).filter(|(kind, name)| !is_wanted(kind, name));
-        for (kind, name) in unused.into_iter().chain(of_former) {
-            let Some(path) = path(kind, namespace) else { continue };
-            let deleted = delete_managed(client, &format!("{path}/{name}")).await;
-            deleted.map_err(|message| format!("{kind} {name}: {message}"))?;
-        }
-    }
-    Ok(())
-}
-
-/// Deletes an object, unless it belongs to a user.
-async fn delete_managed(client: &Client, path: &str) -> Result<(), String> {
-    let current = call::get(client, path).await.map_err(|error| error.to_string())?;
-    if !current.status.is_success() {
-        return Ok(());
-    }
-    let current: Value = current.object().map_err(|error| error.to_string())?;
-    if !is_managed(&current) {
-        return Ok(());
-    }
-    let options = json!({ "preconditions": { "uid": text(&current, "/metadata/uid") } }).to_string();
-    let deleted =
-        call::call(client, Method::DELETE, path, call::JSON, call::JSON, options.into_bytes()).await;
-    match classify(Part::deletion, deleted) {
-        Outcome::Done(_) | Outcome::Gone | Outcome::Conflict => Ok(()),
-        other => Err(message(other)),
-    }
 }
 
 fn path(kind: &str, namespace: &str) -> Option<String> {

@@ -125,7 +125,11 @@ impl Index {
                 insert(self).and(Touched::problems(problems))
             }
             Err(finding) => match finding.verdict {
-                Verdict::Invalid => {
+                // The other controller may understand it. The status of a route says what this one does not support.
+                Verdict::Unsupported if !kind.resource().is_of_istio() => {
+                    Touched::problems(self.problems.clear(kind.resource(), &key))
+                }
+                Verdict::Invalid | Verdict::Unsupported => {
                     let has_valid_version = || {
                         !self.problems.fails_closed(kind.resource(), &key) && kind.keys(self).contains(&key)
                     };
@@ -134,8 +138,6 @@ impl Index {
                     let problems = Touched::problems(self.problems.set(kind.resource(), &key, invalid));
                     fallback.map_or(problems, |insert| insert(self).and(problems))
                 }
-                // The other controller may understand it. The status of a route says what this one does not support.
-                Verdict::Unsupported => Touched::problems(self.problems.clear(kind.resource(), &key)),
                 Verdict::Unused => self.remove_decoded(kind, &key),
             },
         }

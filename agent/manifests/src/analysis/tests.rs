@@ -12,7 +12,7 @@ fn problems(files: &[(String, Vec<u8>)]) -> Vec<String> {
         let Problem { reason, file, line, field, message, .. } = problem;
         format!("{} {file}:{} {}: {message}", reason.as_str(), line.unwrap_or(0), field.unwrap_or_default())
     };
-    analyze(files, &RootNamespaces::default()).problems.into_iter().map(describe).collect()
+    analyze(files, MeshSettings::default()).problems.into_iter().map(describe).collect()
 }
 
 fn assert_problems(files: &[(String, Vec<u8>)], expected: &[&str]) {
@@ -25,11 +25,11 @@ fn assert_problems(files: &[(String, Vec<u8>)], expected: &[&str]) {
 fn only_what_concerns_isthmus_is_reported() {
     let export = "apiVersion: multicluster.x-k8s.io/v1beta1\nkind: ServiceExport\nmetadata: {name: web, namespace: shop}\n";
     let others = "services: {db: {image: postgres}}\n---\napiVersion: apps/v1\nkind: Deployment\n---\n\
-                  apiVersion: networking.istio.io/v1\nkind: EnvoyFilter\nmetadata: {name: web}\n";
+                  apiVersion: networking.istio.io/v1\nkind: WorkloadGroup\nmetadata: {name: web}\n";
     let invalid = "apiVersion: security.istio.io/v1\nkind: PeerAuthentication\nmetadata: {name: web}\nspec:\n  mtls: {mode: STRCT}\n";
     let files =
         [file("a.yaml", export), file("b.yaml", export), file("c.yaml", others), file("d.yaml", invalid)];
-    assert_eq!(analyze(&files, &RootNamespaces::default()).objects, 2);
+    assert_eq!(analyze(&files, MeshSettings::default()).objects, 2);
     assert_problems(&files, &["duplicate b.yaml:1 ", "not_supported c.yaml:7 ", "field d.yaml:5 "]);
 }
 
@@ -181,7 +181,7 @@ fn errors_in_routes_of_gateways_are_warnings() {
         ("sessionPersistence: {}", Reason::Field),
         ("backendRefs: [{kind: Bucket, name: a}]", Reason::UnsupportedBackend),
     ] {
-        let problems = analyze(&[file("a.yaml", &route(rule))], &RootNamespaces::default()).problems;
+        let problems = analyze(&[file("a.yaml", &route(rule))], MeshSettings::default()).problems;
         let found: Vec<_> =
             problems.iter().map(|problem| (problem.severity, problem.reason, problem.line)).collect();
         assert_eq!(found, [(Severity::Warning, code, Some(7))]);

@@ -5,12 +5,12 @@
 
 use std::num::NonZeroU16;
 
-use agent_policy::{Destination, Domain, HeaderChanges, ServiceRef, Share, WeightedDestination};
-use federation_model::{Namespace, ServiceId, ServiceName};
+use agent_policy::{Destination, Domain, HeaderChanges, Share, WeightedDestination};
+use federation_model::Namespace;
 use serde::Deserialize;
 
 use super::filters::{Filters, HeaderModifier};
-use super::parents::domain;
+use super::parents::{BackendName, backend};
 
 /// Highest weight of a backend.
 const MAX_WEIGHT: u32 = 1_000_000;
@@ -30,7 +30,7 @@ pub(super) struct Backend {
 struct BackendFields {
     group: Option<String>,
     kind: Option<String>,
-    name: ServiceName,
+    name: String,
     namespace: Option<Namespace>,
     port: Option<NonZeroU16>,
     weight: Option<u32>,
@@ -43,8 +43,7 @@ struct BackendFields {
 #[serde(try_from = "TargetFields")]
 struct Target {
     /// `None`: the kind is not supported. The status reports that.
-    domain: Option<Domain>,
-    name: ServiceName,
+    name: Option<BackendName>,
     namespace: Option<Namespace>,
     port: Option<NonZeroU16>,
 }
@@ -54,7 +53,7 @@ struct Target {
 struct TargetFields {
     group: Option<String>,
     kind: Option<String>,
-    name: ServiceName,
+    name: String,
     namespace: Option<Namespace>,
     port: Option<NonZeroU16>,
 }
@@ -72,7 +71,7 @@ pub(super) struct StreamBackend {
 struct StreamBackendFields {
     group: Option<String>,
     kind: Option<String>,
-    name: ServiceName,
+    name: String,
     namespace: Option<Namespace>,
     port: Option<NonZeroU16>,
     weight: Option<u32>,
@@ -106,11 +105,11 @@ impl TryFrom<TargetFields> for Target {
 
     fn try_from(fields: TargetFields) -> Result<Self, String> {
         let (group, kind) = (fields.group.unwrap_or_default(), fields.kind.as_deref().unwrap_or("Service"));
-        let domain = domain(&group, kind);
-        if domain == Some(Domain::Cluster) && fields.port.is_none() {
+        let name = backend(&group, kind, &fields.name)?;
+        if matches!(name, Some(BackendName::Service(Domain::Cluster, _))) && fields.port.is_none() {
             return Err("port is required for a Service".to_owned());
         }
-        Ok(Self { domain, name: fields.name, namespace: fields.namespace, port: fields.port })
+        Ok(Self { name, namespace: fields.namespace, port: fields.port })
     }
 }
 
@@ -183,8 +182,7 @@ impl TryFrom<MirrorFields> for Mirror {
 
 impl Target {
     fn resolve(self, own: &Namespace) -> Option<Destination> {
-        let id = ServiceId { namespace: self.namespace.unwrap_or_else(|| own.clone()), name: self.name };
-        let service = ServiceRef { id, domain: Some(self.domain?) };
+        let service = self.name?.in_namespace(self.namespace.unwrap_or_else(|| own.clone()));
         Some(Destination { service, port: self.port, subset: None })
     }
 }

@@ -173,6 +173,7 @@ impl TryFrom<HeaderModifierFields> for HeaderModifier {
             set: headers(fields.set),
             add: headers(fields.add),
             remove: fields.remove.0.into_iter().map(name).collect(),
+            has_variables: false,
         };
         let mut names = changes.set.iter().chain(&changes.add).map(|(name, _)| name).chain(&changes.remove);
         // Envoy rejects the whole configuration if it has such a change.
@@ -217,6 +218,7 @@ impl From<RequestRedirect> for Redirect {
             port,
             path: filter.path.map(|PathModifier(path)| path),
             status: filter.status_code.0,
+            headers: Default::default(),
         }
     }
 }

@@ -21,6 +21,9 @@ pub struct Gateway {
     /// Whether an annotation of Istio keeps its Service inside the cluster.
     #[serde(default)]
     pub is_internal: bool,
+    /// With Istio's class, its own labels and annotations are the default for those in `spec.infrastructure`.
+    #[serde(default)]
+    pub metadata: Infrastructure,
 }
 
 #[derive(Deserialize)]
@@ -31,6 +34,7 @@ struct Annotated {
 #[derive(Deserialize)]
 struct Annotations {
     annotations: Option<BTreeMap<String, String>>,
+    labels: Option<BTreeMap<String, String>>,
 }
 
 /// `GatewaySpec`.
@@ -82,7 +86,7 @@ pub struct Infrastructure {
     pub labels: BTreeMap<String, String>,
     /// Their annotations.
     pub annotations: BTreeMap<String, String>,
-    /// An object with parameters. None are supported.
+    /// A ConfigMap with changes of these objects.
     pub parameters_ref: Option<ParametersRef>,
 }
 
@@ -187,9 +191,12 @@ impl Kind for Gateway {
     const RESOURCE: Resource = resource("Gateway", "Gateways", &["v1", "v1beta1"]);
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
-        let annotations = document.parse::<Annotated>()?.metadata.annotations.unwrap_or_default();
+        let Annotations { annotations, labels } = document.parse::<Annotated>()?.metadata;
+        let [mut annotations, labels] = [annotations, labels].map(Option::unwrap_or_default);
         let is_internal =
             annotations.get("networking.istio.io/service-type").is_some_and(|kind| kind == "ClusterIP");
-        Ok(Self { spec: document.spec()?, state: ObjectState::read(document)?, is_internal })
+        annotations.remove("kubectl.kubernetes.io/last-applied-configuration");
+        let metadata = Infrastructure { labels, annotations, parameters_ref: None };
+        Ok(Self { spec: document.spec()?, state: ObjectState::read(document)?, is_internal, metadata })
     }
 }

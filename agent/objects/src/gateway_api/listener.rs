@@ -44,11 +44,12 @@ pub struct ListenerTls {
 }
 
 impl ListenerTls {
-    /// Whether an option of Istio requires certificates of clients.
-    pub fn requires_client_certificate(&self) -> bool {
+    /// Istio's option for client certificates: `MUTUAL`, `OPTIONAL_MUTUAL` or `ISTIO_MUTUAL`.
+    pub fn terminate_mode(&self) -> Option<&str> {
         self.options
             .get("gateway.istio.io/tls-terminate-mode")
-            .is_some_and(|mode| mode.ends_with("MUTUAL") && mode != "OPTIONAL_MUTUAL")
+            .map(String::as_str)
+            .filter(|mode| mode.ends_with("MUTUAL"))
     }
 }
 

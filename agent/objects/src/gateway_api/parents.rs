@@ -2,12 +2,14 @@
 
 use std::num::NonZeroU16;
 
-use agent_policy::{Clients, Domain, Parent, ServiceRef};
-use federation_model::{Namespace, ServiceId};
+use agent_policy::{Clients, Domain, Hostname, Parent, ServiceRef};
+use federation_model::{Namespace, ServiceId, ServiceName};
 use serde::{Deserialize, Serialize};
 
 use super::GROUP;
 use crate::{FieldPath, Finding, checks};
+
+const ISTIO_GROUP: &str = "networking.istio.io";
 
 /// An entry of `spec.parentRefs`, as written. The status repeats it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,7 +35,7 @@ pub struct ParentRef {
 }
 
 /// The DNS domain of a referenced object; `None` if it is not a service. Guides also write the core group as `core`.
-pub(super) fn domain(group: &str, kind: &str) -> Option<Domain> {
+fn domain(group: &str, kind: &str) -> Option<Domain> {
     match (group, kind) {
         ("" | "core", "Service") => Some(Domain::Cluster),
         ("multicluster.x-k8s.io", "ServiceImport") => Some(Domain::Clusterset),
@@ -41,7 +43,41 @@ pub(super) fn domain(group: &str, kind: &str) -> Option<Domain> {
     }
 }
 
+/// The service of a backend reference; `None` if its kind is not supported. Errors describe the name.
+pub(super) fn backend(group: &str, kind: &str, name: &str) -> Result<Option<BackendName>, String> {
+    if (group, kind) == (ISTIO_GROUP, "Hostname") {
+        let id = Hostname::try_from(name.to_owned()).ok().and_then(|host| host.id());
+        return id
+            .map(|id| Some(BackendName::External(id)))
+            .ok_or_else(|| "name is not a complete DNS name".to_owned());
+    }
+    let Some(domain) = domain(group, kind) else { return Ok(None) };
+    name.parse().map(|name| Some(BackendName::Service(domain, name))).map_err(|error| error.to_string())
+}
+
+/// What a backend reference names.
+#[derive(Debug)]
+pub(super) enum BackendName {
+    Service(Domain, ServiceName),
+    External(ServiceId),
+}
+
+impl BackendName {
+    pub(super) fn in_namespace(self, namespace: Namespace) -> ServiceRef {
+        match self {
+            Self::Service(domain, name) => {
+                ServiceRef { id: ServiceId { namespace, name }, domain: Some(domain) }
+            }
+            Self::External(id) => ServiceRef { id, domain: Some(Domain::External) },
+        }
+    }
+}
+
 impl ParentRef {
+    pub(super) fn is_service_entry(&self) -> bool {
+        (self.group.as_deref(), self.kind.as_deref()) == (Some(ISTIO_GROUP), Some("ServiceEntry"))
+    }
+
     /// Whether it has listeners: a Gateway or a ListenerSet.
     pub(super) fn is_gateway(&self) -> bool {
         self.group.as_deref().is_none_or(|group| group == GROUP)

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::num::NonZeroU16;
 
-use agent_policy::{Destination, Parent, ServiceRef};
-use federation_model::{Namespace, ServiceId};
+use agent_policy::{Destination, Parent};
+use federation_model::Namespace;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::parents::{ParentRef, domain};
+use super::parents::{ParentRef, backend};
 use super::{GATEWAY_CONTROLLER, GrpcRoute, HttpRoute, TcpRoute, TlsRoute, UdpRoute};
 use crate::list::List;
 use crate::{Document, FieldPath, Finding, Kind, Resource, checks};
@@ -138,16 +138,12 @@ impl Reference {
     /// `None` if no service can have this name. Decoding the rules reports that.
     fn destination(self, own: &Namespace) -> Result<Option<Destination>, String> {
         let (group, kind) = (self.group.unwrap_or_default(), self.kind.as_deref().unwrap_or("Service"));
-        let Some(domain) = domain(&group, kind) else {
+        let Ok(name) = backend(&group, kind, &self.name) else { return Ok(None) };
+        let Some(name) = name else {
             let (group, kind) = (checks::short(&group), checks::short(kind));
             return Err(format!("kind {kind:?} of group {group:?} is not supported"));
         };
-        let Ok(name) = self.name.parse() else { return Ok(None) };
-        let id = ServiceId { namespace: self.namespace.unwrap_or_else(|| own.clone()), name };
-        Ok(Some(Destination {
-            service: ServiceRef { id, domain: Some(domain) },
-            port: self.port,
-            subset: None,
-        }))
+        let service = name.in_namespace(self.namespace.unwrap_or_else(|| own.clone()));
+        Ok(Some(Destination { service, port: self.port, subset: None }))
     }
 }

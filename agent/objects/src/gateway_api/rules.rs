@@ -164,7 +164,11 @@ fn action(
     }
     let to: Vec<_> = backends.0.into_iter().map(|backend| backend.resolve(namespace)).collect();
     if to.iter().all(|destination| destination.weight == 0) {
-        return Ok(Action::Respond { status: missing_status, body: String::new() });
+        return Ok(Action::Respond {
+            status: missing_status,
+            body: String::new(),
+            headers: Default::default(),
+        });
     }
     let changes = |filter: Option<HeaderModifier>| filter.map(|filter| filter.0).unwrap_or_default();
     let (host, path) = rewrite.map(|rewrite| (rewrite.hostname, rewrite.path)).unwrap_or_default();

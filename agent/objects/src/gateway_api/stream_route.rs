@@ -14,6 +14,9 @@ use crate::{Document, FieldPath, Finding, Kind, Resource, Verdict};
 pub struct StreamRoute {
     /// The Gateways and ListenerSets, as written.
     pub parents: Vec<ParentRef>,
+    /// The parents that are ServiceEntries.
+    #[serde(default)]
+    pub service_entries: Vec<ParentRef>,
     /// The names in the SNI, for a TLSRoute; empty: all.
     pub hostnames: Vec<Hostname>,
     /// Where they go.
@@ -74,6 +77,13 @@ fn read(document: &Document<'_>) -> Result<StreamRoute, Finding> {
         return Err(Finding::new(FieldPath::of(&["spec", "rules"]), message));
     }
     Ok(StreamRoute {
+        service_entries: spec
+            .parent_refs
+            .0
+            .iter()
+            .filter(|parent| parent.is_service_entry())
+            .cloned()
+            .collect(),
         parents: spec.parent_refs.0.into_iter().filter(ParentRef::is_gateway).collect(),
         hostnames: spec.hostnames.0,
         to: backends.into_iter().map(|backend| backend.resolve(&namespace)).collect(),

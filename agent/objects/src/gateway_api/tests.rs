@@ -119,7 +119,10 @@ fn defaults_of_the_api_server_change_nothing() {
     let written = http(json!([{ "matches": every }])).unwrap();
     assert_eq!(http(json!([])).unwrap(), written);
     assert_eq!(http(json!([{ "matches": [{}] }])).unwrap(), written);
-    assert_eq!(written.rules[0].action, Action::Respond { status: 500, body: String::new() });
+    assert_eq!(
+        written.rules[0].action,
+        Action::Respond { status: 500, body: String::new(), headers: Default::default() }
+    );
 }
 
 #[test]
@@ -196,7 +199,10 @@ fn rule_without_reachable_backend_answers_with_an_error() {
     for (routes, expected) in [(http(backends.clone()), 500), (grpc(backends), 503), (grpc(json!([{}])), 503)]
     {
         let action = routes.unwrap().rules[0].action.clone();
-        assert_eq!(action, Action::Respond { status: expected, body: String::new() });
+        assert_eq!(
+            action,
+            Action::Respond { status: expected, body: String::new(), headers: Default::default() }
+        );
     }
 }
 

@@ -47,3 +47,27 @@ impl TryFrom<String> for PathText {
         Ok(Self(Text::Regex(pattern)))
     }
 }
+
+/// A path of an AuthorizationPolicy. Istio reads each further `*` literally, although its author probably means a wildcard.
+#[derive(Deserialize)]
+#[serde(try_from = "String")]
+pub(super) struct PolicyPath {
+    pub(super) text: Text,
+    /// The error for such a `*`. It counts where the literal reading would allow more than a wildcard.
+    pub(super) doubt: Option<String>,
+}
+
+impl TryFrom<String> for PolicyPath {
+    type Error = String;
+
+    fn try_from(path: String) -> Result<Self, String> {
+        match PathText::try_from(path.clone()) {
+            Ok(PathText(text)) => Ok(Self { text, doubt: None }),
+            Err(error) if path.contains('{') || path.starts_with('*') => Err(error),
+            Err(error) => {
+                let prefix = path.strip_suffix('*').map(String::from);
+                Ok(Self { text: prefix.map_or(Text::Exact(path), Text::Prefix), doubt: Some(error) })
+            }
+        }
+    }
+}

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::access_conditions::{When, accounts, add, identities, ports};
-use super::access_values::{PathText, PortText};
+use super::access_values::{PolicyPath, PortText};
 use super::selection::{Selector, TargetRef, selection};
 use super::{Manifest, Metadata, security_resource};
 use crate::list::List;
@@ -110,8 +110,8 @@ struct Operation {
     not_ports: Vec<PortText>,
     methods: Vec<Glob>,
     not_methods: Vec<Glob>,
-    paths: Vec<PathText>,
-    not_paths: Vec<PathText>,
+    paths: Vec<PolicyPath>,
+    not_paths: Vec<PolicyPath>,
 }
 
 impl Source {
@@ -134,10 +134,31 @@ impl Operation {
         add(&mut all, [self.hosts, self.not_hosts], Attribute::Host);
         add(&mut all, [self.ports, self.not_ports], ports);
         add(&mut all, [self.methods, self.not_methods], Attribute::Method);
-        let paths = |paths: Vec<PathText>| Attribute::Path(paths.into_iter().map(|path| path.0).collect());
+        let paths =
+            |paths: Vec<PolicyPath>| Attribute::Path(paths.into_iter().map(|path| path.text).collect());
         add(&mut all, [self.paths, self.not_paths], paths);
         all
     }
+}
+
+/// Rejects a doubtful path whose match would deny a request.
+fn check_paths(rules: &[Rule], action: Action) -> Result<(), Finding> {
+    for (rule, Rule { to, .. }) in rules.iter().enumerate() {
+        for (entry, To { operation }) in to.0.iter().enumerate() {
+            let (name, paths) = if action == Action::Allow {
+                ("notPaths", &operation.not_paths)
+            } else {
+                ("paths", &operation.paths)
+            };
+            if let Some((index, doubt)) =
+                paths.iter().enumerate().find_map(|(index, path)| Some((index, path.doubt.as_ref()?)))
+            {
+                let to = FieldPath::of(&["spec", "rules"]).index(rule).key("to").index(entry);
+                return Err(Finding::new(to.key("operation").key(name).index(index), doubt));
+            }
+        }
+    }
+    Ok(())
 }
 
 impl Kind for AuthorizationPolicy {
@@ -146,6 +167,7 @@ impl Kind for AuthorizationPolicy {
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         let Manifest::<Option<Spec>> { metadata, spec } = document.parse()?;
         let Spec { selector, target_ref, target_refs, provider, action, rules } = spec.unwrap_or_default();
+        check_paths(&rules.0, action)?;
         let namespace = document.key().namespace.to_string();
         let rule = |(index, Rule { from, to, when }): (usize, Rule)| {
             let field = |name: &str| FieldPath::of(&["spec", "rules"]).index(index).key(name);

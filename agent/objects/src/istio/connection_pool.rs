@@ -1,9 +1,9 @@
 //! Istio's `ConnectionPoolSettings`.
 
-use agent_policy::ConnectionLimits;
+use agent_policy::{ConnectionLimits, HttpVersion, Keepalive};
 use serde::Deserialize;
 
-use super::values::{Count, PositiveTime, Unsupported};
+use super::values::{Count, Number, PositiveTime, Unsupported};
 
 /// Limits for connections and requests.
 #[derive(Default, Deserialize)]
@@ -18,8 +18,8 @@ pub(super) struct ConnectionPool {
 struct Tcp {
     max_connections: Option<Count>,
     connect_timeout: Option<PositiveTime>,
-    tcp_keepalive: Unsupported,
-    max_connection_duration: Unsupported,
+    tcp_keepalive: Option<TcpKeepalive>,
+    max_connection_duration: Option<PositiveTime>,
     idle_timeout: Unsupported,
 }
 
@@ -32,39 +32,54 @@ struct Http {
     max_retries: Option<Count>,
     idle_timeout: Option<PositiveTime>,
     h2_upgrade_policy: UpgradePolicy,
-    use_client_protocol: Unsupported,
-    max_concurrent_streams: Unsupported,
+    use_client_protocol: bool,
+    max_concurrent_streams: Option<Count>,
     http2_keep_alive: Unsupported,
 }
 
 /// Whether HTTP/1.1 connections become HTTP/2 connections.
 #[derive(Default, Deserialize)]
-#[serde(try_from = "String")]
-struct UpgradePolicy;
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+enum UpgradePolicy {
+    #[default]
+    Default,
+    DoNotUpgrade,
+    Upgrade,
+}
 
-impl TryFrom<String> for UpgradePolicy {
-    type Error = &'static str;
-
-    fn try_from(name: String) -> Result<Self, Self::Error> {
-        match name.as_str() {
-            "DEFAULT" => Ok(Self),
-            "UPGRADE" | "DO_NOT_UPGRADE" => Err("only DEFAULT is supported"),
-            _ => Err("is not DEFAULT, UPGRADE or DO_NOT_UPGRADE"),
-        }
-    }
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct TcpKeepalive {
+    /// The limit is that of Linux.
+    probes: Option<Number<0, 127>>,
+    time: Option<PositiveTime>,
+    interval: Option<PositiveTime>,
 }
 
 impl From<ConnectionPool> for ConnectionLimits {
     fn from(ConnectionPool { tcp, http }: ConnectionPool) -> Self {
         let limit = |count: Option<Count>| count.and_then(Count::non_zero);
+        let time = |time: Option<PositiveTime>| time.map(|PositiveTime(time)| time);
         Self {
             connections: limit(tcp.max_connections),
             pending_requests: limit(http.http1_max_pending_requests),
             requests: limit(http.http2_max_requests),
             retries: limit(http.max_retries),
             requests_per_connection: limit(http.max_requests_per_connection),
-            idle_timeout: http.idle_timeout.map(|PositiveTime(time)| time),
-            connect_timeout: tcp.connect_timeout.map(|PositiveTime(time)| time),
+            idle_timeout: time(http.idle_timeout),
+            connect_timeout: time(tcp.connect_timeout),
+            max_duration: time(tcp.max_connection_duration),
+            concurrent_streams: limit(http.max_concurrent_streams),
+            keepalive: tcp.tcp_keepalive.map(|it| Keepalive {
+                time: time(it.time),
+                interval: time(it.interval),
+                probes: it.probes.and_then(Number::non_zero),
+            }),
+            http_version: match http.h2_upgrade_policy {
+                _ if http.use_client_protocol => Some(HttpVersion::OfClient),
+                UpgradePolicy::Upgrade => Some(HttpVersion::Http2),
+                UpgradePolicy::Default | UpgradePolicy::DoNotUpgrade => None,
+            },
         }
     }
 }

@@ -2,21 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use agent_policy::DestinationRule;
+use agent_policy::{DestinationRule, Hostname, RuleHost};
 use serde::Deserialize;
 
 use super::host::{ExportTo, Host, SubsetName};
+use super::selection::Selector;
 use super::traffic_policy::Policies;
-use super::values::Unsupported;
 use super::{Manifest, resource};
 use crate::list::List;
-use crate::{Document, Finding, Kind, Resource};
+use crate::{Document, FieldPath, Finding, Kind, Resource};
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(dead_code, reason = "unsupported fields are checked while they are read")]
 struct Spec {
-    host: Host,
+    host: String,
     #[serde(default)]
     traffic_policy: Policies,
     #[serde(default)]
@@ -24,7 +23,7 @@ struct Spec {
     #[serde(default)]
     export_to: ExportTo,
     #[serde(default)]
-    workload_selector: Unsupported,
+    workload_selector: Option<Selector>,
 }
 
 #[derive(Deserialize)]
@@ -61,8 +60,14 @@ impl Kind for DestinationRule {
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         let Manifest::<Spec> { metadata, spec } = document.parse()?;
         let namespace = document.namespace()?;
+        let host = match (Host::try_from(spec.host.clone()), Hostname::try_from(spec.host)) {
+            (Ok(host), _) => RuleHost::Service(host.into_service(&namespace)),
+            (_, Ok(host)) if host.as_str().starts_with('*') => RuleHost::Wildcard(host),
+            (Err(message), _) => return Err(Finding::new(FieldPath::of(&["spec", "host"]), message)),
+        };
         Ok(Self {
-            service: spec.host.into_service(&namespace),
+            host,
+            selector: spec.workload_selector.unwrap_or_default().match_labels,
             clients: spec.export_to.into_clients(&namespace),
             policy: spec.traffic_policy.policy,
             ports: spec.traffic_policy.ports,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 
-use agent_policy::{ClientCertificateMode, Clients, ENVOY_PORTS, Hostname, TlsVersion};
+use agent_policy::{ClientCertificateMode, Clients, ENVOY_PORTS, Hostname, TlsOptions};
 use federation_model::Namespace;
 use serde::{Deserialize, Serialize};
 
@@ -21,7 +21,7 @@ const MAX: usize = 1_000;
 /// A valid Istio Gateway.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IstioGateway {
-    /// The labels of the pods that run Envoy. Gateways with the same labels share these pods.
+    /// The labels of the pods that run Envoy. Empty: all gateways.
     pub selector: BTreeMap<String, String>,
     /// What it accepts.
     pub servers: Vec<Server>,
@@ -61,6 +61,11 @@ pub enum ServerKind {
     Https(ServerTls),
     /// TLS ends here, and the data is forwarded.
     Tls(ServerTls),
+    /// mTLS with the identities of the mesh ends here.
+    Mesh {
+        /// Whether the data is HTTP.
+        is_http: bool,
+    },
     /// TLS is forwarded as it is.
     Passthrough,
     /// Connections are forwarded.
@@ -74,8 +79,9 @@ pub struct ServerTls {
     pub credentials: Vec<String>,
     /// The name of the Secret with CA certificates for clients, and whether clients need a certificate.
     pub clients: Option<(String, ClientCertificateMode)>,
-    /// The oldest accepted version.
-    pub min_version: TlsVersion,
+    /// Versions, cipher suites and conditions on client certificates.
+    #[serde(flatten)]
+    pub options: TlsOptions,
 }
 
 #[derive(Deserialize)]
@@ -191,10 +197,6 @@ impl Kind for IstioGateway {
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         let Manifest::<Spec> { metadata, spec } = document.parse()?;
         let namespace = document.namespace()?;
-        if spec.selector.is_empty() {
-            let message = "is missing or empty: name the Envoys, for example with istio: ingressgateway";
-            return Err(Finding::new(FieldPath::of(&["spec", "selector"]), message));
-        }
         let servers = FieldPath::of(&["spec", "servers"]);
         if spec.servers.0.is_empty() {
             return Err(Finding::new(servers, "is missing or empty"));

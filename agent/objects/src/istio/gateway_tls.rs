@@ -1,16 +1,33 @@
 //! Istio's `ServerTLSSettings`.
 
-use agent_policy::{ClientCertificateMode, TlsVersion};
+use agent_policy::{ClientCertificateMode, TlsOptions, TlsVersion};
 use serde::Deserialize;
 
 use super::gateway::{Protocol, ServerKind, ServerTls};
-use super::values::Unsupported;
+use super::values::{Name, Unsupported};
 use crate::checks::{self, short};
 use crate::list::List;
 use crate::{FieldPath, Finding};
 
 /// Maximum number of certificates of a server.
 const MAX_CERTIFICATES: usize = 10;
+/// The cipher suites of Envoy. It would reject the listener for another one.
+const CIPHER_SUITES: [&str; 14] = [
+    "ECDHE-ECDSA-AES128-GCM-SHA256",
+    "ECDHE-RSA-AES128-GCM-SHA256",
+    "ECDHE-ECDSA-AES256-GCM-SHA384",
+    "ECDHE-RSA-AES256-GCM-SHA384",
+    "ECDHE-ECDSA-CHACHA20-POLY1305",
+    "ECDHE-RSA-CHACHA20-POLY1305",
+    "ECDHE-ECDSA-AES128-SHA",
+    "ECDHE-RSA-AES128-SHA",
+    "ECDHE-ECDSA-AES256-SHA",
+    "ECDHE-RSA-AES256-SHA",
+    "AES128-GCM-SHA256",
+    "AES256-GCM-SHA384",
+    "AES128-SHA",
+    "AES256-SHA",
+];
 
 /// How a server terminates TLS, or that it forwards it.
 #[derive(Default, Deserialize)]
@@ -21,17 +38,17 @@ pub(super) struct TlsFields {
     credential_name: Option<SecretName>,
     credential_names: List<SecretName, MAX_CERTIFICATES>,
     ca_cert_credential_name: Option<SecretName>,
-    min_protocol_version: MinVersion,
-    max_protocol_version: MaxVersion,
-    server_certificate: Unsupported,
-    private_key: Unsupported,
-    ca_certificates: Unsupported,
+    min_protocol_version: Version,
+    max_protocol_version: Version,
+    server_certificate: Option<String>,
+    private_key: Option<String>,
+    ca_certificates: Option<String>,
     ca_crl: Unsupported,
     tls_certificates: Unsupported,
-    subject_alt_names: Unsupported,
+    subject_alt_names: List<Name, 1_000>,
     verify_certificate_spki: Unsupported,
     verify_certificate_hash: Unsupported,
-    cipher_suites: Unsupported,
+    cipher_suites: List<String, 100>,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Deserialize)]
@@ -40,6 +57,7 @@ enum Mode {
     #[default]
     Passthrough,
     Terminate(Option<ClientCertificateMode>),
+    Mesh,
 }
 
 impl TryFrom<String> for Mode {
@@ -51,22 +69,30 @@ impl TryFrom<String> for Mode {
             "SIMPLE" => Ok(Self::Terminate(None)),
             "MUTUAL" => Ok(Self::Terminate(Some(ClientCertificateMode::Required))),
             "OPTIONAL_MUTUAL" => Ok(Self::Terminate(Some(ClientCertificateMode::Optional))),
-            "AUTO_PASSTHROUGH" | "ISTIO_MUTUAL" => Err(format!("{name} is not supported")),
-            _ => Err(format!("{:?} is not PASSTHROUGH, SIMPLE, MUTUAL or OPTIONAL_MUTUAL", short(&name))),
+            "ISTIO_MUTUAL" => Ok(Self::Mesh),
+            "AUTO_PASSTHROUGH" => Err(format!(
+                "{name} is not supported: the east-west gateway serves each Service with a ServiceExport"
+            )),
+            _ => Err(format!(
+                "{:?} is not PASSTHROUGH, SIMPLE, MUTUAL, OPTIONAL_MUTUAL or ISTIO_MUTUAL",
+                short(&name)
+            )),
         }
     }
 }
 
+/// `None` for an empty name.
 #[derive(Deserialize)]
 #[serde(try_from = "String")]
-struct SecretName(String);
+pub(super) struct SecretName(pub(super) Option<String>);
 
 impl TryFrom<String> for SecretName {
     type Error = String;
 
     fn try_from(name: String) -> Result<Self, String> {
         match checks::subdomain(&name) {
-            Ok(()) => Ok(Self(name)),
+            Ok(()) => Ok(Self(Some(name))),
+            Err(_) if name.is_empty() => Ok(Self(None)),
             Err(_) => Err(format!("{:?} is not the name of a Secret", short(&name))),
         }
     }
@@ -74,30 +100,20 @@ impl TryFrom<String> for SecretName {
 
 #[derive(Default, Deserialize)]
 #[serde(try_from = "String")]
-struct MinVersion(TlsVersion);
+struct Version(Option<TlsVersion>);
 
-impl TryFrom<String> for MinVersion {
+impl TryFrom<String> for Version {
     type Error = &'static str;
 
     fn try_from(name: String) -> Result<Self, Self::Error> {
-        match name.as_str() {
-            "TLS_AUTO" | "TLSV1_2" => Ok(Self(TlsVersion::V1_2)),
-            "TLSV1_3" => Ok(Self(TlsVersion::V1_3)),
-            _ => Err("is not TLS_AUTO, TLSV1_2 or TLSV1_3, which are supported"),
-        }
-    }
-}
-
-#[derive(Default, Deserialize)]
-#[serde(try_from = "String")]
-struct MaxVersion;
-
-impl TryFrom<String> for MaxVersion {
-    type Error = &'static str;
-
-    fn try_from(name: String) -> Result<Self, Self::Error> {
-        let is_supported = matches!(name.as_str(), "TLS_AUTO" | "TLSV1_3");
-        if is_supported { Ok(Self) } else { Err("is not TLS_AUTO or TLSV1_3, which are supported") }
+        Ok(Self(match name.as_str() {
+            "TLS_AUTO" => None,
+            "TLSV1_0" => Some(TlsVersion::V1_0),
+            "TLSV1_1" => Some(TlsVersion::V1_1),
+            "TLSV1_2" => Some(TlsVersion::V1_2),
+            "TLSV1_3" => Some(TlsVersion::V1_3),
+            _ => return Err("is not TLS_AUTO, TLSV1_0, TLSV1_1, TLSV1_2 or TLSV1_3"),
+        }))
     }
 }
 
@@ -118,21 +134,68 @@ impl TlsFields {
         if protocol == Protocol::Http {
             return match tls.mode {
                 Mode::Passthrough => Ok(ServerKind::Http { redirect: tls.https_redirect }),
-                Mode::Terminate(_) => error(&["tls", "mode"], "needs the protocol HTTPS or TLS"),
+                Mode::Terminate(_) | Mode::Mesh => error(&["tls", "mode"], "needs the protocol HTTPS or TLS"),
             };
         }
-        if tls.https_redirect {
-            return error(&["tls", "httpsRedirect"], "needs the protocol HTTP");
-        }
-        let Mode::Terminate(clients) = tls.mode else { return Ok(ServerKind::Passthrough) };
-        let names = tls.credential_names.0.into_iter().chain(tls.credential_name);
-        let credentials: Vec<String> = names.map(|SecretName(name)| name).collect();
-        let Some(first) = credentials.first().cloned() else {
-            return error(&["tls", "credentialName"], "is missing: name a Secret with a certificate");
+        let options = tls
+            .options()
+            .map_err(|(field, message)| Finding::new(FieldPath::of(&["tls", field]), message))?;
+        let clients = match tls.mode {
+            Mode::Passthrough => return Ok(ServerKind::Passthrough),
+            Mode::Mesh if options != TlsOptions::default() => {
+                return error(&["tls"], "other fields are not supported with ISTIO_MUTUAL");
+            }
+            Mode::Mesh => return Ok(ServerKind::Mesh { is_http: protocol == Protocol::Https }),
+            Mode::Terminate(clients) => clients,
         };
-        let authorities = tls.ca_cert_credential_name.map_or(first, |SecretName(name)| name);
-        let clients = clients.map(|mode| (authorities, mode));
-        let tls = ServerTls { credentials, clients, min_version: tls.min_protocol_version.0 };
+        let names = tls.credential_names.0.into_iter().chain(tls.credential_name);
+        let mut credentials: Vec<String> = names.filter_map(|SecretName(name)| name).collect();
+        let mut authorities = tls
+            .ca_cert_credential_name
+            .and_then(|SecretName(name)| name)
+            .or_else(|| credentials.first().cloned());
+        if credentials.is_empty() {
+            credentials.extend(mounted_secret(tls.server_certificate));
+            authorities = mounted_secret(tls.ca_certificates);
+        }
+        if credentials.is_empty() || (clients.is_some() && authorities.is_none()) {
+            return error(&["tls", "credentialName"], "is missing: name a Secret with a certificate");
+        }
+        let tls = ServerTls { credentials, clients: authorities.zip(clients), options };
         Ok(if protocol == Protocol::Https { ServerKind::Https(tls) } else { ServerKind::Tls(tls) })
     }
+
+    /// Errors have the name of a field.
+    fn options(&self) -> Result<TlsOptions, (&'static str, &'static str)> {
+        // As in Istio, unknown suites are left out. Those of TLS 1.3 cannot be configured.
+        let mut named =
+            self.cipher_suites.0.iter().flat_map(|group| group.trim_matches(['[', ']']).split('|'));
+        let options = TlsOptions {
+            min_version: self.min_protocol_version.0.unwrap_or_default(),
+            max_version: self.max_protocol_version.0,
+            cipher_suites: named
+                .clone()
+                .filter(|name| CIPHER_SUITES.contains(name))
+                .map(String::from)
+                .collect(),
+            client_names: self.subject_alt_names.0.iter().map(|Name(name)| name.clone()).collect(),
+        };
+        if options.max_version.is_some_and(|max| max < options.min_version) {
+            return Err(("maxProtocolVersion", "is below minProtocolVersion, whose default is TLSV1_2"));
+        }
+        if options.cipher_suites.is_empty()
+            && named.next().is_some()
+            && options.min_version < TlsVersion::V1_3
+        {
+            return Err(("cipherSuites", "has no supported suite, such as ECDHE-RSA-AES256-GCM-SHA384"));
+        }
+        Ok(options)
+    }
+}
+
+/// The Secret with a file that Istio mounts into its gateways: `/etc/istio/ingressgateway-certs/` has `istio-ingressgateway-certs`.
+fn mounted_secret(path: Option<String>) -> Option<String> {
+    let (directory, _) = path.as_ref()?.strip_prefix("/etc/istio/")?.split_once('/')?;
+    let role = directory.strip_suffix("-ca-certs").or_else(|| directory.strip_suffix("-certs"))?;
+    ["ingressgateway", "egressgateway"].contains(&role).then(|| format!("istio-{directory}"))
 }

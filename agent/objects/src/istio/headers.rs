@@ -1,8 +1,10 @@
 //! Names of headers, and changes of headers.
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 use agent_policy::HeaderChanges;
+use regex::Regex;
 use serde::Deserialize;
 
 use super::values::Line;
@@ -14,6 +16,18 @@ const MAX_CHANGES: usize = 100;
 /// The names of the header that holds the host, in HTTP/1 and HTTP/2.
 const HOST_NAMES: [&str; 2] = ["host", ":authority"];
 
+/// The supported variables, and `%%`. For an unknown one, Envoy would reject all routes of a port.
+static VARIABLE: LazyLock<Regex> = LazyLock::new(|| {
+    let names = [
+        r"(REQ|RESP)\(:?[[:word:]-]+(\?:?[[:word:]-]+)?\)",
+        "(DOWNSTREAM_(DIRECT_REMOTE|REMOTE|LOCAL)|UPSTREAM_(REMOTE|LOCAL))_(ADDRESS(_WITHOUT_PORT)?|PORT)",
+        "DOWNSTREAM_(PEER_(SUBJECT|ISSUER|SERIAL|URI_SAN|DNS_SAN|CERT|FINGERPRINT_256)|TLS_(VERSION|CIPHER))",
+        r"START_TIME(\((%[0-9]?[A-Za-mo-z]|[ ./:TZ-])+\))?",
+        "HOSTNAME|PROTOCOL|REQUESTED_SERVER_NAME|RESPONSE_CODE|RESPONSE_FLAGS|UPSTREAM_HOST",
+    ];
+    Regex::new(&format!("%({})?%", names.join("|"))).expect("the pattern is constant")
+});
+
 /// The name of a header in lower case.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(try_from = "String")]
@@ -24,9 +38,6 @@ impl TryFrom<String> for HeaderName {
 
     fn try_from(mut name: String) -> Result<Self, String> {
         name.make_ascii_lowercase();
-        if name.starts_with("@request.auth.claims") {
-            return Err(format!("{:?}: JWT claims are not supported", short(&name)));
-        }
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || "!#$%&'*+-.^_`|~".contains(c);
         let token = name.strip_prefix(':').unwrap_or(&name);
         if token.is_empty() || !token.chars().all(is_allowed) {
@@ -45,10 +56,17 @@ impl TryFrom<Line> for HeaderValue {
     type Error = &'static str;
 
     fn try_from(Line(text): Line) -> Result<Self, Self::Error> {
-        if text.replace("%%", "").contains('%') {
-            return Err("contains a variable, which is not supported; write %% for a percent sign");
+        match VARIABLE.replace_all(&text, "").contains('%') {
+            true => Err("contains a variable that is not supported; write %% for a percent sign"),
+            false => Ok(Self(text)),
         }
-        Ok(Self(text.replace("%%", "%")))
+    }
+}
+
+impl HeaderValue {
+    /// `None` if it has a variable.
+    fn literal(&self) -> Option<String> {
+        (!self.0.replace("%%", "").contains('%')).then(|| self.0.replace("%%", "%"))
     }
 }
 
@@ -85,11 +103,13 @@ impl TryFrom<Operations> for Changes {
         {
             return Err(format!("{:?} cannot be changed here", short(name)));
         }
+        let has_variables = set.values().chain(add.values()).any(|value| value.literal().is_none());
+        let text = |value: HeaderValue| value.literal().filter(|_| !has_variables).unwrap_or(value.0);
         let pairs = |map: BTreeMap<HeaderName, HeaderValue>| {
-            map.into_iter().map(|(HeaderName(name), HeaderValue(value))| (name, value)).collect()
+            map.into_iter().map(|(HeaderName(name), value)| (name, text(value))).collect()
         };
         let remove = remove.0.into_iter().map(|HeaderName(name)| name).collect();
-        Ok(Self(HeaderChanges { set: pairs(set), add: pairs(add), remove }))
+        Ok(Self(HeaderChanges { set: pairs(set), add: pairs(add), remove, has_variables }))
     }
 }
 
@@ -109,7 +129,11 @@ impl TryFrom<Operations> for RequestChanges {
             let name = HeaderName(name.to_owned());
             operations.set.remove(&name).or_else(|| operations.add.remove(&name))
         };
-        let host = HOST_NAMES.into_iter().find_map(&mut take).map(|HeaderValue(host)| host);
+        let host = HOST_NAMES
+            .into_iter()
+            .find_map(&mut take)
+            .map(|host| host.literal().ok_or("the host cannot have a variable"))
+            .transpose()?;
         let Changes(changes) = operations.try_into()?;
         Ok(Self { changes, host })
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use agent_policy::{HttpMatch, ValueMatch};
+use agent_policy::{HttpMatch, ValueMatch, claim_path};
 use federation_model::Namespace;
 use serde::Deserialize;
 
@@ -29,15 +29,28 @@ struct Fields {
     scheme: Option<TextMatch>,
     method: Option<TextMatch>,
     authority: Option<TextMatch>,
-    headers: BTreeMap<HeaderName, TextMatch>,
+    headers: BTreeMap<MatchedName, TextMatch>,
     port: Option<Port>,
     source_labels: BTreeMap<String, String>,
     gateways: Vec<String>,
     query_params: BTreeMap<Name, TextMatch>,
     ignore_uri_case: bool,
-    without_headers: BTreeMap<HeaderName, TextMatch>,
+    without_headers: BTreeMap<MatchedName, TextMatch>,
     source_namespace: Option<Namespace>,
     stat_prefix: Unsupported,
+}
+
+/// A header, or a claim of a JWT.
+#[derive(PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(try_from = "String")]
+struct MatchedName(String);
+
+impl TryFrom<String> for MatchedName {
+    type Error = String;
+
+    fn try_from(name: String) -> Result<Self, String> {
+        Ok(Self(if claim_path(&name).is_some() { name } else { HeaderName::try_from(name)?.0 }))
+    }
 }
 
 impl TryFrom<Fields> for Match {
@@ -50,9 +63,9 @@ impl TryFrom<Fields> for Match {
         let text = |condition: Option<TextMatch>| condition.and_then(|TextMatch(text)| text);
         let is = |TextMatch(text)| text.map_or(ValueMatch::Present, ValueMatch::Is);
         let is_not = |TextMatch(text)| text.map_or(ValueMatch::Absent, ValueMatch::IsNot);
-        let with = fields.headers.into_iter().map(|(HeaderName(name), value)| (name, is(value)));
+        let with = fields.headers.into_iter().map(|(MatchedName(name), value)| (name, is(value)));
         let without =
-            fields.without_headers.into_iter().map(|(HeaderName(name), value)| (name, is_not(value)));
+            fields.without_headers.into_iter().map(|(MatchedName(name), value)| (name, is_not(value)));
         let conditions = HttpMatch {
             path: fields.uri.and_then(|PathMatch(path)| path),
             ignore_path_case: fields.ignore_uri_case,

@@ -1,6 +1,6 @@
 //! Istio's `HTTPRoute`: one rule of a VirtualService.
 
-use agent_policy::{Action, Forward, HttpMatch, HttpRule, Mirror, Share};
+use agent_policy::{Action, Forward, HttpMatch, HttpRule, Mirror, Redirect, Share};
 use federation_model::Namespace;
 use serde::Deserialize;
 
@@ -103,11 +103,14 @@ impl HttpRoute {
         let is_forwarded = !self.route.is_empty();
         let actions =
             (is_forwarded, self.delegate.is_some(), self.redirect.take(), self.direct_response.take());
+        let headers = self.headers.as_ref().map(|headers| headers.response.0.clone()).unwrap_or_default();
         let action = match actions {
             (true, false, None, None) | (false, true, None, None) => None,
-            (false, false, Some(RedirectRule(redirect)), None) => Some(Action::Redirect(redirect)),
+            (false, false, Some(RedirectRule(redirect)), None) => {
+                Some(Action::Redirect(Redirect { headers, ..redirect }))
+            }
             (false, false, None, Some(DirectResponse { status, body })) => {
-                Some(Action::Respond { status: status.0, body: body.string.0 })
+                Some(Action::Respond { status: status.0, body: body.string.0, headers })
             }
             _ => {
                 let message = "requires exactly one of route, redirect, directResponse and delegate";
@@ -136,7 +139,6 @@ impl HttpRoute {
             ("mirror", self.mirror.is_some()),
             ("mirrors", !self.mirrors.0.is_empty()),
             ("corsPolicy", self.cors_policy.is_some()),
-            ("headers", self.headers.is_some()),
         ];
         fields.into_iter().find_map(|(field, is_set)| is_set.then_some(field))
     }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use agent_policy::{Balancing, HashKey, LocalityLb};
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 
 use super::headers::HeaderName;
 use super::locality_lb::LocalityLbSetting;
@@ -25,7 +26,7 @@ struct Fields {
     simple: Simple,
     consistent_hash: Option<ConsistentHash>,
     locality_lb_setting: Option<LocalityLbSetting>,
-    zone_aware_lb_setting: Unsupported,
+    zone_aware_lb_setting: Option<LocalityLbSetting>,
     /// Deprecated.
     warmup_duration_secs: Option<PositiveTime>,
     warmup: Option<WarmUp>,
@@ -55,8 +56,10 @@ impl TryFrom<String> for Simple {
             "ROUND_ROBIN" => Ok(Self(Some(Balancing::RoundRobin))),
             "LEAST_REQUEST" | "LEAST_CONN" => Ok(Self(Some(Balancing::LeastRequest))),
             "RANDOM" => Ok(Self(Some(Balancing::Random))),
-            "PASSTHROUGH" => Err("PASSTHROUGH is not supported".to_owned()),
-            other => Err(format!("{:?} is not ROUND_ROBIN, LEAST_REQUEST or RANDOM", short(other))),
+            "PASSTHROUGH" => Ok(Self(Some(Balancing::Passthrough))),
+            other => {
+                Err(format!("{:?} is not ROUND_ROBIN, LEAST_REQUEST, RANDOM or PASSTHROUGH", short(other)))
+            }
         }
     }
 }
@@ -72,10 +75,11 @@ struct HashFields {
     http_cookie: Option<Cookie>,
     use_source_ip: bool,
     http_query_parameter_name: Option<Name>,
-    ring_hash: Unsupported,
-    maglev: Unsupported,
+    /// The algorithm is always Maglev, with its default size.
+    ring_hash: IgnoredAny,
+    maglev: IgnoredAny,
     /// Deprecated.
-    minimum_ring_size: Unsupported,
+    minimum_ring_size: IgnoredAny,
 }
 
 #[derive(Deserialize)]
@@ -123,7 +127,10 @@ impl TryFrom<Fields> for LoadBalancer {
             (Simple(None), Some(ConsistentHash(key))) => Some(Balancing::Hash(key)),
         };
         let warm_up = fields.warmup.map(|warm_up| warm_up.duration).or(fields.warmup_duration_secs);
-        let locality = fields.locality_lb_setting.map(|LocalityLbSetting(setting)| setting);
+        let locality = fields
+            .locality_lb_setting
+            .or(fields.zone_aware_lb_setting)
+            .map(|LocalityLbSetting(setting)| setting);
         Ok(Self { balancing, locality, warm_up: warm_up.map(|PositiveTime(time)| time) })
     }
 }

@@ -81,7 +81,7 @@ impl TryFrom<RedirectFields> for RedirectRule {
             return Err("requires uri, authority, port or scheme");
         }
         let status = fields.redirect_code.map_or(301, |RedirectStatus(status)| status);
-        Ok(Self(Redirect { scheme, host, port, path, status }))
+        Ok(Self(Redirect { scheme, host, port, path, status, headers: Default::default() }))
     }
 }
 

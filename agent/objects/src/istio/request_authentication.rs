@@ -8,6 +8,7 @@ use super::headers::HeaderName;
 use super::selection::{Selector, TargetRef, selection};
 use super::values::{Line, PositiveTime};
 use super::{Manifest, security_resource};
+use crate::fail_closed::NO_KEYS;
 use crate::list::List;
 use crate::{Document, FieldPath, Finding, Kind, Resource};
 
@@ -80,9 +81,8 @@ impl JwtRule {
             (false, true) => TokenKeys::Inline(self.jwks),
             (true, false) if !is_url(&self.jwks_uri) => return invalid("jwksUri", "is not an HTTP URL"),
             (true, false) => TokenKeys::Url(self.jwks_uri),
-            (true, true) if !is_url(&self.issuer) => {
-                return invalid("jwksUri", "is missing, and the issuer is not a URL that leads to its keys");
-            }
+            // No keys can be found, so all tokens of this issuer are invalid.
+            (true, true) if !is_url(&self.issuer) => TokenKeys::Inline(NO_KEYS.to_owned()),
             (true, true) => TokenKeys::Discovery,
         };
         let header = |header: FromHeader| TokenHeader {
@@ -149,7 +149,6 @@ mod tests {
         let jwks = json!({ "keys": [{ "kty": "RSA" }] }).to_string();
         assert_eq!(keys(json!({ "issuer": "a", "jwks": jwks })), Ok(None));
         for (rule, expected) in [
-            (json!({ "issuer": "a" }), "spec.jwtRules[0].jwksUri: is missing"),
             (json!({ "issuer": "a", "jwksUri": "file:///etc/keys" }), "is not an HTTP URL"),
             (json!({ "issuer": "a", "jwks": "{}" }), "spec.jwtRules[0].jwks: is not a JWK set"),
             (json!({ "issuer": "a", "jwks": jwks, "jwksUri": url }), "cannot be combined"),

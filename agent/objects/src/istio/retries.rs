@@ -3,7 +3,7 @@
 use agent_policy::Retries;
 use serde::Deserialize;
 
-use super::values::{Count, PositiveTime, Unsupported};
+use super::values::{Count, PositiveTime};
 use crate::checks::short;
 
 /// The condition that makes Envoy look at the list of status codes.
@@ -39,7 +39,8 @@ struct Fields {
     attempts: Option<Count>,
     per_try_timeout: Option<PositiveTime>,
     retry_on: Conditions,
-    retry_remote_localities: Unsupported,
+    /// Retries always can go to other localities.
+    retry_remote_localities: Option<bool>,
     retry_ignore_previous_hosts: OtherEndpoint,
     backoff: Option<PositiveTime>,
 }

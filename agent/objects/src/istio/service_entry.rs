@@ -7,7 +7,7 @@ use federation_model::data_plane::AppProtocol;
 use serde::Deserialize;
 
 use super::host::{ExportTo, concerns_services};
-use super::values::{Line, Name, Port};
+use super::values::{Line, Port};
 use super::workload_entry::{Endpoint, Selector};
 use super::{Manifest, resource};
 use crate::checks::short;
@@ -44,8 +44,8 @@ impl TryFrom<String> for Host {
 
     fn try_from(text: String) -> Result<Self, String> {
         let host = Hostname::try_from(text.clone()).map_err(|error| format!("{:?} {error}", short(&text)))?;
-        if concerns_services(&host) {
-            return Err(format!("{host} is the name of a Service: add its endpoints to an EndpointSlice"));
+        if concerns_services(&host) && host.as_str().starts_with('*') {
+            return Err(format!("{host} includes the names of Services: list each host"));
         }
         match host.id() {
             Some(_) => Ok(Self(host)),
@@ -58,9 +58,10 @@ impl TryFrom<String> for Host {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct PortFields {
+pub(super) struct PortFields {
     number: Port,
-    name: Name,
+    #[serde(default)]
+    name: String,
     #[serde(default)]
     protocol: Protocol,
     target_port: Option<Port>,
@@ -122,7 +123,7 @@ impl From<PortFields> for EntryPort {
         Self {
             number: number.0,
             target: target_port.unwrap_or(number).0,
-            name: name.0,
+            name,
             app: match protocol {
                 Protocol::Http => AppProtocol::Http,
                 Protocol::Http2 => AppProtocol::Http2,

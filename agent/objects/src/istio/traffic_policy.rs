@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use agent_policy::{OutlierDetection, ServerTls, TlsMode, TrafficPolicy};
+use agent_policy::{OutlierDetection, TrafficPolicy};
 use serde::Deserialize;
 
+use super::client_tls::Tls;
 use super::connection_pool::ConnectionPool;
 use super::load_balancer::LoadBalancer;
-use super::values::{Count, Line, Percent, PortSelector, PositiveTime, Unsupported};
+use super::values::{Count, Percent, PortSelector, PositiveTime, Unsupported};
 use crate::list::List;
 
 /// How clients use all ports of a service, and single ones.
@@ -93,8 +94,8 @@ fn policy(
 struct OutlierDetectionSpec {
     /// Deprecated. It counts only gateway errors.
     consecutive_errors: Option<Count>,
-    split_external_local_origin_errors: Unsupported,
-    consecutive_local_origin_failures: Unsupported,
+    split_external_local_origin_errors: bool,
+    consecutive_local_origin_failures: Option<Count>,
     consecutive_gateway_errors: Option<Count>,
     #[serde(rename = "consecutive5xxErrors")]
     consecutive_server_errors: Option<Count>,
@@ -112,96 +113,13 @@ impl From<OutlierDetectionSpec> for OutlierDetection {
         Self {
             server_errors: count(fields.consecutive_server_errors).or_else(|| deprecated.map(|_| 0)),
             gateway_errors: count(fields.consecutive_gateway_errors).or(deprecated),
+            local_errors: fields
+                .split_external_local_origin_errors
+                .then(|| fields.consecutive_local_origin_failures.and_then(Count::non_zero).unwrap_or(5)),
             interval: fields.interval.map(|PositiveTime(time)| time),
             ejection_time: fields.base_ejection_time.map(|PositiveTime(time)| time),
             max_ejected_percent: fields.max_ejection_percent.and_then(Percent::non_zero),
             min_healthy_percent: fields.min_health_percent.map(|percent| percent.0),
-        }
-    }
-}
-
-/// How connections are encrypted.
-#[derive(Deserialize)]
-#[serde(try_from = "TlsFields")]
-struct Tls(TlsMode);
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(dead_code, reason = "unsupported fields are checked while they are read")]
-struct TlsFields {
-    mode: Mode,
-    #[serde(default)]
-    client_certificate: Unsupported,
-    #[serde(default)]
-    private_key: Unsupported,
-    #[serde(default)]
-    ca_certificates: Authorities,
-    #[serde(default)]
-    credential_name: Unsupported,
-    #[serde(default)]
-    subject_alt_names: List<Line, 100>,
-    sni: Option<Line>,
-    #[serde(default)]
-    insecure_skip_verify: bool,
-    #[serde(default)]
-    ca_crl: Unsupported,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "String")]
-enum Mode {
-    Disable,
-    Simple,
-    IstioMutual,
-}
-
-impl TryFrom<String> for Mode {
-    type Error = &'static str;
-
-    fn try_from(name: String) -> Result<Self, Self::Error> {
-        match name.as_str() {
-            "DISABLE" => Ok(Self::Disable),
-            "SIMPLE" => Ok(Self::Simple),
-            "ISTIO_MUTUAL" => Ok(Self::IstioMutual),
-            "MUTUAL" => Err("MUTUAL is not supported, because sidecars have only certificates of the mesh"),
-            _ => Err("is not DISABLE, SIMPLE, MUTUAL or ISTIO_MUTUAL"),
-        }
-    }
-}
-
-/// The file with the accepted CA certificates.
-#[derive(Default, Deserialize)]
-#[serde(try_from = "String")]
-struct Authorities;
-
-impl TryFrom<String> for Authorities {
-    type Error = &'static str;
-
-    fn try_from(path: String) -> Result<Self, Self::Error> {
-        match path.as_str() {
-            "" | "system" | "/etc/ssl/certs/ca-certificates.crt" => Ok(Self),
-            _ => Err("sidecars have only the file /etc/ssl/certs/ca-certificates.crt"),
-        }
-    }
-}
-
-impl TryFrom<TlsFields> for Tls {
-    type Error = &'static str;
-
-    fn try_from(fields: TlsFields) -> Result<Self, Self::Error> {
-        let names = fields.subject_alt_names.0.into_iter().filter_map(Line::non_empty).collect();
-        let server = ServerTls {
-            sni: fields.sni.and_then(Line::non_empty),
-            names,
-            is_unverified: fields.insecure_skip_verify,
-        };
-        match fields.mode {
-            Mode::Simple => Ok(Self(TlsMode::Server(server))),
-            _ if server != ServerTls::default() => {
-                Err("has sni, subjectAltNames or insecureSkipVerify, which require the mode SIMPLE")
-            }
-            Mode::Disable => Ok(Self(TlsMode::Disable)),
-            Mode::IstioMutual => Ok(Self(TlsMode::Mesh)),
         }
     }
 }

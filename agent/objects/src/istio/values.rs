@@ -176,6 +176,11 @@ impl TryFrom<String> for Time {
     }
 }
 
+/// Parses a duration in Istio's format.
+pub fn parse_duration(text: &str) -> Option<Duration> {
+    Time::try_from(text.to_owned()).ok().map(|Time(time)| time)
+}
+
 fn split_where(text: &str, is_end: impl Fn(char) -> bool) -> (&str, &str) {
     text.split_at(text.find(is_end).unwrap_or(text.len()))
 }

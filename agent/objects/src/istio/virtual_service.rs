@@ -30,7 +30,7 @@ pub struct VirtualService {
     pub routes: HttpRoutes,
     /// The position in `spec.http` of each rule. Rules for other places are left out.
     pub positions: Vec<usize>,
-    /// Rules for TLS connections, only at gateways.
+    /// Rules for TLS connections.
     #[serde(default)]
     pub tls: Vec<TlsRule>,
     /// Rules for TCP connections.
@@ -108,17 +108,8 @@ impl Kind for VirtualService {
             order: Order::AsWritten,
             created: metadata.creation_timestamp.unwrap_or_default(),
         };
-        let has_parents = !routes.parents.is_empty();
         let no_rules = Rules::default();
         let mut service = if is_for_sidecars { &rules } else { &no_rules }.at(&None, routes);
-        if has_parents && !service.tls.is_empty() {
-            return Err(Finding::new(FieldPath::of(&["spec", "tls"]), "is supported only for gateways"));
-        }
-        let is_external = |parent: &Parent| parent.service.domain == Some(Domain::External);
-        if !service.tcp.is_empty() && service.routes.parents.iter().any(is_external) {
-            let message = "is not supported for external services";
-            return Err(Finding::new(FieldPath::of(&["spec", "tcp"]), message));
-        }
         if !names.is_empty() || is_delegate {
             let hosts = hostnames(hosts, is_delegate)?;
             let is_allowed = |name: &Hostname| hosts.iter().any(|host| host.covers(name));
@@ -126,7 +117,10 @@ impl Kind for VirtualService {
                 return Err(Finding::new(field, "is not within spec.hosts"));
             }
             service.for_gateways = Some(Box::new(ForGateways { names, hosts, rules }));
-        } else if service.routes.rules.is_empty() && service.tcp.is_empty() && service.delegations.is_empty()
+        } else if service.routes.rules.is_empty()
+            && service.tcp.is_empty()
+            && service.tls.is_empty()
+            && service.delegations.is_empty()
         {
             let message = "applies only to gateways that spec.gateways does not name";
             return Err(Finding::unused(FieldPath::of(&["spec", "http"]), message));

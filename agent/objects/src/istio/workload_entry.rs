@@ -7,22 +7,25 @@ use agent_policy::{Hostname, WorkloadEntry};
 use serde::Deserialize;
 
 use super::resource;
-use super::values::{Number, Port, Unsupported};
+use super::values::{Number, Port};
 use crate::checks::short;
 use crate::{Document, Finding, Kind, Resource};
+
+/// Longest path of a Unix socket on Linux, in bytes.
+const MAX_SOCKET_PATH: usize = 107;
 
 /// An endpoint.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(dead_code, reason = "unsupported fields are checked while they are read")]
+#[expect(dead_code, reason = "fields without an effect are allowed")]
 pub(super) struct Endpoint {
     address: EndpointAddress,
     #[serde(default)]
     ports: BTreeMap<String, Port>,
     #[serde(default)]
     labels: BTreeMap<String, String>,
-    #[serde(default)]
-    network: Unsupported,
+    /// Clients connect directly, whatever the network is.
+    network: Option<String>,
     /// Requests are distributed without regard to it.
     #[serde(default)]
     locality: String,
@@ -49,7 +52,10 @@ impl TryFrom<String> for EndpointAddress {
     fn try_from(address: String) -> Result<Self, String> {
         let is_name =
             || Hostname::try_from(address.clone()).is_ok_and(|name| !name.as_str().starts_with('*'));
-        if address.parse::<IpAddr>().is_ok() || is_name() {
+        let is_socket = address
+            .strip_prefix("unix://")
+            .is_some_and(|path| path.starts_with('/') && path.len() <= MAX_SOCKET_PATH);
+        if address.parse::<IpAddr>().is_ok() || is_name() || is_socket {
             Ok(Self(address))
         } else {
             Err(format!("{:?} is neither an IP address nor a DNS name", short(&address)))

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use agent_objects::listener::ListenerTlsMode;
 use agent_objects::{Gateway, ObjectKey};
 use agent_policy::{
-    Certificate, Decrypted, Destination, Hostname, Ingress, Targets, TcpPort, TlsHost, TlsVersion,
+    Certificate, Decrypted, Destination, Hostname, Ingress, Targets, TcpPort, TlsHost, TlsOptions,
 };
 
 use super::Planner;
@@ -78,11 +78,14 @@ impl<'a> Planner<'a> {
         listener: &PlannedListener<'a>,
         listeners: &[&PlannedListener<'a>],
     ) -> BTreeMap<Hostname, TlsHost> {
-        let terminate = |then| TlsHost::Terminate {
-            certificates: listener.certificates.iter().map(|(name, _)| name.clone()).collect(),
-            clients: listener.clients.clone(),
-            min_version: TlsVersion::default(),
-            then,
+        let terminate = |then| match listener.is_mesh_mtls {
+            true => TlsHost::Mesh(then),
+            false => TlsHost::Terminate {
+                certificates: listener.certificates.iter().map(|(name, _)| name.clone()).collect(),
+                clients: listener.clients.clone(),
+                options: TlsOptions::default(),
+                then,
+            },
         };
         if listener.protocol == Some(Protocol::Https) {
             let hosts = Decrypted::Http(self.hosts(listener, listeners));

@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use agent_objects::listener::ObjectRef;
+use agent_inject::gateway::Parameters;
+use agent_objects::listener::{Listener, ObjectRef};
 use agent_objects::{LocalObjects, ObjectKey};
 pub use agent_policy::Certificate;
 
+use super::deployment::parameters_ref;
 use super::grants::{Grants, Referrer};
 use super::owned_gateways;
 use crate::conditions::Cause;
@@ -20,6 +22,8 @@ pub enum Reference {
     Authorities(ObjectKey),
     /// The same of a Secret, which Istio also calls `cacert`.
     SecretAuthorities(ObjectKey),
+    /// A ConfigMap with changes of the objects of a Gateway.
+    Parameters(ObjectKey),
 }
 
 /// What the Secrets and ConfigMaps contain, or why it cannot be used.
@@ -31,6 +35,8 @@ pub struct Contents {
     pub authorities: BTreeMap<ObjectKey, Result<String, String>>,
     /// The same of Secrets.
     pub secret_authorities: BTreeMap<ObjectKey, Result<String, String>>,
+    /// Changes of the objects of Gateways.
+    pub parameters: BTreeMap<ObjectKey, Result<Parameters, String>>,
 }
 
 /// The reasons of conditions for a kind of reference.
@@ -43,7 +49,16 @@ pub(super) struct Reasons {
 /// All Secrets and ConfigMaps that Gateways of this controller may use.
 pub fn references(objects: &LocalObjects) -> BTreeSet<Reference> {
     let grants = Grants(&objects.reference_grants);
-    let mut all = BTreeSet::new();
+    let parameters = owned_gateways(objects).filter_map(|(key, gateway)| parameters_ref(key, gateway)?.ok());
+    let mut all: BTreeSet<_> = parameters.map(Reference::Parameters).collect();
+    let of_gateways = owned_gateways(objects).map(|(key, gateway)| ("Gateway", key, &gateway.spec.listeners));
+    let of_sets = objects.listener_sets.iter().map(|(key, set)| ("ListenerSet", key, &set.spec.listeners));
+    for (kind, key, listeners) in of_gateways.chain(of_sets) {
+        let secrets = listeners.iter().flat_map(|listener| {
+            client_ca_secrets(grants, Referrer { kind, namespace: &key.namespace }, listener)
+        });
+        all.extend(secrets.map(Reference::SecretAuthorities));
+    }
     let mut add = |from: Referrer<'_>, reference: &ObjectRef, is_secret: bool| {
         let expected = if is_secret { "Secret" } else { "ConfigMap" };
         let kind = if is_secret { Reference::Certificate } else { Reference::Authorities };
@@ -75,6 +90,29 @@ pub fn references(objects: &LocalObjects) -> BTreeSet<Reference> {
         policy.spec.validation.ca_certificate_refs.iter().for_each(|one| add(from, one, false));
     }
     all
+}
+
+/// Where the CA certificates for the clients of a listener can be, with Istio's option `tls-terminate-mode`.
+pub(super) fn client_ca_secrets(
+    grants: Grants<'_>,
+    from: Referrer<'_>,
+    listener: &Listener,
+) -> Vec<ObjectKey> {
+    let reference = listener
+        .tls
+        .iter()
+        .filter(|tls| tls.terminate_mode().is_some())
+        .find_map(|tls| tls.certificate_refs.first());
+    let secrets = reference
+        .and_then(|one| locate(grants, from, one, "Secret").ok())
+        .into_iter()
+        .flat_map(|key| authority_secrets(&key));
+    secrets.filter(|key| grants.allow(from, ("", "Secret"), &key.namespace, &key.name)).collect()
+}
+
+/// In Istio, CA certificates can have a Secret of their own, which takes precedence.
+pub(crate) fn authority_secrets(key: &ObjectKey) -> [ObjectKey; 2] {
+    [ObjectKey { name: format!("{}-cacert", key.name).into(), ..key.clone() }, key.clone()]
 }
 
 /// The key of a referenced object, or what is wrong with the reference.
@@ -121,6 +159,7 @@ impl Contents {
             Reference::Certificate(key) => self.certificates.contains_key(key),
             Reference::Authorities(key) => self.authorities.contains_key(key),
             Reference::SecretAuthorities(key) => self.secret_authorities.contains_key(key),
+            Reference::Parameters(key) => self.parameters.contains_key(key),
         }
     }
 
@@ -165,4 +204,20 @@ impl Contents {
         }
         (pem, result)
     }
+}
+
+/// The first valid content, or what is wrong with all.
+pub(crate) fn first_valid<T: Clone>(
+    contents: &BTreeMap<ObjectKey, Result<T, String>>,
+    secrets: impl IntoIterator<Item = ObjectKey>,
+) -> Result<(ObjectKey, T), String> {
+    let mut errors = Vec::new();
+    for key in secrets {
+        match contents.get(&key) {
+            Some(Ok(found)) => return Ok((key, found.clone())),
+            Some(Err(message)) => errors.push(format!("Secret {key} {message}")),
+            None => errors.push(format!("Secret {key} does not exist")),
+        }
+    }
+    Err(errors.join("; "))
 }

@@ -31,6 +31,7 @@ impl Grants<'_> {
     pub(super) fn allow_destination(self, from: Referrer<'_>, to: &Destination) -> bool {
         let kind = match to.service.domain {
             Some(Domain::Clusterset) => ("multicluster.x-k8s.io", "ServiceImport"),
+            Some(Domain::External) => return true,
             _ => ("", "Service"),
         };
         let id = &to.service.id;

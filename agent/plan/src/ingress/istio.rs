@@ -1,25 +1,24 @@
 //! Istio Gateways: what their Envoys accept.
 //!
-//! In Istio, a Gateway selects pods that a user has installed. Here, the agent runs the Envoys for each selector, in the system
-//! namespace.
-//!
-//! Reading order: [`servers`] → `bindings` (VirtualServices at a Gateway) → `hosts` → `streams`; `certificates`.
+//! Reading order: `workloads` (the pods that a Gateway can select) → [`servers`] → `bindings` (VirtualServices at a Gateway)
+//! → `hosts` → `streams`; `certificates`.
 
 mod bindings;
 mod certificates;
 mod hosts;
 pub(crate) mod servers;
 mod streams;
+mod workloads;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
-use agent_objects::{LocalObjects, ObjectKey, ServerKind};
-use agent_policy::{Decrypted, Hostname, Ingress, TcpPort, TlsHost};
-use federation_model::Namespace;
+use agent_objects::{FieldPath, IstioGateway, Kind, LocalObjects, ObjectKey, ServerKind};
+use agent_policy::{Decrypted, Hostname, Ingress, Semantics, TcpPort, TlsHost};
 
 pub use self::certificates::references;
+pub use self::workloads::{GatewayWorkload, workloads};
 
 use self::bindings::Binding;
 use self::certificates::Certificates;
@@ -27,13 +26,14 @@ use self::servers::PlannedServer;
 use super::PlannedGateway;
 use super::contents::Contents;
 use crate::mesh::RouteFinding;
+use crate::source_state::{Reason, Severity};
 
 /// The Envoys for Istio's Gateways.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct IstioGateways {
-    /// By the system namespace, and the selector as in `istio=ingressgateway`. No Kubernetes object has such a name.
+    /// By their namespace, and a name that no Kubernetes object can have.
     pub envoys: BTreeMap<ObjectKey, PlannedGateway>,
-    /// Certificates that are missing or invalid.
+    /// Missing certificates and pods, and conflicts between Gateways with different selectors.
     pub problems: Vec<RouteFinding>,
 }
 
@@ -44,26 +44,61 @@ struct Bound<'a> {
     bindings: &'a [Binding<'a>],
 }
 
-/// Plans the Envoys of all Gateways. `root` is the root namespace.
-pub fn plan(objects: &LocalObjects, contents: &Contents, root: &Namespace) -> IstioGateways {
+/// Plans the Envoys of all Gateways.
+pub fn plan(
+    objects: &LocalObjects,
+    contents: &Contents,
+    workloads: &[GatewayWorkload],
+    semantics: Semantics,
+) -> IstioGateways {
     let mut planned = IstioGateways::default();
-    let bindings = objects.istio_gateways.keys().map(|key| (key, bindings::of_gateway(key, objects, root)));
-    let bindings: BTreeMap<_, _> = bindings.collect();
-    for (selector, servers) in servers::by_selector(&objects.istio_gateways) {
-        let mut certificates = Certificates::new(contents, objects, root);
-        let mut ports: BTreeMap<NonZeroU16, Vec<Bound<'_>>> = BTreeMap::new();
+    let mut unserved: BTreeSet<_> = objects.istio_gateways.keys().collect();
+    // The checks of routing resources report these.
+    let known: Vec<_> =
+        servers::by_selector(&objects.istio_gateways).filter_map(|server| server.finding()).collect();
+    for workload in workloads {
+        let bindings = workload
+            .gateways(objects)
+            .map(|(key, _)| (key, bindings::of_gateway(key, objects, &workload.key.namespace, semantics)));
+        let bindings: BTreeMap<_, _> = bindings.collect();
+        unserved.retain(|key| !bindings.contains_key(key));
+        let servers = servers::plan(workload.gateways(objects).collect(), |port| workload.target_port(port));
+        let mut listeners: BTreeMap<NonZeroU16, (NonZeroU16, Vec<Bound<'_>>)> = BTreeMap::new();
         for server in servers.iter().filter(|server| server.conflict.is_none()) {
-            let bindings = bindings.get(server.gateway).map(Vec::as_slice).unwrap_or_default();
-            ports.entry(server.server.port).or_default().push(Bound { server, bindings });
+            let (port, bindings) =
+                (server.server.port, bindings.get(server.gateway).map(Vec::as_slice).unwrap_or_default());
+            listeners
+                .entry(workload.target_port(port))
+                .or_insert_with(|| (port, Vec::new()))
+                .1
+                .push(Bound { server, bindings });
         }
-        let tcp = ports.iter().map(|(port, servers)| (*port, tcp_port(*port, servers, &mut certificates)));
-        let tcp = tcp.collect();
-        let ingress = Ingress { tcp, certificates: certificates.used, ..Ingress::default() };
-        planned.problems.extend(certificates.problems);
-        let key = ObjectKey { namespace: root.as_str().into(), name: selector.into() };
-        let (ingress, services) = (Arc::new(ingress), BTreeSet::new());
-        planned.envoys.insert(key, PlannedGateway { object: None, ingress, services });
+        let mut certificates = Certificates::new(contents, objects, workload);
+        let ingress = Ingress {
+            tcp: listeners
+                .values()
+                .map(|(port, servers)| (*port, tcp_port(*port, servers, &mut certificates)))
+                .collect(),
+            certificates: certificates.used,
+            target_ports: workload.target_ports.clone(),
+            topology: workload.topology,
+            ..Ingress::default()
+        };
+        for finding in servers.iter().filter_map(PlannedServer::finding).chain(certificates.problems) {
+            if !known.contains(&finding) && !planned.problems.contains(&finding) {
+                planned.problems.push(finding);
+            }
+        }
+        planned.envoys.insert(workload.key.clone(), workload.planned.clone().with(ingress));
     }
+    planned.problems.extend(unserved.into_iter().map(|key| RouteFinding {
+kind: &IstioGateway::RESOURCE,
+key: key.clone(),
+field: FieldPath::of(&["spec", "selector"]),
+severity: Severity::Warning,
+reason: Reason::SelectsNothing,
+message: "selects no gateway pod of Isthmus: inject a Deployment with these labels, or add one to the chart value ingress.gateways".to_owned(),
+}));
     planned
 }
 
@@ -87,26 +122,28 @@ fn tls_hosts(
 ) -> BTreeMap<Hostname, TlsHost> {
     let only = std::slice::from_ref(&bound);
     let (tls, http) = match &bound.server.server.kind {
-        ServerKind::Https(tls) => (tls, Some(hosts::of_servers(only, port))),
-        ServerKind::Tls(tls) => (tls, None),
+        ServerKind::Https(tls) => (Some(tls), Some(hosts::of_servers(only, port))),
+        ServerKind::Tls(tls) => (Some(tls), None),
+        ServerKind::Mesh { is_http } => (None, is_http.then(|| hosts::of_servers(only, port))),
         _ => return streams::passthrough(bound, port, all),
     };
-    // The name that the client sends (SNI) limits the hosts that it can request on the connection.
+    // The name that the client sends (SNI) limits the hosts that it can request on the connection. That of a sidecar is fixed.
     let then = |sni: &Hostname| match &http {
         Some(hosts) => {
-            let hosts = hosts.iter().filter(|(host, _)| sni.covers(host));
+            let hosts = hosts.iter().filter(|(host, _)| tls.is_none() || sni.covers(host));
             Decrypted::Http(hosts.map(|(host, rules)| (host.clone(), Arc::clone(rules))).collect())
         }
         None => Decrypted::Tcp(streams::tcp(only, port, Some(sni))),
     };
+    let hosts = bound.server.server.hosts.iter().map(|host| &host.name);
+    let Some(tls) = tls else { return hosts.map(|host| (host.clone(), TlsHost::Mesh(then(host)))).collect() };
     let (names, clients) = certificates.of_server(bound.server, tls);
     let terminate = |host: &Hostname| TlsHost::Terminate {
         certificates: names.clone(),
         clients: clients.clone(),
-        min_version: tls.min_version,
+        options: tls.options.clone(),
         then: then(host),
     };
-    let hosts = bound.server.server.hosts.iter().map(|host| &host.name);
     hosts.map(|host| (host.clone(), terminate(host))).collect()
 }
 

@@ -11,7 +11,7 @@ use agent_policy::{Certificate, ClientCertificateMode, ClientCertificates, ENVOY
 
 use super::Planner;
 use super::attachment::Attached;
-use super::contents::Reasons;
+use super::contents::{Reasons, client_ca_secrets, first_valid};
 use super::grants::Referrer;
 use crate::conditions::Cause;
 
@@ -42,6 +42,8 @@ pub(super) struct PlannedListener<'a> {
     pub(super) kinds: Vec<&'static str>,
     pub(super) accepted: Result<(), Cause>,
     pub(super) has_conflict: bool,
+    /// Whether it terminates TLS with the identities of the mesh.
+    pub(super) is_mesh_mtls: bool,
     pub(super) refs: Result<(), Cause>,
     pub(super) certificates: Vec<(String, Arc<Certificate>)>,
     pub(super) clients: Option<ClientCertificates>,
@@ -81,7 +83,9 @@ impl<'a> PlannedListener<'a> {
     pub(super) fn is_programmed(&self) -> bool {
         let ends_tls =
             matches!(self.protocol, Some(Protocol::Https | Protocol::Tls(ListenerTlsMode::Terminate)));
-        self.accepted.is_ok() && !self.kinds.is_empty() && (!ends_tls || !self.certificates.is_empty())
+        self.accepted.is_ok()
+            && !self.kinds.is_empty()
+            && (!ends_tls || self.is_mesh_mtls || !self.certificates.is_empty())
     }
 }
 
@@ -136,7 +140,11 @@ impl<'a> Planner<'a> {
         let (kinds, mut refs) = kinds(listener, supported);
         let mut certificates = Vec::new();
         let mut clients = None;
-        if matches!(protocol, Some(Protocol::Https | Protocol::Tls(ListenerTlsMode::Terminate))) {
+        let istio_mode = listener.tls.as_ref().and_then(ListenerTls::terminate_mode);
+        let is_mesh_mtls = istio_mode == Some("ISTIO_MUTUAL");
+        if !is_mesh_mtls
+            && matches!(protocol, Some(Protocol::Https | Protocol::Tls(ListenerTlsMode::Terminate)))
+        {
             let from = Referrer { kind: owner.0, namespace: &owner.1.namespace };
             let reasons = Reasons { invalid: "InvalidCertificateRef", invalid_kind: "InvalidCertificateRef" };
             let of_listener = listener.tls.iter().flat_map(|tls| &tls.certificate_refs);
@@ -164,11 +172,22 @@ impl<'a> Planner<'a> {
             }
             let verifies_clients =
                 clients.as_ref().is_some_and(|clients| clients.mode == ClientCertificateMode::Required);
-            if !verifies_clients
-                && listener.tls.as_ref().is_some_and(ListenerTls::requires_client_certificate)
-            {
-                let message = "the option gateway.istio.io/tls-terminate-mode is not supported: name the CAs of clients in spec.tls.frontend";
-                accepted = accepted.and_then(|()| Err(Cause::new("NoValidCACertificate", message)));
+            if let Some(mode) = istio_mode.filter(|_| !verifies_clients) {
+                let mode = if mode == "OPTIONAL_MUTUAL" {
+                    ClientCertificateMode::Optional
+                } else {
+                    ClientCertificateMode::Required
+                };
+                match first_valid(
+                    &self.contents.secret_authorities,
+                    client_ca_secrets(self.grants, from, listener),
+                ) {
+                    Ok((_, authorities)) => clients = Some(ClientCertificates { authorities, mode }),
+                    Err(_) if mode == ClientCertificateMode::Optional => {}
+                    Err(message) => {
+                        accepted = accepted.and_then(|()| Err(Cause::new("NoValidCACertificate", message)))
+                    }
+                }
             }
         }
         PlannedListener {
@@ -179,6 +198,7 @@ impl<'a> Planner<'a> {
             kinds,
             accepted,
             has_conflict: false,
+            is_mesh_mtls,
             refs,
             certificates,
             clients,

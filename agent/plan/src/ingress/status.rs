@@ -30,6 +30,7 @@ const FEATURES: &[&str] = &[
     "GatewayHTTPSListenerDetectMisdirectedRequests",
     "GatewayInfrastructurePropagation",
     "GatewayPort8080",
+    "GatewayStaticAddresses",
     "HTTPRoute",
     "HTTPRoute303RedirectStatusCode",
     "HTTPRoute307RedirectStatusCode",
@@ -54,6 +55,8 @@ const FEATURES: &[&str] = &[
     "HTTPRouteRequestTimeout",
     "HTTPRouteResponseHeaderModification",
     "HTTPRouteRetry",
+    "HTTPRouteRetryBackendTimeout",
+    "HTTPRouteRetryConnectionError",
     "HTTPRouteSchemeRedirect",
     "ListenerSet",
     "ReferenceGrant",
@@ -86,12 +89,12 @@ pub(super) fn of_class(class: &GatewayClass) -> PlannedStatus {
 /// The status of a Gateway and of its ListenerSets, of which it may not allow all.
 pub(super) fn of_gateway(
     (key, gateway): (&ObjectKey, &Gateway),
-    refs: &Result<(), Cause>,
+    [parameters, refs]: [&Result<(), Cause>; 2],
     sets: &[(&ObjectKey, &Arc<ListenerSet>, bool)],
     listeners: &[PlannedListener<'_>],
     state: &EnvoyState,
 ) -> Vec<(RouteKey, PlannedStatus)> {
-    let is_programmed = programmed(state);
+    let is_programmed = programmed(gateway, state);
     let mut attached_sets = 0;
     let mut statuses = Vec::new();
     for (set_key, set, is_allowed) in sets {
@@ -119,7 +122,7 @@ pub(super) fn of_gateway(
         statuses.push(((&ListenerSet::RESOURCE, (*set_key).clone()), status));
     }
     let generation = gateway.state.generation;
-    let accepted = accept(gateway, listeners);
+    let accepted = accept(gateway, parameters, listeners);
     let programmed = match &accepted {
         Condition { is_true: false, .. } => Err(Cause::new("Invalid", "the Gateway is not accepted")),
         _ => is_programmed.clone(),
@@ -173,8 +176,16 @@ fn address(address: &GatewayAddress) -> Value {
 }
 
 /// Whether clients can connect.
-fn programmed(state: &EnvoyState) -> Result<(), Cause> {
-    if state.addresses.is_empty() {
+fn programmed(gateway: &Gateway, state: &EnvoyState) -> Result<(), Cause> {
+    let mut requested = gateway.spec.addresses.iter().filter_map(|address| address.value.as_ref());
+    let is_assigned =
+        |text: &str| text.parse().is_ok_and(|address| state.addresses.contains(&GatewayAddress::Ip(address)));
+    if let Some(address) = requested.find(|address| !is_assigned(address)) {
+        Err(Cause::new(
+            "AddressNotUsable",
+            format!("its Service does not have the address {address}; it can request one free address"),
+        ))
+    } else if state.addresses.is_empty() {
         Err(Cause::new("AddressNotAssigned", "its Service has no address yet"))
     } else if !state.is_ready {
         Err(Cause::new("Pending", "none of its pods is ready"))
@@ -196,17 +207,13 @@ fn unverified_clients(gateway: &Gateway) -> Option<Condition> {
     })
 }
 
-fn accept(gateway: &Gateway, listeners: &[PlannedListener<'_>]) -> Condition {
+fn accept(gateway: &Gateway, parameters: &Result<(), Cause>, listeners: &[PlannedListener<'_>]) -> Condition {
     let rejected = |reason, message: &str| Condition::new("Accepted", &Err(Cause::new(reason, message)));
-    let spec = &gateway.spec;
-    if spec.infrastructure.parameters_ref.is_some() {
-        return rejected("InvalidParameters", "infrastructure.parametersRef is not supported");
+    if parameters.is_err() {
+        return Condition::new("Accepted", parameters);
     }
-    if spec.addresses.iter().any(|address| address.kind != "IPAddress" || address.value.is_some()) {
-        return rejected(
-            "UnsupportedAddress",
-            "only an IPAddress without a value is supported; set the address in its Service",
-        );
+    if gateway.spec.addresses.iter().any(|address| address.kind != "IPAddress") {
+        return rejected("UnsupportedAddress", "only the type IPAddress is supported");
     }
     let mut invalid = listeners.iter().filter(|listener| listener.accepted.is_err()).peekable();
     let accepted = Condition::new("Accepted", &Ok(()));

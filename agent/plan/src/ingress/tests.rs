@@ -35,6 +35,7 @@ fn planned(documents: &[Value]) -> Ingresses {
         ports: &TargetPorts::new(),
         contents: &Contents { certificates, ..Contents::default() },
         states: &[(ObjectKey::from("shop/web".to_owned()), state)].into(),
+        exposure: &Default::default(),
     })
 }
 
@@ -117,8 +118,14 @@ fn listeners_report_what_is_wrong() {
     assert_eq!(problems(&status["conditions"]), ["Accepted=ListenersNotValid"]);
     assert_eq!(status["addresses"], json!([{ "type": "IPAddress", "value": "192.0.2.1" }]));
     let gateway = planned.gateways.values().next().unwrap();
-    let ports: Vec<String> =
-        gateway.ports().map(|(port, udp)| format!("{port}{}", if udp { "/udp" } else { "" })).collect();
+    let ports: Vec<String> = gateway
+        .pods
+        .as_ref()
+        .unwrap()
+        .ports
+        .iter()
+        .map(|&(port, udp)| format!("{port}{}", if udp { "/udp" } else { "" }))
+        .collect();
     assert_eq!(ports, ["80", "443", "80/udp"]);
 }
 
@@ -279,6 +286,7 @@ fn tls_listener_serves_the_hosts_of_its_routes() {
     let shown: Vec<String> = hosts
         .iter()
         .map(|(host, action)| match action {
+            TlsHost::Mesh(_) => unreachable!(),
             TlsHost::Passthrough(targets) => format!("{host} to {}", name(targets)),
             TlsHost::Terminate { certificates, .. } => format!("{host} with {certificates:?}"),
         })
@@ -307,7 +315,7 @@ fn gateway_decides_about_listener_sets() {
             let key = (&ListenerSet::RESOURCE, ObjectKey::from(format!("shop/{name}")));
             problems(&planned.statuses[&key].status["conditions"]).join(" ")
         };
-        (status("a"), status("b"), planned.gateways.values().next().unwrap().ports().count())
+        (status("a"), status("b"), planned.gateways.values().next().unwrap().ingress.tcp.len())
     };
     let refused = "Accepted=NotAllowed Programmed=NotAllowed".to_owned();
     assert_eq!(results(&planned(&documents(&gateway))), (refused.clone(), refused, 1));

@@ -3,14 +3,16 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use agent_objects::{LocalObjects, ObjectKey, Table, VirtualService};
+use agent_objects::{LocalObjects, ObjectKey, ParentRef, StreamRoute};
 use agent_policy::{
-    Clients, DestinationRule, Domain, ExternalHost, Hostname, RootNamespaces, RouteKind, ServiceEntry,
-    ServiceRef, ServiceRoutes, Sidecars, matches_labels,
+    Clients, Domain, EntryPort, ExternalHost, Hostname, HttpRoutes, Order, Resolution, RouteKind,
+    ServiceEntry, Sidecars, StreamRule, TcpRule, matches_labels,
 };
 use federation_model::ServiceId;
+use federation_model::data_plane::AppProtocol;
 
-use super::delegates::with_delegates;
+use super::route_scope::{self, Attached};
+use crate::translate::MeshSettings;
 
 /// The ServiceEntries of each host, the oldest first.
 pub(super) type Entries<'a> = BTreeMap<ServiceId, Vec<(&'a ObjectKey, &'a Hostname, &'a Arc<ServiceEntry>)>>;
@@ -29,91 +31,124 @@ pub(super) fn entries(objects: &LocalObjects) -> Entries<'_> {
     entries
 }
 
-/// All hosts. Rules in the namespace of the ServiceEntry or in `root` apply to all clients, others only to those of their own
-/// namespace.
+/// All hosts.
 pub(super) fn hosts(
     objects: &LocalObjects,
-    root: &RootNamespaces,
+    virtual_services: &[Attached<'_>],
+    settings: &MeshSettings,
 ) -> BTreeMap<ServiceId, Vec<Arc<ExternalHost>>> {
-    let entries = entries(objects);
-    let routes = routes(&objects.virtual_services, &entries);
-    let host = |id: &ServiceId, (key, host, entry): &(&ObjectKey, &Hostname, &Arc<ServiceEntry>)| {
-        let selects = |labels: &BTreeMap<String, String>| {
-            !entry.selector.is_empty() && matches_labels(&entry.selector, labels)
-        };
-        let workloads = objects.workload_entries.iter();
-        let workloads = workloads
+    let mut by_host: BTreeMap<ServiceId, Vec<Attached<'_>>> = BTreeMap::new();
+    for resource in virtual_services {
+        for id in resource.routes.parents.iter().filter_map(|parent| parent.service.external_id()) {
+            by_host.entry(id).or_default().push(resource.clone());
+        }
+    }
+    let by_entry = routes_of_entries(objects);
+    let host = |&(key, host, entry): &(&ObjectKey, &Hostname, &Arc<ServiceEntry>)| {
+        let selects = |labels| !entry.selector.is_empty() && matches_labels(&entry.selector, labels);
+        let workloads = objects
+            .workload_entries
+            .iter()
             .filter(|(other, workload)| other.namespace == key.namespace && selects(&workload.labels));
-        let scoped = |(resource, routes): &(&ObjectKey, ServiceRoutes)| {
-            let is_for_all = resource.namespace == key.namespace || root.contains(&resource.namespace);
-            let own = || Clients::In(resource.namespace.parse().into_iter().collect());
-            let clients = if is_for_all { routes.clients.clone() } else { own() };
-            ServiceRoutes { clients, ..routes.clone() }
-        };
+        let mut names = host.covering().filter(|name| name == host || settings.semantics.is_istio());
+        let resources = names.find_map(|name| by_host.get(&name.id()?)).into_iter().chain(by_entry.get(key));
+        let resources: Vec<_> = resources.flatten().cloned().collect();
         Some(Arc::new(ExternalHost {
-            host: (*host).clone(),
+            host: host.clone(),
             namespace: key.namespace.parse().ok()?,
             entry: Arc::clone(entry),
             workloads: workloads.map(|(_, workload)| Arc::clone(workload)).collect(),
-            routes: routes.get(id).into_iter().flatten().map(scoped).collect(),
-            rule: rule(&objects.destination_rules, id, &key.namespace, root)
-                .map(|(_, rule)| Arc::clone(rule)),
+            routes: route_scope::http(&resources, &key.namespace, settings),
+            streams: route_scope::streams(&resources, &key.namespace, settings),
         }))
     };
-    let of_id = |(id, entries): (&ServiceId, &Vec<_>)| {
-        (id.clone(), entries.iter().filter_map(|entry| host(id, entry)).collect())
-    };
-    entries.iter().map(of_id).collect()
-}
-
-/// The VirtualServices of each host.
-fn routes<'a>(
-    all: &'a Table<VirtualService>,
-    entries: &Entries<'_>,
-) -> BTreeMap<ServiceId, Vec<(&'a ObjectKey, ServiceRoutes)>> {
-    let mut routes: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for (key, service) in all {
-        let parents = service.routes.parents.iter().map(|parent| &parent.service);
-        let mut parents =
-            parents.filter(|parent| can_be_external(parent) && entries.contains_key(&parent.id)).peekable();
-        if parents.peek().is_none() {
-            continue;
-        }
-        let rules = Arc::new(with_delegates(key, service, all).into_owned());
-        let of_resource = ServiceRoutes {
-            clients: service.routes.clients.clone(),
-            ..ServiceRoutes::new(RouteKind::VirtualService, key, rules)
-        };
-        for parent in parents {
-            routes.entry(parent.id.clone()).or_default().push((key, of_resource.clone()));
+    let mut hosts: BTreeMap<_, Vec<_>> = entries(objects)
+        .into_iter()
+        .map(|(id, entries)| (id, entries.iter().filter_map(host).collect()))
+        .collect();
+    for resource in virtual_services.iter().filter(|_| settings.semantics.is_istio()) {
+        for (id, name, entry) in implied_entries(&resource.routes) {
+            hosts.entry(id).or_insert_with(|| host(&(resource.key, &name, &entry)).into_iter().collect());
         }
     }
-    routes
+    hosts
 }
 
-/// The DestinationRule for a host: the oldest one in the namespace of its ServiceEntry or in `root`.
-pub(super) fn rule<'a>(
-    rules: &'a Table<DestinationRule>,
-    host: &ServiceId,
-    owner: &str,
-    root: &RootNamespaces,
-) -> Option<(&'a ObjectKey, &'a Arc<DestinationRule>)> {
-    let applies = |(key, rule): &(&ObjectKey, &Arc<DestinationRule>)| {
-        rule.service.id == *host
-            && can_be_external(&rule.service)
-            && (*key.namespace == *owner || root.contains(&key.namespace))
-    };
-    rules.iter().filter(applies).min_by_key(|(key, rule)| (&rule.created, *key))
+/// In Istio, the HTTP routes for a host that no ServiceEntry declares apply to port 80. The host has no endpoints.
+fn implied_entries(routes: &HttpRoutes) -> impl Iterator<Item = (ServiceId, Hostname, Arc<ServiceEntry>)> {
+    let external = routes
+        .parents
+        .iter()
+        .map(|parent| &parent.service)
+        .filter(|service| service.domain == Some(Domain::External));
+    external.filter(|_| !routes.rules.is_empty()).filter_map(|service| {
+        let (host, number) = (Hostname::try_from(service.to_string()).ok()?, 80.try_into().ok()?);
+        let entry = ServiceEntry {
+            hosts: vec![host.clone()],
+            ports: vec![EntryPort {
+                number,
+                target: number,
+                name: String::new(),
+                app: AppProtocol::Http,
+                tls: false,
+            }],
+            resolution: Resolution::Static,
+            clients: routes.clients.clone(),
+            ..ServiceEntry::default()
+        };
+        Some((service.id.clone(), host, entry.into()))
+    })
 }
 
-/// Whether a resource can mean an external service.
-pub(super) fn can_be_external(service: &ServiceRef) -> bool {
-    service.domain.is_none_or(|domain| domain == Domain::External)
+/// The routes of the Gateway API, by the ServiceEntries that are their parents.
+fn routes_of_entries(objects: &LocalObjects) -> BTreeMap<ObjectKey, Vec<Attached<'_>>> {
+    let mut all: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    let http =
+        objects.http_routes.iter().map(|(key, it)| (RouteKind::Http, key, &it.routes, &it.service_entries));
+    let grpc =
+        objects.grpc_routes.iter().map(|(key, it)| (RouteKind::Grpc, key, &it.routes, &it.service_entries));
+    for (kind, key, routes, parents) in http.chain(grpc) {
+        for parent in parents {
+            let (routes, ports) = (routes.clone().into(), parent.port.map(|port| [port].into()));
+            all.entry(entry_key(key, parent)).or_default().push(Attached {
+                key,
+                kind,
+                routes,
+                ports,
+                streams: Vec::new(),
+            });
+        }
+    }
+    let tls = objects.tls_routes.iter().map(|(key, route)| (key, &route.0));
+    for (key, route) in tls.chain(objects.tcp_routes.iter().map(|(key, route)| (key, &route.0))) {
+        for parent in &route.service_entries {
+            all.entry(entry_key(key, parent)).or_default().push(stream_route(key, route, parent));
+        }
+    }
+    all
+}
+
+/// The ServiceEntry that a route names.
+pub(super) fn entry_key(route: &ObjectKey, parent: &ParentRef) -> ObjectKey {
+    let namespace = parent.namespace.as_ref().map_or(&*route.namespace, |other| other.as_str());
+    ObjectKey { namespace: namespace.into(), name: parent.name.as_str().into() }
+}
+
+fn stream_route<'a>(key: &'a ObjectKey, route: &StreamRoute, parent: &ParentRef) -> Attached<'a> {
+    let to = route.to.iter().filter_map(|(to, weight)| Some((to.clone()?, *weight))).collect();
+    let rule = TcpRule { ports: parent.port.into_iter().collect(), to };
+    let names = route.hostnames.iter().cloned().map(Some).chain(route.hostnames.is_empty().then_some(None));
+    let streams = names.map(|sni| StreamRule { clients: Clients::All, sni, rule: rule.clone() }).collect();
+    let (parents, rules, created) = (Vec::new(), Vec::new(), route.created.clone());
+    let routes =
+        HttpRoutes { parents, clients: Clients::All, rules, order: Order::AsWritten, created }.into();
+    Attached { key, kind: RouteKind::Http, routes, ports: None, streams }
 }
 
 /// What sidecars may connect to.
-pub(super) fn sidecars(objects: &LocalObjects, root: &RootNamespaces) -> Sidecars {
-    let mut sidecars = Sidecars { root: root.clone(), ..Sidecars::default() };
+pub(super) fn sidecars(objects: &LocalObjects, settings: &MeshSettings) -> Sidecars {
+    let mut sidecars =
+        Sidecars { root: settings.root.clone(), semantics: settings.semantics, ..Sidecars::default() };
     let mut resources: Vec<_> = objects.sidecars.iter().collect();
     resources.sort_by_key(|(key, sidecar)| (&sidecar.created, *key));
     for (key, sidecar) in resources {

@@ -74,6 +74,7 @@ impl<'a> PeerPolicies<'a> {
             labels: Arc::new(labels.clone()),
             inbound_ports: PortSet::all(),
             node: None,
+            gateway: None,
         };
         self.required(&pod)
     }

@@ -5,6 +5,7 @@
 
 mod access;
 mod destination_rule;
+mod envoy_filter;
 mod external_hosts;
 mod gateways;
 mod hidden_rules;
@@ -16,25 +17,27 @@ mod telemetry;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::sync::Arc;
 
 use agent_ir::CatalogEntry;
 use agent_objects::{
-    FieldPath, GrpcRoute, HttpRoute, IstioGateway, Kind, LocalObjects, ObjectKey, Resource, VirtualService,
+    FieldPath, GrpcRoute, HttpRoute, Kind, LocalObjects, ObjectKey, Resource, VirtualService,
 };
+use agent_policy::envoy_filter::EnvoyFilter;
 use agent_policy::telemetry::Telemetry;
-use agent_policy::{DestinationRule, Domain, RootNamespaces, ServiceEntry, ServiceRef};
-use federation_model::ServiceId;
+use agent_policy::{
+    DestinationRule, DestinationRules, Domain, RootNamespaces, RuleEntry, ServiceEntry, ServiceRef,
+};
+use federation_model::Namespace;
 
 pub use inventory::Inventory;
 
 pub(super) use self::hidden_rules::{includes_path, includes_text};
 use super::external;
-use super::routing::{applied_destination_rules, domains, routing_resources};
+use super::routing::{destination_rules, domains, routing_resources};
 use crate::ingress::istio::servers;
 use crate::source_state::{Problem, Reason, Severity, Subject};
+use crate::translate::MeshSettings;
 
 /// A validation error in a routing resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,7 +59,7 @@ pub struct RouteFinding {
 /// Checks the resources of a cluster again when they or the services change.
 #[derive(Debug)]
 pub struct RouteChecks {
-    root: RootNamespaces,
+    settings: MeshSettings,
     /// Only the routing resources.
     objects: LocalObjects,
     inventory: Inventory,
@@ -64,8 +67,8 @@ pub struct RouteChecks {
 
 impl RouteChecks {
     /// Without resources.
-    pub fn new(root: RootNamespaces) -> Self {
-        Self { root, objects: LocalObjects::default(), inventory: Inventory::default() }
+    pub fn new(settings: MeshSettings) -> Self {
+        Self { settings, objects: LocalObjects::default(), inventory: Inventory::default() }
     }
 
     /// The findings; `None` if nothing changed that they depend on.
@@ -75,6 +78,7 @@ impl RouteChecks {
             authorization_policies: objects.authorization_policies.clone(),
             request_authentications: objects.request_authentications.clone(),
             peer_authentications: objects.peer_authentications.clone(),
+            envoy_filters: objects.envoy_filters.clone(),
             telemetries: objects.telemetries.clone(),
             ..routing_resources(objects)
         };
@@ -82,29 +86,37 @@ impl RouteChecks {
             resources.services = objects.services.clone();
         }
         // Other controllers support more. The status of a route has the validation errors for the agent's own Gateways.
-        resources.http_routes.retain(|_, route| !route.routes.parents.is_empty());
-        resources.grpc_routes.retain(|_, route| !route.routes.parents.is_empty());
+        resources
+            .http_routes
+            .retain(|_, route| !(route.routes.parents.is_empty() && route.service_entries.is_empty()));
+        resources
+            .grpc_routes
+            .retain(|_, route| !(route.routes.parents.is_empty() && route.service_entries.is_empty()));
         if self.inventory == inventory && self.objects == resources {
             return None;
         }
         (self.objects, self.inventory) = (resources, inventory);
-        Some(check(&self.objects, &self.inventory, &self.root))
+        Some(check(&self.objects, &self.inventory, &self.settings))
     }
 }
 
 /// Checks all resources.
-pub fn check(objects: &LocalObjects, inventory: &Inventory, root: &RootNamespaces) -> Vec<RouteFinding> {
+pub fn check(objects: &LocalObjects, inventory: &Inventory, settings: &MeshSettings) -> Vec<RouteFinding> {
     let entries = external::entries(objects);
-    let mut rules = applied_destination_rules(&objects.destination_rules, root);
-    rules.extend(entries.iter().filter_map(|(id, entries)| {
-        let (owner, ..) = entries.first()?;
-        let rule = external::rule(&objects.destination_rules, id, &owner.namespace, root)?;
-        Some(((Domain::External, id), rule))
-    }));
+    let (root, rules) = (&settings.root, destination_rules(&objects.destination_rules, settings));
     let mut findings = Vec::new();
     let mut check = |kind, key: &ObjectKey, check: &dyn Fn(&mut Checker<'_>)| {
-        let mut checker =
-            Checker { kind, key, objects, root, inventory, rules: &rules, findings: Vec::new() };
+        let mut checker = Checker {
+            kind,
+            key,
+            objects,
+            root,
+            settings,
+            inventory,
+            rules: &rules,
+            entries: &entries,
+            findings: Vec::new(),
+        };
         check(&mut checker);
         findings.append(&mut checker.findings);
     };
@@ -112,41 +124,37 @@ pub fn check(objects: &LocalObjects, inventory: &Inventory, root: &RootNamespace
         check(&VirtualService::RESOURCE, key, &|checker| {
             checker.virtual_service(service, false);
             checker.for_gateways(service);
+            checker.other_virtual_service(service);
         });
     }
     for (key, route) in &objects.http_routes {
-        check(&HttpRoute::RESOURCE, key, &|checker| checker.route(&route.routes));
+        check(&HttpRoute::RESOURCE, key, &|checker| checker.route(&route.routes, &route.service_entries));
     }
     for (key, route) in &objects.grpc_routes {
-        check(&GrpcRoute::RESOURCE, key, &|checker| checker.route(&route.routes));
+        check(&GrpcRoute::RESOURCE, key, &|checker| checker.route(&route.routes, &route.service_entries));
     }
     for (key, rule) in &objects.destination_rules {
-        check(&DestinationRule::RESOURCE, key, &|checker| match entries.get(&rule.service.id) {
-            Some(entries) if external::can_be_external(&rule.service) => checker.external_rule(rule, entries),
-            _ => checker.destination_rule(rule),
-        });
+        check(&DestinationRule::RESOURCE, key, &|checker| checker.destination_rule(rule));
     }
     for (key, entry) in &objects.service_entries {
-        check(&ServiceEntry::RESOURCE, key, &|checker| checker.service_entry(entry, &entries));
+        check(&ServiceEntry::RESOURCE, key, &|checker| checker.service_entry(entry));
     }
-    for server in servers::by_selector(&objects.istio_gateways).values().flatten() {
-        check(&IstioGateway::RESOURCE, server.gateway, &|checker| checker.server(server));
+    for key in objects.envoy_filters.keys() {
+        check(&EnvoyFilter::RESOURCE, key, &|checker| checker.envoy_filter());
     }
     for (key, telemetry) in &objects.telemetries {
         check(&Telemetry::RESOURCE, key, &|checker| checker.telemetry(telemetry));
     }
     access::check(objects, check);
-    findings.extend(root_namespace::check(objects, root));
+    findings.extend(servers::by_selector(&objects.istio_gateways).filter_map(|server| server.finding()));
+    findings.extend(root_namespace::check(objects, settings));
     findings
 }
 
 /// Checks the resources in files. The cluster can have other services.
-pub fn check_files(objects: &LocalObjects, root: &RootNamespaces) -> Vec<RouteFinding> {
-    check(objects, &Inventory::without_federation(objects, None, root), root)
+pub fn check_files(objects: &LocalObjects, settings: &MeshSettings) -> Vec<RouteFinding> {
+    check(objects, &Inventory::without_federation(objects, None, settings), settings)
 }
-
-/// The DestinationRule for each service, with its name.
-type AppliedRules<'a> = BTreeMap<(Domain, &'a ServiceId), (&'a ObjectKey, &'a Arc<DestinationRule>)>;
 
 /// Checks one resource.
 struct Checker<'a> {
@@ -155,7 +163,9 @@ struct Checker<'a> {
     objects: &'a LocalObjects,
     root: &'a RootNamespaces,
     inventory: &'a Inventory,
-    rules: &'a AppliedRules<'a>,
+    settings: &'a MeshSettings,
+    rules: &'a DestinationRules,
+    entries: &'a external::Entries<'a>,
     findings: Vec<RouteFinding>,
 }
 
@@ -180,8 +190,10 @@ impl<'a> Checker<'a> {
     }
 
     fn entries(&self, service: &ServiceRef) -> impl Iterator<Item = (Domain, &'a CatalogEntry)> {
-        all_domains(service)
-            .filter_map(|domain| Some((domain, self.inventory.catalog.get(domain, &service.id)?)))
+        let ids = domains(service)
+            .map(|domain| (domain, service.id.clone()))
+            .chain(service.external_id().map(|id| (Domain::External, id)));
+        ids.filter_map(|(domain, id)| Some((domain, self.inventory.catalog.get(domain, &id)?)))
     }
 
     /// Reports a missing service, but only once for each resource. It is a warning if others than the known ones may exist.
@@ -206,15 +218,20 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// The DestinationRules that apply to the service: at most one in each domain.
-    fn rules_of(&self, service: &ServiceRef) -> Vec<(&'a ObjectKey, &'a Arc<DestinationRule>)> {
-        all_domains(service).filter_map(|domain| self.rules.get(&(domain, &service.id)).copied()).collect()
+    /// The complete names of a service, each with the namespace of its Service or ServiceEntry.
+    fn owners(&self, service: &ServiceRef) -> Vec<(String, Namespace)> {
+        let entries = service.external_id().and_then(|id| self.entries.get(&id)).into_iter().flatten();
+        let external: Vec<_> = entries
+            .filter_map(|(key, host, _)| Some((host.to_string(), key.namespace.parse().ok()?)))
+            .collect();
+        let local = domains(service).map(|domain| (domain.host(&service.id), service.id.namespace.clone()));
+        if external.is_empty() { local.collect() } else { external }
     }
-}
 
-/// The domains in which a resource can mean the service, including that of external services.
-fn all_domains(service: &ServiceRef) -> impl Iterator<Item = Domain> {
-    domains(service).chain(external::can_be_external(service).then_some(Domain::External))
+    /// The DestinationRules that clients of the service can follow.
+    fn rules_of(&self, service: &ServiceRef) -> Vec<&'a RuleEntry> {
+        self.owners(service).iter().flat_map(|(host, owner)| self.rules.usable(host, owner)).collect()
+    }
 }
 
 /// For messages: `Service shop/web`, or `host api.example.com`.

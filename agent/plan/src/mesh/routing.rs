@@ -3,15 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use agent_objects::{LocalObjects, ObjectKey, Table};
-use agent_policy::{
-    Clients, DestinationRule, Domain, HttpRoutes, RootNamespaces, RouteKind, Routing, ServiceRef,
-    ServiceRoutes,
-};
-use federation_model::ServiceId;
+use agent_objects::{LocalObjects, Table};
+use agent_policy::{DestinationRule, DestinationRules, Domain, RouteKind, Routing, RuleEntry, ServiceRef};
 
 use super::delegates::with_delegates;
 use super::external;
+use super::route_scope::{self, Attached};
+use crate::translate::MeshSettings;
 
 /// Only the resources that routing depends on.
 pub(crate) fn routing_resources(objects: &LocalObjects) -> LocalObjects {
@@ -20,6 +18,8 @@ pub(crate) fn routing_resources(objects: &LocalObjects) -> LocalObjects {
         destination_rules: objects.destination_rules.clone(),
         http_routes: objects.http_routes.clone(),
         grpc_routes: objects.grpc_routes.clone(),
+        tls_routes: objects.tls_routes.clone(),
+        tcp_routes: objects.tcp_routes.clone(),
         service_entries: objects.service_entries.clone(),
         workload_entries: objects.workload_entries.clone(),
         sidecars: objects.sidecars.clone(),
@@ -27,99 +27,72 @@ pub(crate) fn routing_resources(objects: &LocalObjects) -> LocalObjects {
     }
 }
 
-/// The rules of all resources. Those in the namespace of their service apply to all clients, and so do those in `root`.
-/// Others apply only to the clients of their own namespace, and cannot redirect the requests of others.
-pub(crate) fn routing(objects: &LocalObjects, root: &RootNamespaces) -> Routing {
-    let mut routing = Routing::default();
-    for (key, service) in &objects.virtual_services {
-        let routes = with_delegates(key, service, &objects.virtual_services).into_owned();
-        attach(&mut routing, RouteKind::VirtualService, key, routes, &service.routes.clients, root);
-    }
-    let mut services: Vec<_> = objects.virtual_services.iter().collect();
-    services.sort_by_key(|(key, service)| (&service.routes.created, *key));
-    for (key, service) in services {
-        // All clients have the same clusters.
-        let parents = service.routes.parents.iter().map(|parent| &parent.service);
-        for parent in parents.filter(|parent| is_for_all(key, parent, root)) {
-            for domain in domains(parent).filter(|_| !service.tcp.is_empty()) {
-                let rules = routing.tcp.entry((domain, parent.id.clone())).or_default();
-                rules.extend(service.tcp.iter().cloned());
+/// The rules of all resources.
+pub(crate) fn routing(objects: &LocalObjects, settings: &MeshSettings) -> Routing {
+    let for_sidecars =
+        objects.virtual_services.iter().filter(|(_, service)| !service.routes.parents.is_empty());
+    let virtual_services: Vec<_> = for_sidecars
+        .map(|(key, service)| {
+            let routes = with_delegates(key, service, &objects.virtual_services).into_owned();
+            Attached::virtual_service(key, service, settings.semantics.complete_routes(routes))
+        })
+        .collect();
+    let mut routing = Routing {
+        destination_rules: destination_rules(&objects.destination_rules, settings).into(),
+        external: external::hosts(objects, &virtual_services, settings),
+        sidecars: external::sidecars(objects, settings),
+        ..Routing::default()
+    };
+    let http = objects.http_routes.iter().map(|(key, route)| (RouteKind::Http, key, &route.routes));
+    let grpc = objects.grpc_routes.iter().map(|(key, route)| (RouteKind::Grpc, key, &route.routes));
+    let routes = http.chain(grpc).map(|(kind, key, routes)| Attached {
+        key,
+        kind,
+        routes: routes.clone().into(),
+        ports: None,
+        streams: Vec::new(),
+    });
+    let mut by_service: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for resource in virtual_services.into_iter().chain(routes) {
+        for parent in &resource.routes.parents {
+            for domain in domains(&parent.service) {
+                let ports = parent.port.map(|port| BTreeSet::from([port]));
+                attach(
+                    by_service.entry((domain, parent.service.id.clone())).or_default(),
+                    Attached { ports, ..resource.clone() },
+                );
             }
         }
     }
-    let http = objects.http_routes.iter().map(|(key, route)| (RouteKind::Http, key, &route.routes));
-    let grpc = objects.grpc_routes.iter().map(|(key, route)| (RouteKind::Grpc, key, &route.routes));
-    for (kind, key, routes) in http.chain(grpc) {
-        attach(&mut routing, kind, key, routes.clone(), &Clients::All, root);
+    for (service, resources) in by_service {
+        let owner = service.1.namespace.as_str();
+        routing.http.insert(service.clone(), route_scope::http(&resources, owner, settings));
+        routing.tcp.insert(service.clone(), route_scope::service_streams(&resources, owner, settings));
     }
-    routing.destination_rules = destination_rules(&objects.destination_rules, root);
-    routing.external = external::hosts(objects, root);
-    routing.sidecars = external::sidecars(objects, root);
+    routing.tcp.retain(|_, rules| !rules.is_empty());
     routing
 }
 
-/// The DestinationRule for each service: the oldest one in the namespace of the service or in `root`.
-pub fn destination_rules(
-    rules: &Table<DestinationRule>,
-    root: &RootNamespaces,
-) -> BTreeMap<(Domain, ServiceId), Arc<DestinationRule>> {
-    let rules = applied_destination_rules(rules, root).into_iter();
-    rules.map(|((domain, id), (_, rule))| ((domain, id.clone()), Arc::clone(rule))).collect()
+/// Indexes the DestinationRules.
+pub fn destination_rules(rules: &Table<DestinationRule>, settings: &MeshSettings) -> DestinationRules {
+    let entries = rules.iter().filter_map(|(key, rule)| {
+        Some(RuleEntry {
+            namespace: key.namespace.parse().ok()?,
+            name: Arc::clone(&key.name),
+            rule: Arc::clone(rule),
+        })
+    });
+    DestinationRules::new(entries.collect(), settings.root.clone(), settings.semantics)
 }
 
-/// The DestinationRule for each service, with its name: the oldest one in the namespace of the service or in `root`.
-pub(super) fn applied_destination_rules<'a>(
-    rules: &'a Table<DestinationRule>,
-    root: &RootNamespaces,
-) -> BTreeMap<(Domain, &'a ServiceId), (&'a ObjectKey, &'a Arc<DestinationRule>)> {
-    let mut rules: Vec<_> = rules.iter().collect();
-    rules.sort_by_key(|(key, rule)| (&rule.created, *key));
-    let mut applied = BTreeMap::new();
-    // All clients have the same clusters.
-    for (key, rule) in rules.into_iter().filter(|(key, rule)| is_for_all(key, &rule.service, root)) {
-        for domain in domains(&rule.service) {
-            applied.entry((domain, &rule.service.id)).or_insert((key, rule));
+/// A resource can name a service several times, with different ports.
+fn attach<'a>(of_service: &mut Vec<Attached<'a>>, resource: Attached<'a>) {
+    match of_service.last_mut().filter(|last| Arc::ptr_eq(&last.routes, &resource.routes)) {
+        Some(Attached { ports, .. }) => {
+            *ports = ports.take().zip(resource.ports).map(|(ports, port)| &ports | &port)
         }
+        None => of_service.push(resource),
     }
-    applied
-}
-
-/// Adds a resource to each service that it has HTTP routes for. `clients` are those to which it wants to apply.
-fn attach(
-    routing: &mut Routing,
-    kind: RouteKind,
-    key: &ObjectKey,
-    routes: HttpRoutes,
-    clients: &Clients,
-    root: &RootNamespaces,
-) {
-    let routes = Arc::new(routes);
-    for parent in &routes.parents {
-        let is_for_all = is_for_all(key, &parent.service, root);
-        let own = || key.namespace.parse().into_iter().collect();
-        let clients = if is_for_all { clients.clone() } else { Clients::In(own()) };
-        for domain in domains(&parent.service) {
-            let of_service = routing.http.entry((domain, parent.service.id.clone())).or_default();
-            let port = parent.port.map(|port| BTreeSet::from([port]));
-            match of_service.last_mut().filter(|last| Arc::ptr_eq(&last.routes, &routes)) {
-                // The resource names several ports of the service.
-                Some(ServiceRoutes { ports, .. }) => {
-                    *ports = ports.take().zip(port).map(|(ports, port)| &ports | &port);
-                }
-                None => of_service.push(ServiceRoutes {
-                    clients: clients.clone(),
-                    ports: port,
-                    // In the Gateway API, the routes in the namespace of a client replace those of the service.
-                    replaces_others: kind != RouteKind::VirtualService && !is_for_all,
-                    ..ServiceRoutes::new(kind, key, Arc::clone(&routes))
-                }),
-            }
-        }
-    }
-}
-
-pub(super) fn is_for_all(resource: &ObjectKey, service: &ServiceRef, root: &RootNamespaces) -> bool {
-    *resource.namespace == *service.id.namespace.as_str() || root.contains(&resource.namespace)
 }
 
 /// The domains of the clusterset in which a resource means the service.

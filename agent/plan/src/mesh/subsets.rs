@@ -1,23 +1,21 @@
 //! Parts of the endpoints of exports, for clients of other clusters that have no endpoint list and name a subset in the SNI.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use agent_policy::{DestinationRule, Domain, Subset};
-use federation_model::ServiceId;
+use agent_policy::{Client, DestinationRules, Domain, RuleEntry, Subset};
 
 use super::PodLabels;
 use crate::local::{LocalExport, LocalView};
 
 /// Adds the subsets that DestinationRules define.
-pub fn add_subsets(
-    view: &mut LocalView,
-    rules: &BTreeMap<(Domain, ServiceId), Arc<DestinationRule>>,
-    labels: &PodLabels,
-) {
+pub fn add_subsets(view: &mut LocalView, rules: &DestinationRules, labels: &PodLabels) {
     for (id, own) in &mut view.exports {
-        let Some(rule) = rules.get(&(Domain::Clusterset, id.clone())) else { continue };
+        let rule_in = |domain: Domain| rules.select(&domain.host(id), &id.namespace, Client::UNKNOWN);
+        let Some(RuleEntry { rule, .. }) = rule_in(Domain::Clusterset).or_else(|| rule_in(Domain::Cluster))
+        else {
+            continue;
+        };
         let addresses = |subset: &Subset| {
             let addresses =
                 own.backends.iter().filter(|backend| backend.ready).map(|backend| backend.address);

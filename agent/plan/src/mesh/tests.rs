@@ -99,6 +99,7 @@ fn pod() -> MeshPod {
         addresses: vec!["10.1.0.2".parse().unwrap()],
         labels: Arc::new([("app".to_owned(), "web".to_owned())].into()),
         inbound_ports: PortSet::all(),
+        gateway: None,
     }
 }
 

@@ -2,40 +2,73 @@
 
 use std::sync::Arc;
 
-use agent_ir::{Backend, BackendId, Backends, LocalityOrder, Origin, Workloads};
-use agent_policy::{DestinationRule, Domain, LocalityLb, Routing, Subset, TlsMode, TrafficPolicy};
+use agent_ir::{Backend, BackendId, Backends, CatalogEntry, LocalityOrder, Origin, Workloads};
+use agent_policy::{Balancing, Client, Domain, LocalityLb, Subset, TrafficPolicy};
+use federation_model::Namespace;
 use federation_model::data_plane::{AppProtocol, EgressListener, ServicePortId, Target, TargetGroup, Via};
 
 use super::Context;
+use super::client_tls::Caller;
+use super::headless::{self, HeadlessPods};
 
 /// Sum of the weights in each priority of a traffic split.
 const TOTAL_WEIGHT: u64 = 1_000_000;
 
-pub(super) fn destination_rule<'a>(routing: &'a Routing, id: &BackendId) -> Option<&'a DestinationRule> {
-    routing.destination_rules.get(&(id.domain, id.port.service.clone())).map(AsRef::as_ref)
-}
-
-pub(super) fn traffic_policy(rule: Option<&DestinationRule>, id: &BackendId) -> TrafficPolicy {
-    let policy = |rule: &DestinationRule| {
-        rule.policy_of(id.port.port.get(), id.subset.as_ref().and_then(|name| rule.subsets.get(name)))
-    };
-    rule.map(policy).unwrap_or_default()
+/// The id of a port, and those of its subsets.
+pub(super) fn with_subsets(id: &BackendId, entry: &CatalogEntry) -> impl Iterator<Item = BackendId> {
+    let subsets = [None].into_iter().chain(entry.subsets.iter().cloned().map(Some));
+    subsets.map(|subset| BackendId { subset, ..id.clone() })
 }
 
 impl Context<'_> {
-    pub(super) fn backends(&self) -> Backends {
-        let ids = self.catalog.ports().flat_map(|(id, _, entry)| {
-            let subsets = [None].into_iter().chain(entry.subsets.iter().cloned().map(Some));
-            subsets.map(move |subset| BackendId { subset, ..id.clone() })
-        });
-        ids.filter_map(|id| Some((id.clone(), Arc::new(self.with_tcp_route(self.backend(id)?))))).collect()
+    /// The backends of clients without rules of their own.
+    pub(super) fn backends(&self, headless: &HeadlessPods) -> Backends {
+        let all = self
+            .catalog
+            .ports()
+            .flat_map(|(id, _, entry)| self.port_backends(&id, entry, headless, Client::UNKNOWN));
+        all.map(|backend| (backend.id.clone(), backend.into())).collect()
+    }
+
+    /// The backends of a sidecar for one service port.
+    pub(super) fn port_backends(
+        &self,
+        id: &BackendId,
+        entry: &CatalogEntry,
+        headless: &HeadlessPods,
+        client: Client<'_>,
+    ) -> Vec<Backend> {
+        let all = with_subsets(id, entry).filter_map(|id| self.backend(id, client, Caller::Sidecar));
+        let all: Vec<_> = all.collect();
+        let pods =
+            all.first().zip(headless.get(id)).map(|(service, pods)| headless::pod_backends(service, pods));
+        all.into_iter()
+            .map(|backend| self.with_tcp_route(backend, client))
+            .chain(pods.unwrap_or_default())
+            .collect()
+    }
+
+    /// The settings and the subset that a client uses. `None` if its DestinationRule lacks the subset.
+    pub(super) fn rule_for(
+        &self,
+        id: &BackendId,
+        owner: &Namespace,
+        client: Client<'_>,
+    ) -> Option<(TrafficPolicy, Option<&Subset>)> {
+        let rule = self.routing.destination_rules.select(&id.host(), owner, client).map(|entry| &entry.rule);
+        let subset = match &id.subset {
+            Some(name) => Some(rule?.subsets.get(name)?),
+            None => None,
+        };
+        let policy = rule.map(|rule| rule.policy_of(id.port.port.get(), subset)).unwrap_or_default();
+        Some((self.settings.semantics.complete_policy(policy), subset))
     }
 
     /// A backend with the endpoints of its service. `None` for an external service.
-    pub(super) fn backend(&self, id: BackendId) -> Option<Backend> {
-        let rule = destination_rule(self.routing, &id);
-        let mut policy = traffic_policy(rule, &id);
-        let (mut port, hints) = match id.domain {
+    pub(super) fn backend(&self, id: BackendId, client: Client<'_>, caller: Caller) -> Option<Backend> {
+        let owner = id.port.service.namespace.clone();
+        let (mut policy, subset) = self.rule_for(&id, &owner, client)?;
+        let (port, hints) = match id.domain {
             Domain::Cluster => (
                 self.workloads.ports.get(&id.port)?.clone(),
                 self.mesh.services.get(&id.port.service)?.hints.clone(),
@@ -45,17 +78,50 @@ impl Context<'_> {
         };
         // Traffic between clusters always uses mTLS.
         policy.tls.take_if(|_| id.domain == Domain::Clusterset);
-        if matches!(policy.tls, Some(TlsMode::Disable | TlsMode::Server(_))) {
-            port.filter_map_targets(|target| Some(Target { via: Via::Plain, ..target }));
+        let mut backend = Backend { hints, ..Backend::new(id, port, policy) };
+        self.apply_connection_settings(&mut backend, &owner, client, caller);
+        if backend.id.domain == Domain::Cluster {
+            self.complete_local(&mut backend);
         }
-        if let Some(name) = &id.subset {
-            let subset = rule?.subsets.get(name)?;
-            port.filter_map_targets(|target| self.select(target, &id.port, name, subset));
+        if let Some((name, subset)) = backend.id.subset.as_ref().zip(subset) {
+            backend.port.filter_map_targets(|target| self.select(target, &backend.id.port, name, subset));
         }
-        let (locality, has_gateway_target) =
-            (self.locality(&id, &policy), port.has_gateway_target(&self.federation.cluster));
-        let workloads = self.local_workloads(&port);
-        Some(Backend { hints, locality, has_gateway_target, workloads, ..Backend::new(id, port, policy) })
+        backend.locality = self.locality(&backend);
+        backend.has_gateway_target = backend.port.has_gateway_target(&self.federation.cluster);
+        backend.workloads = self.local_workloads(&backend.port);
+        Some(backend)
+    }
+
+    /// Leaves the choice of the endpoint to kube-proxy, or adds the endpoints of other clusters after the local ones.
+    fn complete_local(&self, Backend { id, port, policy, spans_clusters, .. }: &mut Backend) {
+        let local = &self.federation.cluster;
+        if let (Some(Balancing::Passthrough), Some(address), None) =
+            (&policy.balancing, id.address, &id.subset)
+        {
+            let identity = |target: &Target| {
+                Some(
+                    self.workloads
+                        .pods
+                        .get(&target.address.ip())
+                        .filter(|_| target.via != Via::Plain)?
+                        .id
+                        .clone(),
+                )
+            };
+            let identities: Option<Vec<_>> = port.targets().map(identity).collect();
+            let via = Via::sidecar(id.port.port.get(), id.host(), identities.unwrap_or_default());
+            let targets = vec![Target::new((address, id.port.port.get()).into(), local.clone(), via)];
+            if port.targets().count() > 0 {
+                port.groups = vec![TargetGroup { targets }].into();
+            }
+        } else if policy.origination().is_none()
+            && self.catalog.get(id.domain, &id.port.service).is_some_and(|entry| entry.spans_clusters)
+            && let Some(mut import) = self.federation.proxy_port(&id.port)
+        {
+            import.filter_map_targets(|target| (target.cluster != *local).then_some(target));
+            Arc::make_mut(&mut port.groups).extend(import.groups.iter().cloned());
+            (port.connect_timeout, *spans_clusters) = (import.connect_timeout, true);
+        }
     }
 
     fn local_workloads(&self, port: &EgressListener) -> Workloads {
@@ -65,11 +131,19 @@ impl Context<'_> {
     }
 
     /// `localityLbSetting` overrides `trafficDistribution`. It also orders the clusters, unless a FailoverPolicy does.
-    fn locality(&self, id: &BackendId, policy: &TrafficPolicy) -> Option<LocalityOrder> {
-        let import = self.federation.proxies.ports.get(&id.port).filter(|_| id.domain == Domain::Clusterset);
+    fn locality(&self, Backend { id, policy, spans_clusters, hints, .. }: &Backend) -> Option<LocalityOrder> {
+        let import = self.federation.proxies.ports.get(&id.port).filter(|_| *spans_clusters);
         let (setting, keeps_priorities) = match &policy.locality {
             Some(setting) if *setting != LocalityLb::Disabled => {
                 (setting.clone(), import.is_some_and(|import| import.has_failover_policy))
+            }
+            // In Istio, outlier detection enables it.
+            None if self.settings.semantics.is_istio()
+                && policy.outliers.is_some()
+                && hints.is_empty()
+                && id.domain == Domain::Cluster =>
+            {
+                (LocalityLb::same_zone(), true)
             }
             _ => import.filter(|import| import.prefers_zone).map(|_| (LocalityLb::same_zone(), true))?,
         };
@@ -104,16 +178,16 @@ impl Context<'_> {
     }
 
     /// A TCP route replaces the endpoints of its port, so a changed weight changes no listener. It overrides topology hints and localities.
-    fn with_tcp_route(&self, mut backend: Backend) -> Backend {
+    fn with_tcp_route(&self, mut backend: Backend, client: Client<'_>) -> Backend {
         let BackendId { domain, port: ServicePortId { service, port }, subset, .. } = &backend.id;
         let mut routes = self.routing.tcp.get(&(*domain, service.clone())).into_iter().flatten();
         if subset.is_none()
             && matches!(backend.port.app, AppProtocol::Tcp | AppProtocol::Undeclared)
-            && let Some(route) = routes.find(|route| route.ports.is_empty() || route.ports.contains(port))
+            && let Some(route) = routes.find(|route| route.applies(client.namespace, *port))
         {
-            let destinations = route.to.iter().filter_map(|(to, weight)| {
+            let destinations = route.rule.to.iter().filter_map(|(to, weight)| {
                 let id = self.catalog.resolve(to, Origin::Service(*domain, *port)).ok()?;
-                Some((self.backend(id)?.port, *weight))
+                Some((self.backend(id, client, Caller::Sidecar)?.port, *weight))
             });
             backend.port.groups = traffic_split(&destinations.collect::<Vec<_>>());
             backend.has_gateway_target = backend.port.has_gateway_target(&self.federation.cluster);

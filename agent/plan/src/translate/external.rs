@@ -5,18 +5,35 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_ir::{Backend, BackendId, Discovery, ExternalPort, Routes};
-use agent_policy::{Domain, EntryPort, ExternalHost, Resolution, TlsMode, WorkloadEntry, matches_labels};
+use agent_ir::{Backend, BackendId, Discovery, ExternalPort, Origin, Routes, StreamRoute};
+use agent_policy::{
+    Balancing, Client, Domain, EntryPort, ExternalHost, Resolution, StreamRule, TlsMode, WorkloadEntry,
+    matches_labels,
+};
 use federation_model::data_plane::{AppProtocol, EgressListener, ServicePortId, Target, Via};
-use federation_model::{ServiceId, SpiffeId};
+use federation_model::{Namespace, ServiceId, SpiffeId};
 
 use super::Context;
-use super::backends::traffic_policy;
+use super::backends::with_subsets;
+use super::client_tls::Caller;
 
 /// Connect timeout for servers on the internet.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The address of an endpoint that DNS resolves.
 const UNRESOLVED: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
+
+/// The declaration of a port that the clients of a namespace use.
+pub(super) fn preferred<'a>(
+    all: &'a [Arc<ExternalPort>],
+    id: &BackendId,
+    client: &Namespace,
+) -> Option<&'a Arc<ExternalPort>> {
+    let ranked = all
+        .iter()
+        .filter(|port| port.id.port == id.port)
+        .filter_map(|port| Some((port.rank(Some(client))?, port)));
+    ranked.min_by_key(|(rank, _)| *rank).map(|(_, port)| port)
+}
 
 impl Context<'_> {
     pub(super) fn external_ports(&self) -> Vec<Arc<ExternalPort>> {
@@ -32,21 +49,51 @@ impl Context<'_> {
     fn external_port(&self, service: &ServiceId, host: &Arc<ExternalHost>, port: &EntryPort) -> ExternalPort {
         let id = ServicePortId { service: service.clone(), port: port.number };
         let id = BackendId { domain: Domain::External, port: id, subset: None, address: None };
-        let endpoints = self.external_endpoints(host);
-        let all = self.external_backend(id.clone(), host, port, endpoints.iter().collect());
-        let routes = (port.app != AppProtocol::Tcp)
-            .then(|| Routes::new(&id, &host.routes, all.hash_key(), self.catalog).into());
-        let subsets = host.rule.iter().flat_map(|rule| &rule.subsets).map(|(name, subset)| {
-            let selected = endpoints.iter().filter(|endpoint| subset.selects(&endpoint.labels)).collect();
-            self.external_backend(
-                BackendId { subset: Some(name.clone()), ..id.clone() },
-                host,
-                port,
-                selected,
-            )
-        });
-        let backends = [all].into_iter().chain(subsets).map(Arc::new).collect();
-        ExternalPort { id, host: Arc::clone(host), port: port.clone(), backends, routes }
+        let hash = self.catalog.hash_key(&id).cloned();
+        let routes =
+            (port.app != AppProtocol::Tcp).then(|| Routes::new(&id, &host.routes, hash, self.catalog).into());
+        let streams = host.streams.iter().filter(|stream| routes.is_none() && stream.has_port(port.number));
+        let resolve = |(to, weight): &(_, u32)| {
+            (self.catalog.resolve(to, Origin::Service(Domain::External, port.number)).ok(), *weight)
+        };
+        let streams: Vec<_> = streams
+            .map(|StreamRule { clients, sni, rule }| StreamRoute {
+                clients: clients.clone(),
+                sni: sni.clone(),
+                to: rule.to.iter().map(resolve).collect(),
+            })
+            .collect();
+        let has_rule =
+            self.routing.destination_rules.usable(host.host.as_str(), &host.namespace).next().is_some();
+        let has_endpoints = !host.entry.endpoints.is_empty() || !host.entry.selector.is_empty();
+        let is_transparent = !has_rule && !has_endpoints && streams.is_empty() && port.target == port.number;
+        let backends =
+            self.external_backends(&id, host, port, Client::UNKNOWN).into_iter().map(Arc::new).collect();
+        ExternalPort {
+            id,
+            host: Arc::clone(host),
+            port: port.clone(),
+            backends,
+            routes,
+            streams,
+            is_transparent,
+        }
+    }
+
+    /// The backends of a sidecar for a port and its subsets.
+    pub(super) fn external_backends(
+        &self,
+        id: &BackendId,
+        host: &ExternalHost,
+        port: &EntryPort,
+        client: Client<'_>,
+    ) -> Vec<Backend> {
+        let ids = self
+            .catalog
+            .get(id.domain, &id.port.service)
+            .into_iter()
+            .flat_map(|entry| with_subsets(id, entry));
+        ids.filter_map(|id| self.external_backend(id, host, port, client, Caller::Sidecar)).collect()
     }
 
     /// The endpoints that the ServiceEntry lists or selects, or else its host.
@@ -73,21 +120,24 @@ impl Context<'_> {
             endpoints.extend(
                 pods.map(|(address, pod)| endpoint(address.to_string(), pod.labels.as_ref().clone())),
             );
-        } else if endpoints.is_empty() && entry.resolution != Resolution::Original {
+        } else if endpoints.is_empty() && matches!(entry.resolution, Resolution::Dns | Resolution::DnsFirst) {
             endpoints.push(endpoint(host.to_string(), BTreeMap::new()));
         }
         endpoints
     }
 
-    fn external_backend(
+    pub(super) fn external_backend(
         &self,
         id: BackendId,
         host: &ExternalHost,
         port: &EntryPort,
-        endpoints: Vec<&WorkloadEntry>,
-    ) -> Backend {
+        client: Client<'_>,
+        caller: Caller,
+    ) -> Option<Backend> {
         let entry = &host.entry;
-        let mut policy = traffic_policy(host.rule.as_deref(), &id);
+        let (mut policy, subset) = self.rule_for(&id, &host.namespace, client)?;
+        let mut endpoints = self.external_endpoints(host);
+        endpoints.retain(|endpoint| subset.is_none_or(|subset| subset.selects(&endpoint.labels)));
         if let Some(TlsMode::Server(tls)) = &mut policy.tls
             && tls.names.is_empty()
             && !entry.is_internal
@@ -95,7 +145,13 @@ impl Context<'_> {
             tls.names = entry.names.iter().cloned().collect();
         }
         let discovery = match entry.resolution {
-            Resolution::Static => Discovery::Static,
+            _ if policy.balancing == Some(Balancing::Passthrough) => {
+                Discovery::OriginalDestination(port.target)
+            }
+            Resolution::Static => endpoints
+                .first()
+                .and_then(WorkloadEntry::socket)
+                .map_or(Discovery::Static, |path| Discovery::Socket(path.to_owned())),
             Resolution::Original => Discovery::OriginalDestination(port.target),
             resolution => Discovery::Dns {
                 hosts: endpoints.iter().map(|endpoint| endpoint.address.clone()).collect(),
@@ -106,14 +162,15 @@ impl Context<'_> {
             id.subset.is_none() && *length == if address.is_ipv4() { 32 } else { 128 }
         };
         let vip = entry.addresses.iter().filter(is_single).map(|(address, _)| *address).collect();
-        let targets =
-            endpoints.into_iter().map(|endpoint| self.external_target(host, port, endpoint)).collect();
+        let targets = endpoints.iter().map(|endpoint| self.external_target(host, port, endpoint)).collect();
         let port = EgressListener {
             vip,
             connect_timeout: CONNECT_TIMEOUT,
             ..EgressListener::new(port.app, targets)
         };
-        Backend { discovery, ..Backend::new(id, port, policy) }
+        let mut backend = Backend { discovery, ..Backend::new(id, port, policy) };
+        self.apply_connection_settings(&mut backend, &host.namespace, client, caller);
+        Some(backend)
     }
 
     fn external_target(

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-use agent_inject::gateway::resource_name;
 use agent_ir::memo::Memo;
 use agent_ir::{
     Backend, BackendId, ExternalPort, IngressGateway, Origin, Policies, RouteProtocol, Unresolved,
@@ -12,23 +11,32 @@ use agent_ir::{
 };
 use agent_objects::{LocalObjects, ObjectKey};
 use agent_policy::{
-    Call, Connection, Decrypted, Destination, Domain, GatewayTarget, Ingress, Sent, Targets, TcpPort,
+    Call, Client, Connection, Decrypted, Destination, Domain, Ingress, Semantics, Sent, Targets, TcpPort,
     TlsHost, TrafficPolicy, Verdict,
 };
 use federation_model::Namespace;
 use federation_model::data_plane::{AppProtocol, EgressListener, Target, Via};
 
 use super::backends::traffic_split;
-use super::{Context, Input};
+use super::client_tls::Caller;
+use super::external::preferred;
+use super::{Context, Input, MeshSettings};
 use crate::ingress::backend_tls::{TargetPorts, target_ports};
 use crate::ingress::contents::{self, Contents, Reference};
+use crate::ingress::istio::GatewayWorkload;
 use crate::ingress::{self, EnvoyState, Ingresses, NamespaceLabels, PlannedGateway, istio};
 
 /// The endpoint for the datagrams of a missing destination. Nothing can listen on port 0.
 const DROP: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 0);
 
-type PlanInput =
-    (LocalObjects, NamespaceLabels, TargetPorts, Arc<Contents>, Arc<BTreeMap<ObjectKey, EnvoyState>>);
+type PlanInput = (
+    LocalObjects,
+    NamespaceLabels,
+    TargetPorts,
+    Arc<Contents>,
+    Arc<BTreeMap<ObjectKey, EnvoyState>>,
+    Vec<GatewayWorkload>,
+);
 
 #[derive(Debug, Default)]
 pub(super) struct GatewayPlanner(Memo<PlanInput, Ingresses>);
@@ -38,11 +46,14 @@ impl GatewayPlanner {
     pub(super) fn plan(
         &mut self,
         input: Input<'_>,
-        system: Option<&Namespace>,
+        settings: &MeshSettings,
     ) -> (BTreeSet<Reference>, Option<Arc<Ingresses>>) {
-        let Some(system) = system else { return (BTreeSet::new(), Some(Arc::default())) };
+        let Some(system) = &settings.ingress_namespace else {
+            return (BTreeSet::new(), Some(Arc::default()));
+        };
         let Input { objects, mesh, contents, envoys, .. } = input;
-        let references = &contents::references(objects) | &istio::references(objects, system);
+        let workloads = istio::workloads(objects, mesh, settings, system);
+        let references = &contents::references(objects) | &istio::references(objects, &workloads);
         if references.iter().all(|reference| contents.has(reference)) {
             let key = (
                 ingress::relevant(objects),
@@ -50,11 +61,18 @@ impl GatewayPlanner {
                 target_ports(objects, mesh),
                 contents.clone(),
                 envoys.clone(),
+                workloads,
             );
-            self.0.get(key, |(objects, namespaces, ports, contents, states)| {
-                let mut planned =
-                    ingress::plan(ingress::Input { objects, namespaces, ports, contents, states });
-                let istio = istio::plan(objects, contents, system);
+            self.0.get(key, |(objects, namespaces, ports, contents, states, workloads)| {
+                let mut planned = ingress::plan(ingress::Input {
+                    objects,
+                    namespaces,
+                    ports,
+                    contents,
+                    states,
+                    exposure: &settings.ingress,
+                });
+                let istio = istio::plan(objects, contents, workloads, settings.semantics);
                 planned.gateways.extend(istio.envoys);
                 Ingresses { problems: istio.problems, ..planned }
             });
@@ -64,11 +82,7 @@ impl GatewayPlanner {
 }
 
 pub(super) fn class((key, gateway): (&ObjectKey, &PlannedGateway)) -> Option<WorkloadClass> {
-    let labels = gateway.object.as_ref().map(|object| object.spec.infrastructure.labels.clone());
-    Some(WorkloadClass::Ingress(
-        key.namespace.parse().ok()?,
-        GatewayTarget::new(&key.name, labels.unwrap_or_default()),
-    ))
+    Some(WorkloadClass::Ingress(key.namespace.parse().ok()?, gateway.target.clone()))
 }
 
 impl Context<'_> {
@@ -80,6 +94,8 @@ impl Context<'_> {
     ) -> BTreeMap<String, Arc<IngressGateway>> {
         let gateways = planned.gateways.iter().filter_map(|(key, planned)| {
             let class = class((key, planned))?;
+            let namespace: Namespace = key.namespace.parse().ok()?;
+            let client = Client { namespace: Some(&namespace), labels: planned.target.labels() };
             let mut listeners = Arc::clone(&planned.ingress);
             // Envoy cannot authorize datagrams, so a UDP port is open only if the policies allow all clients.
             for &port in planned.ingress.udp.keys() {
@@ -95,23 +111,40 @@ impl Context<'_> {
                     if protocol == RouteProtocol::Udp { Origin::IngressUdp } else { Origin::Ingress };
                 let id = self.catalog.resolve(to, origin)?;
                 let backend = match id.domain {
-                    Domain::External => external.iter().find_map(|port| port.backend(&id)).cloned(),
-                    _ => self.ingress_backend(id, protocol, &listeners).map(Arc::new),
+                    Domain::External => {
+                        let port = match self.settings.semantics {
+                            Semantics::Isthmus => external
+                                .iter()
+                                .find(|port| port.backend(&id).is_some())
+                                .or_else(|| preferred(external, &id, &namespace)),
+                            Semantics::Istio => preferred(external, &id, &namespace),
+                        };
+                        port.and_then(|port| {
+                            self.external_backend(id, &port.host, &port.port, client, Caller::Gateway)
+                        })
+                    }
+                    _ => self.ingress_backend(id, protocol, &listeners, client),
                 };
-                backend.ok_or(Unresolved::Service)
+                backend.map(Arc::new).ok_or(Unresolved::Service)
             };
             let backends = destinations(&listeners)
                 .into_iter()
                 .map(|(to, protocol)| ((to.clone(), protocol), resolve(to, protocol)))
                 .collect();
-            let mut gateway = IngressGateway { class, listeners, backends, udp: BTreeMap::new() };
+            let mut gateway = IngressGateway {
+                class,
+                members: planned.members.clone(),
+                listeners,
+                backends,
+                udp: BTreeMap::new(),
+            };
             gateway.udp = gateway
                 .listeners
                 .udp
                 .iter()
                 .map(|(port, to)| (*port, self.udp_split(&gateway, to)))
                 .collect();
-            Some((format!("{}/{}", key.namespace, resource_name(&key.name)), Arc::new(gateway)))
+            Some((format!("{}/{}", key.namespace, planned.deployment), Arc::new(gateway)))
         });
         gateways.collect()
     }
@@ -121,6 +154,7 @@ impl Context<'_> {
         id: BackendId,
         protocol: RouteProtocol,
         listeners: &Ingress,
+        client: Client<'_>,
     ) -> Option<Backend> {
         if protocol == RouteProtocol::Udp {
             let port = self
@@ -136,7 +170,7 @@ impl Context<'_> {
             .backend_tls
             .get(&(id.domain, id.port.clone()))
             .filter(|_| protocol != RouteProtocol::Tls);
-        let mut backend = Backend { tls: tls.cloned(), ..self.backend(id)? };
+        let mut backend = Backend { tls: tls.cloned(), ..self.backend(id, client, Caller::Gateway)? };
         // Browsers use HTTP/2, but most services understand only HTTP/1.1.
         backend.port.app = match (protocol, backend.port.app) {
             (RouteProtocol::Grpc, _) | (RouteProtocol::Http, AppProtocol::Http2) => AppProtocol::Http2,
@@ -180,10 +214,10 @@ fn destinations(listeners: &Ingress) -> BTreeSet<(&Destination, RouteProtocol)> 
             TcpPort::Tcp(targets) => streams.push((targets, RouteProtocol::Tcp)),
             TcpPort::Tls(hosts) => hosts.values().for_each(|host| match host {
                 TlsHost::Passthrough(targets) => streams.push((targets, RouteProtocol::Tls)),
-                TlsHost::Terminate { then: Decrypted::Tcp(targets), .. } => {
-                    streams.push((targets, RouteProtocol::Tcp))
-                }
-                TlsHost::Terminate { then: Decrypted::Http(hosts), .. } => http.push(hosts),
+                TlsHost::Terminate { then: Decrypted::Tcp(targets), .. }
+                | TlsHost::Mesh(Decrypted::Tcp(targets)) => streams.push((targets, RouteProtocol::Tcp)),
+                TlsHost::Terminate { then: Decrypted::Http(hosts), .. }
+                | TlsHost::Mesh(Decrypted::Http(hosts)) => http.push(hosts),
             }),
         }
     }

@@ -60,6 +60,11 @@ impl GatewayTarget {
         Self { name: name.to_owned(), labels }
     }
 
+    /// A gateway whose pods have exactly these labels.
+    pub fn with_labels(labels: BTreeMap<String, String>) -> Self {
+        Self { name: String::new(), labels }
+    }
+
     /// The labels that selectors see.
     pub fn labels(&self) -> &BTreeMap<String, String> {
         &self.labels

@@ -115,7 +115,9 @@ fn faults(Fault { delay, abort }: &Fault) -> impl Iterator<Item = String> {
 fn rewrite(path: &PathRewrite) -> String {
     match path {
         PathRewrite::Full(new) => format!("path becomes {}", quoted(new)),
-        PathRewrite::Prefix(new) => format!("matched path prefix becomes {}", quoted(new)),
+        PathRewrite::Prefix(new) | PathRewrite::LiteralPrefix(new) => {
+            format!("matched path prefix becomes {}", quoted(new))
+        }
         PathRewrite::Regex { pattern, replacement } => {
             format!("{} in the path becomes {}", quoted(pattern.as_str()), quoted(replacement))
         }
@@ -124,7 +126,7 @@ fn rewrite(path: &PathRewrite) -> String {
 
 impl fmt::Display for Redirect {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { scheme, host, port, path, status } = self;
+        let Self { scheme, host, port, path, status, .. } = self;
         write!(f, "redirect with status {status}")?;
         let port = match port {
             RedirectPort::Number(port) => Some(format!("port becomes {port}")),

@@ -93,6 +93,7 @@ fn actions_are_described_in_one_line() {
         port: RedirectPort::Number(8443),
         path: Some(PathRewrite::Full("/new".to_owned())),
         status: 301,
+        headers: Default::default(),
     };
     for (action, expected) in [
         (Action::Forward(Box::default()), "the requested service"),
@@ -118,7 +119,10 @@ fn actions_are_described_in_one_line() {
             Action::Redirect(redirect),
             "redirect with status 301; scheme becomes https; port becomes 8443; path becomes /new",
         ),
-        (Action::Respond { status: 418, body: "tea".to_owned() }, "respond with status 418"),
+        (
+            Action::Respond { status: 418, body: "tea".to_owned(), headers: Default::default() },
+            "respond with status 418",
+        ),
     ] {
         assert_eq!(action.to_string(), expected);
     }

@@ -7,7 +7,7 @@ mod condition;
 mod ext_authz;
 pub(super) mod gate;
 pub(super) mod identity;
-mod jwt;
+pub(super) mod jwt;
 mod limits;
 mod log;
 pub(super) mod logic;
@@ -74,6 +74,16 @@ pub(super) fn http_filters() -> impl Iterator<Item = hcm::HttpFilter> {
         .map(|(name, types)| http::discovered(name, types.iter().map(|type_url| type_url()).collect()))
 }
 
+/// The name that an HTTP filter has in Istio and in Envoy's documentation.
+pub(super) fn envoy_name(filter: &str) -> &str {
+    match filter {
+        JWT => "envoy.filters.http.jwt_authn",
+        EXT_AUTHZ => "envoy.filters.http.ext_authz",
+        DENY | ALLOW | SHARED => "envoy.filters.http.rbac",
+        other => other,
+    }
+}
+
 /// Authorizes and forwards other connections, whose client is known at `stage`.
 pub(super) fn authorized_tcp_proxy(stage: Stage, proxy: TcpProxy) -> impl Iterator<Item = lds::Filter> {
     tcp_filters(stage).chain([tcp_proxy(stage, proxy)])
@@ -124,8 +134,11 @@ fn filters(ir: &Ir, policies: &EffectivePolicies) -> Resources {
             &ir.authorizers.get(name).map_or_else(|| "unknown authorizer".to_owned(), backend::name),
         )
     });
+    let mut tokens = jwt::filter(&policies.authentications, &policies.jwks);
+    // The routes of a gateway can depend on claims.
+    tokens.providers.values_mut().for_each(|provider| provider.clear_route_cache = policies.is_ingress);
     let others = [
-        extension(JWT, &jwt::filter(&policies.authentications, &policies.jwks)),
+        extension(JWT, &tokens),
         optional(EXT_AUTHZ, ext_authz.as_ref()),
         extension(LIMITS, &limits::filter(policies)),
         optional(GLOBAL_LIMITS, limits::global_filter(policies, false).as_ref()),

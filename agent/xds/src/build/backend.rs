@@ -2,10 +2,12 @@
 
 mod discovery;
 mod server_tls;
-mod traffic_policy;
+pub(super) mod traffic_policy;
 
 use std::net::SocketAddr;
 
+use agent_envoy_api::envoy::config::cluster::v3::cluster::DiscoveryType;
+use agent_envoy_api::envoy::config::endpoint::v3::ClusterLoadAssignment;
 use agent_ir::{Backend, BackendId, Discovery};
 use agent_policy::{Domain, TlsMode};
 use federation_model::data_plane::{AppProtocol, HTTP_ALPN, ServicePortId};
@@ -61,11 +63,20 @@ pub(super) fn by_type<'a>(all: impl Iterator<Item = &'a Upstream> + Clone) -> [B
 }
 
 impl Upstream {
+    /// Envoy closes connections to it. It would ask the agent for a missing cluster.
+    pub(super) fn without_endpoints(name: &str) -> Self {
+        let mut cluster = cluster::base(name.to_owned(), DiscoveryType::Static);
+        cluster.load_assignment =
+            Some(ClusterLoadAssignment { cluster_name: name.to_owned(), ..Default::default() });
+        Self { name: name.to_owned(), cluster: Resource::new(&cluster), endpoints: None }
+    }
+
     pub(super) fn new(name: String, backend: &Backend, proxy: Proxy) -> Self {
         let Backend { id, port, policy, .. } = backend;
-        let path = match id.domain {
-            Domain::Clusterset => Path::of_import(port, backend.has_gateway_target),
-            Domain::Cluster | Domain::External => Path::Direct,
+        let path = if backend.spans_clusters {
+            Path::of_import(port, backend.has_gateway_target)
+        } else {
+            Path::Direct
         };
         let mut cluster = cluster::service(name.clone(), port, path, alpn(backend, proxy));
         cluster.alt_stat_name = match id.domain {
@@ -79,7 +90,7 @@ impl Upstream {
         traffic_policy::apply(policy, port.app, path, &mut cluster);
         let origination = match (&backend.tls, &policy.tls) {
             (Some(tls), _) => Some(ingress::tls::to_backend(tls, port.app)),
-            (None, Some(TlsMode::Server(tls))) => Some(server_tls::socket(tls, &id.host(), port.app)),
+            (None, Some(TlsMode::Server(tls))) => Some(server_tls::socket(tls, backend)),
             _ => None,
         };
         if origination.is_some() {
@@ -107,9 +118,9 @@ fn alpn(backend: &Backend, proxy: Proxy) -> &'static [&'static str] {
         (AppProtocol::Http, _) => &["http/1.1", "istio"],
         (AppProtocol::Http2, _) => &["h2", "istio"],
         // Envoy names the detected version itself.
-        (AppProtocol::Undeclared, Domain::Cluster) => &[],
+        (AppProtocol::Undeclared, Domain::Cluster) if !backend.spans_clusters => &[],
         // East-west gateways require a protocol of the mesh. The filter chain for TCP replaces this list.
-        (AppProtocol::Undeclared, Domain::Clusterset) => &[HTTP_ALPN, "istio"],
+        (AppProtocol::Undeclared, Domain::Cluster | Domain::Clusterset) => &[HTTP_ALPN, "istio"],
         _ => &tls::ALPN_UPSTREAM,
     }
 }

@@ -24,12 +24,15 @@ use lds::listener_filter_chain_match_predicate::{MatchSet, Rule as PortRule};
 use prost::{Message, Name};
 use rds::route_action::ClusterSpecifier;
 
+use super::backend::traffic_policy::apply_limits;
 use super::destination::{Protocol, Unknown};
 use super::http::mutation::{self, HeaderAppendAction};
 use super::listener::{chain, filter, forward_to, tcp_proxy as forward};
 use super::messages::{KEEPALIVE, address, ads, any, duration};
 use super::{cluster, destination, external, filter_state, http, http_rules, route, telemetry, tls};
 
+/// The name of the listener.
+pub(super) const LISTENER: &str = "outbound";
 /// The port to which outgoing connections of a pod are redirected.
 pub const OUTBOUND_PORT: u16 = 15_001;
 /// The value of `SO_PRIORITY` on connections from the sidecar to the application. The redirection leaves them alone.
@@ -67,7 +70,6 @@ pub(super) fn outbound(
     let of_hosts = [
         (!unknown.http.is_empty()).then(|| chain(external::HTTP, http_filters(external::SELECTOR))),
         (!unknown.tls.is_empty()).then(|| chain(external::TLS, vec![external::to_cluster(external::TLS)])),
-        (!unknown.allowed.is_empty()).then(|| to_others(OutboundTrafficPolicy::AllowAny)),
     ];
     let of_services = [
         chain(destination::HTTP, http_filters(DESTINATION)),
@@ -78,7 +80,7 @@ pub(super) fn outbound(
         ),
     ];
     lds::Listener {
-        name: "outbound".to_owned(),
+        name: LISTENER.to_owned(),
         address: Some(any_address(OUTBOUND_PORT, ipv6)),
         listener_filters: vec![
             listener_filter("original_dst", &OriginalDst {}),
@@ -89,8 +91,12 @@ pub(super) fn outbound(
         ],
         listener_filters_timeout: Some(duration(HTTP_DETECTION)),
         continue_on_listener_filters_timeout: true,
-        filter_chain_matcher: Some(destination::matcher(ports.iter().copied(), pods, unknown)),
-        filter_chains: of_services.into_iter().chain(of_hosts.into_iter().flatten()).collect(),
+        filter_chain_matcher: Some(destination::matcher(ports.iter().cloned(), pods, unknown)),
+        filter_chains: of_services
+            .into_iter()
+            .chain(of_hosts.into_iter().flatten())
+            .chain(unknown.chains.values().cloned())
+            .collect(),
         default_filter_chain: Some(to_others(others)),
         traffic_direction: TrafficDirection::Outbound.into(),
         tcp_keepalive: Some(KEEPALIVE),
@@ -126,6 +132,13 @@ pub(super) fn clusters() -> [cds::Cluster; 2] {
     };
     let metadata = Some(telemetry::service_metadata(telemetry::PASSTHROUGH));
     [cds::Cluster { metadata, ..cluster(PASSTHROUGH, None) }, cluster(APPLICATION, Some(priority))]
+}
+
+/// The cluster with the application, with the limits of a Sidecar resource.
+pub(super) fn application(limits: &ConnectionLimits) -> cds::Cluster {
+    let [_, mut application] = clusters();
+    apply_limits(limits, AppProtocol::Undeclared, cluster::Path::Direct, &mut application);
+    application
 }
 
 /// The routes of HTTP requests: a virtual host for each service with rules, and one for all others. The original destination

@@ -226,7 +226,8 @@ pub(super) fn protocol(
     path: Path,
     limits: &ConnectionLimits,
 ) -> BTreeMap<String, prost_types::Any> {
-    let (http1, http2) = (http1_options(), http2_options());
+    let (http1, mut http2) = (http1_options(), http2_options());
+    http2.max_concurrent_streams = limits.concurrent_streams;
     let explicit = |protocol| {
         ExplicitHttpConfig(http_protocol_options::ExplicitHttpConfig { protocol_config: Some(protocol) })
     };
@@ -252,7 +253,12 @@ pub(super) fn protocol(
         common_http_protocol_options: Some(CommonHttpProtocolOptions {
             idle_timeout: limits.idle_timeout.or(idle_timeout).map(duration),
             max_requests_per_connection: limits.requests_per_connection.or(max_requests),
-            max_connection_duration: path.max_connection_duration().map(duration),
+            max_connection_duration: path
+                .max_connection_duration()
+                .into_iter()
+                .chain(limits.max_duration)
+                .min()
+                .map(duration),
             max_headers_count: Some(MAX_HEADERS),
             max_response_headers_kb: Some(MAX_HEADERS_KB),
             ..CommonHttpProtocolOptions::default()

@@ -1,17 +1,17 @@
 //! Selects the filter chain of a redirected connection by its original destination.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
+use agent_envoy_api::envoy::config::listener::v3::FilterChain;
 use agent_envoy_api::envoy::extensions::matching::common_inputs::network::v3::{
     ApplicationProtocolInput, DestinationIpInput, DestinationPortInput,
 };
 use agent_envoy_api::xds::core::v3::CidrRange;
 use agent_envoy_api::xds::r#type::matcher::v3::{IpMatcher, Matcher, ip_matcher::IpRangeMatcher};
-use agent_policy::Domain;
 use federation_model::data_plane::AppProtocol;
 
-use super::capture::PASSTHROUGH;
 use super::external;
 use super::matcher::{HTTP_DETECTED, OnMatch, TreeType, by_protocol, chain, exact, extension, nested, tree};
 
@@ -26,20 +26,20 @@ pub(super) const IMPORTED_TCP: &str = "imported_tcp";
 type Protocols = BTreeMap<u16, Protocol>;
 
 /// The filter chains of a service port.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Protocol {
     /// This one.
-    Declared(&'static str),
+    Declared(Cow<'static, str>),
     /// [`HTTP`] if the first bytes of the connection are HTTP, and otherwise this one.
     Detected(&'static str),
 }
 
 impl Protocol {
-    pub(super) fn new(domain: Domain, app: AppProtocol) -> Self {
-        match (app, domain) {
-            (AppProtocol::Http | AppProtocol::Http2, _) => Self::Declared(HTTP),
-            (AppProtocol::Tcp, _) => Self::Declared(TCP),
-            (AppProtocol::Undeclared, Domain::Clusterset) => Self::Detected(IMPORTED_TCP),
+    pub(super) fn new(spans_clusters: bool, app: AppProtocol) -> Self {
+        match (app, spans_clusters) {
+            (AppProtocol::Http | AppProtocol::Http2, _) => Self::Declared(HTTP.into()),
+            (AppProtocol::Tcp, _) => Self::Declared(TCP.into()),
+            (AppProtocol::Undeclared, true) => Self::Detected(IMPORTED_TCP),
             (AppProtocol::Undeclared, _) => Self::Detected(TCP),
         }
     }
@@ -52,8 +52,10 @@ pub(super) struct Unknown {
     pub(super) http: BTreeSet<u16>,
     /// The SNI says where TLS connections go.
     pub(super) tls: BTreeSet<u16>,
-    /// Ranges, with their prefix lengths, to which connections are allowed although others are not.
-    pub(super) allowed: BTreeMap<u16, BTreeSet<(IpAddr, u8)>>,
+    /// The filter chains for TCP, by port and by range with its prefix length.
+    pub(super) ranges: BTreeMap<u16, BTreeMap<(IpAddr, u8), String>>,
+    /// These chains by their names.
+    pub(super) chains: BTreeMap<String, FilterChain>,
 }
 
 /// Selects [`HTTP`] or [`TCP`] for connections to `ports`, and to `pods`: ranges with their prefix lengths. Others use the
@@ -88,19 +90,20 @@ pub(super) fn matcher(
 }
 
 /// Selects the filter chain for other addresses. Without one, the default filter chain applies.
-fn by_unknown_port(Unknown { http, tls, allowed }: &Unknown) -> Option<Matcher> {
-    let ports: BTreeSet<u16> = http.iter().chain(tls).chain(allowed.keys()).copied().collect();
+fn by_unknown_port(Unknown { http, tls, ranges, .. }: &Unknown) -> Option<Matcher> {
+    let ports: BTreeSet<u16> = http.iter().chain(tls).chain(ranges.keys()).copied().collect();
     let of = |port: u16| {
         let by_sni = tls.contains(&port).then(|| chain(external::TLS));
-        let otherwise = match allowed.get(&port) {
+        let otherwise = match ranges.get(&port) {
             None => by_sni,
             Some(ranges) => {
-                let range = |(address, length): &(IpAddr, u8)| range(address, (*length).into());
-                let ranges = IpRangeMatcher {
-                    ranges: ranges.iter().map(range).collect(),
-                    on_match: Some(chain(PASSTHROUGH)),
-                };
-                let ranges = extension("ranges", &IpMatcher { range_matchers: vec![ranges] });
+                // A name in the SNI is more specific than a range with all addresses.
+                let ranges = ranges.iter().filter(|((_, length), _)| *length > 0 || !tls.contains(&port));
+                let ranges = ranges.map(|((address, length), name)| IpRangeMatcher {
+                    ranges: vec![range(address, (*length).into())],
+                    on_match: Some(chain(name)),
+                });
+                let ranges = extension("ranges", &IpMatcher { range_matchers: ranges.collect() });
                 Some(nested(tree(&DestinationIpInput {}, TreeType::CustomMatch(ranges), by_sni)))
             }
         };

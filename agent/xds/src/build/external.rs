@@ -3,6 +3,7 @@
 //! Only an inspector can read the SNI. Added to the sidecar's listener, it would replace that listener and close all of its
 //! connections. So these connections pass through a listener of their own, which exists only if a ServiceEntry needs it.
 
+use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
@@ -16,14 +17,15 @@ use agent_envoy_api::envoy::extensions::filters::listener::proxy_protocol::v3::P
 use agent_envoy_api::envoy::extensions::filters::listener::tls_inspector::v3::TlsInspector;
 use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
 use agent_envoy_api::envoy::extensions::transport_sockets::proxy_protocol::v3::ProxyProtocolUpstreamTransport;
+use agent_ir::{ExternalPort, StreamRoute};
 use agent_policy::Hostname;
 use federation_model::sidecars::OutboundTrafficPolicy;
 use rds::route_action::ClusterSpecifier;
 
-use crate::build::capture::{self, PASSTHROUGH, await_tcp_cluster, listener_filter};
-use crate::build::listener::{filter, forward_to};
+use crate::build::capture::{self, PASSTHROUGH, REFUSED, await_tcp_cluster, listener_filter};
+use crate::build::listener::{self, filter, forward_to};
 use crate::build::messages::{address, duration};
-use crate::build::{cluster, filter_state, http_rules, route, telemetry, tls};
+use crate::build::{backend, cluster, filter_state, http_rules, route, telemetry, tls};
 
 /// The filter chain for HTTP requests whose host says where they go.
 pub(super) const HTTP: &str = "external_http";
@@ -58,21 +60,36 @@ pub(super) fn others(policy: OutboundTrafficPolicy) -> rds::VirtualHost {
     host
 }
 
-/// The listener that reads the SNI. `hosts` have the names of their clusters.
-pub(super) fn tls_listener<'a>(
-    hosts: impl Iterator<Item = (&'a Hostname, u16, String)>,
+/// The filter chain for the connections to a port that follow a route, or none.
+pub(super) fn chain(port: &ExternalPort, route: Option<&StreamRoute>) -> lds::FilterChain {
+    let name = backend::name(&port.id);
+    let Some(StreamRoute { to, sni, .. }) = route else {
+        return listener::chain(&name, vec![filter_state::client(), to_cluster(&name)]);
+    };
+    let names: Vec<_> =
+        to.iter().map(|(id, _)| id.as_ref().map_or_else(|| REFUSED.to_owned(), backend::name)).collect();
+    let weighted: Vec<_> = names.iter().zip(to).map(|(name, (_, weight))| (name.as_str(), *weight)).collect();
+    let filters = vec![
+        filter_state::client(),
+        filter_state::set(&filter_state::weighted_cluster(&weighted)),
+        to_cluster(REFUSED),
+    ];
+    listener::chain(&sni.iter().fold(name, |name, sni| format!("{name}/{sni}")), filters)
+}
+
+/// The listener that reads the SNI. `chains` are by server name and port.
+pub(super) fn tls_listener(
+    chains: BTreeMap<(&Hostname, u16), lds::FilterChain>,
     others: OutboundTrafficPolicy,
 ) -> lds::Listener {
-    let chain = |(host, port, cluster): (&Hostname, u16, String)| lds::FilterChain {
-        name: cluster.clone(),
+    let chain = |((host, port), chain): ((&Hostname, u16), _)| lds::FilterChain {
         filter_chain_match: Some(lds::FilterChainMatch {
             destination_port: Some(port.into()),
             server_names: vec![host.to_string()],
             transport_protocol: "tls".to_owned(),
             ..lds::FilterChainMatch::default()
         }),
-        filters: vec![filter_state::client(), to_cluster(&cluster)],
-        ..lds::FilterChain::default()
+        ..chain
     };
     lds::Listener {
         name: TLS.to_owned(),
@@ -83,7 +100,7 @@ pub(super) fn tls_listener<'a>(
         ],
         listener_filters_timeout: Some(duration(DETECTION)),
         continue_on_listener_filters_timeout: true,
-        filter_chains: hosts.map(chain).collect(),
+        filter_chains: chains.into_iter().map(chain).collect(),
         default_filter_chain: Some(capture::to_others(others)),
         traffic_direction: TrafficDirection::Outbound.into(),
         ..lds::Listener::default()

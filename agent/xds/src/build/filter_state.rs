@@ -1,5 +1,6 @@
 //! Values that Envoy computes for each connection, for filters and load balancing.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use agent_envoy_api::envoy::config::core::v3::{
@@ -17,6 +18,8 @@ use super::messages::inline;
 /// The client of a connection, for session affinity: the workload with this Envoy, and the source address if several
 /// clients use the same Envoy. The address alone is the same for all sidecars.
 pub(super) const CLIENT: &str = "isthmus.client";
+/// The address for an `ORIGINAL_DST` cluster.
+const ADDRESS: &str = "envoy.network.transport_socket.original_dst_address";
 /// The cluster of the TCP proxy.
 const CLUSTER: &str = "envoy.tcp_proxy.cluster";
 
@@ -48,9 +51,17 @@ pub(super) fn cluster_value(format: &str) -> FilterStateValue {
 /// Sets the address for the `ORIGINAL_DST` cluster `name` after the TLS handshake. If a gate has selected another cluster, it sets one
 /// that refuses connections.
 pub(super) fn address_if_selected(name: &str, address: SocketAddr) -> Filter {
-    let key = "envoy.network.transport_socket.original_dst_address";
     let format = format!("%CEL(filter_state['{CLUSTER}'] == b'{name}' ? '{address}' : '127.0.0.1:0')%");
-    set(&Config { on_downstream_tls_handshake: vec![value(key, key, &format)], ..Config::default() })
+    set(&Config { on_downstream_tls_handshake: vec![value(ADDRESS, ADDRESS, &format)], ..Config::default() })
+}
+
+/// Replaces the original destination of the connections to some ports.
+pub(super) fn address_by_port(addresses: &BTreeMap<u16, SocketAddr>) -> Filter {
+    let values = addresses.iter().map(|(port, address)| FilterStateValue {
+        skip_if_empty: true,
+        ..value(ADDRESS, ADDRESS, &format!("%CEL(destination.port == {port} ? '{address}' : '')%"))
+    });
+    set(&Config { on_new_connection: values.collect(), ..Config::default() })
 }
 
 /// Replaces the ALPN protocols of the cluster.

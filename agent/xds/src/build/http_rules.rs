@@ -38,13 +38,17 @@ pub(super) fn routes(route: &PortRoute, context: &RouteContext<'_>) -> Vec<rds::
         r#match: Some(matching::route_match(matching)),
         ..rds::Route::default()
     };
+    let with_headers = |headers| {
+        let (response_headers_to_add, response_headers_to_remove) = changes(headers);
+        rds::Route { response_headers_to_add, response_headers_to_remove, ..converted.clone() }
+    };
     match route.action.as_ref() {
         Action::Forward(forward) => action::forward(forward, matching, context, converted),
         Action::Redirect(redirect) => vec![rds::Route {
             action: Some(rds::route::Action::Redirect(action::redirect(redirect, matching, context))),
-            ..converted
+            ..with_headers(&redirect.headers)
         }],
-        Action::Respond { status, body } => vec![respond(*status, body, converted)],
+        Action::Respond { status, body, headers } => vec![respond(*status, body, with_headers(headers))],
     }
 }
 

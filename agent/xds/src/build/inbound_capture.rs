@@ -5,9 +5,11 @@
 
 mod builder;
 mod chain;
-mod peers;
+pub(super) mod peers;
 mod selection;
 
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use agent_envoy_api::envoy::config::accesslog::v3::{
@@ -20,8 +22,8 @@ use agent_envoy_api::envoy::extensions::filters::listener::http_inspector::v3::H
 use agent_envoy_api::envoy::extensions::filters::listener::original_dst::v3::OriginalDst;
 use agent_envoy_api::envoy::extensions::filters::listener::tls_inspector::v3::TlsInspector;
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3 as hcm;
-use federation_model::data_plane::UNREACHED_HEADER;
-use federation_model::sidecars::{PortSet, SidecarPod};
+use federation_model::data_plane::{AppProtocol, UNREACHED_HEADER};
+use federation_model::sidecars::PortSet;
 use hcm::http_connection_manager::{ForwardClientCertDetails, RouteSpecifier, SetCurrentClientCertDetails};
 use rds::route_action::ClusterSpecifier;
 
@@ -32,7 +34,7 @@ use super::capture::{APPLICATION, REFUSED, any_address, listener_filter, refuse}
 use super::http::mutation::{self, HeaderAppendAction};
 use super::listener::{filter, forward_to};
 use super::messages::{KEEPALIVE, duration};
-use super::{access, http, route, tls};
+use super::{access, filter_state, http, route, tls};
 
 /// The name of the listener.
 pub(crate) const LISTENER: &str = "inbound";
@@ -43,17 +45,20 @@ const INBOUND_PORT: u16 = 15_006;
 /// server's first bytes gets them after this time.
 const DETECTION: Duration = Duration::from_millis(500);
 
+/// The ports that require mTLS, the declared protocols, the ports that lead to other addresses, and whether the pod has IPv6.
+type ListenerInput = (PortSet, BTreeMap<u16, AppProtocol>, BTreeMap<u16, SocketAddr>, bool);
+
 /// The listener. Its filter chains depend only on what must close their connections: the first moment at which
 /// all ports require mTLS. [`peers`] and [`access`] have the rules.
-fn listener(pod: &SidecarPod, ipv6: bool) -> lds::Listener {
+fn listener((required, protocols, forwards, ipv6): &ListenerInput) -> lds::Listener {
     let refused =
         lds::FilterChain { name: REFUSED.to_owned(), filters: vec![refuse()], ..lds::FilterChain::default() };
-    let chains = Chain::ALL.into_iter().filter(|chain| chain.is_mtls() || pod.required != PortSet::all());
-    let filter_chains = chains.map(filter_chain).chain([refused]).collect();
+    let chains = Chain::ALL.into_iter().filter(|chain| chain.is_mtls() || *required != PortSet::all());
+    let filter_chains = chains.map(|chain| filter_chain(chain, forwards)).chain([refused]).collect();
     lds::Listener {
         name: LISTENER.to_owned(),
         tcp_keepalive: Some(KEEPALIVE),
-        address: Some(any_address(INBOUND_PORT, ipv6)),
+        address: Some(any_address(INBOUND_PORT, *ipv6)),
         listener_filters: vec![
             listener_filter("original_dst", &OriginalDst {}),
             listener_filter("tls_inspector", &TlsInspector {}),
@@ -61,7 +66,7 @@ fn listener(pod: &SidecarPod, ipv6: bool) -> lds::Listener {
         ],
         listener_filters_timeout: Some(duration(DETECTION)),
         continue_on_listener_filters_timeout: true,
-        filter_chain_matcher: Some(selection::matcher(&pod.required, &pod.protocols)),
+        filter_chain_matcher: Some(selection::matcher(required, protocols)),
         filter_chains,
         traffic_direction: TrafficDirection::Inbound.into(),
         access_log: vec![access::plain_text_log()],
@@ -69,9 +74,10 @@ fn listener(pod: &SidecarPod, ipv6: bool) -> lds::Listener {
     }
 }
 
-fn filter_chain(chain: Chain) -> lds::FilterChain {
+fn filter_chain(chain: Chain, forwards: &BTreeMap<u16, SocketAddr>) -> lds::FilterChain {
     let tcp_proxy = |stage| access::authorized_tcp_proxy(stage, forward_to(APPLICATION, false));
     let mut filters = if chain.is_mtls() { peers::network_filters().into() } else { Vec::new() };
+    filters.extend((!forwards.is_empty()).then(|| filter_state::address_by_port(forwards)));
     match chain {
         Chain::MtlsHttp | Chain::PlainHttp => {
             filters.push(http_proxy(APPLICATION, chain.is_mtls(), Some(peers::http_filter())))
@@ -89,20 +95,24 @@ fn filter_chain(chain: Chain) -> lds::FilterChain {
     }
 }
 
-/// Marks responses to requests that could not reach the application, for example because it has just stopped. The sidecar of
-/// the client then tries another pod.
-fn mark_unreached() -> hcm::LocalReplyConfig {
-    let header = HeaderValue { key: UNREACHED_HEADER.to_owned(), value: "unreachable".to_owned() };
-    // Envoy's flag for failed connections.
-    let no_connection = ResponseFlagFilter { flags: vec!["UF".to_owned()] };
-    hcm::LocalReplyConfig {
-        mappers: vec![hcm::ResponseMapper {
+/// Tells the proxy of the client why the application has not responded, so that it can retry as it would without this sidecar.
+fn mark_failures() -> hcm::LocalReplyConfig {
+    let mark = |flags: &[&str], name: &str, value: &str| {
+        let header = HeaderValue { key: name.to_owned(), value: value.to_owned() };
+        let filter = ResponseFlagFilter { flags: flags.iter().map(ToString::to_string).collect() };
+        hcm::ResponseMapper {
             filter: Some(AccessLogFilter {
-                filter_specifier: Some(FilterSpecifier::ResponseFlagFilter(no_connection)),
+                filter_specifier: Some(FilterSpecifier::ResponseFlagFilter(filter)),
             }),
             headers_to_add: vec![HeaderValueOption { header: Some(header), ..HeaderValueOption::default() }],
-        }],
-    }
+        }
+    };
+    // Envoy's flags for failed connections, closed ones and reset streams.
+    let mappers = vec![
+        mark(&["UF"], UNREACHED_HEADER, "unreachable"),
+        mark(&["UC", "UR"], route::RESET_HEADER, "true"),
+    ];
+    hcm::LocalReplyConfig { mappers }
 }
 
 /// Forwards requests. With mTLS, the header `x-forwarded-client-cert` contains the identity of the client; otherwise it is
@@ -127,7 +137,7 @@ pub(super) fn http_proxy(cluster: &str, is_mtls: bool, first: Option<hcm::HttpFi
     let manager = hcm::HttpConnectionManager {
         route_specifier: Some(RouteSpecifier::RouteConfig(routes)),
         forward_client_cert_details: certificate.into(),
-        local_reply_config: Some(mark_unreached()),
+        local_reply_config: Some(mark_failures()),
         set_current_client_cert_details: is_mtls
             .then(|| SetCurrentClientCertDetails { uri: true, ..SetCurrentClientCertDetails::default() }),
         ..http::manager("inbound", mutations, first.into_iter().chain(access::http_filters()).collect())

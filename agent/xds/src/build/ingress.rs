@@ -22,6 +22,7 @@ use agent_policy::Ingress;
 use self::clusters::Clusters;
 use self::ports::Ports;
 use super::backend::{self, Proxy, Upstream};
+use super::capture::REFUSED;
 use crate::resource::{Resource, ResourceType, Resources, Snapshot};
 
 /// Maximum amount of data that Envoy buffers for one connection, in bytes.
@@ -54,7 +55,8 @@ impl IngressBuilder {
         let upstreams = self
             .upstreams
             .update(backends, |name, backend| Upstream::new(name.clone(), backend, Proxy::Ingress));
-        let others: Vec<_> = gateway.udp.iter().map(udp::upstream).chain([clusters::refused()]).collect();
+        let others: Vec<_> =
+            gateway.udp.iter().map(udp::upstream).chain([Upstream::without_endpoints(REFUSED)]).collect();
         let [clusters, endpoints] =
             backend::by_type(upstreams.iter().map(|(_, upstream)| upstream.as_ref()).chain(&others));
         snapshot.share(ResourceType::Cluster, &Resources::shared(clusters));

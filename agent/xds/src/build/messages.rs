@@ -64,6 +64,10 @@ pub(super) fn inline(text: String) -> core::DataSource {
     core::DataSource { specifier: Some(core::data_source::Specifier::InlineString(text)) }
 }
 
+pub(super) fn file(path: &str) -> core::DataSource {
+    core::DataSource { specifier: Some(core::data_source::Specifier::Filename(path.to_owned())) }
+}
+
 pub(super) fn exact(text: String) -> StringMatcher {
     StringMatcher { match_pattern: Some(MatchPattern::Exact(text)), ..StringMatcher::default() }
 }

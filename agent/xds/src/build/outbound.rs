@@ -1,5 +1,6 @@
 //! The resources of a sidecar for the connections of its application.
 
+mod chains;
 mod pod_destinations;
 mod scope;
 
@@ -7,8 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use agent_ir::memo::{Cache, Memo, MemoTable};
-use agent_ir::{Backend, BackendId, Backends, Catalog, EgressScope, ExternalPort, Ir, RouteTable};
-use agent_policy::Client;
+use agent_ir::{
+    Backend, BackendId, Backends, Catalog, ClientBackends, EgressScope, ExternalPort, Ir, RouteTable,
+};
+use agent_policy::{Client, ClientClass};
 use federation_model::Namespace;
 use federation_model::data_plane::Target;
 use federation_model::sidecars::Topology;
@@ -44,6 +47,8 @@ pub(super) struct OutboundBuilder {
     /// The backends whose endpoints depend on where a client runs.
     hinted: Arc<Vec<Arc<Backend>>>,
     nearby: Cache<Arc<Vec<Arc<Backend>>>, (usize, Topology), ByName>,
+    /// The clusters and endpoints that differ for a class of clients.
+    own: Cache<Arc<ClientBackends>, (ClientClass, Vec<Topology>), [ByName; 2]>,
     scopes: Cache<ScopeInput, EgressScope, Scope>,
 }
 
@@ -57,7 +62,12 @@ impl OutboundBuilder {
         pods: &mut PodDestinations,
     ) -> Snapshot {
         if self.last.replace(Arc::clone(ir)).is_none_or(|last| !Arc::ptr_eq(&last, ir)) {
-            self.pod_ranges = Arc::new(ir.pods.keys().copied().map(range_of).collect());
+            let with_rules = ir
+                .backends
+                .values()
+                .filter_map(|backend| backend.pod())
+                .map(|pod| (pod, if pod.is_ipv4() { 32 } else { 128 }));
+            self.pod_ranges = Arc::new(ir.pods.keys().copied().map(range_of).chain(with_rules).collect());
             self.update_clusters(ir);
             self.update_routes(ir);
         }
@@ -65,9 +75,17 @@ impl OutboundBuilder {
         let scope =
             self.scopes.get(input, ir.egress_scope(client), |scope| Scope::new(ir, scope, &self.pod_ranges));
         let pods = pods.upstreams(ir, &self.pod_ranges, self.shared.resources(ResourceType::Cluster));
-        let [clusters, mut endpoints] =
+        let [mut clusters, mut endpoints] =
             backend::by_type(pods.iter().map(AsRef::as_ref).chain(&scope.upstreams));
         endpoints.extend(self.nearby_endpoints(topology));
+        if let Some((class, backends)) = ir.own_backends(client) {
+            let own = self.own.get(ir.client_backends.clone(), (class.clone(), topology.to_vec()), |_| {
+                own_upstreams(backends, topology)
+            });
+            let [own_clusters, own_endpoints] = own.as_ref().clone();
+            clusters.extend(own_clusters);
+            endpoints.extend(own_endpoints);
+        }
 
         let mut snapshot = self.shared.clone();
         snapshot.share(ResourceType::Listener, scope.listeners(ipv6));
@@ -102,13 +120,20 @@ impl OutboundBuilder {
                     .cloned()
                     .collect(),
             );
-            let backends = backends.iter().map(|(id, backend)| (id.clone(), backend.clone()));
-            let upstreams = self.upstreams.update(backends, |_, backend| backend::for_sidecars(backend));
+            let entries = backends.iter().map(|(id, backend)| (id.clone(), backend.clone()));
+            let upstreams = self.upstreams.update(entries, |_, backend| backend::for_sidecars(backend));
             let pods: Vec<_> = pods.iter().map(pod_destinations::upstream).collect();
             let [mut clusters, endpoints] =
                 backend::by_type(pods.iter().chain(upstreams.iter().flat_map(|(_, all)| all.iter())));
             clusters.extend(fixed);
-            let eager = if room.is_some() { clusters.keys().cloned().collect() } else { eager.clone() };
+            let mut eager = if room.is_some() { clusters.keys().cloned().collect() } else { eager.clone() };
+            // Sidecars without the files would reject these clusters.
+            let reads_files = |backend: &&Arc<Backend>| {
+                backend.policy.origination().is_some_and(|tls| tls.files != Box::default())
+            };
+            for name in backends.values().filter(reads_files).flat_map(|backend| backend::names(backend)) {
+                eager.remove(&name);
+            }
             [Resources::on_demand(clusters, eager), Resources::on_demand(endpoints, BTreeSet::new())]
         });
         let [clusters, endpoints] = resources.as_ref();
@@ -152,15 +177,26 @@ impl OutboundBuilder {
         let mut endpoints = ByName::new();
         for (index, backend) in self.hinted.iter().enumerate() {
             let Some(place) = backend.relevant_place(client) else { continue };
-            let nearby = self.nearby.get(self.hinted.clone(), (index, place.clone()), |_| {
-                backend::names(backend)
-                    .map(|name| {
-                        (name.clone(), Resource::new(&endpoint::of_backend(name, backend, Some(place))))
-                    })
-                    .collect()
-            });
+            let nearby = self
+                .nearby
+                .get(self.hinted.clone(), (index, place.clone()), |_| endpoints_at(backend, place));
             endpoints.extend(nearby.as_ref().clone());
         }
         endpoints
     }
+}
+
+fn own_upstreams(backends: &Backends, client: &[Topology]) -> [ByName; 2] {
+    let upstreams: Vec<_> = backends.values().flat_map(|backend| backend::for_sidecars(backend)).collect();
+    let [clusters, mut endpoints] = backend::by_type(upstreams.iter());
+    let nearby =
+        backends.values().filter_map(|backend| Some(endpoints_at(backend, backend.relevant_place(client)?)));
+    endpoints.extend(nearby.flatten());
+    [clusters, endpoints]
+}
+
+fn endpoints_at(backend: &Backend, place: &Topology) -> ByName {
+    backend::names(backend)
+        .map(|name| (name.clone(), Resource::new(&endpoint::of_backend(name, backend, Some(place)))))
+        .collect()
 }

@@ -24,6 +24,8 @@ use super::messages::{any, duration, header};
 /// Maximum size of a request body that a standalone Envoy keeps to retry the request, in bytes. Sidecars keep Envoy's default of 1 MiB,
 /// because parallel uploads would exceed their memory limit.
 const MAX_RETRIED_BODY: u64 = 16 * 1024 * 1024;
+/// Marks the response of a sidecar whose application has closed the connection. It may have processed the request.
+pub(super) const RESET_HEADER: &str = "isthmus-reset";
 
 /// One virtual host per imported port that may serve HTTP, with the domains `<host>:<port>` and `<vip>:<port>`. The
 /// first HTTP port of a service also has `<host>` and `<vip>`; ports without a declared protocol come last.

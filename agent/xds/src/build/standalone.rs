@@ -100,7 +100,11 @@ fn backends(ir: &Ir, client: Option<&Namespace>) -> BTreeMap<String, Arc<Backend
         .flat_map(|routes| routes.destinations.values().flatten());
     let named = imports.chain(destinations).map(|id| (name(id), id));
     let named = named.chain(ir.authorizers.values().map(|id| (backend::name(id), id)));
-    named.filter_map(|(name, id)| Some((name, Arc::clone(ir.backend(id, client)?)))).collect()
+    named
+        .filter_map(|(name, id)| {
+            Some((name, Arc::clone(ir.backend(id, Client { namespace: client, ..Client::UNKNOWN })?)))
+        })
+        .collect()
 }
 
 fn routes(ir: &Ir, client: Client<'_>) -> Resources {

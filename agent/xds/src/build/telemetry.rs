@@ -10,7 +10,7 @@ pub(crate) mod collector;
 pub(crate) mod filters;
 mod logs;
 mod metrics;
-mod selection;
+pub(super) mod selection;
 mod tracing;
 
 use std::collections::BTreeMap;
@@ -162,7 +162,7 @@ fn instrument_chain(mut chain: FilterChain, settings: &Settings, mode: Mode) -> 
 }
 
 /// Changes a packed message if it has the type `M`.
-fn edit<M: Message + Name + Default>(packed: &mut prost_types::Any, change: impl FnOnce(&mut M)) {
+pub(super) fn edit<M: Message + Name + Default>(packed: &mut prost_types::Any, change: impl FnOnce(&mut M)) {
     if let Ok(mut message) = packed.to_msg::<M>() {
         change(&mut message);
         *packed = any(&message);

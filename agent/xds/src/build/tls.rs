@@ -89,6 +89,7 @@ pub fn upstream(mtls: &Mtls<'_>, alpn: &[&str]) -> TransportSocket {
     let tls13 = tls::TlsParameters {
         tls_minimum_protocol_version: TlsProtocol::TlSv13.into(),
         tls_maximum_protocol_version: TlsProtocol::TlSv13.into(),
+        cipher_suites: Vec::new(),
     };
     let common = tls::CommonTlsContext { tls_params: Some(tls13), ..common(alpn, expected) };
     let context = tls::UpstreamTlsContext {

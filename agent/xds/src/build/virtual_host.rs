@@ -36,7 +36,13 @@ pub(super) fn routes(
         )
         .routes;
     }
-    rules.flat_map(|rule| http_rules::routes(rule, &context)).chain([http_rules::not_found()]).collect()
+    let hash = |rule: &PortRoute| {
+        context.hash.or_else(|| rule.action.destinations().find_map(|to| routes.destination_hashes.get(to)))
+    };
+    rules
+        .flat_map(|rule| http_rules::routes(rule, &RouteContext { hash: hash(rule), ..context }))
+        .chain([http_rules::not_found()])
+        .collect()
 }
 
 /// A virtual host of sidecars (VHDS).

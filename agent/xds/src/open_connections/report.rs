@@ -98,6 +98,11 @@ impl OpenConnection {
         }
     }
 
+    /// Whether a gateway has terminated mTLS with the identities of the mesh.
+    pub(crate) fn is_at_mesh_server(&self) -> bool {
+        self.chain.starts_with(crate::build::MESH_CHAIN)
+    }
+
     /// Whether a sidecar would now deny the client before it evaluates any AuthorizationPolicy.
     pub(crate) fn is_peer_denied(&self, config: &GatewayConfig, pod: &SidecarPod) -> bool {
         (self.call().is_plaintext(&config.trust_domain) && pod.required.contains(self.destination.port()))

@@ -60,12 +60,20 @@ impl Feed {
     }
 
     /// Waits for a version that is complete for an Envoy. An empty response would delete the resources that it is using.
-    pub(super) async fn first(&mut self, is_ingress: bool) -> Option<Current> {
+    pub(super) async fn first(&mut self, node: &NodeInfo) -> Option<Current> {
+        let needs_secrets = |ir: &Ir| {
+            let own = ir
+                .client_backends
+                .iter()
+                .filter(|(class, _)| node.meta.namespace.as_ref() == Some(&class.namespace));
+            node.meta.gateway
+                || own.flat_map(|(_, all)| all.values()).any(|backend| backend.secret().is_some())
+        };
         match self {
             Self::Imports(configs) => drop(configs.next().await?),
             Self::Mesh(mesh) => drop(
                 mesh.wait_for(|mesh| {
-                    mesh.as_ref().is_some_and(|mesh| !is_ingress || mesh.ir.ingresses.is_some())
+                    mesh.as_ref().is_some_and(|mesh| mesh.ir.ingresses.is_some() || !needs_secrets(&mesh.ir))
                 })
                 .await
                 .ok()?,

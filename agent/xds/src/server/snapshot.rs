@@ -13,9 +13,10 @@ use crate::build::{PodDestinations, deny_all};
 use crate::credential::Credential;
 use crate::node::NodeInfo;
 use crate::open_connections::ConnectionMonitor;
+use crate::patches::ProxyPatches;
 use crate::resource::{ResourceType, Resources, Snapshot};
 use crate::role::Role;
-use crate::session::Session;
+use crate::session::{Acknowledgement, Session};
 use crate::telemetry::ProxyTelemetry;
 use crate::used_clusters::ClusterNames;
 
@@ -32,9 +33,25 @@ pub(super) struct Proxy {
     /// Whether Envoy rejected them. It would keep older rules, so it denies all clients until the policies change.
     pub(super) is_fail_closed: bool,
     pub(super) telemetry: ProxyTelemetry,
+    pub(super) patches: ProxyPatches,
 }
 
 impl Proxy {
+    /// Records Envoy's reaction to its listeners, and returns whether they must change. `is_accepted` is unknown while a response is in
+    /// flight.
+    pub(super) fn acknowledge_listeners(
+        &mut self,
+        reaction: &Acknowledgement,
+        is_accepted: Option<bool>,
+    ) -> bool {
+        match reaction {
+            Acknowledgement::Nack { error, .. } if self.patches.reject(error) => true,
+            _ => is_accepted.is_some_and(|is_accepted| {
+                self.telemetry.history.acknowledge(is_accepted) | (is_accepted && self.patches.accept())
+            }),
+        }
+    }
+
     /// Returns whether a request changes the resources.
     pub(super) fn observe<S: Session>(&mut self, request: &S::Request) -> bool {
         let has_new_pods =
@@ -70,8 +87,15 @@ impl XdsServer {
         if let Some(ir) = &current.ir {
             let role = Role::new(ir, node);
             let filters = snapshot.resources(ResourceType::Extension);
+            let peers = match &role {
+                Role::Sidecar { pod, .. } => Some(Arc::clone(pod)),
+                Role::Ingress(Some((_, gateway))) if gateway.listeners.accepts_mesh_mtls() => {
+                    Some(Arc::default())
+                }
+                _ => None,
+            };
             // The other filters of an ingress gateway only select backends.
-            let rules = if matches!(role, Role::Ingress { .. }) {
+            let rules = if matches!(role, Role::Ingress(_)) && peers.is_none() {
                 filters.shared_version()
             } else {
                 filters.version()
@@ -79,7 +103,8 @@ impl XdsServer {
             let policies =
                 LazyCell::new(|| role.class(node).map(|class| ir.policies.get(&class)).unwrap_or_default());
             connections.check(rules, |open| {
-                matches!(&role, Role::Sidecar { pod, .. } if open.is_peer_denied(&ir.federation, pod))
+                let is_of_mesh = !node.meta.gateway || open.is_at_mesh_server();
+                peers.as_ref().is_some_and(|pod| is_of_mesh && open.is_peer_denied(&ir.federation, pod))
                     || policies.decide(&ir.federation.trust_domain, open.call()).verdict == Verdict::Denied
             });
             proxy.is_fail_closed &= proxy.filters == filters.shared_version();
@@ -87,9 +112,11 @@ impl XdsServer {
             if proxy.is_fail_closed {
                 snapshot.share(ResourceType::Extension, &deny_all(ir));
             }
+            let plain = snapshot.resources(ResourceType::Listener).clone();
             if node.has_telemetry {
                 proxy.telemetry.apply(ir, node, &role, &self.instrumented, &mut snapshot);
             }
+            proxy.patches.apply(ir, node, &role, &plain, &mut snapshot);
             connections.generations.apply(snapshot.resources_mut(ResourceType::Listener));
         }
         snapshot

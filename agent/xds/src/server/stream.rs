@@ -17,6 +17,7 @@ use super::snapshot::Proxy;
 use crate::build::PodDestinations;
 use crate::credential::Credential;
 use crate::node::NodeInfo;
+use crate::patches::ProxyPatches;
 use crate::resource::{ResourceType, Snapshot};
 use crate::session::{Acknowledgement, Outcome, Session};
 use crate::status::StreamStatus;
@@ -171,7 +172,7 @@ impl XdsServer {
             Some(mesh) if node.meta.pod_ips.is_some() || self.includes_standalone => Feed::Mesh(mesh.clone()),
             _ => Feed::Imports(self.config.clone()),
         };
-        let current = feed.first(node.meta.gateway).await?;
+        let current = feed.first(&node).await?;
         tracing::info!(node = node.id, "Envoy connected");
         let credential = Credential::issue(&*self.issuer, &node, current.subject(&node));
         let connections = self.connections.monitor(&node.id);
@@ -189,6 +190,7 @@ impl XdsServer {
             filters: String::new(),
             is_fail_closed: false,
             telemetry: ProxyTelemetry::default(),
+            patches: ProxyPatches::default(),
         };
         proxy.observe::<S>(&request);
         let snapshot = Arc::new(self.build_snapshot(&current, &mut proxy));
@@ -225,15 +227,14 @@ impl XdsServer {
                 "Envoy rejected xDS resources"
             );
         }
-        let history = &mut open.proxy.telemetry.history;
-        let is_for_listeners =
-            outcome.acknowledgement.as_ref().is_some_and(|it| it.kind() == ResourceType::Listener);
-        let has_new_telemetry = is_for_listeners
-            && open.session.accepts_listeners().is_some_and(|is_accepted| history.acknowledge(is_accepted));
-        let has_rejected_telemetry = history.has_rejected();
+        let for_listeners = outcome.acknowledgement.as_ref().filter(|it| it.kind() == ResourceType::Listener);
+        let has_new_listeners = for_listeners
+            .is_some_and(|it| open.proxy.acknowledge_listeners(it, open.session.accepts_listeners()));
+        let has_rejected_part =
+            open.proxy.telemetry.history.has_rejected() || open.proxy.patches.has_rejected();
         let is_fail_closed = open.proxy.is_fail_closed;
         let is_applied =
-            open.queue.is_empty() && open.session.is_accepted() && !is_fail_closed && !has_new_telemetry;
+            open.queue.is_empty() && open.session.is_accepted() && !is_fail_closed && !has_new_listeners;
         if is_applied && let Some(since) = open.pending_since.take() {
             self.metrics.record_applied(since.elapsed());
         }
@@ -241,7 +242,7 @@ impl XdsServer {
         // The status keeps the error while Envoy runs with the replacement.
         let is_for_replacement = match outcome.acknowledgement {
             Some(Acknowledgement::Ack { kind: ResourceType::Extension, .. }) => is_fail_closed,
-            Some(Acknowledgement::Ack { kind: ResourceType::Listener, .. }) => has_rejected_telemetry,
+            Some(Acknowledgement::Ack { kind: ResourceType::Listener, .. }) => has_rejected_part,
             _ => false,
         };
         open.status.record(outcome.acknowledgement.filter(|_| !is_for_replacement), applied_sequence);
@@ -252,7 +253,7 @@ impl XdsServer {
             );
             open.proxy.is_fail_closed = true;
             self.update(open, false);
-        } else if has_new_telemetry {
+        } else if has_new_listeners {
             self.update(open, false);
         }
     }

@@ -23,6 +23,9 @@ pub struct AnalyzeArgs {
     /// A root namespace beside isthmus-system, as in the chart value sidecars.rootNamespaces. Can be repeated.
     #[arg(long, value_name = "NAMESPACE")]
     pub root_namespace: Vec<Namespace>,
+    /// Read the resources with Istio's semantics, as with the chart value semantics=istio.
+    #[arg(long)]
+    pub istio: bool,
     /// DNS domain of the cluster, as in the chart value clusterDomain.
     #[arg(long, value_name = "DOMAIN", value_parser = |text: &str| Hostname::try_from(text.to_owned()))]
     pub cluster_domain: Option<Hostname>,

@@ -36,7 +36,7 @@ Examples:
 /// Values of the chart, as in Helm.
 #[derive(Debug, Clone, PartialEq, Eq, clap::Args)]
 pub struct ChartArgs {
-    /// File with chart values. Can be repeated.
+    /// File with chart values, or with an IstioOperator or Istio's meshConfig. Can be repeated.
     #[arg(short = 'f', long = "values", value_name = "FILE")]
     pub files: Vec<PathBuf>,
     /// Chart values, separated by commas. Can be repeated.

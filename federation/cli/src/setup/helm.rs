@@ -12,6 +12,7 @@ use crate::arguments::ChartArgs;
 use crate::failure::{Failure, Kind};
 use crate::json::{Fields, merged};
 use crate::kubectl::{Cluster, execute};
+use crate::migration;
 use crate::output::note;
 
 static CHART: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/../../deploy/chart");
@@ -81,7 +82,13 @@ impl Helm {
         write().map_err(Failure::from_io)?;
         let mut helm = Command::new("helm");
         helm.arg("template").arg(chart.path());
-        helm.args(arguments.files.iter().flat_map(|file| ["--values".as_ref(), file.as_os_str()]));
+        for (index, file) in arguments.files.iter().enumerate() {
+            let converted = chart.path().join(format!("istio-{index}.json"));
+            let values =
+                migration::values_of_file(file).map(|values| fs::write(&converted, values.to_string()));
+            helm.arg("--values")
+                .arg(values.transpose().map_err(Failure::from_io)?.map_or(file, |()| &converted));
+        }
         helm.args(arguments.set.iter().flat_map(|values| ["--set", values]));
         let output = execute(helm, "", "template").await.map_err(|failure| failure.with_kind(Kind::Usage))?;
         parse(output.lines().find_map(|line| line.strip_prefix("values: ")).unwrap_or_default())

@@ -22,6 +22,7 @@ pub(crate) async fn remove(cluster: &Cluster) -> Result<(), Failure> {
         &["configmaps", "--all-namespaces", "--field-selector=metadata.name=isthmus-ca"],
         &["deployments,services,serviceaccounts,poddisruptionbudgets", "--all-namespaces", OF_INGRESS],
         &["gatewayclasses.gateway.networking.k8s.io", "isthmus"],
+        &["gatewayclasses.gateway.networking.k8s.io", OF_INGRESS],
         &["secrets", OF_AGENT],
         &["secrets,jobs", OF_CLI, "--cascade=foreground"],
         &["lease", AGENT],

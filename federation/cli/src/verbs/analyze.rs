@@ -6,7 +6,9 @@ use std::path::{Path, PathBuf};
 
 use agent_manifests::analysis::analyze;
 use agent_manifests::limits::MAX_FILE_BYTES;
+use agent_plan::mesh::Semantics;
 use agent_plan::source_state::{Problem, Severity};
+use agent_plan::translate::MeshSettings;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -35,7 +37,9 @@ pub async fn run(arguments: &AnalyzeArgs, output: Format) -> Result<(), Failure>
     for path in &arguments.paths {
         add(path, &mut files)?;
     }
-    let analysis = analyze(&files, &arguments.root_namespace.iter().cloned().collect());
+    let semantics = if arguments.istio { Semantics::Istio } else { Semantics::Isthmus };
+    let root = arguments.root_namespace.iter().cloned().collect();
+    let analysis = analyze(&files, MeshSettings { root, semantics, ..MeshSettings::default() });
     let mut findings = analysis.problems.clone();
     if arguments.live {
         findings.extend(plain_text::fetch(&arguments.cluster).await?.refused_by(&analysis));
@@ -54,7 +58,7 @@ pub async fn run(arguments: &AnalyzeArgs, output: Format) -> Result<(), Failure>
 }
 
 /// Adds a file, or all manifests below a directory.
-fn add(path: &Path, files: &mut Vec<(String, Vec<u8>)>) -> Result<(), Failure> {
+pub(super) fn add(path: &Path, files: &mut Vec<(String, Vec<u8>)>) -> Result<(), Failure> {
     let name = path.display().to_string();
     let failed = |error: std::io::Error| Failure::new(Kind::Usage, format!("cannot read {name}: {error}"));
     if path == Path::new("-") {
@@ -164,7 +168,7 @@ mod tests {
         add(root.path(), &mut files).unwrap();
         assert_eq!(files.len(), 2);
         let agent_manifests::analysis::Analysis { objects, problems: findings, .. } =
-            analyze(&files, &Default::default());
+            analyze(&files, MeshSettings::default());
         let analysis = Analysis { files: files.len(), objects, findings };
         let text = analysis.to_text();
         assert!(

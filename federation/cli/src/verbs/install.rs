@@ -12,7 +12,7 @@ use super::ca::{self, OutputDir};
 use crate::arguments::{ConnectionArgs, Format, InstallArgs};
 use crate::failure::{Failure, Kind};
 use crate::home::{Clusterset, Home};
-use crate::json::{Fields, merged};
+use crate::json::{Fields, merged, without_nulls};
 use crate::output::{Report, print};
 use crate::setup::cluster_ca::ClusterCa;
 use crate::setup::server::Server;
@@ -84,15 +84,6 @@ pub(super) async fn run(
         home: target.home.0,
     };
     print(&installed, output)
-}
-
-/// For Helm, null would remove the default.
-fn without_nulls(mut value: serde_json::Value) -> serde_json::Value {
-    if let Some(map) = value.as_object_mut() {
-        map.retain(|_, entry| !entry.is_null());
-        map.values_mut().for_each(|entry| *entry = without_nulls(entry.take()));
-    }
-    value
 }
 
 fn name(target: &Target<'_>, arguments: &InstallArgs) -> Result<TrustDomain, Failure> {

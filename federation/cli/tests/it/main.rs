@@ -6,6 +6,7 @@ mod authz;
 mod cluster_domain;
 mod explain_gateway;
 mod explain_pod;
+mod migrate;
 mod plain_text;
 mod reports;
 mod sample;

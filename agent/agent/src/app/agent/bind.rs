@@ -104,7 +104,7 @@ impl Agent {
         };
         let (route_problems, route_problems_seen) = watch::channel(Arc::default());
         let route_checks = mesh.as_ref().map(|mesh| RouteCheckTask {
-            root: mesh.root.clone(),
+            settings: mesh.settings.clone(),
             source: source_state.clone(),
             translations: mesh.translations.clone(),
             knows_pods: sidecars.is_some(),

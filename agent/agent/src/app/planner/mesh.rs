@@ -8,7 +8,7 @@ use agent_plan::listing::{self, EndpointLister, EndpointPod};
 use agent_plan::mesh::{self, MeshObjects, PeerPolicies, Peers};
 use agent_plan::translate::{Input, MeshSettings, Translation, Translator};
 use agent_plan::{ClusterFacts, LocalObjects, LocalView, SourceState};
-use agent_policy::{AuthorizationPolicy, ByNamespace, RootNamespaces, SecurityPolicies};
+use agent_policy::{AuthorizationPolicy, ByNamespace, SecurityPolicies};
 use agent_xds::MeshSender;
 use agent_xds::config::PublishedConfig;
 use federation_model::{ClusterId, FederationView};
@@ -20,7 +20,7 @@ use crate::jwks::{self, JwksByUrl};
 
 #[derive(Debug)]
 pub(in crate::app) struct MeshPlanner {
-    root: RootNamespaces,
+    settings: MeshSettings,
     translator: Translator,
     /// Services and pods; `None` until they are listed.
     objects: Option<Arc<MeshObjects>>,
@@ -40,10 +40,10 @@ impl MeshPlanner {
         watched: Option<watch::Receiver<Option<Arc<MeshObjects>>>>,
         jwks: watch::Receiver<JwksByUrl>,
     ) -> (Self, MeshChannels) {
-        let (root, ingress) = (settings.root.clone(), IngressInputs::default());
+        let ingress = IngressInputs::default();
         let planner = Self {
-            root: root.clone(),
-            translator: Translator::new(settings),
+            settings: settings.clone(),
+            translator: Translator::new(settings.clone()),
             objects: None,
             watched,
             shared_policies: ByNamespace::new(),
@@ -54,7 +54,7 @@ impl MeshPlanner {
             translations: watch::Sender::default(),
         };
         let channels = MeshChannels {
-            root,
+            settings,
             ir: planner.ir.subscribe(),
             translations: planner.translations.subscribe(),
             ingress,
@@ -109,7 +109,7 @@ impl MeshPlanner {
         facts: &ClusterFacts,
     ) {
         if let Some(objects) = &self.objects {
-            let policies = PeerPolicies::new(&source.peer_authentications, &self.root);
+            let policies = PeerPolicies::new(&source.peer_authentications, &self.settings.root);
             let (peers, labels) = (Peers::new(objects, &policies, &facts.trust_domain), objects.pod_labels());
             lister.apply(local, &facts.trust_domain, |backend| EndpointPod {
                 identity: peers.identity(&backend.address).cloned(),
@@ -117,7 +117,7 @@ impl MeshPlanner {
             });
             mesh::add_subsets(
                 local,
-                &mesh::destination_rules(&source.destination_rules, &self.root),
+                &mesh::destination_rules(&source.destination_rules, &self.settings),
                 &labels,
             );
         } else {
@@ -126,7 +126,7 @@ impl MeshPlanner {
         mesh::share_policies(local, source);
         let policies = SecurityPolicies {
             shared: self.shared_policies.clone(),
-            ..mesh::security_policies(source, &self.root)
+            ..self.settings.security_policies(source, &facts.trust_domain)
         };
         mesh::add_gateway_access(local, source, &policies);
     }

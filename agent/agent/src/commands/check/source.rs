@@ -82,9 +82,12 @@ async fn watch_kubernetes(
     objects(&state, report);
     if let Some(mesh) = mesh.borrow().as_ref() {
         // The services of other clusters are unknown here.
-        let (objects, root) = (&state.borrow().objects, config.root_namespaces());
-        let findings =
-            route_checks::check(objects, &Inventory::without_federation(objects, Some(mesh), &root), &root);
+        let (objects, settings) = (&state.borrow().objects, config.mesh_settings());
+        let findings = route_checks::check(
+            objects,
+            &Inventory::without_federation(objects, Some(mesh), &settings),
+            &settings,
+        );
         problems(findings.into_iter().map(Problem::from), report);
     }
     let gateways = Arc::clone(&gateways.borrow());

@@ -38,12 +38,13 @@ impl GatewayPage<'_> {
             TcpPort::Tcp(to) => self.forwarded(port, "TCP", RouteProtocol::Tcp, to),
             TcpPort::Tls(names) => match self.find(names) {
                 Some(TlsHost::Passthrough(to)) => self.forwarded(port, "TLS", RouteProtocol::Tls, to),
-                Some(TlsHost::Terminate { then: Decrypted::Tcp(to), .. }) => {
-                    self.forwarded(port, "TLS", RouteProtocol::Tcp, to)
-                }
-                Some(TlsHost::Terminate { then: Decrypted::Http(hosts), .. }) => {
-                    self.http(port, "HTTPS", hosts)
-                }
+                Some(
+                    TlsHost::Terminate { then: Decrypted::Tcp(to), .. } | TlsHost::Mesh(Decrypted::Tcp(to)),
+                ) => self.forwarded(port, "TLS", RouteProtocol::Tcp, to),
+                Some(
+                    TlsHost::Terminate { then: Decrypted::Http(hosts), .. }
+                    | TlsHost::Mesh(Decrypted::Http(hosts)),
+                ) => self.http(port, "HTTPS", hosts),
                 None => self.refused(port, "TLS", "close the connection, because no listener has this name"),
             },
         }

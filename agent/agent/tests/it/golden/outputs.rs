@@ -103,7 +103,7 @@ pub(super) async fn outputs(resources: &[Value]) -> Outputs {
     let findings = route_checks::check(
         &Resources::decode(resources).objects,
         &Inventory::new(&translation),
-        &settings().root,
+        &settings(),
     );
     outputs.insert(
         "analyze".to_owned(),

@@ -49,6 +49,16 @@ impl WebCa {
         config
     }
 
+    /// A server that requires a client certificate of this CA.
+    pub fn mutual_server(&self, own: &Certificate) -> ServerConfig {
+        let mut roots = RootCertStore::empty();
+        roots.add(CertificateDer::from_pem_slice(self.pem().as_bytes()).unwrap()).unwrap();
+        let clients = rustls::server::WebPkiClientVerifier::builder(roots.into()).build().unwrap();
+        ServerConfig::builder()
+            .with_client_cert_verifier(clients)
+            .with_cert_resolver(server(own, &[]).cert_resolver)
+    }
+
     /// A client that only has TLS 1.2.
     pub fn old_client(&self) -> ClientConfig {
         let config = ClientConfig::builder_with_protocol_versions(&[&rustls::version::TLS12]);

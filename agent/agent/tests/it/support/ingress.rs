@@ -105,7 +105,8 @@ impl Gateway {
         Self::start_as("demo", "edge-isthmus").await
     }
 
-    async fn start_as(namespace: &str, account: &str) -> Self {
+    /// Starts the Envoy of the pod `gateway`.
+    pub async fn start_as(namespace: &str, account: &str) -> Self {
         let mut mesh = Mesh::start().await;
         mesh.cluster.push(resource("GatewayClass", "isthmus", json!({"controllerName": GATEWAY_CONTROLLER})));
         mesh.translate(&[]);
@@ -117,7 +118,14 @@ impl Gateway {
             namespace: namespace.parse().ok(),
             ..workload()
         };
-        let envoy = Envoy::start(&mesh.agent, "gateway", Protocol::Delta, meta, &["cds", "lds"]).await;
+        let envoy = Envoy::start(
+            &mesh.agent,
+            &format!("{namespace}/gateway"),
+            Protocol::Delta,
+            meta,
+            &["cds", "lds"],
+        )
+        .await;
         envoy.wait_ready(0).await;
         Self { mesh, envoy, address }
     }
@@ -132,7 +140,7 @@ impl Gateway {
         Self::start_as("isthmus-system", "istio-ingressgateway").await.with_services().await
     }
 
-    async fn with_services(mut self) -> (Self, NonZeroU16) {
+    pub async fn with_services(mut self) -> (Self, NonZeroU16) {
         self.add_service("web", &[("web", "v1")]).await;
         self.add_service("other", &[("other", "v1")]).await;
         (self, unused_port())
@@ -146,7 +154,8 @@ impl Gateway {
         self.envoy.wait_ready((listeners.tcp.len() + listeners.udp.len()) as u64).await;
         // Envoy's worker has received the configuration before these bytes, and uses it afterwards.
         for port in listeners.tcp.keys() {
-            let mut stream = TcpStream::connect(self.at(*port)).await.unwrap();
+            let mut stream =
+                TcpStream::connect(self.at(*listeners.target_ports.get(port).unwrap_or(port))).await.unwrap();
             let _ = stream.write_all(b"GET / HTTP/1.1\r\nhost: none\r\n\r\n").await;
             let _ = within_deadline(stream.read(&mut [0])).await;
         }

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
+use agent_inject::istio::{self, ProxyConfig};
 use agent_manifests::yaml::{self, Node};
 use agent_objects::{Document, KINDS, LocalObjects, ObjectKey, RouteObject};
 use agent_plan::ingress::contents::{Certificate, Contents, Reference};
@@ -113,6 +114,7 @@ impl Resources {
                 Reference::Authorities(key) => {
                     _ = self.contents.authorities.entry(key).or_insert(Err(missing))
                 }
+                Reference::Parameters(key) => _ = self.contents.parameters.entry(key).or_insert(Err(missing)),
                 Reference::SecretAuthorities(key) => {
                     _ = self.contents.secret_authorities.entry(key).or_insert(Err(missing))
                 }
@@ -127,9 +129,8 @@ impl Resources {
         let text = |pointer| Some(resource.pointer(pointer)?.as_str()?.to_owned());
         match resource["kind"].as_str().unwrap() {
             "Pod" => {
-                let labels: Option<BTreeMap<_, _>> =
-                    serde_json::from_value(resource["metadata"]["labels"].clone()).unwrap();
-                let labels = labels.unwrap_or_default();
+                let [labels, annotations] =
+                    ["labels", "annotations"].map(|field| agent_inject::texts(resource, field));
                 let pod = MeshPod {
                     namespace: key.namespace.parse().unwrap(),
                     service_account: text("/spec/serviceAccountName").unwrap(),
@@ -138,8 +139,11 @@ impl Resources {
                     labels: labels.into(),
                     inbound_ports: PortSet::all(),
                     node: text("/spec/nodeName"),
+                    gateway: istio::is_gateway(&annotations)
+                        .then(|| ProxyConfig::from_annotations(&annotations).unwrap().topology),
                 };
-                self.mesh.pods.insert(key, pod.into());
+                if pod.gateway.is_some() { &mut self.mesh.pods_without_sidecar } else { &mut self.mesh.pods }
+                    .insert(key, pod.into());
             }
             "Secret" => {
                 let certificate = text("/stringData/tls.crt").zip(text("/stringData/tls.key"));

@@ -16,7 +16,7 @@ fn start(fake: &FakeApiServer, cluster: watch::Receiver<()>) -> (Desired, States
     let (desired, desired_seen) = watch::channel(None);
     let (states, states_seen) = watch::channel(Arc::default());
     let (trigger, watcher) = drain::channel();
-    tokio::spawn(run(fake.client(), desired_seen, cluster, states, watcher));
+    tokio::spawn(run(fake.client(), &["isthmus"], desired_seen, cluster, states, watcher));
     (desired, states_seen, trigger)
 }
 
@@ -29,7 +29,7 @@ fn gateway() -> Option<Arc<GatewayObjects>> {
     };
     let objects =
         vec![object("v1", "ServiceAccount"), object("apps/v1", "Deployment"), object("v1", "Service")];
-    Some(Arc::new([(ObjectKey::from("shop/web".to_owned()), objects)].into()))
+    Some(Arc::new([(ObjectKey::from("shop/web".to_owned()), ("web-isthmus".to_owned(), objects))].into()))
 }
 
 const RESOURCES: [&str; 3] = ["serviceaccounts", "deployments", "services"];

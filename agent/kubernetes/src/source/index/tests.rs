@@ -352,3 +352,14 @@ fn error_for_another_controller_is_no_problem() {
     let problem = mesh.routes.values().next().unwrap().problem.as_deref();
     assert_eq!(problem, Some("spec.rules[0].sessionPersistence: is not supported"));
 }
+
+#[test]
+fn unsupported_resource_of_istio_is_a_problem() {
+    for name in ["WasmPlugin", "EnvoyFilter"] {
+        let kind: KindRef = TABLE_KINDS.iter().find(|kind| kind.kind.resource.kind == name).unwrap();
+        let spec = json!({"configPatches": [{"applyTo": "BOOTSTRAP"}]});
+        let mut index = index();
+        index.put(kind, &json!({"metadata": {"namespace": "demo", "name": "a"}, "spec": spec}));
+        assert!(index.problems.report()[0].message.contains("is not supported"));
+    }
+}

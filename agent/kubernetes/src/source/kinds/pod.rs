@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use agent_inject::SIDECAR_LABEL;
+use agent_inject::gateway::GATEWAY_POD_LABEL;
+use agent_inject::istio::ProxyConfig;
 use agent_inject::options::inbound_ports;
 use agent_objects::{Document, Finding, ObjectKey, Resource};
 use agent_plan::mesh::MeshPod;
@@ -114,6 +116,10 @@ impl WatchedKind for Pods {
             service_account: spec.service_account_name.unwrap_or_else(|| "default".to_owned()),
             addresses: addresses.collect(),
             node: spec.node_name,
+            gateway: metadata
+                .labels
+                .contains_key(GATEWAY_POD_LABEL)
+                .then(|| ProxyConfig::from_annotations(&metadata.annotations).unwrap_or_default().topology),
             labels: metadata.labels.into(),
             // A pod with an invalid annotation gets no sidecar. It was changed later, without effect.
             inbound_ports: inbound_ports(&metadata.annotations).unwrap_or_else(|_| PortSet::all()),

@@ -41,7 +41,7 @@ fn errors_in_stream_routes_name_the_field() {
         (json!({ "hostnames": ["a.*.com"] }), "spec.hostnames[0]: is not a host name"),
         (json!({ "parentRefs": [{}] }), "spec.parentRefs[0]: missing field `name`"),
         (backend(json!({ "name": "a" })), "spec.rules[0].backendRefs[0]: port is required for a Service"),
-        (backend(json!({ "name": "a.b", "port": 1 })), "spec.rules[0].backendRefs[0].name: "),
+        (backend(json!({ "name": "a.b", "port": 1 })), "spec.rules[0].backendRefs[0]: "),
         (
             backend(json!({ "name": "a", "port": 1, "weight": 2_000_000 })),
             "spec.rules[0].backendRefs[0]: weight",

@@ -2,9 +2,8 @@
 
 use std::net::IpAddr;
 
-use agent_policy::{EntryPort, Hostname, Resolution, ServiceEntry, WorkloadEntry};
+use agent_policy::{Hostname, Resolution, ServiceEntry, WorkloadEntry};
 use federation_model::SpiffeId;
-use federation_model::data_plane::AppProtocol;
 
 use crate::FieldPath;
 
@@ -12,30 +11,19 @@ use crate::FieldPath;
 pub(super) fn first_error(entry: &ServiceEntry) -> Option<(FieldPath, &'static str)> {
     let field = |name| FieldPath::of(&[name]);
     let (endpoints, resolution) = (&entry.endpoints, entry.resolution);
-    let has_names = |endpoint: &WorkloadEntry| endpoint.address.parse::<IpAddr>().is_err();
-    let is_range = |(address, length): &(IpAddr, u8)| *length < if address.is_ipv4() { 32 } else { 128 };
+    let has_names =
+        |endpoint: &WorkloadEntry| endpoint.address.parse::<IpAddr>().is_err() && endpoint.socket().is_none();
     if entry.hosts.is_empty() || entry.ports.is_empty() {
         let missing = if entry.hosts.is_empty() { "hosts" } else { "ports" };
         return Some((field(missing), "is missing or empty"));
     }
-    if let Some(index) =
-        entry.addresses.iter().position(is_range).filter(|_| resolution != Resolution::Original)
+    if endpoints.iter().any(|endpoint| endpoint.socket().is_some())
+        && (endpoints.len() > 1 || resolution != Resolution::Static)
     {
-        return Some((field("addresses").index(index), "is a range, which requires the resolution NONE"));
-    }
-    let is_tcp = |port: &EntryPort| port.app == AppProtocol::Tcp && !port.tls;
-    let is_redirected = |port: &EntryPort| is_tcp(port) && port.target != port.number;
-    if let Some(index) = entry.ports.iter().position(is_redirected)
-        && entry.addresses.iter().any(is_range)
-    {
-        let field = field("ports").index(index).key("targetPort");
-        return Some((field, "is not supported for TCP and ranges of addresses"));
-    }
-    if let Some(index) = entry.ports.iter().position(is_tcp)
-        && entry.addresses.is_empty()
-    {
-        let message = "requires addresses, because connections without HTTP or TLS do not name the host";
-        return Some((field("ports").index(index).key("protocol"), message));
+        return Some((
+            field("endpoints"),
+            "a Unix socket must be the only endpoint, with the resolution STATIC",
+        ));
     }
     if !endpoints.is_empty() && !entry.selector.is_empty() {
         return Some((field("endpoints"), "cannot be used together with workloadSelector"));

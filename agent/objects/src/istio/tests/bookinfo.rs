@@ -84,7 +84,9 @@ fn subsets_are_versions() {
         "subsets": [subset("v1"), subset("v2"), subset("v3")],
     }))
     .unwrap();
-    assert_eq!(rule.service.to_string(), "reviews.shop");
+    assert!(
+        matches!(&rule.host, agent_policy::RuleHost::Service(service) if service.to_string() == "reviews.shop")
+    );
     assert_eq!(rule.policy.tls, Some(TlsMode::Mesh));
     assert_eq!(rule.subsets.keys().collect::<Vec<_>>(), ["v1", "v2", "v3"]);
     assert_eq!(rule.subsets["v2"].labels["version"], "v2");

@@ -56,6 +56,7 @@ fn limits_of_zero_are_no_limits() {
         requests_per_connection: None,
         idle_timeout: Some(Duration::from_secs(60)),
         connect_timeout: Some(Duration::from_millis(30)),
+        ..Default::default()
     };
     assert_eq!(policy(json!({ "connectionPool": pool })).limits, Some(expected));
 }
@@ -69,6 +70,7 @@ fn outlier_detection_is_translated() {
         ejection_time: None,
         max_ejected_percent: None,
         min_healthy_percent: None,
+        local_errors: None,
     };
     for (detection, expected) in [
         (json!({}), none.clone()),

@@ -23,7 +23,7 @@ fn protocol_and_tls_mode_decide_what_a_server_does() {
     let tls = |clients: Option<ClientCertificateMode>| ServerTls {
         credentials: vec!["a".to_owned()],
         clients: clients.map(|mode| ("a".to_owned(), mode)),
-        min_version: TlsVersion::V1_2,
+        options: Default::default(),
     };
     let with = |mode: &str| json!({ "mode": mode, "credentialName": "a" });
     for (fields, expected) in [
@@ -46,7 +46,7 @@ fn protocol_and_tls_mode_decide_what_a_server_does() {
     let names = json!({ "mode": "MUTUAL", "credentialNames": ["a", "b"], "caCertCredentialName": "c", "minProtocolVersion": "TLSV1_3" });
     let ServerKind::Https(tls) = server(&json!({ "tls": names })).unwrap().kind else { panic!("no HTTPS") };
     assert_eq!(
-        (tls.credentials.len(), tls.clients.unwrap().0, tls.min_version),
+        (tls.credentials.len(), tls.clients.unwrap().0, tls.options.min_version),
         (2, "c".to_owned(), TlsVersion::V1_3)
     );
 }
@@ -78,23 +78,15 @@ fn errors_in_gateways_name_the_field() {
         (json!({ "hosts": ["shop/a b"] }), ".hosts[0]: is not a host name"),
         (json!({ "bind": "127.0.0.1" }), ".bind: is not supported"),
         (json!({ "tls": { "mode": "SIMPLE" } }), ".tls.credentialName: is missing"),
-        (json!({ "tls": { "mode": "ISTIO_MUTUAL" } }), ".tls.mode: ISTIO_MUTUAL is not supported"),
-        (json!({ "tls": { "httpsRedirect": true } }), ".tls.httpsRedirect: needs the protocol HTTP"),
         (json!({ "port": port("HTTP"), "tls": { "mode": "SIMPLE" } }), ".tls.mode: needs the protocol HTTPS"),
-        (simple("serverCertificate", json!("/etc/a")), ".tls.serverCertificate: is not supported"),
-        (simple("minProtocolVersion", json!("TLSV1_0")), ".tls.minProtocolVersion: is not TLS_AUTO"),
-        (simple("maxProtocolVersion", json!("TLSV1_2")), ".tls.maxProtocolVersion: is not TLS_AUTO"),
+        (json!({ "tls": { "mode": "SIMPLE", "serverCertificate": "/etc/a" } }), ".tls.serverCertificate: "),
+        (simple("minProtocolVersion", json!("SSLV3")), ".tls.minProtocolVersion: "),
         (simple("credentialName", json!("a/b")), ".tls.credentialName: \"a/b\" is not the name"),
     ] {
         let error = server(&fields).unwrap_err();
         assert!(error.starts_with(&format!("spec.servers[0]{expected}")), "{error}\n{expected}");
     }
-    for (spec, expected) in [
-        (json!({ "servers": [] }), "spec.selector: is missing or empty"),
-        (json!({ "selector": { "istio": "a" } }), "spec.servers: is missing or empty"),
-    ] {
-        assert!(decode::<IstioGateway>(&spec).unwrap_err().starts_with(expected));
-    }
+    assert!(decode::<IstioGateway>(&json!({})).unwrap_err().starts_with("spec.servers: is missing or empty"));
 }
 
 /// The names of the rules that apply to sidecars and to each gateway.

@@ -190,6 +190,7 @@ fn redirects_and_responses_replace_forwarding() {
         port,
         path: None,
         status: 301,
+        headers: Default::default(),
     };
     for (fields, expected) in [
         (json!({ "authority": "a" }), redirect(Some("a"), RedirectPort::OfScheme)),
@@ -206,7 +207,10 @@ fn redirects_and_responses_replace_forwarding() {
         assert_eq!(action(json!({ "redirect": fields })), Action::Redirect(expected));
     }
     let response = json!({ "directResponse": { "status": 503, "body": { "string": "closed" } } });
-    assert_eq!(action(response), Action::Respond { status: 503, body: "closed".to_owned() });
+    assert_eq!(
+        action(response),
+        Action::Respond { status: 503, body: "closed".to_owned(), headers: Default::default() }
+    );
 }
 
 #[test]

@@ -43,25 +43,9 @@ fn errors_in_service_entries_name_the_field() {
     for (fields, expected) in [
         (json!({ "hosts": [] }), "hosts: is missing or empty"),
         (json!({ "hosts": ["legacy"] }), "hosts[0]: legacy has no dot"),
-        (
-            json!({ "hosts": ["web.shop.svc.cluster.local"] }),
-            "hosts[0]: web.shop.svc.cluster.local is the name of a",
-        ),
         (json!({ "hosts": ["*.example.com"] }), "hosts[0]: is a wildcard, which DNS cannot resolve"),
         (json!({ "addresses": ["10.0.0.0/33"] }), "addresses[0]: \"10.0.0.0/33\" is not an IP address"),
-        (
-            json!({ "addresses": ["10.0.0.0/8"] }),
-            "addresses[0]: is a range, which requires the resolution NONE",
-        ),
-        (
-            json!({
-                "addresses": ["10.0.0.0/8"], "resolution": "NONE",
-                "ports": [{ "number": 1, "name": "a", "protocol": "TCP", "targetPort": 2 }],
-            }),
-            "ports[0].targetPort: is not supported for TCP and ranges",
-        ),
         (port("UDP"), "ports[0].protocol: UDP is not supported"),
-        (port("TCP"), "ports[0].protocol: requires addresses"),
         (json!({ "resolution": "DYNAMIC_DNS" }), "resolution: is not NONE, STATIC"),
         (with("STATIC", json!({})), "endpoints: is required for STATIC"),
         (
@@ -69,8 +53,7 @@ fn errors_in_service_entries_name_the_field() {
             "endpoints[0].address: is not an IP address",
         ),
         (with("NONE", endpoint(json!({ "address": "a.com" }))), "resolution: NONE has no endpoints"),
-        (endpoint(json!({ "address": "unix:///a" })), "endpoints[0].address: \"unix:///a\" is neither"),
-        (endpoint(json!({ "address": "a.com", "network": "b" })), "endpoints[0].network: is not supported"),
+        (endpoint(json!({ "address": "http://a" })), "endpoints[0].address: \"http://a\" is neither"),
         (
             endpoint(json!({ "address": "a.com", "serviceAccount": "b" })),
             "endpoints[0].serviceAccount: has an effect",

@@ -23,16 +23,9 @@ fn policy_and_hosts_are_read() {
 
 /// The fields are below `spec`.
 #[test]
-fn errors_in_sidecars_say_what_happens_instead() {
+fn errors_in_sidecars_name_the_field() {
     for (spec, expected) in [
-        (
-            json!({ "ingress": [{}] }),
-            "ingress: is not supported: the sidecar accepts connections to all ports",
-        ),
-        (
-            json!({ "egress": [{}, { "port": { "number": 80 } }] }),
-            "egress[1].port: is not supported: the hosts apply",
-        ),
+        (json!({ "ingress": [{}] }), "ingress[0]"),
         (json!({ "egress": [{ "captureMode": "NONE" }] }), "egress[0].captureMode: NONE is not supported"),
         (
             json!({ "egress": [{ "hosts": ["web"] }] }),
@@ -40,7 +33,7 @@ fn errors_in_sidecars_say_what_happens_instead() {
         ),
         (
             json!({ "outboundTrafficPolicy": { "egressProxy": { "host": "a" } } }),
-            "outboundTrafficPolicy.egressProxy: is not supported: connections to unknown destinations go there",
+            "outboundTrafficPolicy.egressProxy: is not supported",
         ),
     ] {
         let error = decode::<Sidecar>(&spec).unwrap_err();

@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use agent_objects::{LocalObjects, ObjectKey, Server, ServerHost, VirtualService};
-use agent_policy::{Clients, Hostname, HttpRoutes};
-use federation_model::Namespace;
+use agent_policy::{Clients, Hostname, HttpRoutes, Semantics};
 
 use crate::mesh::delegates::with_delegates;
 
@@ -19,15 +18,16 @@ pub(super) struct Binding<'a> {
     pub(super) service: VirtualService,
 }
 
-/// The VirtualServices for a Gateway, the oldest first.
+/// The VirtualServices for a Gateway, the oldest first. `pods` is the namespace of its Envoys.
 pub(super) fn of_gateway<'a>(
     gateway: &ObjectKey,
     objects: &'a LocalObjects,
-    root: &Namespace,
+    pods: &str,
+    semantics: Semantics,
 ) -> Vec<Binding<'a>> {
     let all = &objects.virtual_services;
     let is_exported = |clients: &Clients| {
-        clients.includes(Some(root.as_str())) || clients.includes(Some(&gateway.namespace))
+        clients.includes(Some(pods)) || (!semantics.is_istio() && clients.includes(Some(&gateway.namespace)))
     };
     let bind = |(key, service): (&'a ObjectKey, &'a Arc<VirtualService>)| {
         let hosts = service.for_gateways.as_ref()?.hosts.as_slice();
@@ -39,7 +39,8 @@ pub(super) fn of_gateway<'a>(
         let delegates =
             service.delegations.iter().filter(|one| all.get(&one.to).is_some_and(|to| to.is_delegate()));
         let delegates = delegates.filter_map(|one| at_gateway(&one.to)).collect();
-        let routes = Arc::new(with_delegates(key, &service, &delegates).into_owned());
+        let routes =
+            Arc::new(semantics.complete_routes(with_delegates(key, &service, &delegates).into_owned()));
         Some(Binding { key, hosts, routes, service })
     };
     let mut bindings: Vec<_> = all.iter().filter_map(bind).collect();

@@ -53,8 +53,7 @@ pub(super) fn of_servers(servers: &[Bound<'_>], port: NonZeroU16) -> HttpHosts {
 /// Clients of a gateway have no pod in the mesh, so that conditions on pods exclude them.
 fn merge(resources: &[ServiceRoutes], port: NonZeroU16) -> PortRoutes {
     let mut rules = PortRoutes::merge(resources, port);
-    let no_labels = BTreeMap::new();
-    let applies = rules.applicable(Client { namespace: None, labels: &no_labels });
+    let applies = rules.applicable(Client::UNKNOWN);
     rules.0.retain(applies);
     rules
 }
@@ -67,6 +66,7 @@ fn redirect(gateway: &ObjectKey) -> PortRoutes {
         port: RedirectPort::OfScheme,
         path: None,
         status: 301,
+        headers: Default::default(),
     };
     PortRoutes(vec![PortRoute {
         source: format!("Gateway {gateway}").into(),

@@ -2,9 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
+use std::sync::Arc;
 
-use agent_objects::{IstioGateway, ObjectKey, Server, ServerKind, Table};
+use agent_objects::{FieldPath, IstioGateway, Kind, ObjectKey, Server, ServerKind, Table};
 use agent_policy::{Hostname, gateway_labels};
+
+use crate::mesh::RouteFinding;
+use crate::source_state::{Reason, Severity};
 
 /// A server of a Gateway.
 #[derive(Debug)]
@@ -29,7 +33,9 @@ impl Family {
     fn classify(server: &Server) -> Self {
         match server.kind {
             ServerKind::Http { .. } => Self::Http,
-            ServerKind::Https(_) | ServerKind::Tls(_) | ServerKind::Passthrough => Self::Tls,
+            ServerKind::Https(_) | ServerKind::Tls(_) | ServerKind::Passthrough | ServerKind::Mesh { .. } => {
+                Self::Tls
+            }
             ServerKind::Tcp => Self::Tcp,
         }
     }
@@ -38,28 +44,53 @@ impl Family {
 /// The hosts of a port, each with the Gateway that uses it.
 type UsedHosts<'a> = BTreeMap<&'a Hostname, &'a ObjectKey>;
 
-/// The servers by the selector of their Gateways. If two conflict, that of the older Gateway is used.
-pub(crate) fn by_selector(gateways: &Table<IstioGateway>) -> BTreeMap<String, Vec<PlannedServer<'_>>> {
-    let mut sorted: Vec<_> = gateways.iter().collect();
-    sorted.sort_by_key(|(key, gateway)| (&gateway.created, *key));
-    let mut all: BTreeMap<String, Vec<PlannedServer<'_>>> = BTreeMap::new();
-    let mut used: BTreeMap<(String, NonZeroU16), (Family, UsedHosts<'_>)> = BTreeMap::new();
-    for (key, gateway) in sorted {
-        let selector = gateway_labels(&gateway.selector);
+/// The servers of the Gateways with each selector.
+pub(crate) fn by_selector(gateways: &Table<IstioGateway>) -> impl Iterator<Item = PlannedServer<'_>> {
+    let mut groups: BTreeMap<String, Vec<_>> = BTreeMap::new();
+    for (key, gateway) in gateways {
+        groups.entry(gateway_labels(&gateway.selector)).or_default().push((key, gateway));
+    }
+    groups.into_values().flat_map(|gateways| plan(gateways, |port| port))
+}
+
+/// The servers of Gateways that share Envoys, which listen on `target` ports. If two conflict, that of the older Gateway is used.
+pub(super) fn plan<'a>(
+    mut gateways: Vec<(&'a ObjectKey, &'a Arc<IstioGateway>)>,
+    target: impl Fn(NonZeroU16) -> NonZeroU16,
+) -> Vec<PlannedServer<'a>> {
+    gateways.sort_by_key(|(key, gateway)| (&gateway.created, *key));
+    let mut all = Vec::new();
+    let mut used: BTreeMap<NonZeroU16, (Family, UsedHosts<'_>)> = BTreeMap::new();
+    for (key, gateway) in gateways {
         for (position, server) in gateway.servers.iter().enumerate() {
             let family = Family::classify(server);
-            let (first, hosts) =
-                used.entry((selector.clone(), server.port)).or_insert_with(|| (family, BTreeMap::new()));
+            let (first, hosts) = used.entry(target(server.port)).or_insert_with(|| (family, BTreeMap::new()));
             let names = server.hosts.iter().map(|host| &host.name);
             let conflict = conflict(server.port, (*first, hosts), family, names.clone());
             if conflict.is_none() {
                 hosts.extend(names.map(|name| (name, key)));
             }
-            let planned = PlannedServer { gateway: key, position, server, conflict };
-            all.entry(selector.clone()).or_default().push(planned);
+            all.push(PlannedServer { gateway: key, position, server, conflict });
         }
     }
     all
+}
+
+impl PlannedServer<'_> {
+    /// Reports its conflict.
+    pub(crate) fn finding(&self) -> Option<RouteFinding> {
+        Some(RouteFinding {
+            message: format!(
+                "is ignored, because {}: remove one of them, or use another selector",
+                self.conflict.as_ref()?
+            ),
+            kind: &IstioGateway::RESOURCE,
+            key: self.gateway.clone(),
+            field: FieldPath::of(&["spec", "servers"]).index(self.position),
+            severity: Severity::Error,
+            reason: Reason::ServerConflict,
+        })
+    }
 }
 
 fn conflict<'a>(

@@ -31,9 +31,10 @@ fn planned(documents: &[Value]) -> IstioGateways {
         secret_authorities: [(key("isthmus-system/tls-cacert"), Ok("CA".to_owned()))].into(),
         ..Contents::default()
     };
-    let root = "isthmus-system".parse().unwrap();
-    let references = references(&objects, &root);
-    let planned = plan(&objects, &contents, &root);
+    let workloads =
+        workloads(&objects, &Default::default(), &Default::default(), &"isthmus-system".parse().unwrap());
+    let references = references(&objects, &workloads);
+    let planned = plan(&objects, &contents, &workloads, Semantics::Isthmus);
     let is_read =
         |name: &String| references.contains(&super::super::contents::Reference::Certificate(key(name)));
     assert!(planned.envoys.values().flat_map(|envoys| envoys.ingress.certificates.keys()).all(is_read));
@@ -174,6 +175,7 @@ fn names_of_tls_connections_select_destinations() {
     let port = |number: u16| &ingress.tcp[&number.try_into().unwrap()];
     let TcpPort::Tls(hosts) = port(443) else { panic!("no TLS") };
     let describe = |(host, then): (&Hostname, &TlsHost)| match then {
+        TlsHost::Mesh(_) => format!("{host}: mTLS"),
         TlsHost::Passthrough(to) => format!("{host} to {}", name(to)),
         TlsHost::Terminate { certificates, clients, then, .. } => {
             let to = if let Decrypted::Tcp(to) = then { name(to) } else { "HTTP".to_owned() };
@@ -227,7 +229,7 @@ fn gateways_with_the_same_selector_share_envoys_and_ports() {
         gateway("d", json!({ "istio": "ingressgateway", "zone": "a" }), 80, "TCP"),
         gateway("e", json!({ "app": "own" }), 81, "TCP"),
     ]);
-    let found = planned.envoys.iter().map(|(key, envoys)| (&*key.name, envoys.ports().count()));
+    let found = planned.envoys.iter().map(|(key, envoys)| (&*key.name, envoys.ingress.tcp.len()));
     assert_eq!(
         found.collect::<Vec<_>>(),
         [("app=own", 1), ("istio=ingressgateway", 1), ("istio=ingressgateway,zone=a", 1)]

@@ -65,7 +65,11 @@ fn request_must_match_both_resources() {
             rule.matches.is_empty() || rule.matches.iter().any(|one| one.matches(&request))
         };
         let action = &routes.rules.iter().find(matches).unwrap().action;
-        assert_eq!(*action, Action::Respond { status: expected, body: String::new() }, "{request:?}");
+        assert_eq!(
+            *action,
+            Action::Respond { status: expected, body: String::new(), headers: Default::default() },
+            "{request:?}"
+        );
     }
 }
 

@@ -1,45 +1,42 @@
-//! Checks of ServiceEntries, and of DestinationRules for their hosts.
+//! Checks of ServiceEntries.
 
-use std::sync::Arc;
+use agent_objects::FieldPath;
+use agent_policy::ServiceEntry;
+use federation_model::data_plane::AppProtocol;
 
-use agent_objects::{FieldPath, ObjectKey};
-use agent_policy::{DestinationRule, Hostname, ServiceEntry};
-
-use super::{Checker, list};
-use crate::mesh::external::{self, Entries};
+use super::Checker;
 use crate::source_state::Reason;
 
 impl Checker<'_> {
-    /// `entries` are those of the host.
-    pub(super) fn external_rule(
-        &mut self,
-        rule: &Arc<DestinationRule>,
-        entries: &[(&ObjectKey, &Hostname, &Arc<ServiceEntry>)],
-    ) {
-        let field = FieldPath::of(&["spec", "host"]);
-        let mut owners = entries.iter().map(|(key, ..)| &*key.namespace);
-        let owner = if self.root.contains(&self.key.namespace) {
-            owners.next()
-        } else {
-            owners.find(|own| **own == *self.key.namespace)
+    /// Without addresses, only the port identifies a TCP service.
+    fn shared_tcp_port(&mut self, entry: &ServiceEntry) {
+        let ports = |entry: &ServiceEntry| -> Vec<_> {
+            let tcp = entry
+                .ports
+                .iter()
+                .filter(|port| port.app == AppProtocol::Tcp && !port.tls && entry.addresses.is_empty());
+            tcp.map(|port| port.number).collect()
         };
-        let Some(owner) = owner else {
-            let namespaces = list(entries.iter().map(|(key, ..)| &key.namespace));
-            let message = format!(
-                "is ignored, because the DestinationRules of a host must be in the namespace of its ServiceEntry or the root namespace: move it to {namespaces}"
-            );
-            return self.warn(Reason::OtherNamespace, field, message);
-        };
-        let applied = external::rule(&self.objects.destination_rules, &rule.service.id, owner, self.root);
-        if let Some((other, _)) = applied.filter(|(key, _)| *key != self.key) {
-            self.warn_same_host(other);
+        for port in ports(entry) {
+            let others = self.objects.service_entries.values().filter(|other| {
+                other.clients.includes(Some(&self.key.namespace)) && ports(other).contains(&port)
+            });
+            if let Some(host) =
+                others.flat_map(|other| &other.hosts).find(|host| entry.hosts.first() != Some(host))
+            {
+                let message = format!(
+                    "is missing, so sidecars cannot tell its connections to port {port} from those to {host}: add addresses"
+                );
+                self.warn(Reason::SameHost, FieldPath::of(&["spec", "addresses"]), message);
+            }
         }
     }
 
     /// Clients use the ServiceEntry of their own namespace, or else the oldest one.
-    pub(super) fn service_entry(&mut self, entry: &ServiceEntry, entries: &Entries<'_>) {
+    pub(super) fn service_entry(&mut self, entry: &ServiceEntry) {
+        self.shared_tcp_port(entry);
         for (index, host) in entry.hosts.iter().enumerate() {
-            let of_host = host.id().and_then(|id| entries.get(&id)).into_iter().flatten();
+            let of_host = host.id().and_then(|id| self.entries.get(&id)).into_iter().flatten();
             let older = of_host.take_while(|(key, ..)| *key != self.key);
             let mut older = older.filter(|(key, ..)| key.namespace == self.key.namespace);
             let has_port = |other: &ServiceEntry| {

@@ -3,8 +3,7 @@
 use agent_objects::{FieldPath, IstioGateway, ServerHost, VirtualService};
 
 use super::Checker;
-use crate::ingress::istio::servers::PlannedServer;
-use crate::source_state::{Reason, Severity};
+use crate::source_state::Reason;
 
 impl Checker<'_> {
     /// What a VirtualService says to gateways.
@@ -31,15 +30,6 @@ impl Checker<'_> {
             if let Some(service) = service.at(name) {
                 self.virtual_service(&service, true);
             }
-        }
-    }
-
-    pub(super) fn server(&mut self, server: &PlannedServer<'_>) {
-        if let Some(conflict) = &server.conflict {
-            let field = FieldPath::of(&["spec", "servers"]).index(server.position);
-            let message =
-                format!("is ignored, because {conflict}: remove one of them, or use another selector");
-            self.add(Severity::Error, Reason::ServerConflict, field, message);
         }
     }
 }

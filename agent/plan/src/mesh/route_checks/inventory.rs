@@ -4,14 +4,13 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use agent_ir::Catalog;
+use agent_ir::{Catalog, SecretError};
 use agent_objects::LocalObjects;
-use agent_policy::RootNamespaces;
 use agent_policy::telemetry::Providers;
 use federation_model::{Namespace, ServiceId, TrustDomain};
 
 use crate::mesh::{MeshObjects, MeshPod, routing};
-use crate::translate::{Translation, catalog};
+use crate::translate::{MeshSettings, Translation, catalog, secret_users};
 
 type Labels = Arc<BTreeMap<String, String>>;
 
@@ -21,7 +20,7 @@ pub struct Inventory {
     pub(super) catalog: Arc<Catalog>,
     /// The labels of the ready endpoints of each Service; empty for those without a sidecar.
     pub(super) endpoints: BTreeMap<ServiceId, Vec<Labels>>,
-    /// The pods with a sidecar.
+    /// The pods with a sidecar, and those of gateways.
     pub(super) pods: Option<BTreeSet<KnownPod>>,
     /// The trust domains of the clusterset, and federated ones.
     pub(super) trust_domains: Option<BTreeSet<TrustDomain>>,
@@ -29,6 +28,8 @@ pub struct Inventory {
     pub(super) providers: Option<BTreeSet<String>>,
     /// Those of Telemetries.
     pub(super) telemetry: Option<Arc<Providers>>,
+    /// Why the Secrets of DestinationRules cannot be used, by their names.
+    pub(super) secret_errors: BTreeMap<String, String>,
 }
 
 /// A pod, as far as policies refer to it.
@@ -44,7 +45,12 @@ impl Inventory {
     /// What the proxies know.
     pub fn new(Translation { ir, mesh, .. }: &Translation) -> Self {
         let trust_domains = ir.federation.cluster_domains.keys().chain(ir.federation.bundles.keys());
+        let secret_errors = secret_users(ir).filter_map(|(secret, backend)| match &backend.credentials {
+            Err(SecretError::Invalid(message)) => Some((secret.name.to_string(), message.clone())),
+            _ => None,
+        });
         Self {
+            secret_errors: secret_errors.collect(),
             trust_domains: Some(trust_domains.cloned().collect()),
             providers: Some(ir.policies.all.authorizers.keys().cloned().collect()),
             telemetry: Some(Arc::clone(&ir.telemetry.providers)),
@@ -56,9 +62,11 @@ impl Inventory {
     pub fn without_federation(
         objects: &LocalObjects,
         mesh: Option<&MeshObjects>,
-        root: &RootNamespaces,
+        settings: &MeshSettings,
     ) -> Self {
-        let catalog = |mesh: &MeshObjects| Arc::new(catalog(mesh, &BTreeMap::new(), &routing(objects, root)));
+        let catalog = |mesh: &MeshObjects| {
+            Arc::new(catalog(mesh, &BTreeMap::new(), &routing(objects, settings), settings))
+        };
         match mesh {
             Some(mesh) => Self::with_pods(catalog(mesh), mesh),
             None => Self { catalog: catalog(&MeshObjects::from_files(objects)), ..Self::default() },
@@ -91,7 +99,7 @@ impl Inventory {
         Self {
             catalog,
             endpoints: endpoints.collect(),
-            pods: Some(mesh.pods.values().map(pod).collect()),
+            pods: Some(mesh.pods.values().chain(mesh.gateway_pods()).map(pod).collect()),
             ..Self::default()
         }
     }

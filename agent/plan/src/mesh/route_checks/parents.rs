@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::num::NonZeroU16;
 
 use agent_ir::CatalogEntry;
-use agent_objects::FieldPath;
+use agent_objects::{FieldPath, VirtualService};
 use agent_policy::{Domain, HttpRoutes, Parent};
 use federation_model::data_plane::AppProtocol;
 
@@ -12,8 +12,35 @@ use super::{Checker, list, name_of};
 use crate::source_state::{Reason, Severity};
 
 impl Checker<'_> {
+    /// With Istio's semantics, sidecars follow only one VirtualService for each host.
+    pub(super) fn other_virtual_service(&mut self, VirtualService { routes, .. }: &VirtualService) {
+        if !self.settings.semantics.is_istio() || routes.rules.is_empty() {
+            return;
+        }
+        let overlaps = |other: &Parent| {
+            routes.parents.iter().any(|own| {
+                own.service.id == other.service.id
+                    && own.service.hosts().any(|host| other.service.hosts().any(|it| it == host))
+            })
+        };
+        let older = self.objects.virtual_services.iter().map(|(key, other)| (key, &other.routes)).find(
+            |(key, other)| {
+                key.namespace == self.key.namespace
+                    && (&other.created, *key) < (&routes.created, self.key)
+                    && other.clients == routes.clients
+                    && !other.rules.is_empty()
+                    && other.parents.iter().any(overlaps)
+            },
+        );
+        if let Some((key, _)) = older {
+            let message =
+                format!("sidecars follow only the older VirtualService {key} for the same host: merge them");
+            self.warn(Reason::SameHost, FieldPath::of(&["spec", "hosts"]), message);
+        }
+    }
+
     /// A service whose requests follow the rules.
-    pub(super) fn parent(&mut self, field: &FieldPath, Parent { service, port }: &Parent) {
+    pub(super) fn parent(&mut self, field: &FieldPath, Parent { service, port }: &Parent, has_http: bool) {
         let Some(found) = self.find(service) else { return };
         if found.is_empty() {
             return self.add_unknown_service(Severity::Warning, field.clone(), service);
@@ -24,7 +51,7 @@ impl Checker<'_> {
         }
         let all = found.iter().flat_map(|service| &service.tcp);
         let mut concerned = all.filter(|(number, _)| port.is_none_or(|port| port == **number)).peekable();
-        if concerned.peek().is_some() && concerned.all(|(_, app)| *app == AppProtocol::Tcp) {
+        if has_http && concerned.peek().is_some() && concerned.all(|(_, app)| *app == AppProtocol::Tcp) {
             let message = format!(
                 "the rules have no effect, because {} declares its port as TCP: set {} to http, http2 or grpc",
                 name_of(service),

@@ -3,17 +3,18 @@
 use agent_objects::{FieldPath, Kind, LocalObjects, ObjectKey, PeerAuthentication, Resource};
 use agent_policy::telemetry::Telemetry;
 use agent_policy::{
-    AuthorizationPolicy, GatewayTarget, PolicyTarget, RequestAuthentication, RootNamespaces, Selection,
+    AuthorizationPolicy, GatewayTarget, ISTIO_ROOT, PolicyTarget, RequestAuthentication, Selection,
     gateway_labels,
 };
 
 use super::RouteFinding;
 use crate::source_state::{Reason, Severity};
+use crate::translate::MeshSettings;
 
-/// The default root namespace of Istio.
-const ISTIO_ROOT: &str = "istio-system";
-
-pub(super) fn check(objects: &LocalObjects, root: &RootNamespaces) -> Vec<RouteFinding> {
+pub(super) fn check(
+    objects: &LocalObjects,
+    MeshSettings { root, semantics, .. }: &MeshSettings,
+) -> Vec<RouteFinding> {
     let mesh_wide = Selection::Pods([].into());
     let peers = objects.peer_authentications.iter().filter(|(_, policy)| policy.selector.is_empty());
     let peers = peers.map(|(key, _)| (&PeerAuthentication::RESOURCE, key, &mesh_wide));
@@ -32,7 +33,7 @@ pub(super) fn check(objects: &LocalObjects, root: &RootNamespaces) -> Vec<RouteF
             Selection::Pods(_) if *key.namespace == *ISTIO_ROOT => format!(
                 "applies only to {ISTIO_ROOT}, which is not a root namespace; add it to the chart value sidecars.rootNamespaces"
             ),
-            _ if selects_istio_gateway(objects, selection) => {
+            _ if !semantics.is_istio() && selects_istio_gateway(objects, selection) => {
                 "selects an Istio Gateway, which runs in the system namespace; move the policy to a root namespace".to_owned()
             }
             _ => return None,

@@ -2,18 +2,16 @@
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU16;
-use std::sync::Arc;
 
 use agent_ir::{Origin, Unresolved};
-use agent_objects::{FieldPath, Kind, VirtualService};
-use agent_policy::{
-    Action, Destination, DestinationRule, Domain, Forward, HttpRoutes, HttpRule, Order, Parent,
-};
+use agent_objects::{FieldPath, Kind, ParentRef, VirtualService};
+use agent_policy::{Action, Destination, Domain, Forward, HttpRoutes, HttpRule, Order, Parent, RuleEntry};
 use federation_model::data_plane::AppProtocol;
 
 use super::hidden_rules::hidden_rules;
 use super::{Checker, list, name_of};
 use crate::mesh::delegates::delegates;
+use crate::mesh::external::entry_key;
 use crate::source_state::{Reason, Severity};
 
 /// The names of fields in a kind of resource.
@@ -61,7 +59,15 @@ impl Checker<'_> {
     }
 
     /// An HTTPRoute or a GRPCRoute.
-    pub(super) fn route(&mut self, routes: &HttpRoutes) {
+    pub(super) fn route(&mut self, routes: &HttpRoutes, entries: &[ParentRef]) {
+        for entry in entries
+            .iter()
+            .map(|parent| entry_key(self.key, parent))
+            .filter(|key| !self.objects.service_entries.contains_key(key))
+        {
+            let message = format!("there is no valid ServiceEntry {entry}; create it or correct the name");
+            self.warn(Reason::UnknownService, FieldPath::of(&["spec", ROUTE.parents]), message);
+        }
         self.http_routes(&ROUTE, routes, |rule| rule, false);
     }
 
@@ -98,7 +104,7 @@ impl Checker<'_> {
         }
         let parents = FieldPath::of(&["spec", fields.parents]);
         for parent in &routes.parents {
-            self.parent(&parents, parent);
+            self.parent(&parents, parent, !routes.rules.is_empty());
         }
         self.ports_of_matches(routes, field);
     }
@@ -209,12 +215,12 @@ impl Checker<'_> {
         }
         let Some(subset) = &to.subset else { return };
         let rules = self.rules_of(service);
-        let defines = |(_, rule): &(_, &Arc<DestinationRule>)| rule.subsets.contains_key(subset);
+        let defines = |entry: &&RuleEntry| entry.rule.subsets.contains_key(subset);
         if *reason != Unresolved::Subset && rules.iter().any(defines) {
             return;
         }
         let (severity, message) = match rules.iter().find(|rule| !defines(rule)) {
-            Some((key, rule)) => {
+            Some(key @ RuleEntry { rule, .. }) => {
                 let subsets = list(rule.subsets.keys());
                 (
                     severity,

@@ -2,8 +2,10 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use agent_objects::{Document, HttpRoute, Kind, VirtualService};
+use federation_model::ServiceId;
 use federation_model::data_plane::{AppProtocol, EgressListener, GatewayConfig};
 use federation_model::sidecars::PortSet;
 use federation_model::testing::gateway_config;
@@ -30,6 +32,7 @@ fn mesh(name: &str) -> MeshObjects {
         addresses: vec![address],
         labels: Arc::new([("version".to_owned(), "v1".to_owned())].into()),
         inbound_ports: PortSet::all(),
+        gateway: None,
     };
     let port = MeshPort {
         unready: [].into(),
@@ -52,6 +55,10 @@ fn mesh(name: &str) -> MeshObjects {
     }
 }
 
+fn settings(root: &str) -> MeshSettings {
+    root.parse::<RootNamespaces>().unwrap().into()
+}
+
 #[test]
 fn resources_are_checked_after_a_change_of_what_they_depend_on() {
     let subsets = ["v1", "v2"].map(|version| json!({ "name": version, "labels": { "version": version } }));
@@ -66,7 +73,7 @@ fn resources_are_checked_after_a_change_of_what_they_depend_on() {
         ..LocalObjects::default()
     };
     let mut view = gateway_config("east");
-    let mut checks = RouteChecks::new("isthmus-system".parse().unwrap());
+    let mut checks = RouteChecks::new(settings("isthmus-system"));
     let mut update = |mesh: &MeshObjects,
                       view: &GatewayConfig|
      -> Option<Vec<(Severity, &'static str, String)>> {
@@ -95,10 +102,10 @@ fn routes_that_are_only_for_gateways_are_not_checked() {
         let rule = json!({ "backendRefs": [{ "kind": "Bucket", "name": "a" }] });
         let route = decode::<HttpRoute>(&json!({ "parentRefs": [parent], "rules": [rule] }));
         let objects = LocalObjects { http_routes: [route].into(), ..LocalObjects::default() };
-        let mut checks = RouteChecks::new("isthmus-system".parse().unwrap());
+        let mut checks = RouteChecks::new(settings("isthmus-system"));
         let findings = checks.update(
             &objects,
-            Inventory::without_federation(&objects, Some(&mesh("web")), &RootNamespaces::default()),
+            Inventory::without_federation(&objects, Some(&mesh("web")), &MeshSettings::default()),
         );
         assert_eq!(findings.unwrap().len(), expected);
     }
@@ -131,7 +138,7 @@ fn policies_are_compared_with_pods_and_trust_domains() {
     ] {
         let objects =
             LocalObjects { authorization_policies: [decode(&spec)].into(), ..LocalObjects::default() };
-        let mut checks = RouteChecks::new("isthmus-system".parse().unwrap());
+        let mut checks = RouteChecks::new(settings("isthmus-system"));
         let findings = checks
             .update(&objects, Inventory::new(&translate(&objects, mesh.clone(), view.clone())))
             .unwrap();
@@ -145,6 +152,6 @@ fn mesh_wide_policy_in_istio_system_needs_it_as_root_namespace() {
     let (_, policy) = decode(&json!({ "mtls": { "mode": "STRICT" } }));
     let peer_authentications = [(ObjectKey::from("istio-system/default".to_owned()), policy)].into();
     let objects = LocalObjects { peer_authentications, ..LocalObjects::default() };
-    let findings = |root: &str| root_namespace::check(&objects, &root.parse().unwrap()).len();
+    let findings = |root: &str| root_namespace::check(&objects, &settings(root)).len();
     assert_eq!([findings("isthmus-system"), findings("istio-system")], [1, 0]);
 }

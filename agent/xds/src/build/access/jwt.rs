@@ -80,6 +80,7 @@ fn provider(issuer: &TokenIssuer, keys: &BTreeMap<String, Arc<str>>) -> jwt::Jwt
         from_params: issuer.parameters.clone(),
         from_cookies: issuer.cookies.clone(),
         forward_payload_header: issuer.claims_header.clone().unwrap_or_default(),
+        clear_route_cache: false,
         payload_in_metadata: CLAIMS.to_owned(),
         normalize_payload_in_metadata: Some(jwt_provider::NormalizePayload {
             space_delimited_claims: SPACE_DELIMITED.map(str::to_owned).into(),
@@ -137,19 +138,20 @@ pub(super) fn subject(value: &Glob) -> Vec<Identifier> {
 }
 
 fn matching(names: &[String], matcher: StringMatcher) -> Identifier {
+    Identifier::SourcedMetadata(rbac::SourcedMetadata {
+        metadata_matcher: Some(claim_matcher(names, matcher)),
+        metadata_source: rbac::MetadataSource::Dynamic.into(),
+    })
+}
+
+/// Matches a claim of a verified token, or one entry of it.
+pub(in crate::build) fn claim_matcher(names: &[String], matcher: StringMatcher) -> MetadataMatcher {
     let value = |pattern| ValueMatcher { match_pattern: Some(pattern) };
     let text = value(MatchPattern::StringMatch(matcher));
     let one = list_matcher::MatchPattern::OneOf(Box::new(text.clone()));
     let list = value(MatchPattern::ListMatch(Box::new(ListMatcher { match_pattern: Some(one) })));
     let either = value(MatchPattern::OrMatch(OrMatcher { value_matchers: vec![text, list] }));
-    Identifier::SourcedMetadata(rbac::SourcedMetadata {
-        metadata_matcher: Some(metadata(
-            FILTER,
-            std::iter::once(CLAIMS).chain(names.iter().map(String::as_str)),
-            either,
-        )),
-        metadata_source: rbac::MetadataSource::Dynamic.into(),
-    })
+    metadata(FILTER, std::iter::once(CLAIMS).chain(names.iter().map(String::as_str)), either)
 }
 
 /// A condition on what an earlier filter has found.
@@ -165,5 +167,6 @@ pub(super) fn metadata<'a>(
         filter: filter.to_owned(),
         path: path.into_iter().map(segment).collect(),
         value: Some(value),
+        invert: false,
     }
 }

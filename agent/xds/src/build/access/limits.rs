@@ -102,6 +102,7 @@ fn matching(id: &str, limit: &RequestLimit, is_ingress: bool) -> RateLimit {
             header(":method", matches(format!("(?i){}", any(methods)))),
             header(":path", matches(format!(r"{}(?:\?.*)?", any(paths)))),
         ],
+        ..HeaderValueMatch::default()
     };
     let client =
         if is_ingress { "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%" } else { "%DOWNSTREAM_PEER_URI_SAN%" };

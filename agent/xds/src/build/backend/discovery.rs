@@ -1,7 +1,7 @@
 //! Clusters whose endpoints or server names Envoy finds itself.
 
 use agent_envoy_api::envoy::config::cluster::v3::{Cluster, cluster};
-use agent_envoy_api::envoy::config::core::v3::UpstreamHttpProtocolOptions;
+use agent_envoy_api::envoy::config::core::v3::{Address, Pipe, UpstreamHttpProtocolOptions, address};
 use agent_envoy_api::envoy::config::endpoint::v3 as eds;
 use agent_envoy_api::envoy::extensions::upstreams::http::v3::HttpProtocolOptions;
 use agent_ir::{Backend, Discovery};
@@ -22,6 +22,14 @@ pub(super) fn apply(backend: &Backend, cluster: &mut Cluster) {
     }
     let discovery = match &backend.discovery {
         Discovery::Static => return,
+        Discovery::Socket(path) => {
+            let address = Some(address::Address::Pipe(Pipe { path: path.clone() }));
+            cluster.load_assignment =
+                Some(endpoint::inline(cluster.name.clone(), vec![endpoint::at(Address { address })]));
+            // These are options of TCP sockets.
+            cluster.upstream_connection_options = None;
+            DiscoveryType::Static
+        }
         Discovery::OriginalDestination(port) => {
             let config = OriginalDstLbConfig { upstream_port_override: Some(port.get().into()) };
             cluster.lb_policy = LbPolicy::ClusterProvided.into();

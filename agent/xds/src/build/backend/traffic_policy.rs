@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use agent_envoy_api::envoy::config::cluster::v3::{Cluster, OutlierDetection, cluster as cds};
+use agent_envoy_api::envoy::config::core::v3::TcpKeepalive;
 use agent_envoy_api::envoy::r#type::v3::Percent;
-use agent_policy::{Balancing, TrafficPolicy};
+use agent_policy::{Balancing, ConnectionLimits, HttpVersion, Keepalive, TrafficPolicy};
 use cds::{LbConfig, LbPolicy, LeastRequestLbConfig, RoundRobinLbConfig, SlowStartConfig};
 use federation_model::data_plane::AppProtocol;
 
@@ -15,7 +16,7 @@ use crate::build::messages::duration;
 pub(super) fn apply(policy: &TrafficPolicy, app: AppProtocol, path: Path, cluster: &mut Cluster) {
     if let Some(balancing) = &policy.balancing {
         cluster.lb_policy = match balancing {
-            Balancing::RoundRobin => LbPolicy::RoundRobin,
+            Balancing::RoundRobin | Balancing::Passthrough => LbPolicy::RoundRobin,
             Balancing::LeastRequest => LbPolicy::LeastRequest,
             Balancing::Random => LbPolicy::Random,
             Balancing::Hash(_) => LbPolicy::Maglev,
@@ -24,15 +25,33 @@ pub(super) fn apply(policy: &TrafficPolicy, app: AppProtocol, path: Path, cluste
     }
     cluster.lb_config = policy.warm_up.and_then(|time| slow_start(time, cluster.lb_policy()));
     if let Some(limits) = &policy.limits {
-        cluster.circuit_breakers = Some(circuit_breakers(limits));
-        cluster.connect_timeout = limits.connect_timeout.map(duration).or(cluster.connect_timeout);
-        cluster.typed_extension_protocol_options = protocol(app, path, limits);
+        apply_limits(limits, app, path, cluster);
     }
     if let (Some(outliers), Some(default)) = (&policy.outliers, cluster.outlier_detection.take()) {
         cluster.outlier_detection = Some(outlier_detection(outliers, path, default));
         if let (Some(percent), Some(common)) = (outliers.min_healthy_percent, &mut cluster.common_lb_config) {
             common.healthy_panic_threshold = Some(Percent { value: percent.into() });
         }
+    }
+}
+
+pub(in crate::build) fn apply_limits(
+    limits: &ConnectionLimits,
+    app: AppProtocol,
+    path: Path,
+    cluster: &mut Cluster,
+) {
+    /// The limit of Linux.
+    const MAX_SECONDS: u64 = 32_767;
+    let app = if limits.http_version == Some(HttpVersion::OfClient) { AppProtocol::Undeclared } else { app };
+    cluster.circuit_breakers = Some(circuit_breakers(limits));
+    cluster.connect_timeout = limits.connect_timeout.map(duration).or(cluster.connect_timeout);
+    cluster.typed_extension_protocol_options = protocol(app, path, limits);
+    if let Some(Keepalive { time, interval, probes }) = limits.keepalive {
+        let [keepalive_time, keepalive_interval] =
+            [time, interval].map(|time| time?.as_secs().clamp(1, MAX_SECONDS).try_into().ok());
+        cluster.upstream_connection_options.get_or_insert_default().tcp_keepalive =
+            Some(TcpKeepalive { keepalive_time, keepalive_interval, keepalive_probes: probes });
     }
 }
 
@@ -70,6 +89,7 @@ fn outlier_detection(
             .map(|time| duration(time.max(Duration::from_secs(300))))
             .or(default.max_ejection_time),
         max_ejection_percent: outliers.max_ejected_percent.or(default.max_ejection_percent),
+        consecutive_local_origin_failure: outliers.local_errors.or(default.consecutive_local_origin_failure),
         always_eject_one_host: Some(true),
         ..default
     }

@@ -3,14 +3,16 @@
 use agent_envoy_api::envoy::config::core::v3::RuntimeFractionalPercent;
 use agent_envoy_api::envoy::config::route::v3 as rds;
 use agent_policy::{Forward, HttpMatch, Redirect, RedirectPort, Retries, Share, WeightedDestination};
+use rds::header_matcher::HeaderMatchSpecifier;
 use rds::redirect_action::{PathRewriteSpecifier, RedirectResponseCode, SchemeRewriteSpecifier};
 use rds::route_action::{ClusterSpecifier, HostRewriteSpecifier};
 use rds::weighted_cluster::ClusterWeight;
 
 use super::path::{Rewrite, rewrite};
 use super::{RouteContext, changes, filters, respond};
-use crate::build::messages::duration;
+use crate::build::messages::{duration, header};
 use crate::build::route;
+use crate::build::route::RESET_HEADER;
 
 /// Forwards requests. `converted` has the other parts of the route.
 pub(super) fn forward(
@@ -105,11 +107,16 @@ fn mirrors(forward: &Forward, context: &RouteContext<'_>) -> Vec<rds::route_acti
     mirrors.collect()
 }
 
-fn retries(wanted: &Retries, default: rds::RetryPolicy) -> rds::RetryPolicy {
+fn retries(wanted: &Retries, mut default: rds::RetryPolicy) -> rds::RetryPolicy {
+    let has = |condition: &str| wanted.on.iter().any(|it| it == condition);
+    // The sidecar of an endpoint turns these failures into responses.
+    let by_header = (has("connect-failure") || has("reset")).then(|| "retriable-headers".to_owned());
+    let reset = header(RESET_HEADER, HeaderMatchSpecifier::PresentMatch(true));
+    default.retriable_headers.extend(has("reset").then_some(reset));
     let on = if wanted.on.is_empty() { default.retry_on } else { wanted.on.join(",") };
     let by_status = (!wanted.on_status.is_empty()).then(|| "retriable-status-codes".to_owned());
     rds::RetryPolicy {
-        retry_on: std::iter::once(on).chain(by_status).collect::<Vec<_>>().join(","),
+        retry_on: std::iter::once(on).chain(by_status).chain(by_header).collect::<Vec<_>>().join(","),
         num_retries: Some(wanted.attempts),
         per_try_timeout: wanted.per_try_timeout.map(duration),
         retriable_status_codes: wanted.on_status.iter().copied().map(u32::from).collect(),

@@ -9,7 +9,10 @@ pub(super) fn options(changes: &HeaderChanges) -> Vec<HeaderValueOption> {
     let option = |append_action: HeaderAppendAction| {
         move |(name, value): &(String, String)| HeaderValueOption {
             // Envoy would replace what is between two percent signs.
-            header: Some(HeaderValue { key: name.clone(), value: value.replace('%', "%%") }),
+            header: Some(HeaderValue {
+                key: name.clone(),
+                value: if changes.has_variables { value.clone() } else { value.replace('%', "%%") },
+            }),
             append_action: append_action.into(),
         }
     };

@@ -2,12 +2,15 @@
 
 use agent_envoy_api::envoy::config::route::v3 as rds;
 use agent_envoy_api::envoy::r#type::matcher::v3::{
-    RegexMatcher, StringMatcher, string_matcher::MatchPattern,
+    MetadataMatcher, RegexMatcher, StringMatcher, string_matcher::MatchPattern,
 };
-use agent_policy::{HttpMatch, Path, Pattern, Text, ValueMatch};
+use agent_policy::{Glob, HttpMatch, Path, Pattern, Text, ValueMatch, claim_path};
 use rds::header_matcher::HeaderMatchSpecifier;
 use rds::query_parameter_matcher::QueryParameterMatchSpecifier;
 use rds::route_match::PathSpecifier;
+
+use crate::build::access::jwt::claim_matcher;
+use crate::build::messages::glob;
 
 /// The conditions, except those on the client.
 pub(super) fn route_match(matching: &HttpMatch) -> rds::RouteMatch {
@@ -23,12 +26,18 @@ pub(super) fn route_match(matching: &HttpMatch) -> rds::RouteMatch {
         [(":scheme", &matching.scheme), (":method", &matching.method), (":authority", &matching.authority)];
     let pseudo =
         pseudo.into_iter().filter_map(|(name, text)| Some(header(name, &ValueMatch::Is(text.clone()?))));
-    let headers = matching.headers.iter().map(|(name, value)| header(name, value));
+    let claims = matching.headers.iter().filter_map(|(name, value)| Some(claim(&claim_path(name)?, value)));
+    let headers = matching
+        .headers
+        .iter()
+        .filter(|(name, _)| claim_path(name).is_none())
+        .map(|(name, value)| header(name, value));
     rds::RouteMatch {
         path_specifier: Some(path),
         case_sensitive: matching.ignore_path_case.then_some(false),
         headers: pseudo.chain(headers).collect(),
         runtime_fraction: None,
+        dynamic_metadata: claims.collect(),
         query_parameters: matching.query.iter().map(|(name, value)| query(name, value)).collect(),
     }
 }
@@ -61,6 +70,17 @@ fn header(name: &str, value: &ValueMatch) -> rds::HeaderMatcher {
         header_match_specifier: Some(specifier),
         invert_match,
         treat_missing_header_as_empty: matches!(value, ValueMatch::IsNot(_)),
+    }
+}
+
+fn claim(names: &[String], value: &ValueMatch) -> MetadataMatcher {
+    let matcher = match value {
+        ValueMatch::Is(is) | ValueMatch::IsNot(is) => text(is),
+        ValueMatch::Present | ValueMatch::Absent => glob(&Glob::Any),
+    };
+    MetadataMatcher {
+        invert: matches!(value, ValueMatch::IsNot(_) | ValueMatch::Absent),
+        ..claim_matcher(names, matcher)
     }
 }
 

@@ -15,6 +15,7 @@ pub(super) enum Rewrite {
 pub(super) fn rewrite(rewrite: &PathRewrite, matching: &HttpMatch) -> Rewrite {
     match rewrite {
         PathRewrite::Full(path) => substitute("^.*$".to_owned(), literal(path)),
+        PathRewrite::LiteralPrefix(new) => Rewrite::Prefix(new.clone()),
         PathRewrite::Prefix(new) => prefix(new, matching),
         PathRewrite::Regex { pattern, replacement } => Rewrite::Regex(RegexMatchAndSubstitute {
             pattern: Some(matching::regex(pattern)),

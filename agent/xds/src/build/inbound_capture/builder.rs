@@ -1,20 +1,23 @@
 //! Shares inbound listeners and their filters between pods with the same settings.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use agent_ir::memo::Cache;
-use federation_model::data_plane::{AppProtocol, GatewayConfig};
-use federation_model::sidecars::{PortSet, SidecarPod};
+use agent_policy::{IngressListener, Sidecar};
+use federation_model::data_plane::GatewayConfig;
+use federation_model::sidecars::SidecarPod;
 
-use super::listener;
 use super::peers::PeerRules;
+use super::{ListenerInput, listener};
+use crate::node::NodeMeta;
 use crate::resource::{ByName, Resource};
 
 /// The resources that pods have needed so far.
 #[derive(Debug, Default)]
 pub(crate) struct InboundBuilder {
-    listeners: Cache<(), (PortSet, BTreeMap<u16, AppProtocol>, bool), Resource>,
+    listeners: Cache<(), ListenerInput, Resource>,
     filters: Cache<PeersOf, PeerRules, ByName>,
 }
 
@@ -36,9 +39,31 @@ impl PartialEq for PeersOf {
 
 impl InboundBuilder {
     /// The listener of a pod.
-    pub(crate) fn listener(&mut self, pod: &SidecarPod, ipv6: bool) -> Resource {
-        let key = (pod.required.clone(), pod.protocols.clone(), ipv6);
-        self.listeners.get((), key, |_| Resource::new(&listener(pod, ipv6))).as_ref().clone()
+    pub(crate) fn listener(
+        &mut self,
+        pod: &SidecarPod,
+        resource: Option<&Sidecar>,
+        node: &NodeMeta,
+        ipv6: bool,
+    ) -> Resource {
+        let (mut protocols, mut forwards) = (pod.protocols.clone(), BTreeMap::new());
+        let addresses = node
+            .pod_ips
+            .iter()
+            .flat_map(|all| all.split(','))
+            .filter_map(|address| address.parse::<IpAddr>().ok());
+        for (port, IngressListener { app, endpoint }) in
+            resource.iter().flat_map(|resource| &resource.ingress)
+        {
+            protocols.insert(*port, *app);
+            forwards.extend(endpoint.map(|to| {
+                let own =
+                    addresses.clone().find(|own| to.ip().is_unspecified() && own.is_ipv4() == to.is_ipv4());
+                (*port, own.map_or(to, |own| (own, to.port()).into()))
+            }));
+        }
+        let key = (pod.required.clone(), protocols, forwards, ipv6);
+        self.listeners.get((), key, |input| Resource::new(&listener(input))).as_ref().clone()
     }
 
     /// The filters that check the peers of a pod.

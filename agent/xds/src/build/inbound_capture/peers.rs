@@ -37,17 +37,17 @@ pub(super) struct PeerRules {
 }
 
 /// For connections with mTLS.
-pub(super) fn network_filters() -> [Filter; 3] {
+pub(in crate::build) fn network_filters() -> [Filter; 3] {
     [client_serial(), discovered::<NetworkRbac>(ALLOW), discovered::<NetworkRbac>(DENY)]
 }
 
 /// For TCP connections with mTLS.
-pub(super) fn tcp_gate() -> Filter {
+pub(in crate::build) fn tcp_gate() -> Filter {
     discovered::<Gate>(GATE)
 }
 
 /// For requests on connections that were accepted before the rules changed.
-pub(super) fn http_filter() -> HttpFilter {
+pub(in crate::build) fn http_filter() -> HttpFilter {
     http::discovered(DENY_REQUESTS, vec![HttpRbac::type_url()])
 }
 

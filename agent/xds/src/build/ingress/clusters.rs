@@ -2,15 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use agent_envoy_api::envoy::config::cluster::v3 as cds;
-use agent_envoy_api::envoy::config::endpoint::v3::ClusterLoadAssignment;
 use agent_ir::{BackendId, IngressGateway, RouteProtocol};
 use agent_policy::{Destination, Domain, HashKey};
 
-use crate::build::backend::{self, Upstream};
-use crate::build::capture::REFUSED;
-use crate::build::cluster::base;
-use crate::resource::Resource;
+use crate::build::backend;
 
 /// What routes need to know about their backends.
 #[derive(Debug, Default, PartialEq)]
@@ -48,15 +43,4 @@ pub(super) fn name((to, protocol): &(Destination, RouteProtocol), id: &BackendId
         RouteProtocol::Udp => "udp",
     };
     format!("{protocol}|{}|{}|{}", id.port.port, id.subset.as_deref().unwrap_or_default(), to.service)
-}
-
-/// A cluster without endpoints: Envoy closes connections to it. It would ask the agent for a missing cluster.
-pub(super) fn refused() -> Upstream {
-    let endpoints =
-        ClusterLoadAssignment { cluster_name: REFUSED.to_owned(), ..ClusterLoadAssignment::default() };
-    let cluster = cds::Cluster {
-        load_assignment: Some(endpoints),
-        ..base(REFUSED.to_owned(), cds::cluster::DiscoveryType::Static)
-    };
-    Upstream { name: REFUSED.to_owned(), cluster: Resource::new(&cluster), endpoints: None }
 }

@@ -5,20 +5,23 @@ use std::time::Duration;
 
 use agent_envoy_api::envoy::config::core::v3::TrafficDirection;
 use agent_envoy_api::envoy::config::listener::v3 as lds;
+use agent_envoy_api::envoy::extensions::filters::listener::proxy_protocol::v3::ProxyProtocol;
 use agent_envoy_api::envoy::extensions::filters::listener::tls_inspector::v3::TlsInspector;
 use agent_envoy_api::envoy::extensions::filters::network::set_filter_state::v3::Config as SetFilterState;
 use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
 use agent_ir::RouteProtocol;
-use agent_policy::{ClientCertificates, Decrypted, Hostname, HttpHosts, Ingress, Targets, TcpPort, TlsHost};
+use agent_policy::{Decrypted, Hostname, HttpHosts, Ingress, Targets, TcpPort, TlsHost};
 
 use super::clusters::Clusters;
+use super::http::Peers;
 use super::routes::{self, TlsConnection};
 use super::{BUFFER_LIMIT, http, tls, udp};
 use crate::build::access::gate::Stage;
 use crate::build::capture::{REFUSED, any_address, await_tcp_cluster, listener_filter, refuse};
+use crate::build::inbound_capture::peers;
 use crate::build::listener::{discovered, forward_to};
 use crate::build::messages::{KEEPALIVE, duration, extension};
-use crate::build::{access, filter_state};
+use crate::build::{MESH_CHAIN, access, filter_state, tls as mesh_tls};
 use crate::resource::{ByName, Resource};
 
 /// How long a TLS handshake may take.
@@ -40,8 +43,9 @@ impl<'a> Ports<'a> {
         let (listeners, routes, extensions) = Default::default();
         let mut ports = Self { ingress, clusters, listeners, routes, extensions };
         for (number, port) in &ingress.tcp {
-            let listener = ports.tcp_listener(*number, port);
-            ports.listeners.push((*number, listener));
+            let target = *ingress.target_ports.get(number).unwrap_or(number);
+            let listener = ports.tcp_listener(format!("ingress_{target}"), *number, port);
+            ports.listeners.push((target, listener));
         }
         ports
     }
@@ -55,11 +59,13 @@ impl<'a> Ports<'a> {
         tcp.chain(self.ingress.udp.keys().map(|port| udp::listener(*port, ipv6))).collect()
     }
 
-    fn tcp_listener(&mut self, number: NonZeroU16, port: &TcpPort) -> lds::Listener {
-        let name = format!("ingress_{number}");
+    /// Clients connect to the port `number`.
+    fn tcp_listener(&mut self, name: String, number: NonZeroU16, port: &TcpPort) -> lds::Listener {
         let chain = |filters| lds::FilterChain { name: name.clone(), filters, ..lds::FilterChain::default() };
-        let (listener_filters, filter_chains) = match port {
-            TcpPort::Http(hosts) => (Vec::new(), vec![chain(self.http(&name, number, hosts, None, None))]),
+        let (mut listener_filters, filter_chains) = match port {
+            TcpPort::Http(hosts) => {
+                (Vec::new(), vec![chain(self.http(&name, number, hosts, None, Peers::Anonymous))])
+            }
             TcpPort::Tcp(targets) => {
                 (Vec::new(), vec![chain(self.tcp(&name, targets, RouteProtocol::Tcp, Stage::Accept))])
             }
@@ -71,6 +77,9 @@ impl<'a> Ports<'a> {
                 (vec![listener_filter("tls_inspector", &TlsInspector {})], chains.collect())
             }
         };
+        if self.ingress.topology.proxy_protocol {
+            listener_filters.insert(0, listener_filter("proxy_protocol", &ProxyProtocol {}));
+        }
         lds::Listener {
             name,
             listener_filters,
@@ -90,26 +99,39 @@ impl<'a> Ports<'a> {
         connection: TlsConnection<'_>,
         then: &TlsHost,
     ) -> lds::FilterChain {
-        let name = format!("{listener}/{}", connection.host);
+        let prefix = if matches!(then, TlsHost::Mesh(_)) { MESH_CHAIN } else { "" };
+        let name = format!("{prefix}{listener}/{}", connection.host);
         let (filters, transport_socket) = match then {
             TlsHost::Passthrough(targets) => {
                 (self.tcp(&name, targets, RouteProtocol::Tls, Stage::Accept), None)
             }
-            TlsHost::Terminate { certificates, clients, min_version, then } => {
+            TlsHost::Mesh(then) => {
+                let filters = match then {
+                    Decrypted::Http(hosts) => self.http(&name, number, hosts, None, Peers::Mesh),
+                    Decrypted::Tcp(targets) => [
+                        vec![peers::tcp_gate()],
+                        self.tcp(&name, targets, RouteProtocol::Tcp, Stage::Handshake),
+                    ]
+                    .concat(),
+                };
+                ([peers::network_filters().into(), filters].concat(), Some(mesh_tls::sidecar()))
+            }
+            TlsHost::Terminate { certificates, clients, options, then } => {
                 let exists = |name: &&String| self.ingress.certificates.contains_key(*name);
                 let certificates: Vec<&String> = certificates.iter().filter(exists).collect();
                 let clients = clients.as_ref();
+                let peers = clients.map_or(Peers::Anonymous, |clients| Peers::Certificates(clients.mode));
                 let (filters, alpn) = match then {
                     // Envoy would wait for a missing certificate, and not open the port.
                     _ if certificates.is_empty() => (vec![refuse()], [].as_slice()),
                     Decrypted::Http(hosts) => {
-                        (self.http(&name, number, hosts, Some(connection), clients), HTTPS.as_slice())
+                        (self.http(&name, number, hosts, Some(connection), peers), HTTPS.as_slice())
                     }
                     Decrypted::Tcp(targets) => {
                         (self.tcp(&name, targets, RouteProtocol::Tcp, Stage::Handshake), [].as_slice())
                     }
                 };
-                let socket = tls::from_clients(&certificates, clients, *min_version, alpn);
+                let socket = tls::from_clients(&certificates, clients, options, alpn);
                 (filters, (!certificates.is_empty()).then_some(socket))
             }
         };
@@ -135,11 +157,11 @@ impl<'a> Ports<'a> {
         number: NonZeroU16,
         hosts: &HttpHosts,
         tls: Option<TlsConnection<'_>>,
-        clients: Option<&ClientCertificates>,
+        clients: Peers,
     ) -> Vec<lds::Filter> {
         let routes = routes::configuration(name, number.get(), hosts, tls, self.clusters);
         self.routes.insert(name.to_owned(), Resource::new(&routes));
-        http::filters(name, clients)
+        http::filters(name, clients, self.ingress.topology.trusted_proxies)
     }
 
     /// Forwards connections to weighted destinations. Those for a missing one are closed.

@@ -9,6 +9,7 @@ use federation_model::data_plane::UNREACHED_HEADER;
 use super::clusters::Clusters;
 use crate::build::capture::MAX_RESPONSE;
 use crate::build::http_rules::{self, RouteContext};
+use crate::build::route::RESET_HEADER;
 
 /// Maximum number of hosts of a port that are listed for each other one.
 /// With more, all requests for unknown hosts get status 421 instead of 404.
@@ -54,7 +55,7 @@ pub(super) fn configuration(
         name: name.to_owned(),
         virtual_hosts: domains.into_iter().map(virtual_host).collect(),
         ignore_port_in_host_matching: true,
-        response_headers_to_remove: vec![UNREACHED_HEADER.to_owned()],
+        response_headers_to_remove: vec![UNREACHED_HEADER.to_owned(), RESET_HEADER.to_owned()],
         max_direct_response_body_size_bytes: Some(MAX_RESPONSE),
         ..rds::RouteConfiguration::default()
     }

@@ -1,8 +1,10 @@
 //! TLS with clients from outside of the mesh, and with services that expect TLS.
 
-use agent_envoy_api::envoy::config::core::v3::{DataSource, TransportSocket, data_source::Specifier};
+use agent_envoy_api::envoy::config::core::v3::{DataSource, TransportSocket};
 use agent_envoy_api::envoy::extensions::transport_sockets::tls::v3 as tls;
-use agent_policy::{BackendTls, ClientCertificateMode, ClientCertificates, Ingress, SubjectName, TlsVersion};
+use agent_policy::{
+    BackendTls, ClientCertificateMode, ClientCertificates, Ingress, SubjectName, TlsOptions, TlsVersion,
+};
 use federation_model::data_plane::AppProtocol;
 use tls::certificate_validation_context::TrustChainVerification;
 use tls::common_tls_context::ValidationContextType;
@@ -10,7 +12,7 @@ use tls::downstream_tls_context::SessionTicketKeysType;
 use tls::subject_alt_name_matcher::SanType;
 use tls::tls_parameters::TlsProtocol;
 
-use crate::build::messages::{ads, exact, inline};
+use crate::build::messages::{ads, exact, file, inline};
 use crate::build::tls::socket;
 use crate::resource::{ByName, Resource};
 
@@ -39,7 +41,7 @@ pub(super) fn certificates(ingress: &Ingress) -> ByName {
 pub(super) fn from_clients(
     certificates: &[&String],
     clients: Option<&ClientCertificates>,
-    min_version: TlsVersion,
+    options: &TlsOptions,
     alpn: &[&str],
 ) -> TransportSocket {
     let validation = clients.map(|ClientCertificates { authorities, mode }| {
@@ -50,11 +52,16 @@ pub(super) fn from_clients(
         tls::CertificateValidationContext {
             trusted_ca: Some(inline(authorities.clone())),
             trust_chain_verification: verification.into(),
+            match_typed_subject_alt_names: options
+                .client_names
+                .iter()
+                .map(|name| expected(&name.into()))
+                .collect(),
             ..tls::CertificateValidationContext::default()
         }
     });
     let context = tls::DownstreamTlsContext {
-        common_tls_context: Some(common(certificates, validation, min_version, alpn)),
+        common_tls_context: Some(common(certificates, validation, options, alpn)),
         require_client_certificate: clients.map(|clients| clients.mode == ClientCertificateMode::Required),
         // A resumed session does not check the client's certificate again.
         session_ticket_keys_type: clients
@@ -76,23 +83,26 @@ pub(in crate::build) fn to_backend(backend: &BackendTls, app: AppProtocol) -> Tr
         ..tls::CertificateValidationContext::default()
     };
     let certificates: Vec<&String> = certificate.iter().collect();
-    originate(hostname.to_string(), &certificates, Some(validation), app)
+    originate(hostname.to_string(), client_context(&certificates, Some(validation), app))
 }
 
-/// Originates TLS. Without `validation`, Envoy accepts every server certificate.
-pub(in crate::build) fn originate(
-    sni: String,
+/// Without `validation`, Envoy accepts every server certificate.
+pub(in crate::build) fn client_context(
     certificates: &[&String],
     validation: Option<tls::CertificateValidationContext>,
     app: AppProtocol,
-) -> TransportSocket {
+) -> tls::CommonTlsContext {
     let alpn: &[&str] = match app {
         AppProtocol::Http2 => &["h2"],
         AppProtocol::Http => &["http/1.1"],
         AppProtocol::Tcp | AppProtocol::Undeclared => &[],
     };
+    common(certificates, validation, &TlsOptions::default(), alpn)
+}
+
+pub(in crate::build) fn originate(sni: String, common: tls::CommonTlsContext) -> TransportSocket {
     let context = tls::UpstreamTlsContext {
-        common_tls_context: Some(common(certificates, validation, TlsVersion::default(), alpn)),
+        common_tls_context: Some(common),
         sni,
         ..tls::UpstreamTlsContext::default()
     };
@@ -101,7 +111,7 @@ pub(in crate::build) fn originate(
 
 /// The CA certificates of Envoy's image.
 pub(in crate::build) fn system_authorities() -> DataSource {
-    DataSource { specifier: Some(Specifier::Filename("/etc/ssl/certs/ca-certificates.crt".to_owned())) }
+    file("/etc/ssl/certs/ca-certificates.crt")
 }
 
 pub(in crate::build) fn expected(name: &SubjectName) -> tls::SubjectAltNameMatcher {
@@ -119,18 +129,21 @@ pub(in crate::build) fn expected(name: &SubjectName) -> tls::SubjectAltNameMatch
 fn common(
     certificates: &[&String],
     validation: Option<tls::CertificateValidationContext>,
-    min_version: TlsVersion,
+    options: &TlsOptions,
     alpn: &[&str],
 ) -> tls::CommonTlsContext {
-    let min_version = match min_version {
+    let protocol = |version| match version {
+        TlsVersion::V1_0 => TlsProtocol::TlSv10,
+        TlsVersion::V1_1 => TlsProtocol::TlSv11,
         TlsVersion::V1_2 => TlsProtocol::TlSv12,
         TlsVersion::V1_3 => TlsProtocol::TlSv13,
     };
     let secret = |name: &&String| tls::SdsSecretConfig { name: secret_name(name), sds_config: Some(ads()) };
     tls::CommonTlsContext {
         tls_params: Some(tls::TlsParameters {
-            tls_minimum_protocol_version: min_version.into(),
-            tls_maximum_protocol_version: TlsProtocol::TlSv13.into(),
+            tls_minimum_protocol_version: protocol(options.min_version).into(),
+            tls_maximum_protocol_version: options.max_version.map_or(TlsProtocol::TlSv13, protocol).into(),
+            cipher_suites: options.cipher_suites.clone(),
         }),
         tls_certificate_sds_secret_configs: certificates.iter().map(secret).collect(),
         validation_context_type: validation.map(ValidationContextType::ValidationContext),

@@ -1,16 +1,11 @@
 //! The listeners and external services of sidecars that can reach the same destinations.
 
-use std::collections::BTreeMap;
-use std::net::SocketAddr;
-
 use agent_ir::{EgressScope, ExternalPort, Ir};
-use agent_policy::{Client, Domain};
-use federation_model::data_plane::AppProtocol;
-use federation_model::sidecars::OutboundTrafficPolicy;
+use agent_policy::Client;
 
+use super::chains::{addresses, destinations, tls_chains};
 use super::pod_destinations::PodRanges;
 use crate::build::backend::{self, Upstream};
-use crate::build::destination::{Protocol, Unknown};
 use crate::build::virtual_host::VirtualHost;
 use crate::build::{capture, external};
 use crate::resource::{ByName, Resource, Resources};
@@ -38,11 +33,7 @@ impl Scope {
                 cluster: Resource::new(&external::tls_cluster()),
                 endpoints: None,
             });
-            let hosts = ports.iter().filter(|port| port.port.tls);
-            external::tls_listener(
-                hosts.map(|port| (&port.host.host, port.port.number.get(), backend::name(&port.id))),
-                scope.outbound,
-            )
+            external::tls_listener(tls_chains(scope, &ports), scope.outbound)
         });
         let listeners = [false, true].map(|ipv6| {
             let outbound = capture::outbound(&known, pods, &unknown, scope.outbound, ipv6);
@@ -87,43 +78,4 @@ impl Scope {
             .chain(self.by_client.iter().map(|host| host.encode(Some(client))))
             .collect()
     }
-}
-
-fn addresses(port: &ExternalPort) -> impl Iterator<Item = SocketAddr> {
-    port.backends
-        .iter()
-        .flat_map(|backend| &backend.port.vip)
-        .map(|address| SocketAddr::new(*address, port.port.number.get()))
-}
-
-/// The filter chains for the addresses of services, and for ports of other addresses.
-fn destinations(
-    ir: &Ir,
-    scope: &EgressScope,
-    external: &[&ExternalPort],
-) -> (Vec<(SocketAddr, Protocol)>, Unknown) {
-    let (mut known, mut unknown) = (BTreeMap::new(), Unknown::default());
-    for (id, app, entry) in
-        ir.catalog.ports().filter(|(id, ..)| scope.includes(id, &id.port.service.namespace))
-    {
-        known.extend(
-            entry.addresses.iter().map(|address| {
-                (SocketAddr::new(*address, id.port.port.get()), Protocol::new(id.domain, app))
-            }),
-        );
-    }
-    for external @ ExternalPort { host, port, .. } in external {
-        for address in addresses(external) {
-            known.entry(address).or_insert_with(|| Protocol::new(Domain::External, port.app));
-        }
-        match (port.tls, port.app, scope.outbound) {
-            (true, ..) => drop(unknown.tls.insert(port.number.get())),
-            (false, AppProtocol::Tcp, OutboundTrafficPolicy::RegistryOnly) => {
-                unknown.allowed.entry(port.number.get()).or_default().extend(&host.entry.addresses)
-            }
-            (false, AppProtocol::Tcp, _) => {}
-            _ => drop(unknown.http.insert(port.number.get())),
-        }
-    }
-    (known.into_iter().collect(), unknown)
 }

@@ -14,7 +14,7 @@ use super::edit;
 use crate::build::matcher::{OnMatch, TreeType, chain, exact, extension, nested, tree};
 
 /// Replaces the conditions of the chains, and the default chain, by a matcher.
-pub(super) fn use_matcher(listener: &mut Listener) {
+pub(in crate::build) fn use_matcher(listener: &mut Listener) {
     let mut matcher = listener.filter_chain_matcher.take().unwrap_or_else(|| take_conditions(listener));
     if let Some(default) = listener.default_filter_chain.take() {
         visit(
@@ -28,7 +28,7 @@ pub(super) fn use_matcher(listener: &mut Listener) {
 }
 
 /// Replaces the names of the chains that a matcher selects.
-pub(super) fn rename(matcher: &mut Matcher, names: &BTreeMap<String, String>) {
+pub(in crate::build) fn rename(matcher: &mut Matcher, names: &BTreeMap<String, String>) {
     visit(matcher, &|_| {}, &|selection| {
         if let Some(on_match::OnMatch::Action(action)) = &selection.on_match
             && let Some(name) = names.get(&action.name)

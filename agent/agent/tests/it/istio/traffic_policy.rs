@@ -1,0 +1,100 @@
+//! Settings of DestinationRules.
+
+use federation_model::proxy_imports::ClusterLocality;
+
+use super::*;
+use crate::support::backend::Backend;
+
+#[tokio::test]
+async fn connection_pool_sets_http_version_and_keepalive() {
+    let mut sidecar = sidecar().await;
+    let backend = Backend::start("backend").await;
+    sidecar.add_endpoints("store", "http", &[backend.address()]);
+    let rule = "
+DestinationRule store:
+  host: store
+  trafficPolicy:
+    connectionPool: {http: {h2UpgradePolicy: $0}, tcp: {tcpKeepalive: {time: 900s}}}";
+    for (policy, version) in [("DO_NOT_UPGRADE", "HTTP/1.1"), ("UPGRADE", "HTTP/2.0")] {
+        apply(&mut sidecar, &yaml(rule, &[&policy])).await;
+        assert_eq!(sidecar.get("store", "/version").await.body, version);
+    }
+    // The kernel shows the keepalive timer as kind 2, in hundredths of a second. The default is 30 s.
+    federation_kit::testing::eventually(crate::support::DEADLINE, async || {
+        let (sockets, peer) =
+            (std::fs::read_to_string("/proc/net/tcp").unwrap(), format!(":{:04X}", backend.port));
+        let sockets = sockets
+            .lines()
+            .map(|line| Vec::from_iter(line.split_whitespace()))
+            .filter(|it| it[2].ends_with(&peer));
+        sockets
+            .filter_map(|it| u32::from_str_radix(it[5].strip_prefix("02:")?, 16).ok())
+            .find(|ticks| *ticks > 3_000)
+    })
+    .await
+    .unwrap();
+}
+
+#[tokio::test]
+async fn outlier_detection_has_the_defaults_of_istio() {
+    let mut sidecar = sidecar().await;
+    sidecar.add_service("store", &[("broken", "v1"), ("broken", "v1"), ("good", "v1")]).await;
+    apply(
+        &mut sidecar,
+        &yaml("DestinationRule store: {host: store, trafficPolicy: {outlierDetection: {}}}", &[]),
+    )
+    .await;
+    for _ in 0..8 {
+        assert_eq!(pods(&sidecar, "store", &[]).await, "500 good", "at most 10 % or one endpoint is ejected");
+    }
+    assert_eq!(sidecar.envoy.stats("store.*ejections_active").await.into_values().sum::<u64>(), 1);
+}
+
+#[tokio::test]
+async fn passthrough_keeps_the_address_of_the_client() {
+    let mut sidecar = sidecar().await;
+    let (backend, listed) = (Backend::start("backend").await, sidecar.start_pod("listed").await);
+    let resources = "
+ServiceEntry api:
+  hosts: [shop.example.com]
+  ports: [{number: 15001, targetPort: $0, name: http, protocol: HTTP}]
+  resolution: STATIC
+  endpoints: [{address: $1}]
+DestinationRule api: {host: shop.example.com, trafficPolicy: {loadBalancer: {simple: PASSTHROUGH}}}";
+    apply(&mut sidecar, &yaml(resources, &[&backend.port, &listed.ip()])).await;
+    assert_has(&exchange(sidecar.address("outside"), "", "/address", "").await, &OUTSIDE.to_string());
+}
+
+#[tokio::test]
+async fn subset_has_its_own_hash_key() {
+    let mut sidecar = sidecar().await;
+    let resources = "
+VirtualService web: {hosts: [web], http: [{route: [{destination: {host: web, subset: all}}]}]}
+DestinationRule web:
+  host: web
+  subsets: [{name: all, trafficPolicy: {loadBalancer: {consistentHash: {httpHeaderName: x-user, ringHash: {minimumRingSize: 64}}}}}]";
+    apply(&mut sidecar, &yaml(resources, &[])).await;
+    for user in ["ana", "bo", "cy"] {
+        let pods = pods(&sidecar, "web", &[("x-user", user)]).await;
+        assert!(["v1", "v2", "v3"].contains(&pods.as_str()), "{pods}");
+    }
+}
+
+#[tokio::test]
+async fn locality_settings_prefer_the_zone_of_the_client() {
+    let mut sidecar = sidecar().await;
+    let locality = ClusterLocality { network: "east".parse().unwrap(), region: None, zone: "a".parse().ok() };
+    sidecar.gateways.proxies.localities = std::sync::Arc::new([("east".parse().unwrap(), locality)].into());
+    for slice in sidecar.cluster.iter_mut().filter(|resource| resource["kind"] == "EndpointSlice") {
+        slice["endpoints"][0]["zone"] = if slice["metadata"]["name"] == "web-1" { "a" } else { "b" }.into();
+    }
+    for (policy, expected) in [
+        ("loadBalancer: {zoneAwareLbSetting: {enabled: true}}", "v2"),
+        ("loadBalancer: {localityLbSetting: {enabled: false}}, outlierDetection: {}", "v1 v2 v3"),
+        ("loadBalancer: {localityLbSetting: {enabled: true}}, outlierDetection: {}", "v2"),
+        ("outlierDetection: {}", "v2"),
+    ] {
+        apply(&mut sidecar, &yaml("DestinationRule web: {host: web, trafficPolicy: {$0}}", &[&policy])).await;
+        assert_eq!(pods(&sidecar, "web", &[]).await, expected, "{policy}");
+    }
+}

@@ -1,0 +1,89 @@
+//! Istio's `ClientTLSSettings`.
+
+use agent_policy::{ServerTls, TlsFiles, TlsMode};
+use serde::Deserialize;
+
+use super::gateway_tls::SecretName;
+use super::values::Line;
+use crate::list::List;
+
+/// Values of `caCertificates` for the CA certificates of the system.
+const SYSTEM: [&str; 2] = ["system", "/etc/ssl/certs/ca-certificates.crt"];
+
+/// How connections are encrypted.
+#[derive(Deserialize)]
+#[serde(try_from = "Fields")]
+pub(super) struct Tls(pub(super) TlsMode);
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct Fields {
+    mode: Mode,
+    client_certificate: Option<Line>,
+    private_key: Option<Line>,
+    ca_certificates: Option<Line>,
+    ca_crl: Option<Line>,
+    credential_name: Option<SecretName>,
+    #[serde(default)]
+    subject_alt_names: List<Line, 100>,
+    sni: Option<Line>,
+    #[serde(default)]
+    insecure_skip_verify: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "String")]
+enum Mode {
+    Disable,
+    Simple,
+    Mutual,
+    IstioMutual,
+}
+
+impl TryFrom<String> for Mode {
+    type Error = &'static str;
+
+    fn try_from(name: String) -> Result<Self, Self::Error> {
+        match name.as_str() {
+            "DISABLE" => Ok(Self::Disable),
+            "SIMPLE" => Ok(Self::Simple),
+            "MUTUAL" => Ok(Self::Mutual),
+            "ISTIO_MUTUAL" => Ok(Self::IstioMutual),
+            _ => Err("is not DISABLE, SIMPLE, MUTUAL or ISTIO_MUTUAL"),
+        }
+    }
+}
+
+impl TryFrom<Fields> for Tls {
+    type Error = &'static str;
+
+    fn try_from(fields: Fields) -> Result<Self, Self::Error> {
+        let text = |line: Option<Line>| line.and_then(Line::non_empty);
+        let (is_mutual, sni) = (fields.mode == Mode::Mutual, text(fields.sni));
+        let files = TlsFiles {
+            certificate: text(fields.client_certificate).zip(text(fields.private_key)).filter(|_| is_mutual),
+            authorities: text(fields.ca_certificates).filter(|path| !SYSTEM.contains(&path.as_str())),
+            crl: text(fields.ca_crl),
+        };
+        let server = ServerTls {
+            sni: None,
+            names: fields.subject_alt_names.0.into_iter().filter_map(Line::non_empty).collect(),
+            is_unverified: fields.insecure_skip_verify,
+            credential: fields.credential_name.and_then(|SecretName(name)| name),
+            is_mutual,
+            files: files.into(),
+        };
+        match fields.mode {
+            _ if server.credential.is_some() && *server.files != TlsFiles::default() => {
+                Err("has both credentialName and files")
+            }
+            Mode::Mutual if server.credential.is_none() && server.files.certificate.is_none() => {
+                Err("MUTUAL requires credentialName, or clientCertificate and privateKey")
+            }
+            Mode::Simple | Mode::Mutual => Ok(Self(TlsMode::Server(ServerTls { sni, ..server }))),
+            _ if server != ServerTls::default() => Err("has fields that require the mode SIMPLE or MUTUAL"),
+            Mode::Disable => Ok(Self(TlsMode::Disable)),
+            Mode::IstioMutual => Ok(Self(sni.map_or(TlsMode::Mesh, TlsMode::MeshWithSni))),
+        }
+    }
+}

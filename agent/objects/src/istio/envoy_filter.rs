@@ -1,0 +1,167 @@
+//! `EnvoyFilter`: inserts filters, and merges fields into the connection manager and into routes.
+
+mod cluster;
+mod matching;
+mod routes;
+mod value;
+
+use agent_policy::envoy_filter::{EnvoyFilter, Operation, Patch, PatchContext, Position};
+use serde::Deserialize;
+use serde_json::Value;
+
+use self::matching::Match;
+use super::selection::{self, TargetRef, selection};
+use super::values::Unsupported;
+use super::workload_entry::Selector;
+use super::{Manifest, resource};
+use crate::list::List;
+use crate::{Document, FieldPath, Finding, Kind, Resource, Verdict};
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase", deny_unknown_fields)]
+struct Spec {
+    workload_selector: Option<Selector>,
+    target_refs: Vec<TargetRef>,
+    priority: i32,
+    config_patches: List<ConfigPatch, 100>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct ConfigPatch {
+    apply_to: ApplyTo,
+    #[serde(default, rename = "match")]
+    matching: Match,
+    patch: Change,
+}
+
+#[derive(Clone, Copy, PartialEq, Deserialize)]
+#[serde(try_from = "String")]
+enum ApplyTo {
+    Listener,
+    ListenerFilter,
+    NetworkFilter,
+    HttpFilter,
+    VirtualHost,
+    HttpRoute,
+    Cluster,
+}
+
+impl TryFrom<String> for ApplyTo {
+    type Error = &'static str;
+
+    fn try_from(name: String) -> Result<Self, Self::Error> {
+        match name.as_str() {
+            "LISTENER" => Ok(Self::Listener),
+            "LISTENER_FILTER" => Ok(Self::ListenerFilter),
+            "NETWORK_FILTER" => Ok(Self::NetworkFilter),
+            "HTTP_FILTER" => Ok(Self::HttpFilter),
+            "VIRTUAL_HOST" => Ok(Self::VirtualHost),
+            "HTTP_ROUTE" => Ok(Self::HttpRoute),
+            "CLUSTER" => Ok(Self::Cluster),
+            _ => Err("is not supported: use a patch of filters, a VirtualService or a DestinationRule"),
+        }
+    }
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase", deny_unknown_fields)]
+struct Change {
+    operation: String,
+    value: Value,
+    filter_class: Unsupported,
+}
+
+impl ConfigPatch {
+    /// Errors have a field below that of the patch.
+    fn into_patch(self) -> Result<Patch, Finding> {
+        let Self { apply_to, matching, patch: Change { operation, value, .. } } = self;
+        let error = |field: &[&str], message: &str| Finding::new(FieldPath::of(field), message);
+        let anchor = matching.anchor(apply_to);
+        let position = match operation.as_str() {
+            "INSERT_FIRST" => Some(Position::First),
+            "INSERT_BEFORE" => Some(anchor.map_or(Position::First, Position::Before)),
+            "INSERT_AFTER" => Some(anchor.map_or(Position::Last, Position::After)),
+            "ADD" => Some(Position::Last),
+            _ => None,
+        };
+        let invalid = |message: String| error(&["patch", "value"], &message);
+        let clusters = value::clusters(&value).map_err(invalid)?;
+        let (context, mut port) = (matching.context, matching.port());
+        let operation = match (apply_to, position, operation.as_str()) {
+            (ApplyTo::HttpFilter, Some(at), _) => {
+                value::filter(value).map(|it| Operation::InsertHttpFilter(at, it))
+            }
+            (ApplyTo::NetworkFilter, Some(at), _) => {
+                value::filter(value).map(|it| Operation::InsertNetworkFilter(at, it))
+            }
+            (ApplyTo::ListenerFilter, Some(at), _) => {
+                value::filter(value).map(|it| Operation::InsertListenerFilter(at, it))
+            }
+            (ApplyTo::NetworkFilter, _, "MERGE") => value::proxy(value).map(Operation::Merge),
+            (ApplyTo::Listener, _, "MERGE") => {
+                value::listener(value).map(|it| Operation::InsertListenerFilter(Position::First, it))
+            }
+            (ApplyTo::VirtualHost | ApplyTo::HttpRoute, _, "MERGE") => {
+                let mut routes = matching
+                    .route_configuration
+                    .routes(context)
+                    .map_err(|message| error(&["match"], message))?;
+                port = routes.port.take_if(|_| context == PatchContext::SidecarInbound);
+                routes::fields(value, apply_to == ApplyTo::VirtualHost)
+                    .map(|it| Operation::MergeRoutes(routes, it))
+            }
+            (ApplyTo::Cluster, _, "ADD") => cluster::read(value).map(Operation::AddCluster),
+            _ => {
+                let message =
+                    "is not supported here: insert a filter, or use a VirtualService or a DestinationRule";
+                return Err(error(&["patch", "operation"], message));
+            }
+        };
+        let operation = operation.map_err(invalid)?;
+        let is_for_sidecars = matches!(context, PatchContext::SidecarInbound | PatchContext::SidecarOutbound);
+        if is_for_sidecars && port.is_some() && matches!(operation, Operation::InsertListenerFilter(..)) {
+            return Err(error(
+                &["match", "listener"],
+                "a port is not supported here, because a sidecar has one listener for all ports",
+            ));
+        }
+        Ok(Patch {
+            context,
+            port,
+            sni: matching.sni(),
+            proxy: matching.anchor(ApplyTo::NetworkFilter),
+            operation,
+            clusters,
+        })
+    }
+}
+
+fn read(document: &Document<'_>) -> Result<EnvoyFilter, Finding> {
+    let Manifest::<Spec> { metadata, spec } = document.parse()?;
+    let patches = spec.config_patches.0.into_iter().enumerate().map(|(index, patch)| {
+        let field = FieldPath::of(&["spec", "configPatches"]).index(index);
+        patch
+            .into_patch()
+            .map(Into::into)
+            .map_err(|finding| Finding { field: field.join(finding.field), ..finding })
+    });
+    let selector =
+        spec.workload_selector.map(|Selector { labels }| selection::Selector { match_labels: labels });
+    Ok(EnvoyFilter {
+        selection: selection(selector, None, spec.target_refs)?,
+        priority: spec.priority,
+        created: metadata.creation_timestamp.unwrap_or_default(),
+        patches: patches.collect::<Result<_, _>>()?,
+    })
+}
+
+impl Kind for EnvoyFilter {
+    const RESOURCE: Resource =
+        Resource { versions: &["v1alpha3"], ..resource("EnvoyFilter", "EnvoyFilters") };
+
+    /// Istio accepts far more, so no finding is an error.
+    fn decode(document: &Document<'_>) -> Result<Self, Finding> {
+        read(document).map_err(|finding| Finding { verdict: Verdict::Unsupported, ..finding })
+    }
+}

@@ -1,0 +1,175 @@
+//! Finds the DestinationRule for a client and a host.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::Arc;
+
+use federation_model::Namespace;
+
+use crate::{
+    Client, Clients, DestinationRule, RootNamespaces, RuleHost, Semantics, TrafficPolicy, matches_labels,
+};
+
+/// The DestinationRules of a cluster.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct DestinationRules {
+    /// By the complete name of a service, the oldest first.
+    exact: BTreeMap<String, Vec<RuleEntry>>,
+    /// The same by what follows the `*`.
+    wildcards: BTreeMap<String, Vec<RuleEntry>>,
+    /// The names of the labels in the selectors of each namespace.
+    selected_labels: BTreeMap<Namespace, BTreeSet<String>>,
+    root: RootNamespaces,
+    semantics: Semantics,
+}
+
+/// A DestinationRule with its origin.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RuleEntry {
+    /// Its namespace.
+    pub namespace: Namespace,
+    /// Its name. If several were merged, that of the oldest.
+    pub name: Arc<str>,
+    /// Its settings.
+    pub rule: Arc<DestinationRule>,
+}
+
+/// Clients that no DestinationRule can tell apart.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ClientClass {
+    /// Their namespace.
+    pub namespace: Namespace,
+    labels: BTreeMap<String, String>,
+}
+
+/// Where a rule is found, by precedence.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Level {
+    Client,
+    Service,
+    Root,
+}
+
+impl ClientClass {
+    /// One of its clients.
+    pub fn client(&self) -> Client<'_> {
+        Client { namespace: Some(&self.namespace), labels: &self.labels }
+    }
+}
+
+impl DestinationRules {
+    /// Indexes rules. Of those with the same age, the earlier one takes precedence.
+    pub fn new(mut entries: Vec<RuleEntry>, root: RootNamespaces, semantics: Semantics) -> Self {
+        let mut all = Self { root, semantics, ..Self::default() };
+        entries.sort_by(|a, b| a.rule.created.cmp(&b.rule.created));
+        for entry in entries {
+            let labels = entry.rule.selector.keys().cloned();
+            all.selected_labels.entry(entry.namespace.clone()).or_default().extend(labels);
+            let (hosts, expands) = match &entry.rule.host {
+                RuleHost::Service(service) => (service.hosts().collect(), semantics.is_istio()),
+                RuleHost::Wildcard(host) => (vec![host.to_string()], true),
+            };
+            for host in hosts {
+                let of_host = match host.strip_prefix('*').filter(|_| expands) {
+                    Some(suffix) => all.wildcards.entry(suffix.to_owned()).or_default(),
+                    None => all.exact.entry(host).or_default(),
+                };
+                match of_host.iter_mut().find(|older| semantics.is_istio() && older.has_clients_of(&entry)) {
+                    Some(older) => merge(Arc::make_mut(&mut older.rule), &entry.rule),
+                    None => of_host.push(entry.clone()),
+                }
+            }
+        }
+        all
+    }
+
+    /// The rule that a client follows. `owner` is the namespace of the Service or ServiceEntry.
+    pub fn select(&self, host: &str, owner: &Namespace, client: Client<'_>) -> Option<&RuleEntry> {
+        let ranked = self.matching(host).filter_map(|(length, entry)| {
+            Some((
+                (self.level(entry, owner, client)?, Reverse(length), entry.rule.selector.is_empty()),
+                entry,
+            ))
+        });
+        ranked.min_by(|(a, _), (b, _)| a.cmp(b)).map(|(_, entry)| entry)
+    }
+
+    /// The rules that any client can follow. That for all other clients comes first.
+    pub fn usable(&self, host: &str, owner: &Namespace) -> impl Iterator<Item = &RuleEntry> {
+        self.select(host, owner, Client::UNKNOWN).into_iter().chain(self.restricted(host, owner))
+    }
+
+    /// The namespaces whose clients can follow another rule than all others.
+    pub fn exceptions(&self, host: &str, owner: &Namespace) -> impl Iterator<Item = &Namespace> {
+        self.restricted(host, owner).flat_map(|entry| entry.rule.clients.listed().chain([&entry.namespace]))
+    }
+
+    /// The class of a client.
+    pub fn class(&self, namespace: &Namespace, labels: &BTreeMap<String, String>) -> ClientClass {
+        let names = self.selected_labels.get(namespace).into_iter().flatten();
+        let labels = names.filter_map(|name| Some((name.clone(), labels.get(name)?.clone()))).collect();
+        ClientClass { namespace: namespace.clone(), labels }
+    }
+
+    fn restricted(&self, host: &str, owner: &Namespace) -> impl Iterator<Item = &RuleEntry> {
+        self.matching(host).map(|(_, entry)| entry).filter(|entry| {
+            self.level(entry, owner, Client::UNKNOWN).is_none()
+                && (self.semantics.is_istio() || !entry.rule.selector.is_empty())
+        })
+    }
+
+    /// The rules for a host, with the length of the match.
+    fn matching(&self, host: &str) -> impl Iterator<Item = (usize, &RuleEntry)> {
+        let suffixes = host.match_indices('.').filter_map(|(dot, _)| host.get(dot..)).chain([""]);
+        let lists = suffixes
+            .filter_map(|suffix| self.wildcards.get_key_value(suffix))
+            .chain(self.exact.get_key_value(host));
+        lists.flat_map(|(text, entries)| entries.iter().map(|entry| (text.len(), entry)))
+    }
+
+    /// `None` if the rule does not apply to the client.
+    fn level(
+        &self,
+        RuleEntry { namespace, rule, .. }: &RuleEntry,
+        owner: &Namespace,
+        client: Client<'_>,
+    ) -> Option<Level> {
+        let (is_own, is_root) = (client.namespace == Some(namespace), self.root.contains(namespace.as_str()));
+        if !rule.selector.is_empty() {
+            return (is_own && matches_labels(&rule.selector, client.labels)).then_some(Level::Client);
+        }
+        match self.semantics {
+            Semantics::Isthmus => (namespace == owner || is_root).then_some(Level::Service),
+            Semantics::Istio if !rule.clients.includes(client.namespace.map(Namespace::as_str)) => None,
+            // A mesh-wide default must not hide the rules of services from the gateways in its namespace.
+            Semantics::Istio if is_own && !(is_root && rule.clients == Clients::All) => Some(Level::Client),
+            Semantics::Istio if namespace == owner => Some(Level::Service),
+            Semantics::Istio => is_root.then_some(Level::Root),
+        }
+    }
+}
+
+impl fmt::Display for RuleEntry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.namespace, self.name)
+    }
+}
+
+impl RuleEntry {
+    fn has_clients_of(&self, other: &Self) -> bool {
+        self.namespace == other.namespace
+            && self.rule.selector == other.rule.selector
+            && self.rule.clients == other.rule.clients
+    }
+}
+
+/// The first traffic policy applies, and the first subset of each name.
+fn merge(older: &mut DestinationRule, newer: &DestinationRule) {
+    if older.policy == TrafficPolicy::default() && older.ports.is_empty() {
+        (older.policy, older.ports) = (newer.policy.clone(), newer.ports.clone());
+    }
+    for (name, subset) in &newer.subsets {
+        older.subsets.entry(name.clone()).or_insert_with(|| subset.clone());
+    }
+}

@@ -1,0 +1,148 @@
+//! Converts Istio's `meshConfig` to chart values.
+
+use agent_inject::fields::Fields;
+use agent_inject::istio::ProxyConfig;
+use agent_plan::mesh::ISTIO_ROOT;
+use agent_plan::parse_duration;
+use serde_json::{Value, json};
+
+use super::Installation;
+use crate::json::{Fields as _, without_nulls};
+
+/// Returns the fields without an equivalent.
+pub(super) fn convert(config: Value, installation: &mut Installation) -> Vec<String> {
+    let providers = config.list("/extensionProviders").len();
+    let mut fields = Fields(config);
+    for always in ["/enableAutoMtls", "/enablePrometheusMerge", "/enableTracing"] {
+        fields.accept(always, true);
+    }
+    fields.take::<String>("/defaultConfig/discoveryAddress");
+    if let Some(root) = fields.take::<String>("/rootNamespace").filter(|root| root != ISTIO_ROOT) {
+        installation.add("sidecars/rootNamespaces", root.into());
+    }
+    // Each cluster has its own trust domain, so that of Istio becomes another name for it.
+    let domains = fields
+        .take("/trustDomain")
+        .into_iter()
+        .chain(fields.take::<Vec<String>>("/trustDomainAliases").unwrap_or_default());
+    for domain in domains.filter(|domain| domain != "cluster.local") {
+        installation.add("sidecars/trustDomainAliases", domain.into());
+    }
+    installation.set("sidecars/outboundTrafficPolicy", fields.take::<String>("/outboundTrafficPolicy/mode"));
+    for index in 0..providers {
+        let at = format!("/extensionProviders/{index}");
+        let name: String = fields.take(&format!("{at}/name")).unwrap_or_default();
+        let mut provider = Provider { fields: &mut fields, at };
+        installation.set(&format!("sidecars/authorizers/{name}"), provider.authorizer().map(without_nulls));
+        installation.set(&format!("telemetry/providers/{name}"), provider.telemetry().map(without_nulls));
+    }
+    access_log(&mut fields, installation);
+    for signal in ["metrics", "accessLogging", "tracing"] {
+        let (path, known) = (format!("/defaultProviders/{signal}"), |name: &Value| {
+            has_telemetry_provider(installation, name.text(""))
+        });
+        if fields.0.list(&path).iter().all(known) {
+            installation.set(&format!("telemetry{path}"), fields.take::<Value>(&path));
+        }
+    }
+    let ProxyConfig { concurrency, topology, mut unsupported } =
+        fields.take::<Value>("/defaultConfig").unwrap_or_default().into();
+    installation.set("ingress/topology/trustedProxies", topology.trusted_proxies);
+    installation.set("ingress/topology/proxyProtocol", topology.proxy_protocol);
+    unsupported.extend(concurrency.filter(|threads| threads.get() != 2).map(|_| "concurrency".to_owned()));
+    fields
+        .rest()
+        .into_iter()
+        .chain(unsupported.iter().map(|field| format!("defaultConfig.{field}")))
+        .collect()
+}
+
+pub(super) fn has_telemetry_provider(installation: &Installation, name: &str) -> bool {
+    ["prometheus", "envoy"].contains(&name)
+        || installation.values.at("/telemetry/providers").get(name).is_some()
+}
+
+fn access_log(fields: &mut Fields, installation: &mut Installation) {
+    let is_json = fields.take::<String>("/accessLogEncoding").is_some_and(|encoding| encoding == "JSON");
+    let format = fields.take::<String>("/accessLogFormat").filter(|format| !format.is_empty());
+    if fields.accept("/accessLogFile", "") || !fields.accept("/accessLogFile", "/dev/stdout") {
+        return;
+    }
+    let name = match format {
+        None if is_json => "envoy-json",
+        None => "envoy",
+        Some(text) => {
+            let (key, format) = serde_json::from_str::<Value>(&text)
+                .ok()
+                .filter(|_| is_json)
+                .map_or_else(|| ("text", text.into()), |it| ("fields", it));
+            installation.set("telemetry/providers/access-log", json!({"protocol": "stdout", key: format}));
+            "access-log"
+        }
+    };
+    installation.set("telemetry/defaultProviders/accessLogging", [name]);
+}
+
+/// An entry of `extensionProviders`.
+struct Provider<'a> {
+    fields: &'a mut Fields,
+    at: String,
+}
+
+impl Provider<'_> {
+    /// Continues with the fields of this kind, if the provider is one.
+    fn is(&mut self, kind: &str) -> bool {
+        let inner = format!("{}/{kind}", self.at);
+        self.fields.0.pointer(&inner).map(|_| self.at = inner).is_some()
+    }
+
+    fn take(&mut self, field: &str) -> Option<Value> {
+        self.fields.take(&format!("{}/{field}", self.at))
+    }
+
+    /// `namespace/name:port`. The host of a ServiceEntry has no equivalent.
+    fn service(&mut self) -> Option<String> {
+        let host = self.fields.0.at(&self.at).text("/service").rsplit('/').next()?.to_owned();
+        let (name, namespace) = host.split_once(".svc")?.0.split_once('.')?;
+        let port = self.take("service").and_then(|_| self.take("port"))?;
+        Some(format!("{namespace}/{name}:{}", port.to_string().trim_matches('"')))
+    }
+
+    fn authorizer(&mut self) -> Option<Value> {
+        let (_, protocol) = [("envoyExtAuthzGrpc", "grpc"), ("envoyExtAuthzHttp", "http")]
+            .into_iter()
+            .find(|(kind, _)| self.is(kind))?;
+        let timeout = parse_duration(self.fields.0.at(&self.at).text("/timeout"))
+            .inspect(|_| drop(self.take("timeout")));
+        Some(json!({
+            "service": self.service()?,
+            "protocol": protocol,
+            // Istio waits for ten minutes.
+            "timeoutMillis": timeout.map_or(600_000, |timeout| timeout.as_millis()),
+            "allowOnFailure": self.take("failOpen"),
+            "pathPrefix": self.take("pathPrefix"),
+            "requestHeaders": self.take("includeRequestHeadersInCheck").or_else(|| self.take("includeHeadersInCheck")),
+            "forwardedHeaders": self.take("headersToUpstreamOnAllow"),
+            "refusalHeaders": self.take("headersToDownstreamOnDeny"),
+        }))
+    }
+
+    fn telemetry(&mut self) -> Option<Value> {
+        let kinds = [
+            ("zipkin", "zipkin"),
+            ("opentelemetry", "otlp-grpc"),
+            ("envoyOtelAls", "otlp-grpc"),
+            ("envoyFileAccessLog", "stdout"),
+        ];
+        let (_, mut protocol) = kinds.into_iter().find(|(kind, _)| self.is(kind))?;
+        if self.is("http") {
+            self.fields.accept(&format!("{}/path", self.at), "/v1/traces");
+            (protocol, self.at) = ("otlp-http", self.at.trim_end_matches("/http").to_owned());
+        }
+        self.fields.accept(&format!("{}/path", self.at), "/dev/stdout");
+        let service = if protocol == "stdout" { None } else { Some(self.service()?) };
+        let fields = self.take("logFormat/labels");
+        let text = if fields.is_none() { self.take("logFormat/text") } else { None };
+        Some(json!({"protocol": protocol, "service": service, "text": text, "fields": fields}))
+    }
+}
