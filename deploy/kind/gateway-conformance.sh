@@ -53,6 +53,7 @@ say "the suite is running; log: $results/log"
 # shellcheck disable=SC2086 # flags
 KUBECONFIG=$results/kubeconfig "$suite" -test.v -test.run '^TestConformance$' -conformance-profiles "$PROFILES" \
     -gateway-class isthmus -supported-features "$features,$MESH_FEATURES" -namespace-labels isthmus.dev/inject=enabled -report-output "$results/report.yaml" \
+    -usable-address "${services%.*}.77" -unusable-address 192.0.2.1 \
     -organization Isthmus -project Isthmus -version "$version" -url none -contact none $rest >"$results/log" 2>&1 || passed=false
 grep -E '^    --- (PASS|FAIL)' "$results/log" || tail -n 20 "$results/log"
 done_in "$began" "the suite has finished"

@@ -5,3 +5,9 @@ metadata:
   name: isthmus-system
   labels:
     pod-security.kubernetes.io/enforce: restricted
+---
+# For the pods of Istio Gateways.
+apiVersion: v1
+kind: Namespace
+metadata:
+  name: istio-system

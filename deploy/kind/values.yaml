@@ -5,6 +5,7 @@ image:
   # up.sh loads the images into the nodes.
   pullPolicy: Never
 logFormat: text
+semantics: istio
 # The pods of different clusters cannot reach each other.
 podVips: true
 gateway:
@@ -18,9 +19,9 @@ dns:
 sidecars:
   enabled: true
   image: isthmus-envoy:kind
-  rootNamespaces: [istio-system]
 ingress:
   enabled: true
+  istioClass: true
   # The conformance suite creates many Gateways.
   replicas: 1
   # kind has no load balancers. The lab routes these addresses through the node.

@@ -1,0 +1,1 @@
+"""Tests of resources that were written for Istio. `deploy/kind/istio.sh` runs them."""
