@@ -28,7 +28,8 @@ MeshHTTPRouteQueryParamMatching,MeshHTTPRouteNamedRouteRule
 suite_arguments gateway-conformance "$@"
 clusters=$(cat "$state/clusters" 2>/dev/null) || clusters=east
 case " $clusters " in *" east "*) ;; *) fail "the running lab has no cluster east; remove it first: deploy/kind/down.sh" ;; esac
-lab_for_suite "$(printf %s "$clusters" | tr ' ' ,)"
+# With the default requests, the pods of parallel tests do not fit on a node with two cores.
+lab_for_suite "$(printf %s "$clusters" | tr ' ' ,)" agent.resources.requests.cpu=30m,gateway.resources.requests.cpu=10m
 
 DOCKER_HOST=$(sed -n 's/^DOCKER_HOST=//p' "$state/env")
 export DOCKER_HOST
