@@ -12,8 +12,8 @@ use crate::resource::{Resource, Resources};
 /// The route configurations of a gateway with the patches that match them.
 pub(crate) fn patch_gateway(gateway: &IngressGateway, routes: &Resources, patches: &[&Patch]) -> Resources {
     let patched = routes.iter().map(|(name, original)| {
-        // The names are those of the filter chains.
-        let target = name.split(['_', '/']).nth(1).and_then(|port| port.parse().ok());
+        // The names are those of the filter chains, such as `ingress_443/example.com`.
+        let target = name.split(['_', '/']).find_map(|part| part.parse().ok());
         let has_port = |port: NonZeroU16| {
             [Some(port), gateway.listeners.target_ports.get(&port).copied()].contains(&target)
         };
