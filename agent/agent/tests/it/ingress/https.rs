@@ -142,7 +142,7 @@ async fn tls_is_forwarded_or_ends_before_a_tcp_service() {
     gateway
         .apply(&[
             secret("all", &ca.issue("*.example.com")),
-            edge([passthrough, tls_listener(port, "TLS", "*.example.com", "all")]),
+            edge([passthrough.clone(), tls_listener(port, "TLS", "*.example.com", "all")]),
             route("TLSRoute", "db.example.com", to(&[("secure", 1)])),
             route("TLSRoute", "a.example.com", to(&[("plain", 1)])),
         ])
@@ -151,4 +151,8 @@ async fn tls_is_forwarded_or_ends_before_a_tcp_service() {
     assert_eq!(get_on(stream, "any", "/").await.unwrap(), (200, "secure".to_owned()));
     let stream = connect(&gateway, port, "a.example.com", ca.client(None, &[])).await.unwrap();
     assert_eq!(get(stream, "any").await.unwrap(), "plain");
+
+    gateway.apply(&[edge([passthrough])]).await;
+    let without_routes = connect(&gateway, port, "db.example.com", own.client(None, &[])).await;
+    assert!(without_routes.is_err());
 }

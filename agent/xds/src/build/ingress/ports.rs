@@ -69,6 +69,8 @@ impl<'a> Ports<'a> {
             TcpPort::Tcp(targets) => {
                 (Vec::new(), vec![chain(self.tcp(&name, targets, RouteProtocol::Tcp, Stage::Accept))])
             }
+            // Envoy would reject a listener without filter chains, and keep the routes that were deleted.
+            TcpPort::Tls(hosts) if hosts.is_empty() => (Vec::new(), vec![chain(vec![refuse()])]),
             TcpPort::Tls(hosts) => {
                 let all: Vec<&Hostname> = hosts.keys().collect();
                 let chains = hosts
