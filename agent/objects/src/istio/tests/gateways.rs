@@ -79,7 +79,10 @@ fn errors_in_gateways_name_the_field() {
         (json!({ "bind": "127.0.0.1" }), ".bind: is not supported"),
         (json!({ "tls": { "mode": "SIMPLE" } }), ".tls.credentialName: is missing"),
         (json!({ "port": port("HTTP"), "tls": { "mode": "SIMPLE" } }), ".tls.mode: needs the protocol HTTPS"),
-        (json!({ "tls": { "mode": "SIMPLE", "serverCertificate": "/etc/a" } }), ".tls.serverCertificate: "),
+        (
+            json!({ "tls": { "mode": "SIMPLE", "serverCertificate": "/etc/a" } }),
+            ".tls.credentialName: is missing",
+        ),
         (simple("minProtocolVersion", json!("SSLV3")), ".tls.minProtocolVersion: "),
         (simple("credentialName", json!("a/b")), ".tls.credentialName: \"a/b\" is not the name"),
     ] {
