@@ -71,6 +71,11 @@ helm=$(tool helm)
 envoy=$("$root/deploy/setup/envoy.sh")
 command -v nft >/dev/null 2>&1 || install_debian nftables
 export ISTHMUS_KIND="$kind"
+# The lab would otherwise install into the clusters of another checkout or of the user, and down.sh would delete them.
+[ -f "$state/clusters" ] || for name in $clusters; do
+    ! "$kind" get clusters --quiet | grep -qxF "$name" ||
+        fail "a kind cluster $name exists outside of this lab; run deploy/kind/down.sh in its checkout, or: $engine $kind delete cluster --name $name"
+done
 printf '%s\n' "$clusters" >"$state/clusters"
 printf 'DOCKER_HOST=%s\nKUBECTL=%s\nHELM=%s\n' "$DOCKER_HOST" "$kubectl" "$helm" >"$state/env"
 done_in "$began" "container engine, node image, kind, kubectl and helm are ready"
