@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use east_west_gateway_data_path::memory;
+use east_west_gateway_data_path::standard_metrics::StandardMetrics;
 use federation_kit::admin::AdminServer;
 use federation_kit::build_info;
 use federation_kit::daemon::Process;
@@ -22,11 +24,10 @@ use crate::egress::{Egress, EgressOptions, EgressState, socket};
 use crate::listen::Protocol;
 use crate::listen::threads::Listeners;
 use crate::metrics::Metrics;
+use crate::probe;
 use crate::proxy_state::ProxyState;
-use crate::standard_metrics::StandardMetrics;
 use crate::status::StatusPage;
 use crate::tracker::CloseReason;
-use crate::{memory, probe};
 
 /// Longer than any drain. The deadline of the drain ends the wait.
 const NO_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3_600);
@@ -73,7 +74,8 @@ impl Gateway {
         build_info::register(&mut registry, process.name);
         let mut proxy = ProxyState::new(config.limits, Metrics::new(&mut registry));
         proxy.expects_proxy_header = config.proxy_protocol;
-        proxy.standard_metrics = config.standard_metrics.then(|| StandardMetrics::register(&mut registry));
+        proxy.standard_metrics =
+            config.standard_metrics.then(|| StandardMetrics::register(&mut registry, "isthmus_gateway"));
         let proxy = Arc::new(proxy);
         let identity = proxy.identity.clone();
         let expires_at = move || identity.get().map(|identity| identity.not_after());
@@ -92,7 +94,12 @@ impl Gateway {
         let egress = Egress::new(Arc::clone(&proxy), options, Some(listeners_bound));
         let source = ConfigSource::start(ConfigSourceParts {
             name: config.name.clone(),
-            agent: AgentEndpoint::new(config),
+            agent: AgentEndpoint::new(
+                &config.agent,
+                &config.agent_ca,
+                &config.agent_token_file,
+                config.trust_domain.as_ref(),
+            ),
             proxy: Arc::clone(&proxy),
             store,
             egress: egress.subscribe(),

@@ -8,9 +8,7 @@ use federation_kit::config::{self, ConfigError};
 use federation_model::trust_domain::TrustDomain;
 use serde::{Deserialize, Serialize};
 
-mod agent;
-
-pub use agent::{AgentAddress, HttpsAddress, InvalidAgentAddress};
+pub use east_west_gateway_data_path::agent::AgentAddress;
 
 /// Maximum length of a gateway's name, as for Kubernetes pods.
 const MAX_NAME: usize = 253;

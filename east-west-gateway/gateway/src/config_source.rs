@@ -6,7 +6,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use federation_api::gateway as wire;
+use east_west_gateway_data_path::agent::AgentChannel;
+use east_west_gateway_data_path::renewal::RenewalSchedule;
+use federation_api::gateway::gateway_control_client::GatewayControlClient;
+use federation_api::{MAX_LOCAL_MESSAGE_BYTES, gateway as wire};
 use federation_kit::backoff::Backoff;
 use federation_kit::build_info;
 use federation_kit::drain::DrainWatcher;
@@ -14,26 +17,21 @@ use federation_kit::exit::chain;
 use federation_kit::readiness::ReadinessGate;
 use tokio::sync::watch;
 
-pub mod agent_connection;
 pub mod agent_status;
 mod apply;
 mod call_reporter;
 mod certificate;
 mod probe_reporter;
-pub mod renewal;
 pub mod store;
-mod token;
 pub mod validate;
 
-pub use agent_connection::AgentEndpoint;
 pub use agent_status::AgentStatus;
-pub use renewal::RenewalSchedule;
+pub use east_west_gateway_data_path::agent::AgentEndpoint;
 pub use store::Store;
 
 use crate::egress::EgressState;
 use crate::probe::PeerLinks;
 use crate::proxy_state::ProxyState;
-use agent_connection::AgentClient;
 use agent_status::SessionError;
 use call_reporter::CallReporter;
 use probe_reporter::ProbeReporter;
@@ -42,6 +40,8 @@ use probe_reporter::ProbeReporter;
 const RECONNECT_DELAY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(3));
 /// Timeout of one call to the agent.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+
+type AgentClient = GatewayControlClient<AgentChannel>;
 
 /// Readiness gates; each is released when its condition is met.
 #[derive(Debug)]
@@ -163,7 +163,8 @@ impl ConfigSource {
         // During a CA rotation, the configuration contains the new CA before the CA file does.
         let own = self.proxy.current().and_then(|applied| applied.own_bundle().cloned());
         let connection = self.agent.open(own).await?;
-        let mut client = connection.client.clone();
+        let mut client =
+            AgentClient::new(connection.channel.clone()).max_decoding_message_size(MAX_LOCAL_MESSAGE_BYTES);
         let ca_replaced = connection.ca_replaced();
         tokio::pin!(ca_replaced);
         let (gateway, version) = (self.name.clone(), build_info::version().to_owned());

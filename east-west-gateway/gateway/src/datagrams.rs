@@ -15,10 +15,10 @@ use std::io;
 use std::pin::pin;
 use std::time::Duration;
 
+use east_west_gateway_data_path::health::HealthKey;
 use east_west_gateway_route::health::Failure;
 use prometheus_client::metrics::counter::Counter;
 
-use crate::health::HealthKey;
 use crate::metrics::{Direction, Mode};
 use crate::proxy_state::ProxyState;
 use crate::relay::{self, Activity, Flow, RelayLimits, RelayOutcome};

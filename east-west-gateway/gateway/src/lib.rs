@@ -3,7 +3,7 @@
 //! The gateway accepts connections from other clusters (ingress) and from local clients of imported services (egress).
 //! It keeps running with its last good configuration while the agent is unavailable.
 //!
-//! Start with [`app`]. An ingress connection passes through [`listen`], [`mod@tls`], [`dial`] and [`relay`], and
+//! Start with [`app`]. An ingress connection passes through [`listen`], [`mod@tls`], `dial` of the data path and [`relay`], and
 //! [`tracker`] closes it if a later configuration forbids it. The tests in `tests/it/` run complete gateways in one
 //! process with a simulated agent.
 
@@ -14,17 +14,13 @@ pub mod calls;
 pub mod config;
 pub mod config_source;
 pub mod datagrams;
-pub mod dial;
 pub mod egress;
-pub mod health;
 pub mod listen;
-pub mod memory;
 pub mod metrics;
 pub mod probe;
 pub mod proxy_header;
 pub mod proxy_state;
 pub mod relay;
-pub mod standard_metrics;
 pub mod status;
 pub mod tls;
 pub mod tracker;

@@ -8,7 +8,7 @@ use federation_kit::daemon::{Daemon, Process};
 
 /// The allocator of glibc keeps the memory of closed connections. This one returns it; see [`memory`].
 ///
-/// [`memory`]: east_west_gateway_gateway::memory
+/// [`memory`]: east_west_gateway_data_path::memory
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -12,6 +12,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use east_west_gateway_data_path::dial::DialError;
+use east_west_gateway_data_path::health::HealthKey;
 use federation_kit::backoff::Backoff;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::chain;
@@ -22,8 +24,6 @@ use tokio::sync::{Semaphore, watch};
 pub use self::link::Link;
 use self::link::ProbeResult;
 use self::ping::{HeldProbe, HoldEnd, PingError};
-use crate::dial::DialError;
-use crate::health::HealthKey;
 use crate::proxy_state::ProxyState;
 
 /// Maximum number of concurrent probes.

@@ -4,6 +4,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use east_west_gateway_data_path::dial::race::{DialOutcome, race};
+use east_west_gateway_data_path::dial::{self, FirstData};
+use east_west_gateway_data_path::health::{HealthKey, HealthTracker};
+use east_west_gateway_data_path::standard_metrics::{CountedConnection, SeriesKey, StandardMetrics};
 use east_west_gateway_route::RefusalReason;
 use east_west_gateway_route::health::Failure;
 use federation_kit::exit::chain;
@@ -17,13 +21,9 @@ use crate::admission::Admission;
 use crate::applied_config::AppliedConfig;
 use crate::calls::CallRecorder;
 use crate::config::Limits;
-use crate::dial::race::{DialOutcome, race};
-use crate::dial::{self, FirstData};
-use crate::health::{HealthKey, HealthTracker};
 use crate::metrics::Metrics;
 use crate::probe::{ATTEMPT_DELAY, PeerLinks};
 use crate::relay::RelayLimits;
-use crate::standard_metrics::{CountedConnection, SeriesKey, StandardMetrics};
 use crate::tls::Credentials;
 use crate::tracker::ConnectionTracker;
 use crate::tracker::peer_activity::PeerActivities;
@@ -134,7 +134,8 @@ impl ProxyState {
 
     /// Counts a connection in the standard metrics, if they are enabled.
     pub fn count(&self, key: impl FnOnce() -> SeriesKey) -> Option<CountedConnection> {
-        self.standard_metrics.as_ref()?.count(key(), &self.current()?.config)
+        let (metrics, applied) = (self.standard_metrics.as_ref()?, self.current()?);
+        metrics.count(key(), &applied.config.cluster, &applied.config.cluster_domains)
     }
 
     /// Whether more than half of the possible sessions of datagrams are open.

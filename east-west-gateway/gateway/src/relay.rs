@@ -5,13 +5,14 @@ use std::io;
 use std::pin::{Pin, pin};
 use std::time::Duration;
 
+use east_west_gateway_data_path::copy::copy;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
-mod copy;
 pub mod flow;
 
-pub use flow::{Activity, Direction, Flow};
+pub use east_west_gateway_data_path::copy::{Direction, reset};
+pub use flow::{Activity, Flow};
 
 use crate::metrics::Bytes;
 use crate::tracker::{CloseReason, TrackedConnection};
@@ -75,7 +76,10 @@ where
     let activity = Activity::new(tracked);
     let (up, down) = flows(&activity, bytes);
     let outcome = {
-        let copy = pin!(copy::copy(client, server, up, down));
+        let copy = pin!(copy(client, server, move |direction, bytes| match direction {
+            Direction::ToServer => up.moved(bytes),
+            Direction::ToClient => down.moved(bytes),
+        }));
         run_with_limits(copy, &activity, limits, tracked).await
     };
     if !matches!(outcome, RelayOutcome::Finished) {
@@ -104,12 +108,7 @@ pub(crate) async fn run_with_limits(
     }
 }
 
-/// Makes the next close send a reset.
-pub fn reset(stream: &TcpStream) {
-    let _disconnected = stream.set_zero_linger();
-}
-
-/// The same for both sides.
+/// Resets both sides.
 pub fn reset_both(client: &TcpStream, server: &TcpStream) {
     reset(client);
     reset(server);

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use east_west_gateway_data_path::health::HealthKey;
 use east_west_gateway_route::health::Failure;
 use federation_model::data_plane::{GatewayConfig, IngressRoute, ServicePortId};
 use federation_model::export::ExportScope;
@@ -11,7 +12,6 @@ use tokio::sync::watch;
 
 use crate::config_source::AgentStatus;
 use crate::egress::{EgressState, ListenerState, ListenerStatus};
-use crate::health::HealthKey;
 use crate::metrics::Direction;
 use crate::probe::{Link, Peer};
 use crate::proxy_state::ProxyState;

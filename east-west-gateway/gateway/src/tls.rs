@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use east_west_gateway_route::decide::{MESH_ALPN, TUNNEL_ALPN, offers_mesh_alpn};
 use east_west_gateway_route::{ClientHello, RefusalReason};
+use federation_trust::PeerError;
 use federation_trust::tls::{ClientAuth, ServerTls, server_config};
 use federation_trust::verify::VerifiedPeer;
-use federation_trust::{PeerError, SharedBundles, SharedIdentity};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
@@ -21,10 +21,10 @@ use tokio_rustls::server::TlsStream;
 pub mod client_authorizer;
 mod http_rejection;
 pub mod preamble;
-pub mod prefixed;
 
 pub use client_authorizer::{ClientAuthorizer, RequestedAccess};
-pub use prefixed::PrefixedIo;
+pub use east_west_gateway_data_path::dial::Credentials;
+use east_west_gateway_data_path::prefixed::PrefixedIo;
 
 use crate::applied_config::AppliedConfig;
 use crate::listen::lingering_close;
@@ -34,15 +34,6 @@ const SESSION_ALPN: [&str; 2] = [TUNNEL_ALPN, "h2"];
 
 /// A client connection after TLS termination.
 pub type ClientTlsStream = TlsStream<PrefixedIo<TcpStream>>;
-
-/// Identity and bundles for handshakes.
-#[derive(Debug, Clone, Copy)]
-pub struct Credentials<'a> {
-    /// Identity of the gateway.
-    pub identity: &'a SharedIdentity,
-    /// Bundles that peers are verified against.
-    pub bundles: &'a SharedBundles,
-}
 
 /// A connection whose ClientHello has been read.
 #[derive(Debug)]

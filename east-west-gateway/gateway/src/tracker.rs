@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use east_west_gateway_data_path::standard_metrics::CountedConnection;
 use federation_trust::BundleSet;
 use tokio::sync::oneshot;
 
@@ -18,7 +19,6 @@ pub use peer_activity::{PeerActivity, PeerConnection};
 use crate::applied_config::AppliedConfig;
 use crate::calls::RecordedCall;
 use crate::metrics::Direction;
-use crate::standard_metrics::CountedConnection;
 
 /// All open connections of the gateway. Clones share the list.
 #[derive(Debug, Clone, Default)]

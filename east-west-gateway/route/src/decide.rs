@@ -26,6 +26,12 @@ pub const TUNNEL_ALPN: &str = "isthmus/3";
 /// reached an endpoint. Without one it has forwarded nothing, so that the call can be retried elsewhere.
 pub const GATEWAY_ALPN: &str = "isthmus/2";
 
+/// The reply of [`GATEWAY_ALPN`] if an endpoint has accepted the connection.
+pub const CONNECTED: u8 = 1;
+
+/// The reply if none has.
+pub const UNREACHABLE: u8 = 0;
+
 /// ALPN protocols accepted from mesh clients: ours and those of Istio's gateways (`allIstioMtlsALPNs`), by
 /// preference.
 pub const MESH_ALPN: [&str; 6] =

@@ -2,9 +2,8 @@
 
 use std::error::Error;
 
+use east_west_gateway_data_path::agent::AgentConnectionError;
 use federation_kit::exit::chain;
-
-use super::agent_connection::AgentConnectionError;
 
 /// State of the connection to the agent.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -9,8 +9,7 @@ use federation_api::gateway as wire;
 use tokio::time::{Interval, MissedTickBehavior, interval, timeout};
 use tonic::Code;
 
-use super::CALL_TIMEOUT;
-use super::agent_connection::AgentClient;
+use super::{AgentClient, CALL_TIMEOUT};
 use crate::proxy_state::ProxyState;
 
 /// Report interval while there are calls.

@@ -2,23 +2,19 @@
 
 use std::sync::Arc;
 
+use east_west_gateway_data_path::renewal::{self, RenewalError};
+use federation_api::gateway::IssueRequest;
 use federation_kit::exit::chain;
 use federation_model::trust_domain::TrustDomain;
 use federation_trust::Identity;
+use federation_trust::infra::gateway_id;
 
-use super::agent_connection::AgentClient;
-use super::renewal::{self, RenewalError};
-use super::{CALL_TIMEOUT, ConfigSource};
+use super::{AgentClient, ConfigSource};
 
 impl ConfigSource {
     /// The current certificate, unless it must be replaced immediately because its CA no longer signs.
-    fn own_identity(&self, domain: &TrustDomain) -> Option<Arc<Identity>> {
-        let bundles = self.proxy.bundles.load();
-        let is_current = |identity: &Arc<Identity>| {
-            renewal::signer(identity, &bundles)
-                .is_ok_and(|ca_id| renewal::is_signing_ca(ca_id, &bundles, domain))
-        };
-        self.proxy.identity.get().filter(|identity| bundles.get(domain).is_none() || is_current(identity))
+    fn own_identity(&self) -> Option<Arc<Identity>> {
+        self.proxy.identity.get().filter(|identity| renewal::is_current(identity, &self.proxy.bundles.load()))
     }
 
     /// Id of the CA that signed the current certificate, for the report to the agent; empty if no known CA did.
@@ -31,7 +27,7 @@ impl ConfigSource {
     /// Waits until the certificate is due for renewal. Waits forever before the first configuration, which names the
     /// trust domain.
     pub(super) fn renewal_due(&self, domain: Option<&TrustDomain>) -> impl Future<Output = ()> + use<> {
-        let at = domain.map(|domain| self.schedule.next(self.own_identity(domain).as_deref(), domain));
+        let at = domain.map(|domain| self.schedule.next(self.own_identity().as_deref(), &gateway_id(domain)));
         async move {
             match at {
                 Some(at) => tokio::time::sleep_until(at).await,
@@ -43,7 +39,7 @@ impl ConfigSource {
     pub(super) async fn renew_if_due(&mut self, client: &mut AgentClient) {
         let Some(applied) = self.proxy.current() else { return };
         let domain = &applied.config.trust_domain;
-        if !self.schedule.is_due(self.own_identity(domain).as_deref(), domain) {
+        if !self.schedule.is_due(self.own_identity().as_deref(), &gateway_id(domain)) {
             return;
         }
         match self.renew(client, domain).await {
@@ -56,10 +52,8 @@ impl ConfigSource {
     }
 
     async fn renew(&mut self, client: &mut AgentClient, domain: &TrustDomain) -> Result<(), RenewalError> {
-        let issued = renewal::issue(client, domain, &self.proxy.bundles);
-        let timed_out =
-            |_| RenewalError::Agent(tonic::Status::deadline_exceeded("the agent did not respond in time"));
-        let identity = tokio::time::timeout(CALL_TIMEOUT, issued).await.map_err(timed_out)??;
+        let sign = |csr| async move { Ok(client.issue(IssueRequest { csr }).await?.into_inner().chain) };
+        let identity = renewal::issue(&gateway_id(domain), &self.proxy.bundles, sign).await?;
         self.store.save_identity(&identity)?;
         tracing::info!(id = %identity.id(), "certificate issued");
         self.proxy.identity.set(identity);

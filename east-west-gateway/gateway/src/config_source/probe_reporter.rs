@@ -7,8 +7,7 @@ use federation_api::gateway as wire;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::CALL_TIMEOUT;
-use super::agent_connection::AgentClient;
+use super::{AgentClient, CALL_TIMEOUT};
 use crate::probe::summary::summary;
 use crate::probe::{Link, Peer, PeerLinks};
 

@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use east_west_gateway_data_path::dial::{DialError, MtlsTarget};
 use east_west_gateway_route::pick::{self, Choice, MAX_ATTEMPTS};
 use east_west_gateway_route::{ClientKey, RefusalReason};
 use federation_kit::udp::{Batch, Client, DatagramSocket};
@@ -20,7 +21,6 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::Instant;
 
 use super::link::Link;
-use crate::dial::{DialError, MtlsTarget};
 use crate::egress::peer_watchdog::watch_peer;
 use crate::egress::upstream::connect_first;
 use crate::listen::ACCEPT_PAUSE;

@@ -3,6 +3,8 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use east_west_gateway_data_path::health::HealthKey;
+use east_west_gateway_data_path::standard_metrics::{Reporter, SeriesKey};
 use east_west_gateway_route::health::Failure;
 use east_west_gateway_route::pick::{self, Choice, MAX_ATTEMPTS};
 use east_west_gateway_route::{ClientKey, RefusalReason};
@@ -13,12 +15,10 @@ use tokio::time::Instant;
 
 use super::upstream::{Upstream, connect_first, dial_target};
 use super::{detect, peer_watchdog};
-use crate::health::HealthKey;
 use crate::listen::Accepted;
 use crate::metrics::{Direction, Mode};
 use crate::proxy_state::ProxyState;
 use crate::relay;
-use crate::standard_metrics::{Reporter, SeriesKey};
 use crate::tls::preamble::{self, ConnectReply};
 use crate::tracker::{CloseReason, ConnectionKind, TrackedConnection};
 use crate::tunnel::NotOpened;

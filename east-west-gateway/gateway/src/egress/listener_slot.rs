@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use east_west_gateway_data_path::dial::set_socket_options;
 use federation_kit::backoff::Backoff;
 use federation_kit::bind::{self, BindError};
 use federation_kit::exit::chain;
@@ -15,7 +16,6 @@ use tokio_util::task::AbortOnDropHandle;
 use super::state::{ListenerState, ListenerStatus};
 use super::{Address, connection, socket};
 use crate::datagrams;
-use crate::dial::set_socket_options;
 use crate::listen;
 use crate::proxy_state::ProxyState;
 use crate::transport::Transport;

@@ -3,12 +3,11 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use east_west_gateway_data_path::dial::set_socket_options;
 use federation_kit::bind::BindError;
 use federation_kit::udp::DatagramSocket;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::{TcpListener, UdpSocket};
-
-use crate::dial::set_socket_options;
 
 /// Maximum number of connections that wait to be accepted.
 pub(crate) const BACKLOG: i32 = 1_024;

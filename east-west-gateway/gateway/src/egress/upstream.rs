@@ -2,6 +2,9 @@
 
 use std::net::SocketAddr;
 
+use east_west_gateway_data_path::dial::race::{DialOutcome, race};
+use east_west_gateway_data_path::dial::{self, DialError, FirstData, MtlsTarget};
+use east_west_gateway_data_path::health::HealthKey;
 use east_west_gateway_route::ClientKey;
 use east_west_gateway_route::health::Failure;
 use federation_kit::exit::chain;
@@ -10,9 +13,6 @@ use federation_trust::verify::VerifiedPeer;
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 
-use crate::dial::race::{DialOutcome, race};
-use crate::dial::{self, DialError, FirstData, MtlsTarget};
-use crate::health::HealthKey;
 use crate::probe::{ATTEMPT_DELAY, Peer};
 use crate::proxy_state::ProxyState;
 use crate::transport::Transport;

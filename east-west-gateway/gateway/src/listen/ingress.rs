@@ -4,6 +4,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use east_west_gateway_data_path::dial::FirstData;
+use east_west_gateway_data_path::standard_metrics::{Reporter, SeriesKey};
 use east_west_gateway_route::pick::{Choice, MAX_ATTEMPTS};
 use east_west_gateway_route::select::Candidates;
 use east_west_gateway_route::{ClientKey, RefusalReason, authorize};
@@ -15,13 +17,11 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use crate::admission::Admitted;
 use crate::applied_config::AppliedConfig;
-use crate::dial::FirstData;
 use crate::metrics::{Direction, Mode};
 use crate::probe::ping;
 use crate::proxy_header;
 use crate::proxy_state::ProxyState;
 use crate::relay;
-use crate::standard_metrics::{Reporter, SeriesKey};
 use crate::tls::{self, ClientTlsStream, InboundConnection, RequestedAccess, preamble};
 use crate::tracker::{CloseReason, ConnectionKind, TrackedConnection};
 use crate::tunnel;

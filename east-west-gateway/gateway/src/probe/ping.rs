@@ -5,6 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use east_west_gateway_data_path::dial::{self, DialError, MtlsTarget};
 use east_west_gateway_route::PROBE_NAME;
 use east_west_gateway_route::health::Failure;
 use federation_model::TrustDomain;
@@ -17,7 +18,6 @@ use tokio::time::timeout;
 use tokio_rustls::client::TlsStream;
 
 use super::link::ProbeResult;
-use crate::dial::{self, DialError, MtlsTarget};
 use crate::proxy_state::ProxyState;
 
 /// Number of messages. The fastest one counts, because delays have other causes than the link.

@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use east_west_gateway_data_path::copy::Direction;
+use east_west_gateway_data_path::standard_metrics::CountedConnection;
 use prometheus_client::metrics::counter::Counter;
 use tokio::time::Instant;
 
 use super::{RelayLimits, RelayOutcome};
 use crate::calls::RecordedCall;
-use crate::standard_metrics::CountedConnection;
 use crate::tracker::{PeerActivity, TrackedConnection};
 
 /// Time of the last traffic in either direction.
@@ -29,15 +30,6 @@ struct Statistics {
     /// Only if a local client made the connection.
     call: Option<Arc<RecordedCall>>,
     counted: Option<CountedConnection>,
-}
-
-/// Direction of traffic.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Direction {
-    /// From the client.
-    ToServer,
-    /// To the client.
-    ToClient,
 }
 
 impl Activity {

@@ -7,7 +7,7 @@
 use std::io;
 use std::time::Duration;
 
-use east_west_gateway_route::decide::GATEWAY_ALPN;
+use east_west_gateway_route::decide::{CONNECTED, GATEWAY_ALPN, UNREACHABLE};
 use east_west_gateway_route::{ClientKey, RefusalReason};
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -17,8 +17,6 @@ use tokio_rustls::client::TlsStream;
 use super::{ClientTlsStream, http_rejection::reject_http};
 use crate::listen::lingering_close;
 
-const CONNECTED: u8 = 1;
-const UNREACHABLE: u8 = 0;
 /// Maximum number of bytes from the client that are buffered until an upstream is connected.
 const MAX_BUFFERED: usize = 64 * 1024;
 /// Size of one read from the client.

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use east_west_gateway_data_path::dial::{self, DialError, MtlsTarget};
 use east_west_gateway_route::decide::TUNNEL_ALPN;
 use federation_trust::Identity;
 use federation_trust::verify::VerifiedPeer;
@@ -18,7 +19,6 @@ use tokio_rustls::client::TlsStream;
 
 use super::request::ConnectRequest;
 use super::{SESSION_WINDOW, STREAM_WINDOW, TunnelStream};
-use crate::dial::{self, DialError, MtlsTarget};
 use crate::tls::Credentials;
 
 /// How long a gateway of an older release is remembered.

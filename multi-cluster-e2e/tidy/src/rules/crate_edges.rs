@@ -18,6 +18,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("agent-plan", &["agent-inject", "agent-ir", "agent-objects", "agent-policy", "federation-model"]),
     ("agent-manifests", &["agent-objects", "agent-plan", "federation-trust"]),
     ("east-west-gateway-route", &["federation-model"]),
+    (
+        "east-west-gateway-data-path",
+        &["east-west-gateway-route", "federation-model", "federation-trust", "federation-kit"],
+    ),
     ("federation-raft", &["federation-model", "federation-trust", "federation-api", "federation-kit"]),
     ("federation-client", &["federation-model", "federation-trust", "federation-api", "federation-kit"]),
     (
@@ -71,6 +75,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "east-west-gateway-gateway",
         &[
+            "east-west-gateway-data-path",
             "east-west-gateway-route",
             "federation-client",
             "federation-model",

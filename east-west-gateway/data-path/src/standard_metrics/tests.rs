@@ -18,14 +18,15 @@ fn scrape(registry: &Registry, text: &str) -> Vec<u64> {
 #[test]
 fn connection_has_the_labels_of_its_peer() {
     let mut registry = Registry::default();
-    let (metrics, config) = (StandardMetrics::register(&mut registry), gateway_config("west"));
+    let (metrics, config) =
+        (StandardMetrics::register(&mut registry, "isthmus_gateway"), gateway_config("west"));
     let inbound = SeriesKey {
         reporter: Reporter::Destination,
         peer: Some(parse("spiffe://east.lab/ns/shop/sa/web")),
         description: Some("web-v2:shop:web:v2:web:v2:east:".into()),
         ..key("data/db")
     };
-    let connection = metrics.count(inbound, &config).unwrap();
+    let connection = metrics.count(inbound, &config.cluster, &config.cluster_domains).unwrap();
     connection.moved(Direction::ToClient, 30);
     connection.moved(Direction::ToServer, 100);
     let labels = concat!(
@@ -40,17 +41,18 @@ fn connection_has_the_labels_of_its_peer() {
     assert_eq!(scrape(&registry, labels), [1, 0, 30, 100]);
     drop(connection);
     assert_eq!(scrape(&registry, "istio_tcp_connections_closed_total"), [1]);
-    metrics.count(key("data/db").failed(RefusalReason::NoEndpoint), &config);
+    metrics.count(key("data/db").failed(RefusalReason::NoEndpoint), &config.cluster, &config.cluster_domains);
     assert_eq!(scrape(&registry, r#"response_flags="UH""#), [0, 1, 0, 0]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn series_are_bounded_and_expire_without_connections() {
     let mut registry = Registry::default();
-    let (metrics, config) = (StandardMetrics::register(&mut registry), gateway_config("west"));
-    let _open = metrics.count(key("demo/open"), &config);
+    let (metrics, config) =
+        (StandardMetrics::register(&mut registry, "isthmus_gateway"), gateway_config("west"));
+    let _open = metrics.count(key("demo/open"), &config.cluster, &config.cluster_domains);
     for number in 0..MAX_SERIES + 4 {
-        metrics.count(key(&format!("demo/s{number}")), &config);
+        metrics.count(key(&format!("demo/s{number}")), &config.cluster, &config.cluster_domains);
     }
     assert_eq!(scrape(&registry, "opened_total").len(), MAX_SERIES);
     assert_eq!(scrape(&registry, "isthmus_gateway_telemetry_dropped_total"), [5]);

@@ -1,18 +1,18 @@
-//! Requests the gateway's certificate from the agent and renews it after half of its lifetime.
+//! Requests a certificate from the agent and renews it after half of its lifetime.
 
 use std::time::{Duration, SystemTime};
 
-use federation_api::gateway as wire;
 use federation_kit::backoff::Backoff;
 use federation_kit::files::FileError;
 use federation_model::CaId;
 use federation_model::spiffe_id::SpiffeId;
 use federation_model::trust_domain::TrustDomain;
-use federation_trust::{BundleSet, Identity, PeerError, PrivateKey, SharedBundles, TrustError, infra};
+use federation_trust::{BundleSet, Identity, PeerError, PrivateKey, SharedBundles, TrustError};
 use rustls_pki_types::{CertificateDer, UnixTime};
 use tokio::time::Instant;
 
-use super::agent_connection::AgentClient;
+/// Timeout of a certificate request.
+const ISSUE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Maximum length of the issued certificate chain.
 const MAX_CHAIN: usize = 8;
@@ -34,8 +34,8 @@ pub enum RenewalError {
     #[error("the agent issued a chain of {0} certificates; at most {MAX_CHAIN} are allowed")]
     TooMany(usize),
     /// The certificate has another SPIFFE id.
-    #[error("certificate is for {0}, not for the gateway of {1}")]
-    WrongId(SpiffeId, TrustDomain),
+    #[error("certificate is for {0}, not for {1}")]
+    WrongId(SpiffeId, SpiffeId),
     /// No CA in our own bundle signed it, so peers would reject it.
     #[error("peers would reject the certificate")]
     NotTrusted(#[source] PeerError),
@@ -53,7 +53,7 @@ pub struct RenewalSchedule {
     backoff: Backoff,
     /// Earliest next attempt after a failure.
     not_before: Option<Instant>,
-    /// Random value from 0 to 1, so that gateways do not renew at the same time.
+    /// Random value from 0 to 1, so that proxies do not renew at the same time.
     jitter: f64,
 }
 
@@ -76,20 +76,20 @@ impl RenewalSchedule {
     }
 
     /// When to check the certificate again.
-    pub fn next(&self, identity: Option<&Identity>, domain: &TrustDomain) -> Instant {
-        let wait = self.wait(identity, domain, SystemTime::now());
+    pub fn next(&self, identity: Option<&Identity>, id: &SpiffeId) -> Instant {
+        let wait = self.wait(identity, id, SystemTime::now());
         let due = Instant::now() + wait.min(MAX_CHECK_INTERVAL);
         self.not_before.map_or(due, |earliest| due.max(earliest))
     }
 
     /// Whether to renew now.
-    pub fn is_due(&self, identity: Option<&Identity>, domain: &TrustDomain) -> bool {
+    pub fn is_due(&self, identity: Option<&Identity>, id: &SpiffeId) -> bool {
         self.not_before.is_none_or(|earliest| earliest <= Instant::now())
-            && self.wait(identity, domain, SystemTime::now()).is_zero()
+            && self.wait(identity, id, SystemTime::now()).is_zero()
     }
 
-    fn wait(&self, identity: Option<&Identity>, domain: &TrustDomain, now: SystemTime) -> Duration {
-        let Some(identity) = identity.filter(|id| id.id() == &infra::gateway_id(domain)) else {
+    fn wait(&self, identity: Option<&Identity>, id: &SpiffeId, now: SystemTime) -> Duration {
+        let Some(identity) = identity.filter(|identity| identity.id() == id) else {
             return Duration::ZERO;
         };
         let half = identity.not_after().duration_since(identity.renew_at()).unwrap_or_default();
@@ -104,24 +104,24 @@ impl Default for RenewalSchedule {
     }
 }
 
-/// Generates a key and requests a certificate for it. The key never leaves the gateway.
-pub(super) async fn issue(
-    client: &mut AgentClient,
-    domain: &TrustDomain,
+/// Generates a key, which never leaves the process. `sign` exchanges its certificate request for a chain.
+pub async fn issue<F: Future<Output = Result<Vec<Vec<u8>>, tonic::Status>>>(
+    id: &SpiffeId,
     bundles: &SharedBundles,
+    sign: impl FnOnce(Vec<u8>) -> F,
 ) -> Result<Identity, RenewalError> {
     let key = PrivateKey::generate()?;
-    let response = client.issue(wire::IssueRequest { csr: key.csr()?.0 }).await;
-    let response = response.map_err(RenewalError::Agent)?;
-    let chain = response.into_inner().chain;
+    let timed_out = |_| Err(tonic::Status::deadline_exceeded("the agent did not respond in time"));
+    let chain = tokio::time::timeout(ISSUE_TIMEOUT, sign(key.csr()?.0)).await;
+    let chain = chain.unwrap_or_else(timed_out).map_err(RenewalError::Agent)?;
     if chain.len() > MAX_CHAIN {
         return Err(RenewalError::TooMany(chain.len()));
     }
     let identity = Identity::new(chain.into_iter().map(CertificateDer::from).collect(), &key)?;
-    if identity.id() != &infra::gateway_id(domain) {
-        return Err(RenewalError::WrongId(identity.id().clone(), domain.clone()));
+    if identity.id() != id {
+        return Err(RenewalError::WrongId(identity.id().clone(), id.clone()));
     }
-    let bundles = bundles.load();
+    let (bundles, domain) = (bundles.load(), id.trust_domain());
     // A new cluster may have a gateway before its own bundle is distributed.
     if bundles.get(domain).is_some() {
         let ca_id = signer(&identity, &bundles).map_err(RenewalError::NotTrusted)?;
@@ -132,23 +132,30 @@ pub(super) async fn issue(
     Ok(identity)
 }
 
+/// Whether a certificate can stay in use. One of a CA that no longer signs must be replaced at once.
+pub fn is_current(identity: &Identity, bundles: &BundleSet) -> bool {
+    let domain = identity.id().trust_domain();
+    bundles.get(domain).is_none()
+        || signer(identity, bundles).is_ok_and(|ca_id| is_signing_ca(ca_id, bundles, domain))
+}
+
 /// Returns the CA that signed our certificate.
 ///
 /// # Errors
 /// When peers would reject the certificate.
-pub(super) fn signer(identity: &Identity, bundles: &BundleSet) -> Result<CaId, PeerError> {
+pub fn signer(identity: &Identity, bundles: &BundleSet) -> Result<CaId, PeerError> {
     identity.verify(bundles, UnixTime::now()).map(|peer| peer.ca_id)
 }
 
 /// Whether this CA currently signs for the trust domain. Certificates of other trusted CAs must be replaced, because
 /// their CA is being rotated out.
-pub(super) fn is_signing_ca(ca_id: CaId, bundles: &BundleSet, domain: &TrustDomain) -> bool {
+fn is_signing_ca(ca_id: CaId, bundles: &BundleSet, domain: &TrustDomain) -> bool {
     bundles.get(domain).and_then(<[_]>::first).is_some_and(|first| first.id() == ca_id)
 }
 
 #[cfg(test)]
 mod tests {
-    use federation_trust::{DomainCa, Lifetime, csr};
+    use federation_trust::{DomainCa, Lifetime, csr, infra};
 
     use super::*;
 
@@ -167,7 +174,9 @@ mod tests {
         let started = identity.not_after() - LIFETIME;
         for jitter in [0.0, 0.5, 1.0] {
             let schedule = RenewalSchedule { jitter, ..RenewalSchedule::new() };
-            let wait = |id, after: f64| schedule.wait(id, &domain, started + LIFETIME.mul_f64(after));
+            let wait = |id, after: f64| {
+                schedule.wait(id, &infra::gateway_id(&domain), started + LIFETIME.mul_f64(after))
+            };
             assert!(!wait(Some(&identity), 0.0).is_zero());
             assert!(!wait(Some(&identity), 0.49).is_zero(), "renewed too early");
             // The jitter is at most a tenth of half the lifetime.
@@ -175,7 +184,7 @@ mod tests {
             assert!(wait(None, 0.0).is_zero());
             let other_domain = "west.lab".parse().unwrap();
             assert!(
-                schedule.wait(Some(&identity), &other_domain, started).is_zero(),
+                schedule.wait(Some(&identity), &infra::gateway_id(&other_domain), started).is_zero(),
                 "certificate of another cluster"
             );
         }

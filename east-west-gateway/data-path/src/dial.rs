@@ -3,18 +3,17 @@
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::AsFd;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use east_west_gateway_route::ClientKey;
 use east_west_gateway_route::decide::{GATEWAY_ALPN, TUNNEL_ALPN};
 use east_west_gateway_route::health::Failure;
 use federation_model::data_plane::{ExpectedPeer, HTTP_ALPN};
-use federation_model::spiffe_id::SpiffeId;
 use federation_model::trust_domain::TrustDomain;
 use federation_trust::tls::{ClientTls, ServerAuth, client_config};
 use federation_trust::verify::VerifiedPeer;
-use federation_trust::{Authorize, NotAuthorized, TrustError};
+use federation_trust::{SharedBundles, SharedIdentity, TrustError};
 use rustls_pki_types::{InvalidDnsNameError, ServerName};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpSocket, TcpStream};
@@ -24,7 +23,9 @@ use tokio_rustls::client::TlsStream;
 
 pub mod race;
 
-use crate::tls::Credentials;
+mod authorizer;
+
+pub use self::authorizer::PeerRecorder;
 
 /// ALPN protocols that the gateway offers. Workloads that terminate TLS themselves know the last one.
 const OFFERED_ALPN: [&str; 3] = [TUNNEL_ALPN, GATEWAY_ALPN, "istio"];
@@ -88,7 +89,16 @@ pub async fn connect_tcp(
     limit: Duration,
 ) -> Result<TcpStream, DialError> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() };
-    let socket = socket.map_err(DialError::Connect)?;
+    connect_socket(socket.map_err(DialError::Connect)?, address, first, limit).await
+}
+
+/// The same with a socket that the caller has created.
+pub async fn connect_socket(
+    socket: TcpSocket,
+    address: SocketAddr,
+    first: FirstData,
+    limit: Duration,
+) -> Result<TcpStream, DialError> {
     if first == FirstData::Ours {
         // The first data then also confirms the connection, which saves a packet.
         let _slower = SockRef::from(&socket).set_tcp_quickack(false);
@@ -108,6 +118,15 @@ pub fn set_socket_options(socket: &impl AsFd) {
     let _nodelay = socket.set_tcp_nodelay(true);
     let _keepalive =
         socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE));
+}
+
+/// Identity and bundles for handshakes.
+#[derive(Debug, Clone, Copy)]
+pub struct Credentials<'a> {
+    /// Identity of the proxy.
+    pub identity: &'a SharedIdentity,
+    /// Bundles that peers are verified against.
+    pub bundles: &'a SharedBundles,
 }
 
 /// The target of an mTLS connection.
@@ -130,7 +149,7 @@ pub async fn connect_mtls(
     limit: Duration,
 ) -> Result<(TlsStream<TcpStream>, VerifiedPeer), DialError> {
     let [_tunnel, alpn @ ..] = OFFERED_ALPN;
-    handshake(target, credentials, limit, &alpn).await
+    handshake(connect_tcp(target.address, FirstData::Ours, limit), target, credentials, limit, &alpn).await
 }
 
 /// The same if the gateway may forward the connection to a workload. With `is_http`, its sidecar enforces the policies for requests.
@@ -142,10 +161,23 @@ pub async fn connect_workload(
     is_http: bool,
     key: Option<ClientKey>,
 ) -> Result<(TlsStream<TcpStream>, VerifiedPeer), DialError> {
+    let stream = connect_tcp(target.address, FirstData::Ours, limit);
+    handshake_with_workload(stream, target, credentials, limit, is_http, key).await
+}
+
+/// The same on the connection that `stream` opens.
+pub async fn handshake_with_workload(
+    stream: impl Future<Output = Result<TcpStream, DialError>>,
+    target: MtlsTarget<'_>,
+    credentials: Credentials<'_>,
+    limit: Duration,
+    is_http: bool,
+    key: Option<ClientKey>,
+) -> Result<(TlsStream<TcpStream>, VerifiedPeer), DialError> {
     let ([_tunnel, mesh @ ..], key) = (OFFERED_ALPN, key.map(ClientKey::to_alpn));
     let alpn: Vec<&str> =
         is_http.then_some(HTTP_ALPN).into_iter().chain(mesh).chain(key.as_deref()).collect();
-    handshake(target, credentials, limit, &alpn).await
+    handshake(stream, target, credentials, limit, &alpn).await
 }
 
 /// The same, but the gateway may choose [`TUNNEL_ALPN`].
@@ -154,10 +186,12 @@ pub async fn connect_gateway(
     credentials: Credentials<'_>,
     limit: Duration,
 ) -> Result<(TlsStream<TcpStream>, VerifiedPeer), DialError> {
-    handshake(target, credentials, limit, &OFFERED_ALPN).await
+    handshake(connect_tcp(target.address, FirstData::Ours, limit), target, credentials, limit, &OFFERED_ALPN)
+        .await
 }
 
 async fn handshake(
+    stream: impl Future<Output = Result<TcpStream, DialError>>,
     target: MtlsTarget<'_>,
     credentials: Credentials<'_>,
     limit: Duration,
@@ -166,11 +200,7 @@ async fn handshake(
     if credentials.identity.get().is_none_or(|identity| identity.not_after() <= SystemTime::now()) {
         return Err(DialError::NoIdentity);
     }
-    let authorizer = Arc::new(ServerAuthorizer {
-        domain: target.trust_domain.clone(),
-        peer: target.expect.clone(),
-        verified: OnceLock::new(),
-    });
+    let authorizer = Arc::new(PeerRecorder::expecting(target.trust_domain, target.expect));
     let config = client_config(ClientTls {
         identity: Some(credentials.identity.clone()),
         server: ServerAuth::Bundles { bundles: credentials.bundles.clone(), authorize: authorizer.clone() },
@@ -178,35 +208,12 @@ async fn handshake(
     })
     .map_err(DialError::Setup)?;
     let name = ServerName::try_from(target.sni.to_owned()).map_err(DialError::ServerName)?;
-    let stream = connect_tcp(target.address, FirstData::Ours, limit).await?;
+    let stream = stream.await?;
     let stream = timeout(limit, TlsConnector::from(config).connect(name, stream))
         .await
         .map_err(|_elapsed| DialError::HandshakeTimedOut(limit))?
         .map_err(DialError::Handshake)?;
     // A successful handshake has verified the server.
-    let server = authorizer.verified.get().ok_or(DialError::Unverified)?;
+    let server = authorizer.peer().ok_or(DialError::Unverified)?;
     Ok((stream, server.clone()))
-}
-
-/// Accepts the expected identities of one target.
-#[derive(Debug)]
-struct ServerAuthorizer {
-    domain: TrustDomain,
-    peer: ExpectedPeer,
-    verified: OnceLock<VerifiedPeer>,
-}
-
-impl Authorize for ServerAuthorizer {
-    fn peer_verified(&self, server: &VerifiedPeer) {
-        // Set once, because a handshake has one server.
-        let _ = self.verified.set(server.clone());
-    }
-
-    fn authorize(&self, id: &SpiffeId) -> Result<(), NotAuthorized> {
-        if self.peer.accepts(&self.domain, id) {
-            Ok(())
-        } else {
-            Err(NotAuthorized { id: id.clone(), reason: "not an expected identity for this target" })
-        }
-    }
 }

@@ -15,7 +15,7 @@ const MAX_TOKEN_BYTES: u64 = 16 * 1024;
 
 /// Adds the token from a file to each call. The file is read each time, because the kubelet replaces it.
 #[derive(Debug, Clone)]
-pub(super) struct TokenInterceptor(Option<Arc<PathBuf>>);
+pub struct TokenInterceptor(Option<Arc<PathBuf>>);
 
 impl TokenInterceptor {
     /// Calls without a token.

@@ -1,4 +1,4 @@
-//! Istio's standard TCP metrics for pods without a sidecar. The gateway is the reporter `source` for local clients, and `destination`
+//! Istio's standard TCP metrics for pods without a sidecar. The proxy is the reporter `source` for local clients, and `destination`
 //! for local endpoints whose mTLS it terminates.
 
 mod labels;
@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use federation_model::data_plane::GatewayConfig;
+use federation_model::{ClusterId, TrustDomain};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
@@ -18,7 +18,7 @@ use prometheus_client::registry::Registry;
 use tokio::time::Instant;
 
 pub use self::labels::{Reporter, SeriesKey};
-use crate::relay::Direction;
+use crate::copy::Direction;
 
 /// Maximum number of series of each metric.
 const MAX_SERIES: usize = 1_000;
@@ -53,18 +53,23 @@ struct Counters {
 pub struct CountedConnection(Arc<Counters>);
 
 impl StandardMetrics {
-    /// Creates and registers the metrics.
-    pub fn register(registry: &mut Registry) -> Self {
+    /// Creates and registers the metrics. `prefix` is that of the other metrics of the proxy.
+    pub fn register(registry: &mut Registry, prefix: &str) -> Self {
         let metrics = Self::default();
         let help =
             "Connections that the standard metrics lack, because they have the maximum number of series";
-        registry.register("isthmus_gateway_telemetry_dropped", help, metrics.dropped.clone());
+        registry.register(format!("{prefix}_telemetry_dropped"), help, metrics.dropped.clone());
         registry.register_collector(Box::new(metrics.clone()));
         metrics
     }
 
     /// Counts a connection. As in Istio, a failed one counts only as closed. `None` if there are too many series.
-    pub fn count(&self, key: SeriesKey, config: &GatewayConfig) -> Option<CountedConnection> {
+    pub fn count(
+        &self,
+        key: SeriesKey,
+        local: &ClusterId,
+        clusters: &BTreeMap<TrustDomain, ClusterId>,
+    ) -> Option<CountedConnection> {
         let (mut all, now) = (self.lock(), Instant::now());
         if all.len() >= MAX_SERIES && !all.contains_key(&key) {
             self.dropped.inc();
@@ -72,7 +77,7 @@ impl StandardMetrics {
         }
         let is_open = key.failure.is_none();
         let series = all.entry(key).or_insert_with_key(|key| Series {
-            counters: Counters { labels: key.labels(config), ..Counters::default() }.into(),
+            counters: Counters { labels: key.labels(local, clusters), ..Counters::default() }.into(),
             last_used: now,
         });
         series.last_used = now;

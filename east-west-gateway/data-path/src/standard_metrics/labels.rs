@@ -1,14 +1,14 @@
 //! The labels of a series. They equal those that `labels.lua` of the agent writes for Envoys.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use east_west_gateway_route::RefusalReason;
-use federation_model::data_plane::GatewayConfig;
 use federation_model::workload_info::WorkloadInfo;
-use federation_model::{ServiceId, SpiffeId};
+use federation_model::{ClusterId, ServiceId, SpiffeId, TrustDomain};
 use federation_trust::verify::VerifiedPeer;
 
-/// The side of a connection that the gateway reports for.
+/// The side of a connection that the proxy reports for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reporter {
     /// A local client.
@@ -21,20 +21,41 @@ pub enum Reporter {
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SeriesKey {
     pub(super) reporter: Reporter,
-    pub(super) service: ServiceId,
+    pub(super) service: Option<ServiceId>,
+    /// Absent for an imported service.
+    pub(super) host: Option<Arc<str>>,
+    /// The pod that a node proxy reports for.
+    pub(super) pod: Option<(Arc<WorkloadInfo>, SpiffeId)>,
     pub(super) peer: Option<SpiffeId>,
     pub(super) description: Option<Arc<str>>,
-    /// Envoy's response flag.
+    /// Envoy's response flag, or `DENY`.
     pub(super) failure: Option<&'static str>,
 }
 
 impl SeriesKey {
     /// For an established connection. A local endpoint without a sidecar is no `peer`.
     pub fn new(reporter: Reporter, service: &ServiceId, peer: Option<&VerifiedPeer>) -> Self {
+        Self { service: Some(service.clone()), ..Self::with_peer(reporter, peer) }
+    }
+
+    /// The same for a pod of a node proxy. `service` has the requested host, if it is known.
+    pub fn of_pod(
+        reporter: Reporter,
+        pod: (Arc<WorkloadInfo>, SpiffeId),
+        service: Option<(ServiceId, Arc<str>)>,
+        peer: Option<&VerifiedPeer>,
+    ) -> Self {
+        let (service, host) = service.unzip();
+        Self { service, host, pod: Some(pod), ..Self::with_peer(reporter, peer) }
+    }
+
+    fn with_peer(reporter: Reporter, peer: Option<&VerifiedPeer>) -> Self {
         let description = peer.and_then(|peer| peer.description.clone());
         Self {
             reporter,
-            service: service.clone(),
+            service: None,
+            host: None,
+            pod: None,
             peer: peer.map(|peer| peer.id.clone()),
             description,
             failure: None,
@@ -44,22 +65,35 @@ impl SeriesKey {
     /// For a connection that reached no endpoint.
     #[must_use]
     pub fn failed(self, reason: RefusalReason) -> Self {
-        Self { failure: Some(if reason == RefusalReason::NoEndpoint { "UH" } else { "UF" }), ..self }
+        let flag = match reason {
+            RefusalReason::NoEndpoint => "UH",
+            RefusalReason::PolicyDenied => "DENY",
+            _ => "UF",
+        };
+        Self { failure: Some(flag), ..self }
     }
 
     /// The types of the values allow no character that needs an escape.
-    pub(super) fn labels(&self, config: &GatewayConfig) -> Vec<(String, String)> {
+    pub(super) fn labels(
+        &self,
+        local: &ClusterId,
+        clusters: &BTreeMap<TrustDomain, ClusterId>,
+    ) -> Vec<(String, String)> {
         let (workload, cluster) =
-            WorkloadInfo::identify(self.description.as_deref(), self.peer.as_ref(), &config.cluster_domains);
-        let is_local = self.peer.is_none() && self.failure.is_none();
-        let peer =
-            (workload, if is_local { Some(config.cluster.clone()) } else { cluster }, self.peer.as_ref());
-        let local = (WorkloadInfo::default(), Some(config.cluster.clone()), None);
+            WorkloadInfo::identify(self.description.as_deref(), self.peer.as_ref(), clusters);
+        let is_local = self.peer.is_none() && self.failure.is_none() && self.service.is_some();
+        let peer = (workload, if is_local { Some(local.clone()) } else { cluster }, self.peer.as_ref());
+        let (workload, id) = self.pod.as_ref().map(|(workload, id)| (workload.as_ref().clone(), id)).unzip();
+        let local = (workload.unwrap_or_default(), Some(local.clone()), id);
         let (reporter, security, source, mut destination) = match self.reporter {
             Reporter::Source => ("source", "", local, peer),
+            Reporter::Destination if self.peer.is_none() => ("destination", "none", peer, local),
             Reporter::Destination => ("destination", "mutual_tls", peer, local),
         };
-        destination.0.namespace = self.service.namespace.to_string();
+        let service = self.service.as_ref();
+        if let Some(service) = service {
+            destination.0.namespace = service.namespace.to_string();
+        }
         let mut labels = Vec::new();
         let mut add = |side: &str, name: &str, value: &str| {
             labels
@@ -76,9 +110,10 @@ impl SeriesKey {
             add(side, "cluster", cluster.as_ref().map_or("", |cluster| cluster.as_str()));
             add(side, "principal", &principal.map(ToString::to_string).unwrap_or_default());
         }
-        add("destination_", "service", &self.service.host());
-        add("destination_", "service_name", self.service.name.as_str());
-        add("destination_", "service_namespace", self.service.namespace.as_str());
+        let imported = service.map(ServiceId::host).unwrap_or_default();
+        add("destination_", "service", self.host.as_deref().unwrap_or(&imported));
+        add("destination_", "service_name", service.map_or("", |service| service.name.as_str()));
+        add("destination_", "service_namespace", service.map_or("", |service| service.namespace.as_str()));
         add("", "request_protocol", "tcp");
         add("", "response_flags", self.failure.unwrap_or("-"));
         add("", "connection_security_policy", security);

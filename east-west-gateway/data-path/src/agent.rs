@@ -3,13 +3,14 @@
 //! The CA file (usually from a ConfigMap) and the token file are read again for each connection, because the kubelet
 //! replaces them.
 
+mod address;
+mod token;
+
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use federation_api::MAX_LOCAL_MESSAGE_BYTES;
-use federation_api::gateway::gateway_control_client::GatewayControlClient;
 use federation_kit::files::{self, FileError};
 use federation_kit::grpc::{LocalAddr, connect_local, connect_tls};
 use federation_model::Bundle;
@@ -21,18 +22,18 @@ use federation_trust::{BundleSet, SharedBundles, TrustError, infra};
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
 
-use super::token::TokenInterceptor;
-use crate::config::{AgentAddress, Config, HttpsAddress};
+pub use self::address::{AgentAddress, HttpsAddress, InvalidAgentAddress};
+pub use self::token::TokenInterceptor;
 
 /// Maximum size of the CA file, in bytes.
 const MAX_CA_BYTES: u64 = 1024 * 1024;
 /// Interval for checking the CA file during a session, so that a removed CA is no longer trusted.
 const CA_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Client of the agent's service, with the token in each call.
-pub(super) type AgentClient = GatewayControlClient<InterceptedService<Channel, TokenInterceptor>>;
+/// A channel to the agent, with the token in each call.
+pub type AgentChannel = InterceptedService<Channel, TokenInterceptor>;
 
-/// Why the gateway cannot connect to the agent.
+/// Why the proxy cannot connect to the agent.
 #[derive(Debug, thiserror::Error)]
 pub enum AgentConnectionError {
     /// The CA file does not exist yet.
@@ -88,50 +89,48 @@ pub struct TlsEndpoint {
 
 /// A connection to the agent. It is established by the first call.
 #[derive(Debug)]
-pub(super) struct AgentConnection {
-    pub(super) client: AgentClient,
+pub struct AgentConnection {
+    /// For gRPC clients.
+    pub channel: AgentChannel,
     /// The CA file content that this connection trusts.
     ca: Option<(Arc<TlsEndpoint>, Vec<u8>)>,
 }
 
 impl AgentEndpoint {
-    /// Reads the parameters from the configuration.
-    pub fn new(config: &Config) -> Self {
-        match &config.agent {
+    /// The files apply only to TLS. Without `domain`, the CA file must name the trust domain.
+    pub fn new(address: &AgentAddress, ca: &Path, token: &Path, domain: Option<&TrustDomain>) -> Self {
+        match address {
             AgentAddress::Local(address) => Self::Local(address.clone()),
             AgentAddress::Https(address) => Self::Tls(Arc::new(TlsEndpoint {
                 address: address.clone(),
-                ca: config.agent_ca.clone(),
-                domain: config.trust_domain.clone(),
-                token: config.agent_token_file.clone(),
+                ca: ca.to_owned(),
+                domain: domain.cloned(),
+                token: token.to_owned(),
             })),
         }
     }
 
     /// Prepares a connection. `own` is the bundle of the cluster's own trust domain from the last configuration.
-    pub(super) async fn open(&self, own: Option<Bundle>) -> Result<AgentConnection, AgentConnectionError> {
+    pub async fn open(&self, own: Option<Bundle>) -> Result<AgentConnection, AgentConnectionError> {
         match self {
             Self::Local(address) => Ok(AgentConnection {
-                client: client(connect_local(address), TokenInterceptor::none()),
+                channel: InterceptedService::new(connect_local(address), TokenInterceptor::none()),
                 ca: None,
             }),
             Self::Tls(endpoint) => {
                 let pem = endpoint.read_ca().await?;
                 let channel = endpoint.channel(&pem, own)?;
-                let client = client(channel, TokenInterceptor::file(endpoint.token.clone()));
-                Ok(AgentConnection { client, ca: Some((Arc::clone(endpoint), pem)) })
+                let channel =
+                    InterceptedService::new(channel, TokenInterceptor::file(endpoint.token.clone()));
+                Ok(AgentConnection { channel, ca: Some((Arc::clone(endpoint), pem)) })
             }
         }
     }
 }
 
-fn client(channel: Channel, bearer: TokenInterceptor) -> AgentClient {
-    GatewayControlClient::with_interceptor(channel, bearer).max_decoding_message_size(MAX_LOCAL_MESSAGE_BYTES)
-}
-
 impl AgentConnection {
     /// Waits until the CA file contains other certificates. A missing or unreadable file is ignored.
-    pub(super) fn ca_replaced(&self) -> impl Future<Output = ()> + use<> {
+    pub fn ca_replaced(&self) -> impl Future<Output = ()> + use<> {
         let ca = self.ca.clone();
         async move {
             let Some((endpoint, trusted)) = ca else { return std::future::pending().await };
@@ -193,7 +192,7 @@ impl TlsEndpoint {
             bundles: SharedBundles::new(bundles),
             authorize: Arc::new(AllowOnly(infra::cluster_agent_id(&domain))),
         };
-        // The gateway has no certificate yet when it first connects, so the token authenticates it.
+        // The proxy has no certificate yet when it first connects, so the token authenticates it.
         let tls = client_config(ClientTls { identity: None, server, alpn: vec![b"h2".to_vec()] });
         let tls = tls.map_err(AgentConnectionError::Setup)?;
         Ok(connect_tls(self.address.authority(), tls, self.address.host.clone()))

@@ -12,9 +12,8 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
 use tokio::time::{Sleep, sleep};
-
-use super::flow::Flow;
 
 /// Maximum number of bytes per read.
 const SHARED_BUFFER: usize = 64 * 1024;
@@ -25,23 +24,39 @@ thread_local! {
     static BUFFER: RefCell<Box<[u8]>> = RefCell::new(vec![0; SHARED_BUFFER].into_boxed_slice());
 }
 
+/// Direction of traffic.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Direction {
+    /// From the client.
+    ToServer,
+    /// To the client.
+    ToClient,
+}
+
+/// Makes the next close send a reset.
+pub fn reset(stream: &TcpStream) {
+    let _disconnected = stream.set_zero_linger();
+}
+
 /// Copies in both directions until both sides have closed. When one side closes, the close is forwarded after all data,
-/// and the other direction continues. An `async` function would hold its arguments twice.
-pub(super) fn copy<'a, C, S>(
+/// and the other direction continues. `moved` receives the number of bytes of each write. An `async` function would hold its arguments twice.
+pub fn copy<'a, C, S, M>(
     client: &'a mut C,
     server: &'a mut S,
-    from_client: Flow<'a>,
-    to_client: Flow<'a>,
-) -> impl Future<Output = io::Result<()>> + use<'a, C, S>
+    moved: M,
+) -> impl Future<Output = io::Result<()>> + use<'a, C, S, M>
 where
     C: AsyncRead + AsyncWrite + Unpin,
     S: AsyncRead + AsyncWrite + Unpin,
+    M: Fn(Direction, usize),
 {
     let (mut up, mut down) = (Transfer::default(), Transfer::default());
     let mut linger: Option<Pin<Box<Sleep>>> = None;
     poll_fn(move |cx| {
-        let is_up_done = up.poll(cx, client, server, from_client, down.step)?.is_ready();
-        let is_down_done = down.poll(cx, server, client, to_client, up.step)?.is_ready();
+        let is_up_done =
+            up.poll(cx, client, server, &|bytes| moved(Direction::ToServer, bytes), down.step)?.is_ready();
+        let is_down_done =
+            down.poll(cx, server, client, &|bytes| moved(Direction::ToClient, bytes), up.step)?.is_ready();
         let is_done = is_up_done && is_down_done;
         if up.step != Step::Broken && down.step != Step::Broken {
             return if is_done { Poll::Ready(Ok(())) } else { Poll::Pending };
@@ -87,10 +102,10 @@ impl Transfer {
         cx: &mut Context<'_>,
         from: &mut F,
         to: &mut T,
-        flow: Flow<'_>,
+        moved: &impl Fn(usize),
         reverse: Step,
     ) -> Poll<io::Result<()>> {
-        match ready!(self.poll_copy(cx, from, to, flow)) {
+        match ready!(self.poll_copy(cx, from, to, moved)) {
             Ok(()) => {}
             Err(Failed::Sender(error)) => return Poll::Ready(Err(error)),
             Err(Failed::Receiver) => self.step = Step::Broken,
@@ -112,11 +127,11 @@ impl Transfer {
         cx: &mut Context<'_>,
         from: &mut F,
         to: &mut T,
-        flow: Flow<'_>,
+        moved: &impl Fn(usize),
     ) -> Poll<Result<(), Failed>> {
         while let Step::Copy = self.step {
             while !self.rest.is_empty() {
-                let written = ready!(write(cx, to, &self.rest, flow))?;
+                let written = ready!(write(cx, to, &self.rest, moved))?;
                 self.rest.advance(written);
             }
             let read = BUFFER.with_borrow_mut(|buffer| {
@@ -128,7 +143,7 @@ impl Transfer {
                 }
                 while !data.is_empty() {
                     self.is_unflushed = true;
-                    match write(cx, to, data, flow)? {
+                    match write(cx, to, data, moved)? {
                         Poll::Ready(written) => data = data.get(written..).unwrap_or_default(),
                         Poll::Pending => {
                             self.rest = Bytes::copy_from_slice(data);
@@ -154,11 +169,11 @@ fn write(
     cx: &mut Context<'_>,
     to: &mut (impl AsyncWrite + Unpin),
     data: &[u8],
-    flow: Flow<'_>,
+    moved: &impl Fn(usize),
 ) -> Poll<Result<usize, Failed>> {
     let Ok(written @ 1..) = ready!(Pin::new(to).poll_write(cx, data)) else {
         return Poll::Ready(Err(Failed::Receiver));
     };
-    flow.moved(written);
+    moved(written);
     Poll::Ready(Ok(written))
 }

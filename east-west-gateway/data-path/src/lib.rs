@@ -1,0 +1,13 @@
+//! What the east-west gateway and the node proxy share. It knows no routes or policies.
+//!
+//! In the order of a connection: [`prefixed`] → [`health`] → [`dial`] → [`copy`] → [`standard_metrics`]. [`agent`] and [`renewal`] connect
+//! to the agent and keep certificates valid.
+
+pub mod agent;
+pub mod copy;
+pub mod dial;
+pub mod health;
+pub mod memory;
+pub mod prefixed;
+pub mod renewal;
+pub mod standard_metrics;
