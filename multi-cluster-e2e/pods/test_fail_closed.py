@@ -71,7 +71,7 @@ def revoked(identity: str) -> Iterator[None]:
 def test_admission_rejects_invalid_and_warns_about_unsupported() -> None:
     accepted, message = submit(allow(method=["GET"]))
     assert not accepted and "spec.rules[0].to[0].operation.method" in message and "did you mean methods?" in message
-    accepted, message = submit(allow(paths=["/a/**"]))
+    accepted, message = submit(allow(notPaths=["/a/**"]))
     assert accepted and "Warning" in message
     assert submit(allow(methods=["GET"])) == (True, "")
     # Stands for the webhook of an Istio.
