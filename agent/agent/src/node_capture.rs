@@ -3,17 +3,14 @@
 //! It needs the process ids of the host, and the capabilities `NET_ADMIN`, `SYS_ADMIN` (to enter network namespaces) and
 //! `SYS_PTRACE` (to find them).
 
-mod network;
-
 use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
 use agent_kubernetes::node_pods::{WaitingPod, WaitingPods};
 use federation_kit::backoff::Backoff;
+use federation_kit::netns::{self, Network, NetworkId};
 use tokio::sync::watch;
-
-use self::network::{Network, NetworkId};
 
 /// The first and the longest delay until it looks again for the network namespaces of waiting pods.
 const RETRY: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
@@ -26,7 +23,7 @@ type Done = BTreeMap<String, Result<NetworkId, String>>;
 /// # Errors
 /// If this process has no access to the processes of the node.
 pub async fn run(mut waiting: watch::Receiver<WaitingPods>) -> io::Result<()> {
-    let node = network::of_node()?;
+    let node = Network::of_node()?.id;
     let mut done = Done::new();
     let mut backoff = Backoff::new(RETRY.0, RETRY.1);
     loop {
@@ -49,7 +46,7 @@ fn redirect_all(pods: &WaitingPods, node: NetworkId, done: &mut Done) {
     if pods.is_empty() {
         return;
     }
-    for (uid, network) in network::find(pods.keys(), node) {
+    for (uid, network) in netns::find(pods.keys(), node) {
         let Some(pod) = pods.get(&uid) else { continue };
         if done.get(&uid) == Some(&Ok(network.id)) {
             continue;

@@ -32,35 +32,8 @@ const METADATA_SERVICE: &str = "169.254.169.254/32";
 pub fn rules(options: &PodOptions) -> String {
     let probes = format!("{FIRST_PORT}-{}", FIRST_PORT + MAX_PROBES - 1);
     let own_ports = [METRICS_PORT.to_string(), READY_PORT.to_string(), probes];
-    let PortSet { by_default, exceptions } = &options.inbound_ports;
-    let inbound = [
-        except("tcp dport", own_ports.iter()),
-        if *by_default {
-            except("tcp dport", exceptions.iter())
-        } else {
-            only("tcp dport", "meta l4proto tcp", exceptions.iter())
-        },
-    ]
-    .concat();
-    let metadata = METADATA_SERVICE.parse().ok();
-    let addresses: BTreeSet<IpNet> = options.exclude_outbound_ips.iter().copied().chain(metadata).collect();
-    let of = |ranges: &BTreeSet<IpNet>, is_ipv4: bool| -> Vec<IpNet> {
-        ranges.iter().filter(|range| range.addr().is_ipv4() == is_ipv4).copied().collect()
-    };
-    let included = options.include_outbound_ips.iter().flat_map(|ranges| {
-        [
-            only("ip daddr", "meta nfproto ipv4", of(ranges, true).iter()),
-            only("ip6 daddr", "meta nfproto ipv6", of(ranges, false).iter()),
-        ]
-    });
-    let included: String = included.collect();
-    let excluded = [
-        except("meta skuid", options.exclude_outbound_users.iter()),
-        except("tcp dport", options.exclude_outbound_ports.iter()),
-        except("ip daddr", of(&addresses, true).iter()),
-        except("ip6 daddr", of(&addresses, false).iter()),
-    ]
-    .concat();
+    let inbound = except("tcp dport", own_ports.iter()) + &inbound_exceptions(options);
+    let outbound = outbound_exceptions(options);
     format!(
         "add table inet isthmus
 delete table inet isthmus
@@ -91,11 +64,45 @@ table inet isthmus {{
     meta skuid {PROXY_USER} oifname \"lo\" ip6 daddr != ::1 meta l4proto tcp redirect to :{INBOUND_PORT}
     meta skuid {PROXY_USER} return
     oifname \"lo\" return
-{excluded}{included}    meta l4proto tcp redirect to :{OUTBOUND_PORT}
+{outbound}    meta l4proto tcp redirect to :{OUTBOUND_PORT}
   }}
 }}
 "
     )
+}
+
+/// The rules for incoming connections that annotations exclude.
+pub(crate) fn inbound_exceptions(options: &PodOptions) -> String {
+    let PortSet { by_default, exceptions } = &options.inbound_ports;
+    if *by_default {
+        except("tcp dport", exceptions.iter())
+    } else {
+        only("tcp dport", "meta l4proto tcp", exceptions.iter())
+    }
+}
+
+/// The same for outgoing connections.
+pub(crate) fn outbound_exceptions(options: &PodOptions) -> String {
+    let metadata = METADATA_SERVICE.parse().ok();
+    let addresses: BTreeSet<IpNet> = options.exclude_outbound_ips.iter().copied().chain(metadata).collect();
+    let of = |ranges: &BTreeSet<IpNet>, is_ipv4: bool| -> Vec<IpNet> {
+        ranges.iter().filter(|range| range.addr().is_ipv4() == is_ipv4).copied().collect()
+    };
+    let included = options.include_outbound_ips.iter().flat_map(|ranges| {
+        [
+            only("ip daddr", "meta nfproto ipv4", of(ranges, true).iter()),
+            only("ip6 daddr", "meta nfproto ipv6", of(ranges, false).iter()),
+        ]
+    });
+    let included: String = included.collect();
+    let excluded = [
+        except("meta skuid", options.exclude_outbound_users.iter()),
+        except("tcp dport", options.exclude_outbound_ports.iter()),
+        except("ip daddr", of(&addresses, true).iter()),
+        except("ip6 daddr", of(&addresses, false).iter()),
+    ]
+    .concat();
+    excluded + &included
 }
 
 /// A rule that excludes all connections except those with one of the values. Without values, it excludes all that match
@@ -106,7 +113,7 @@ fn only<T: Display>(field: &str, family: &str, values: impl Iterator<Item = T>) 
 }
 
 /// A rule that excludes connections; empty without values.
-fn except<T: Display>(field: &str, values: impl Iterator<Item = T>) -> String {
+pub(crate) fn except<T: Display>(field: &str, values: impl Iterator<Item = T>) -> String {
     let values: Vec<String> = values.map(|value| value.to_string()).collect();
     if values.is_empty() {
         String::new()

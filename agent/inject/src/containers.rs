@@ -98,7 +98,7 @@ pub(crate) fn proxy(settings: &Settings, options: &PodOptions, pod: &bootstrap::
     }
 }
 
-fn security_context(user: u32, capability: Option<&str>) -> SecurityContext {
+pub(crate) fn security_context(user: u32, capability: Option<&str>) -> SecurityContext {
     let add = capability.map(|name| vec![name.into()]);
     SecurityContext {
         run_as_user: Some(user.into()),

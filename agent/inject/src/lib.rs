@@ -2,8 +2,9 @@
 //!
 //! Reading order: [`Settings`] → [`options`] (the pod's annotations) → [`capture`] (redirection) → [`probes`] → [`scrape`] →
 //! [`bootstrap`] (Envoy's configuration) → [`containers`] → [`inject`] → [`manifest`] → [`node_capture`]. [`gateway`] has the
-//! objects for the Envoys of a Gateway.
+//! objects for the Envoys of a Gateway, and [`ambient`] what pods without a sidecar need.
 
+pub mod ambient;
 pub mod bootstrap;
 pub mod capture;
 mod containers;
@@ -163,6 +164,10 @@ pub fn inject(pod: &mut Value, settings: &Settings) -> Result<(), NotInjected> {
 fn add_volumes(spec: &mut Map<String, Value>, settings: &Settings, options: &PodOptions) {
     array(spec, "volumes")
         .extend([json!(containers::volume(settings))].into_iter().chain(options.volumes.clone()));
+    add_pull_secrets(spec, settings);
+}
+
+fn add_pull_secrets(spec: &mut Map<String, Value>, settings: &Settings) {
     for name in &settings.pull_secrets {
         let (secrets, secret) = (array(spec, "imagePullSecrets"), json!({ "name": name }));
         if !secrets.contains(&secret) {

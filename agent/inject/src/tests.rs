@@ -46,6 +46,20 @@ fn pod() -> Value {
 }
 
 #[test]
+fn ambient_pod_waits_for_its_rules_unless_it_has_a_sidecar() {
+    let mut pod = json!({"spec": {"initContainers": [{"name": "migrate"}], "containers": [{"name": "app"}]}});
+    let mut with_sidecar = pod.clone();
+    inject(&mut with_sidecar, &settings()).unwrap();
+    ambient::add_wait_container(&mut pod, "isthmus", &settings()).unwrap();
+    assert_eq!(pod["spec"]["initContainers"][0]["name"], ambient::WAIT_CONTAINER);
+    for before in [pod, with_sidecar, json!({"spec": {"hostNetwork": true}})] {
+        let mut after = before.clone();
+        ambient::add_wait_container(&mut after, "isthmus", &settings()).unwrap();
+        assert_eq!(after, before);
+    }
+}
+
+#[test]
 fn pod_gets_a_sidecar_before_its_own_containers() {
     let mut pod = pod();
     inject(&mut pod, &settings()).unwrap();

@@ -4,6 +4,7 @@
 //! Reading order: [`Ir`] → [`Catalog`] (resolves destinations) → [`Backend`] → [`Routes`] → [`ExternalPort`] → [`IngressGateway`] →
 //! [`Policies`]. With [`memo`], unchanged parts are shared between versions.
 
+mod ambient;
 mod backend;
 mod catalog;
 mod external;
@@ -23,6 +24,7 @@ use agent_policy::{Client, ClientClass, DestinationRules, Domain, Sidecars};
 use federation_model::data_plane::{EgressListener, GatewayConfig, ServicePortId, Target, Via};
 use federation_model::sidecars::{MeshPeer, OutboundTrafficPolicy, SidecarPod};
 
+pub use ambient::{AmbientNode, AmbientNodes, NodePod, POD_HOST, PodNetwork, server_name};
 pub use backend::{Backend, BackendId, Backends, Credentials, Discovery, SecretError, Workloads};
 pub use catalog::{Catalog, CatalogEntry, Origin, Unresolved};
 pub use external::{EgressScope, ExternalPort, StreamRoute};
@@ -57,10 +59,12 @@ pub struct Ir {
     pub egress: Sidecars,
     /// The default for connections to unknown destinations.
     pub outbound: OutboundTrafficPolicy,
-    /// The pods with a sidecar.
+    /// The pods with a sidecar, or in ambient mode.
     pub pods: Arc<BTreeMap<IpAddr, MeshPeer>>,
     /// The same pods by `namespace/name`, also those without an address.
     pub sidecars: Arc<BTreeMap<String, Arc<SidecarPod>>>,
+    /// The nodes with a node proxy.
+    pub nodes: Arc<AmbientNodes>,
     /// The ingress gateways by their Deployment (`namespace/name`). `None` until their Secrets are read.
     pub ingresses: Option<BTreeMap<String, Arc<IngressGateway>>>,
     /// The security policies of each class of workloads.
@@ -104,7 +108,8 @@ impl Ir {
     /// How a sidecar connects to the address of a pod.
     pub fn pod_target(&self, address: SocketAddr) -> Target {
         let peer = self.pods.get(&address.ip()).filter(|peer| peer.mtls.contains(address.port()));
-        let via = Via::sidecar(address.port(), address.ip(), peer.map(|peer| peer.id.clone()));
+        let host = server_name(peer, address.ip());
+        let via = Via::sidecar(address.port(), host, peer.map(|peer| peer.id.clone()));
         Target::new(address, self.federation.cluster.clone(), via)
     }
 }

@@ -30,6 +30,7 @@ pub mod lease;
 pub mod missing_sidecars;
 pub mod node_pods;
 pub mod permissions;
+pub mod pod_condition;
 pub mod pod_events;
 pub mod references;
 pub mod secrets;

@@ -17,6 +17,7 @@ use federation_model::{ClusterId, Namespace, PortName, ServiceId, ServicePort, Z
 use k8s_openapi::api::core::v1::Service;
 
 mod access;
+mod ambient;
 pub(crate) mod delegates;
 mod external;
 mod gateway_access;
@@ -32,7 +33,10 @@ mod topology;
 
 pub(crate) use access::by_namespace;
 pub use access::security_policies;
+pub use agent_ir::PodNetwork;
 pub use agent_policy::{ISTIO_ROOT, RootNamespaces, Semantics};
+pub use ambient::AmbientSettings;
+pub(crate) use ambient::ambient_nodes;
 pub use external::{host_id, host_name};
 pub use gateway_access::add_gateway_access;
 pub use peers::{PeerPolicies, Peers};
@@ -55,10 +59,12 @@ pub struct MeshObjects {
     pub services: BTreeMap<ServiceId, Arc<MeshService>>,
     /// The labels of namespaces.
     pub namespaces: NamespaceLabels,
-    /// The pods with a sidecar, by namespace and name.
+    /// The pods that accept mTLS: those with a sidecar, and ambient pods whose connections are redirected.
     pub pods: BTreeMap<ObjectKey, Arc<MeshPod>>,
     /// The other pods, also those of gateways.
     pub pods_without_sidecar: BTreeMap<ObjectKey, Arc<MeshPod>>,
+    /// The pods whose labels ask for ambient mode.
+    pub ambient: BTreeMap<ObjectKey, Arc<MeshPod>>,
     /// The zones of nodes.
     pub zones: BTreeMap<Arc<str>, Arc<Zone>>,
     /// The routes of services and Gateways, for their status.
@@ -122,6 +128,8 @@ pub struct MeshPod {
     pub node: Option<String>,
     /// Set for a gateway whose Deployment the user owns.
     pub gateway: Option<Topology>,
+    /// For the node proxy. `None` without a network namespace of its own.
+    pub network: Option<Arc<PodNetwork>>,
 }
 
 /// A Service.

@@ -116,7 +116,7 @@ pub enum Reason {
     EmptySubset,
     /// A rule never applies, because earlier ones match all of its requests.
     HiddenRule,
-    /// HTTP routes belong to a TCP port.
+    /// HTTP routes or policies belong to a port on which no proxy reads HTTP.
     NotHttp,
     /// The weights of a VirtualService do not add up to 100.
     Weights,

@@ -180,6 +180,7 @@ impl Translator {
             outbound: self.settings.outbound,
             pods: workloads.pods.clone(),
             sidecars: workloads.sidecars.clone(),
+            nodes: workloads.nodes.clone(),
             ingresses: planned
                 .as_ref()
                 .map(|planned| context.ingress_gateways(planned, &external, &policies)),

@@ -62,7 +62,7 @@ impl Default for XdsStatus {
 
 /// Records the status of one stream. When dropped, it removes the Envoy, unless a newer stream has replaced this one.
 #[derive(Debug)]
-pub(super) struct StreamStatus {
+pub struct StreamStatus {
     table: XdsStatus,
     node: String,
     stream: u64,
@@ -105,8 +105,8 @@ impl XdsStatus {
         self.wait_for(applied).await.remove(node).unwrap_or_default()
     }
 
-    /// Adds the stream of an Envoy; `None` if there are already [`MAX_NODES`] others.
-    pub(super) fn add_stream(&self, node: &str, version: Option<String>) -> Option<StreamStatus> {
+    /// Adds the stream of an Envoy or a node proxy; `None` if there are already [`MAX_NODES`] others.
+    pub fn add_stream(&self, node: &str, version: Option<String>) -> Option<StreamStatus> {
         let mut added = None;
         self.0.send_modify(|table| {
             if table.nodes.len() >= MAX_NODES && !table.nodes.contains_key(node) {
@@ -128,6 +128,16 @@ fn copy_nodes(table: &Table) -> Nodes {
 }
 
 impl StreamStatus {
+    /// Records the report of a node proxy.
+    pub fn report(&self, applied_sequence: Option<u64>, problem: Option<String>) {
+        self.record(None, applied_sequence);
+        self.table.0.send_modify(|table| {
+            if let Some(entry) = table.nodes.get_mut(&self.node).filter(|entry| entry.stream == self.stream) {
+                entry.status.last_error = problem;
+            }
+        });
+    }
+
     /// Records an ACK or NACK, and the sequence of the configuration that is now completely accepted.
     pub(super) fn record(&self, acknowledgement: Option<Acknowledgement>, applied_sequence: Option<u64>) {
         self.table.0.send_if_modified(|table| {

@@ -1,10 +1,12 @@
 //! What the east-west gateway and the node proxy share. It knows no routes or policies.
 //!
-//! In the order of a connection: [`prefixed`] → [`health`] → [`dial`] → [`copy`] → [`standard_metrics`]. [`agent`] and [`renewal`] connect
+//! In the order of a connection: [`detect`] → [`prefixed`] → [`health`] → [`dial`] → [`copy`] → [`standard_metrics`] and [`calls`]. [`agent`] and [`renewal`] connect
 //! to the agent and keep certificates valid.
 
 pub mod agent;
+pub mod calls;
 pub mod copy;
+pub mod detect;
 pub mod dial;
 pub mod health;
 pub mod memory;

@@ -58,7 +58,11 @@ impl StandardMetrics {
         let metrics = Self::default();
         let help =
             "Connections that the standard metrics lack, because they have the maximum number of series";
-        registry.register(format!("{prefix}_telemetry_dropped"), help, metrics.dropped.clone());
+        registry.sub_registry_with_prefix(prefix).register(
+            "telemetry_dropped",
+            help,
+            metrics.dropped.clone(),
+        );
         registry.register_collector(Box::new(metrics.clone()));
         metrics
     }

@@ -14,7 +14,6 @@ use federation_model::data_plane::{EgressListener, ServicePortId};
 use tokio::sync::watch;
 
 mod connection;
-mod detect;
 mod listener_slot;
 pub(crate) mod peer_watchdog;
 pub mod socket;

@@ -4,7 +4,7 @@
 //! This crate opens no connections and makes no authorization decisions.
 //!
 //! Reading order: [`federation`] (agents and operators to servers) → [`raft`] (between servers) → [`gateway`] (gateways
-//! to their agent) → [`replica`] (between replicas of an agent) → [`convert`] → [`content_hash`].
+//! to their agent) → [`node`] → [`replica`] (between replicas of an agent) → [`convert`] → [`content_hash`].
 //!
 //! Tests, in `tests/it`: `generated` compares `src/gen` with the `.proto` files, `round_trip` converts all values to
 //! messages and back, `invalid_messages` converts damaged messages.
@@ -69,6 +69,23 @@ pub mod raft {
 )]
 pub mod gateway {
     include!("gen/isthmus.gateway.v1.rs");
+}
+
+/// `isthmus.node.v1`: calls of node proxies to the agent of their cluster.
+#[allow(
+    missing_docs,
+    unreachable_pub,
+    unused_qualifications,
+    elided_lifetimes_in_paths,
+    missing_debug_implementations,
+    clippy::all,
+    clippy::allow_attributes_without_reason,
+    clippy::use_self,
+    clippy::or_fun_call,
+    reason = "generated from proto/isthmus/node/v1 by tests/it/generated.rs"
+)]
+pub mod node {
+    include!("gen/isthmus.node.v1.rs");
 }
 
 /// `isthmus.replica.v1`: calls between the replicas of an agent.

@@ -20,6 +20,8 @@ pub mod file_limit;
 pub mod files;
 pub mod grpc;
 pub mod metrics;
+#[cfg(target_os = "linux")]
+pub mod netns;
 pub mod readiness;
 pub mod signal;
 pub mod tasks;

@@ -12,7 +12,7 @@ use crate::spiffe_id::SpiffeId;
 use crate::workload_info::WorkloadInfo;
 
 /// Some of the ports of a pod. The default has none.
-#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct PortSet {
     /// Whether it has all ports except `exceptions`, rather than only these.
     pub by_default: bool,
@@ -85,7 +85,7 @@ pub enum Topology {
 /// The endpoints of a Service that clients prefer, by where they run.
 pub type TopologyHints = BTreeMap<Topology, BTreeSet<IpAddr>>;
 
-/// A pod with a sidecar.
+/// A pod with a sidecar, or in ambient mode.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MeshPeer {
     /// Its identity.
@@ -94,6 +94,8 @@ pub struct MeshPeer {
     pub mtls: PortSet,
     /// The ports that accept only mTLS.
     pub required: PortSet,
+    /// Whether the node proxy serves it.
+    pub is_ambient: bool,
     /// The labels of the pod.
     pub labels: Arc<BTreeMap<String, String>>,
 }

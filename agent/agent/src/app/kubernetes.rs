@@ -33,6 +33,7 @@ use super::source::KubernetesFeeds;
 use super::token_reviewer::ApiServerReviewer;
 use crate::ca::ClusterTrust;
 use crate::config::{Config, ControlConfig, KubernetesConfig};
+use crate::control::nodes::PodConditions;
 use crate::control::{RequestLimits, TlsListener};
 use crate::federation::joining;
 use crate::local::agent_certificate::AgentCertificate;
@@ -182,6 +183,10 @@ impl KubernetesTasks {
             identity: certificate.identity(),
             reviewer: Arc::new(ApiServerReviewer(TokenReviewer::new(self.api.client()))),
             accounts: control.accounts.clone(),
+            pod_conditions: sidecars
+                .as_ref()
+                .filter(|sidecars| sidecars.has_ambient)
+                .map(|_| PodConditions(self.api.client())),
             mesh,
         };
         let ca_files = CaFiles {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use agent_inject::Settings;
+use agent_inject::ambient::NODE_ACCOUNT;
 use agent_kubernetes::missing_sidecars;
 use agent_kubernetes::permissions::WEBHOOK_SECRET;
 use agent_kubernetes::pod_events::{self, PodWithoutSidecar};
@@ -45,6 +46,7 @@ pub(super) struct SidecarTasks {
     /// The DNS name of the agent's Service.
     service: String,
     has_replicas: bool,
+    pub(super) has_ambient: bool,
     certificate: WebhookCertificate,
     without_sidecar: mpsc::Receiver<PodWithoutSidecar>,
     ingress: Option<IngressTask>,
@@ -79,9 +81,16 @@ impl SidecarTasks {
             telemetry: sidecars.telemetry.is_some(),
             version: Some(build_info::VERSION.to_owned()),
         };
+        let wait_image = sidecars.ambient.as_ref().map(|ambient| ambient.image.clone());
         let (report, without_sidecar) = mpsc::channel(MAX_EVENTS);
-        let webhook =
-            InjectionServer::bind(sidecars.webhook, certificate.clone(), settings.clone(), report, registry);
+        let webhook = InjectionServer::bind(
+            sidecars.webhook,
+            certificate.clone(),
+            settings.clone(),
+            wait_image,
+            report,
+            registry,
+        );
         let webhook = webhook.await?;
         let ingress = sidecars.ingress.clone().map(|exposure| IngressTask {
             source,
@@ -98,6 +107,7 @@ impl SidecarTasks {
             settings,
             service,
             has_replicas: kubernetes.replica.is_some(),
+            has_ambient: sidecars.ambient.is_some(),
             certificate,
             without_sidecar,
             ingress,
@@ -137,7 +147,7 @@ impl SidecarTasks {
         }
         tasks.spawn(
             "namespaces with proxies",
-            follow_namespaces(self.translations, self.namespaces, drain.clone()),
+            follow_namespaces(self.translations, self.namespaces, self.has_ambient, drain.clone()),
         );
         tasks.spawn_fallible("injection", self.webhook.run(client.clone(), drain.clone()));
         tasks.spawn("sidecar events", pod_events::run(client.clone(), self.without_sidecar));
@@ -155,12 +165,20 @@ impl SidecarTasks {
 async fn follow_namespaces(
     mut translations: Translations,
     namespaces: watch::Sender<BTreeSet<Namespace>>,
+    has_ambient: bool,
     drain: DrainWatcher,
 ) {
     while let Some(translation) = next(&mut translations, &drain).await {
+        let of_nodes = NODE_ACCOUNT.0.parse().ok().filter(|_| has_ambient);
         let of_gateways = translation.ingresses.gateways.keys().filter_map(|key| key.namespace.parse().ok());
-        let all =
-            translation.mesh.pods.values().map(|pod| pod.namespace.clone()).chain(of_gateways).collect();
+        let all = translation
+            .mesh
+            .pods
+            .values()
+            .map(|pod| pod.namespace.clone())
+            .chain(of_gateways)
+            .chain(of_nodes)
+            .collect();
         send_if_changed(&namespaces, all);
     }
 }

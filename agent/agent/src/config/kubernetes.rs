@@ -9,6 +9,7 @@ use std::str::FromStr;
 
 use agent_kubernetes::coredns::RestartPolicy;
 use agent_plan::PortRange;
+use agent_plan::mesh::AmbientSettings;
 use agent_plan::translate::MeshSettings;
 use agent_policy::RootNamespaces;
 use federation_model::{Namespace, ServiceId};
@@ -84,6 +85,10 @@ impl KubernetesConfig {
             aliases: sidecars.trust_domain_aliases,
             envoy_filter_namespaces: sidecars.envoy_filter_namespaces,
             cluster_local_failover: sidecars.cluster_local_failover,
+            ambient: sidecars.ambient.map(|ambient| AmbientSettings {
+                system: self.namespace.clone(),
+                reads_istio_label: ambient.istio_label,
+            }),
         }
     }
 }

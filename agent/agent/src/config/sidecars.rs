@@ -49,6 +49,19 @@ pub struct SidecarConfig {
     pub envoy_filter_namespaces: BTreeSet<String>,
     /// Whether a Service also has the endpoints that other clusters export under its name, after the local ones.
     pub cluster_local_failover: bool,
+    /// `None` disables ambient mode.
+    pub ambient: Option<AmbientConfig>,
+}
+
+/// The table `[sidecars.ambient]`.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct AmbientConfig {
+    /// Image with `isthmus-node`, for the init container that waits for the redirection.
+    pub image: String,
+    /// Whether the label `istio.io/dataplane-mode` applies too.
+    #[serde(default)]
+    pub istio_label: bool,
 }
 
 #[derive(Debug, Deserialize)]
@@ -95,13 +108,16 @@ pub(super) struct RawSidecars {
     /// Whether a Service also has the endpoints that other clusters export under its name, after the local ones.
     #[serde(default)]
     cluster_local_failover: bool,
+    /// Serves the node proxies of ambient mode.
+    ambient: Option<AmbientConfig>,
 }
 
 /// Parses the table.
 pub(super) fn parse(raw: RawSidecars, problems: &mut Problems) -> Option<SidecarConfig> {
     let proxy = ("sidecars.proxy_image", &raw.proxy_image);
     let capture = raw.capture_image.as_ref().map(|image| ("sidecars.capture_image", image));
-    for (key, image) in std::iter::once(proxy).chain(capture) {
+    let ambient = raw.ambient.as_ref().map(|ambient| ("sidecars.ambient.image", &ambient.image));
+    for (key, image) in std::iter::once(proxy).chain(capture).chain(ambient) {
         if image.is_empty() || image.contains(char::is_whitespace) {
             problems.add(key, format!("{image:?} is not the name of an image"));
         }
@@ -131,6 +147,7 @@ pub(super) fn parse(raw: RawSidecars, problems: &mut Problems) -> Option<Sidecar
         trust_domain_aliases: raw.trust_domain_aliases,
         envoy_filter_namespaces: raw.envoy_filter_namespaces,
         cluster_local_failover: raw.cluster_local_failover,
+        ambient: raw.ambient,
         telemetry,
     })
 }

@@ -14,6 +14,7 @@ use agent_xds::{
 };
 use federation_api::MAX_LOCAL_MESSAGE_BYTES;
 use federation_api::gateway::gateway_control_server::GatewayControlServer;
+use federation_api::node::node_control_server::NodeControlServer;
 use federation_kit::bind::BindError;
 use federation_kit::grpc::{LocalAddr, LocalIncoming};
 use federation_trust::CertificateIssuer;
@@ -24,6 +25,7 @@ use tonic::transport::Server;
 use super::RequestLimits;
 use super::authorized_service::AuthorizedService;
 use super::gateways::Gateways;
+use super::nodes::NodeControlService;
 use super::probes::Probes;
 use super::service::{GatewayControlService, GatewayReports};
 use super::tls::{MAX_CALLS, MAX_REQUEST_BYTES, Tls, TlsListenError, TlsListener};
@@ -156,7 +158,7 @@ impl LocalApi {
     /// # Errors
     /// If a listener fails.
     pub async fn run(self, stop: impl Future<Output = ()> + Send) -> Result<(), LocalApiError> {
-        let Self { incoming, tls, limits, xds, control, stop: streams, reports, plaintext, .. } = self;
+        let Self { incoming, tls, limits, xds, control, stop: streams, reports, plaintext, status } = self;
         let envoy_stats = xds.stats(reports.calls.clone());
         let stopping = async {
             stop.await;
@@ -181,7 +183,9 @@ impl LocalApi {
             .serve_with_incoming_shutdown(incoming, streams.clone().cancelled_owned());
         let pods = async {
             match tls {
-                Some(tls) => serve_tls(tls, control, (xds_for_pods, stats_of_pods), streams.clone()).await,
+                Some(tls) => {
+                    serve_tls(tls, control, (xds_for_pods, stats_of_pods), status, streams.clone()).await
+                }
                 None => Ok(()),
             }
         };
@@ -200,11 +204,22 @@ async fn serve_tls(
     tls: Tls,
     control: GatewayControlService,
     (xds, (calls, plaintext)): (XdsServer, (CallCollector, PlainTextLog)),
+    status: XdsStatus,
     stop: CancellationToken,
 ) -> Result<(), tonic::transport::Error> {
-    let Tls { incoming, authorizer, mesh, .. } = tls;
+    let Tls { incoming, authorizer, mesh, pod_conditions, .. } = tls;
     let all_accounts = || authorizer.for_all_accounts();
     let (mesh, limits) = mesh.unzip();
+    let nodes = mesh.clone().zip(pod_conditions).map(|(mesh, conditions)| {
+        let service = NodeControlService {
+            mesh,
+            gateways: control.clone(),
+            status,
+            conditions,
+            stop: stop.child_token(),
+        };
+        NodeControlServer::new(service).max_decoding_message_size(MAX_REQUEST_BYTES)
+    });
     let xds = mesh.map(|mesh| xds.with_mesh(mesh));
     let stats = xds
         .as_ref()
@@ -221,6 +236,7 @@ async fn serve_tls(
         .max_concurrent_streams(Some(MAX_CALLS))
         .add_service(AuthorizedService::new(control, authorizer.clone()))
         .add_optional_service(sidecars.map(|service| AuthorizedService::new(service, all_accounts())))
+        .add_optional_service(nodes.map(|service| AuthorizedService::new(service, all_accounts())))
         .add_optional_service(stats.map(|service| AuthorizedService::new(service, all_accounts())))
         .add_optional_service(plaintext.map(|service| AuthorizedService::new(service, all_accounts())))
         .add_optional_service(limits.map(|service| AuthorizedService::new(service, all_accounts())))

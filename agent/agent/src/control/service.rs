@@ -29,7 +29,7 @@ use super::probes::Probes;
 #[derive(Debug, Clone)]
 pub struct GatewayControlService {
     config: ConfigReceiver,
-    issuer: Arc<dyn CertificateIssuer>,
+    pub(super) issuer: Arc<dyn CertificateIssuer>,
     reports: GatewayReports,
     stop: CancellationToken,
     /// Whether gateways listen on assigned ports instead of the VIPs.

@@ -15,6 +15,7 @@ use rustls::ServerConfig;
 
 use super::authorizer::CallAuthorizer;
 use super::connection_limit::LimitedIncoming;
+use super::nodes::PodConditions;
 use super::request_limits::RequestLimits;
 use super::token_review::ReviewToken;
 use crate::config::AccountName;
@@ -39,6 +40,8 @@ pub struct TlsListener {
     pub accounts: BTreeSet<AccountName>,
     /// The cluster's Services and the limits for requests, if all service accounts may connect sidecars.
     pub mesh: Option<(MeshReceiver, RequestLimits)>,
+    /// Enables the service for node proxies.
+    pub pod_conditions: Option<PodConditions>,
 }
 
 /// The listener cannot start.
@@ -69,11 +72,12 @@ pub(super) struct Tls {
     pub(super) local_addr: SocketAddr,
     pub(super) authorizer: CallAuthorizer,
     pub(super) mesh: Option<(MeshReceiver, RequestLimits)>,
+    pub(super) pod_conditions: Option<PodConditions>,
 }
 
 impl TlsListener {
     pub(super) async fn bind(self, registry: &mut Registry) -> Result<Tls, TlsListenError> {
-        let Self { listen, identity, reviewer, accounts, mesh } = self;
+        let Self { listen, identity, reviewer, accounts, mesh, pod_conditions } = self;
         let config = server_config(identity)?;
         let control = registry.sub_registry_with_prefix("isthmus_agent_control");
         let metrics = HandshakeMetrics::register(control);
@@ -81,7 +85,13 @@ impl TlsListener {
         let bound = TlsIncoming::bind(listen, config, metrics).await;
         let incoming = bound.map_err(TlsListenError::Bind)?;
         let local_addr = incoming.local_addr();
-        Ok(Tls { incoming: LimitedIncoming::new(incoming, MAX_CONNECTIONS), local_addr, authorizer, mesh })
+        Ok(Tls {
+            incoming: LimitedIncoming::new(incoming, MAX_CONNECTIONS),
+            local_addr,
+            authorizer,
+            mesh,
+            pod_conditions,
+        })
     }
 }
 

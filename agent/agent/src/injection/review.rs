@@ -1,6 +1,6 @@
 //! Answers the AdmissionReviews (admission.k8s.io/v1) for new pods.
 
-use agent_inject::{Settings, inject};
+use agent_inject::NotInjected;
 use agent_kubernetes::pod_events::PodWithoutSidecar;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -10,14 +10,14 @@ use serde_json::{Value, json};
 /// for the client, and is passed to `report`. A pod with an invalid annotation or the user of the sidecar is rejected.
 pub fn respond(
     mut review: Value,
-    settings: &Settings,
+    inject: impl FnOnce(&mut Value) -> Result<(), NotInjected>,
     report: impl FnOnce(PodWithoutSidecar),
 ) -> Option<Value> {
     let request = review.get_mut("request")?;
     let uid = request.get("uid")?.as_str()?.to_owned();
     let pod = request.get_mut("object")?.take();
     let mut injected = pod.clone();
-    let response = match inject(&mut injected, settings) {
+    let response = match inject(&mut injected) {
         Ok(()) => {
             let patch = json_patch::diff(&pod, &injected).to_string();
             json!({ "uid": uid, "allowed": true, "patchType": "JSONPatch", "patch": BASE64_STANDARD.encode(patch) })
@@ -43,6 +43,8 @@ pub fn respond(
 
 #[cfg(test)]
 mod tests {
+    use agent_inject::{Settings, inject};
+
     use super::*;
 
     fn answer(pod: &Value, report: impl FnOnce(PodWithoutSidecar)) -> Value {
@@ -60,7 +62,7 @@ mod tests {
             version: None,
         };
         let review = json!({ "kind": "AdmissionReview", "request": { "uid": "7", "object": pod } });
-        let response = respond(review, &settings, report).unwrap()["response"].take();
+        let response = respond(review, |pod| inject(pod, &settings), report).unwrap()["response"].take();
         assert_eq!(response["uid"], "7");
         response
     }

@@ -3,7 +3,8 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use agent_inject::Settings;
+use agent_inject::ambient::add_wait_container;
+use agent_inject::{Settings, inject};
 use agent_kubernetes::pod_events::PodWithoutSidecar;
 use agent_kubernetes::{Client, webhook_ca};
 use axum::extract::{DefaultBodyLimit, State};
@@ -39,6 +40,8 @@ pub struct InjectionServer {
 #[derive(Debug, Clone)]
 struct Shared {
     settings: Arc<Settings>,
+    /// `None` without ambient mode.
+    wait_image: Option<String>,
     without_sidecar: mpsc::Sender<PodWithoutSidecar>,
 }
 
@@ -51,6 +54,7 @@ impl InjectionServer {
         address: SocketAddr,
         certificate: WebhookCertificate,
         settings: Settings,
+        wait_image: Option<String>,
         without_sidecar: mpsc::Sender<PodWithoutSidecar>,
         registry: &mut Registry,
     ) -> Result<Self, Failure> {
@@ -63,7 +67,7 @@ impl InjectionServer {
         let metrics =
             HandshakeMetrics::register(registry.sub_registry_with_prefix("isthmus_agent_injection"));
         let incoming = TlsIncoming::bind(address, Arc::new(config), metrics).await?;
-        Ok(Self { incoming, shared: Shared { settings: Arc::new(settings), without_sidecar } })
+        Ok(Self { incoming, shared: Shared { settings: Arc::new(settings), wait_image, without_sidecar } })
     }
 
     /// The bound address.
@@ -78,6 +82,7 @@ impl InjectionServer {
     pub async fn run(self, client: Client, drain: DrainWatcher) -> Result<(), tonic::transport::Error> {
         let router = Router::new()
             .route("/inject", post(review))
+            .route("/ambient", post(review_ambient))
             .route("/validate", post(validate).with_state(client))
             .layer(DefaultBodyLimit::max(MAX_BODY))
             .with_state(self.shared);
@@ -92,7 +97,14 @@ impl InjectionServer {
 async fn review(State(shared): State<Shared>, Json(review): Json<Value>) -> Response {
     // The creation of the pod does not wait for the Event.
     let report = |pod| drop(shared.without_sidecar.try_send(pod));
-    to_response(respond(review, &shared.settings, report))
+    to_response(respond(review, |pod| inject(pod, &shared.settings), report))
+}
+
+async fn review_ambient(State(shared): State<Shared>, Json(review): Json<Value>) -> Response {
+    let Some(image) = &shared.wait_image else {
+        return (StatusCode::NOT_FOUND, "ambient mode is not enabled in this agent").into_response();
+    };
+    to_response(respond(review, |pod| add_wait_container(pod, image, &shared.settings), drop))
 }
 
 async fn validate(State(client): State<Client>, Json(review): Json<Value>) -> Response {

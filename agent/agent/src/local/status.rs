@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use agent_plan::plan::imports;
 use agent_plan::policy;
 use agent_plan::{LocalView, PlanConfig};
-use agent_xds::XdsStatus;
+use agent_xds::{MeshReceiver, XdsStatus};
 use federation_client::{AgentHandle, ItemState};
 use federation_model::{FailoverInputs, FederationView, InstanceId};
 use serde_json::{Value, json};
@@ -42,6 +42,8 @@ pub struct StatusPage {
     pub trust: watch::Receiver<Arc<ClusterTrust>>,
     /// Why the CA cannot be rotated.
     pub trust_problem: watch::Receiver<Option<String>>,
+    /// The mesh, if it is enabled.
+    pub ir: Option<MeshReceiver>,
     /// The gateways of this cluster.
     pub gateways: Gateways,
     /// The connected Envoys.
@@ -73,6 +75,10 @@ impl StatusPage {
         });
         if let Some(kubernetes) = &self.kubernetes {
             merge(&mut page, json!({"kubernetes": kubernetes.render()}));
+        }
+        let published = self.ir.as_ref().and_then(|ir| ir.borrow().clone());
+        if let Some(published) = published.filter(|published| !published.ir.nodes.is_empty()) {
+            merge(&mut page, json!({"ambient_pods_to_replace": published.ir.ambient_pods_without_wait()}));
         }
         if let Some(replica) = &self.replica {
             merge(&mut page, json!({"replica": replica.render()}));

@@ -6,6 +6,7 @@
 mod access;
 mod agent_on_kubernetes;
 mod agent_with_files;
+mod ambient;
 mod envoy;
 mod envoy_connections;
 mod envoy_inbound;

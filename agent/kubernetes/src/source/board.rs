@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use agent_objects::{Kind, Resource, is_security_policy};
+use federation_model::Namespace;
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 
@@ -93,7 +94,12 @@ impl Board {
     /// Whether everything that sidecars need was listed.
     pub(super) fn is_mesh_listed(&self) -> bool {
         let needed = [&Service::RESOURCE, &EndpointSlice::RESOURCE, &Pods::RESOURCE];
-        needed.iter().all(|kind| self.0.get(*kind).is_some_and(|progress| progress.synced))
+        // With the labels of a saved namespace, its pods could seem to have left ambient mode.
+        let has_labels = self
+            .0
+            .get(&Namespace::RESOURCE)
+            .is_none_or(|progress| progress.synced || is_out_of_reach(progress));
+        has_labels && needed.iter().all(|kind| self.0.get(*kind).is_some_and(|progress| progress.synced))
     }
 
     /// Whether the agent has never been allowed to read the kind.

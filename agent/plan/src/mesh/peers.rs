@@ -28,7 +28,7 @@ impl Peers {
     /// The pods of the mesh. Their sidecars do not see the ports that are excluded.
     pub fn new(objects: &MeshObjects, policies: &PeerPolicies<'_>, trust_domain: &TrustDomain) -> Self {
         let mut peers = BTreeMap::new();
-        for pod in objects.pods.values() {
+        for (key, pod) in &objects.pods {
             let Ok(id) = SpiffeId::workload(trust_domain, &pod.namespace, &pod.service_account) else {
                 continue;
             };
@@ -36,6 +36,7 @@ impl Peers {
                 id,
                 mtls: policies.ports(pod, |mode| mode != PeerMode::Disable).and(&pod.inbound_ports),
                 required: policies.required(pod),
+                is_ambient: objects.ambient.contains_key(key),
                 labels: Arc::clone(&pod.labels),
             };
             peers.extend(pod.addresses.iter().map(|address| (*address, peer.clone())));
@@ -75,6 +76,7 @@ impl<'a> PeerPolicies<'a> {
             inbound_ports: PortSet::all(),
             node: None,
             gateway: None,
+            network: None,
         };
         self.required(&pod)
     }

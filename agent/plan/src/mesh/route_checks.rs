@@ -4,6 +4,7 @@
 //! [`destination_rule`] → [`external_hosts`] → [`gateways`]; [`access`]; [`telemetry`].
 
 mod access;
+mod ambient;
 mod destination_rule;
 mod envoy_filter;
 mod external_hosts;

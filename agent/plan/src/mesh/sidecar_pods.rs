@@ -24,7 +24,7 @@ pub fn pod_exports(objects: &MeshObjects, federation: &GatewayConfig) -> PodExpo
     exports
 }
 
-/// The pods with a sidecar, by `namespace/name`.
+/// The pods with a sidecar or in ambient mode, by `namespace/name`.
 pub fn sidecar_pods(
     objects: &MeshObjects,
     policies: &PeerPolicies<'_>,
@@ -77,5 +77,6 @@ pub fn sidecar_pods(
         }
         Arc::new(sidecar)
     };
-    objects.pods.iter().map(|(key, pod)| (key.to_string(), sidecar(pod))).collect()
+    let joining = objects.ambient.iter().filter(|(key, _)| !objects.pods.contains_key(key));
+    objects.pods.iter().chain(joining).map(|(key, pod)| (key.to_string(), sidecar(pod))).collect()
 }

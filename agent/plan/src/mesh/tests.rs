@@ -100,6 +100,7 @@ fn pod() -> MeshPod {
         labels: Arc::new([("app".to_owned(), "web".to_owned())].into()),
         inbound_ports: PortSet::all(),
         gateway: None,
+        network: None,
     }
 }
 

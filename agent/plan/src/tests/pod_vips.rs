@@ -68,6 +68,7 @@ fn sidecar_serves_the_export_of_its_pod() {
         inbound_ports: PortSet::all(),
         node: None,
         gateway: None,
+        network: None,
     };
     let (objects, key) = (objects(DATABASE), ObjectKey { namespace: "demo".into(), name: "db-1".into() });
     let mut mesh = MeshObjects::from_files(&objects);

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_ir::{Backend, BackendId, Discovery, ExternalPort, Origin, Routes, StreamRoute};
+use agent_ir::{Backend, BackendId, Discovery, ExternalPort, Origin, Routes, StreamRoute, server_name};
 use agent_policy::{
     Balancing, Client, Domain, EntryPort, ExternalHost, Resolution, StreamRule, TlsMode, WorkloadEntry,
     matches_labels,
@@ -190,7 +190,7 @@ impl Context<'_> {
             }
             (None, None) => entry.names.iter().filter_map(|name| name.parse().ok()).collect(),
         };
-        let via = Via::sidecar(port.number.get(), host, ids);
+        let via = Via::sidecar(port.number.get(), server_name(pod, host), ids);
         Target { weight: endpoint.weight, ..Target::new(address, self.federation.cluster.clone(), via) }
     }
 }

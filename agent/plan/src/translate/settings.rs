@@ -10,6 +10,8 @@ use agent_policy::{Authorizer, RootNamespaces, SecurityPolicies, Semantics, Trus
 use federation_model::sidecars::OutboundTrafficPolicy;
 use federation_model::{Namespace, TrustDomain};
 
+use crate::mesh::AmbientSettings;
+
 /// The mesh-wide settings of the agent.
 #[derive(Debug, Clone, Default)]
 pub struct MeshSettings {
@@ -33,6 +35,8 @@ pub struct MeshSettings {
     pub envoy_filter_namespaces: BTreeSet<String>,
     /// Whether a Service also has the endpoints that other clusters export under its name.
     pub cluster_local_failover: bool,
+    /// `None` disables ambient mode.
+    pub ambient: Option<AmbientSettings>,
 }
 
 impl MeshSettings {

@@ -23,6 +23,7 @@ pub(super) struct Workloads {
     pub(super) labels: PodLabels,
     pub(super) infos: agent_ir::Workloads,
     pub(super) sidecars: Arc<BTreeMap<String, Arc<SidecarPod>>>,
+    pub(super) nodes: Arc<agent_ir::AmbientNodes>,
     /// The pods of ingress and egress gateways.
     pub(super) gateways: BTreeMap<IpAddr, SpiffeId>,
 }
@@ -39,12 +40,14 @@ impl Workloads {
             let id = SpiffeId::workload(&federation.trust_domain, &pod.namespace, &pod.service_account).ok();
             pod.addresses.iter().filter_map(move |address| Some((*address, id.clone()?)))
         });
+        let sidecars = mesh::sidecar_pods(mesh, &policies, exports);
         Self {
             ports: mesh::ports(mesh, &peers, &federation.cluster).into(),
             pods: peers.0.into(),
             labels: mesh.pod_labels(),
             infos: mesh.by_address(|pod| Arc::clone(&pod.workload)),
-            sidecars: mesh::sidecar_pods(mesh, &policies, exports).into(),
+            nodes: mesh::ambient_nodes(mesh, &sidecars).into(),
+            sidecars: sidecars.into(),
             gateways: gateways.collect(),
         }
     }

@@ -77,8 +77,7 @@ pub struct Decision {
 impl EffectivePolicies {
     /// Evaluates the stages as a proxy does. `own` is the local trust domain.
     pub fn decide(&self, own: &TrustDomain, call: Call<'_>) -> Decision {
-        let decision = |verdict, reason: &str| Decision { verdict, reason: reason.to_owned() };
-        let Authorization { custom, deny, allow, .. } = match call.sent {
+        let stages = match call.sent {
             Sent::Request(request) if self.denies_ambiguous_paths && is_ambiguous(&request.path) => {
                 return decision(
                     Verdict::Denied,
@@ -91,9 +90,21 @@ impl EffectivePolicies {
             Sent::Request(_) | Sent::Any => &self.http,
             Sent::Tcp => &self.tcp,
         };
+        stages.decide(own, call, !self.is_ingress)
+    }
+}
+
+fn decision(verdict: Verdict, reason: &str) -> Decision {
+    Decision { verdict, reason: reason.to_owned() }
+}
+
+impl Authorization {
+    /// Evaluates the stages. `is_sidecar` is false for an ingress gateway, whose clients use no east-west gateway.
+    pub fn decide(&self, own: &TrustDomain, call: Call<'_>, is_sidecar: bool) -> Decision {
+        let Self { custom, deny, allow, .. } = self;
         // The first rule that certainly matches, or else the first that can.
         let best_match = |rules: &RuleSet, grants| {
-            let evaluator = Evaluator { own, grants, is_sidecar: !self.is_ingress, call };
+            let evaluator = Evaluator { own, grants, is_sidecar, call };
             let results = rules.enforced.iter().flatten().map(|named| (evaluator.rule(&named.rule), named));
             let possible = results.filter(|(matches, _)| *matches != Some(false));
             let (matches, named) = possible.min_by_key(|(matches, _)| matches.is_none())?;

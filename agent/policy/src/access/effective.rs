@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use federation_model::Namespace;
+use serde::{Deserialize, Serialize};
 
 use super::{
     AuthorizationPolicy, AuthorizationRule, Authorizer, PolicyAction, PolicyTarget, RateLimitPolicy,
@@ -34,7 +35,7 @@ pub struct EffectivePolicies {
 }
 
 /// The stages of authorization for one protocol.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Authorization {
     /// A match is logged.
     pub audit: RuleSet,
@@ -47,7 +48,7 @@ pub struct Authorization {
 }
 
 /// The rules of one stage. `None`: there is no such policy.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RuleSet {
     /// Those that are enforced.
     pub enforced: Option<Vec<NamedRule>>,
@@ -56,7 +57,7 @@ pub struct RuleSet {
 }
 
 /// A rule with its origin.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NamedRule {
     /// For Envoy's logs, in Istio's format.
     pub id: String,

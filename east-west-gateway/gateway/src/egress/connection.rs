@@ -3,18 +3,19 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use east_west_gateway_data_path::detect::detect_http;
 use east_west_gateway_data_path::health::HealthKey;
 use east_west_gateway_data_path::standard_metrics::{Reporter, SeriesKey};
 use east_west_gateway_route::health::Failure;
 use east_west_gateway_route::pick::{self, Choice, MAX_ATTEMPTS};
 use east_west_gateway_route::{ClientKey, RefusalReason};
-use federation_model::data_plane::{ServicePortId, Target};
+use federation_model::data_plane::{AppProtocol, ServicePortId, Target};
 use federation_model::edge::Protocol;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
+use super::peer_watchdog;
 use super::upstream::{Upstream, connect_first, dial_target};
-use super::{detect, peer_watchdog};
 use crate::listen::Accepted;
 use crate::metrics::{Direction, Mode};
 use crate::proxy_state::ProxyState;
@@ -66,8 +67,10 @@ async fn connect(
     let choice = Choice::new(rand::random(), key);
     let mut order = pick::targets(outbound, choice, MAX_ATTEMPTS, health).into_iter();
     let mut buffered = Vec::new();
-    let is_http = detect::announces_http(outbound, client, &mut buffered).await;
-    let is_http = is_http.map_err(|_disconnected| RefusalReason::ClientClosed)?;
+    let needs_detection = outbound.app == AppProtocol::Undeclared
+        && outbound.targets().any(|target| target.via.reaches_workload());
+    let is_http = needs_detection
+        && detect_http(client, &mut buffered).await.map_err(|_disconnected| RefusalReason::ClientClosed)?;
     let dial = |target| dial_target(proxy, target, address, is_http, key);
     while let Some((target, mut server)) = connect_first(proxy, port, &mut order, dial).await {
         proxy.health.record_success(None, target.address);

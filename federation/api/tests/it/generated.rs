@@ -18,7 +18,7 @@ const PROTOS: [&str; 5] = [
 ];
 /// Generated separately, because it refers to messages of the others.
 const GATEWAY_PROTO: [&str; 1] = ["isthmus/gateway/v1/gateway.proto"];
-const REPLICA_PROTO: [&str; 1] = ["isthmus/replica/v1/replica.proto"];
+const AGENT_PROTOS: [&str; 2] = ["isthmus/replica/v1/replica.proto", "isthmus/node/v1/node.proto"];
 
 fn crate_dir() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
@@ -29,7 +29,7 @@ fn generate(out: &Path) -> anyhow::Result<()> {
     generate_files(out, &PROTOS, config())?;
     let config = || config().extern_path(".isthmus.federation.v1", "crate::federation");
     // This also writes a file for the imported gateway service, which the next call replaces.
-    generate_files(out, &REPLICA_PROTO, config().extern_path(".isthmus.gateway.v1", "crate::gateway"))?;
+    generate_files(out, &AGENT_PROTOS, config().extern_path(".isthmus.gateway.v1", "crate::gateway"))?;
     generate_files(out, &GATEWAY_PROTO, config())
 }
 
@@ -98,7 +98,7 @@ fn all_proto_files_are_compiled() -> anyhow::Result<()> {
         }
     }
     found.sort();
-    let mut listed = [&PROTOS[..], &GATEWAY_PROTO[..], &REPLICA_PROTO[..]].concat();
+    let mut listed = [&PROTOS[..], &GATEWAY_PROTO[..], &AGENT_PROTOS[..]].concat();
     listed.sort_unstable();
     assert_eq!(found, listed);
     Ok(())

@@ -46,6 +46,7 @@ pub(crate) async fn install(
         let addresses = progress.retry(async || gateway_addresses(target, connection).await).await?;
         progress.step(format_args!("other clusters reach {name} at {addresses}"));
     }
+    rollout::wait_for_node_proxies(cluster, &all, progress).await?;
     target.home.update(|saved| saved.clusters.entry(name.clone()).or_default().is_installed = true).await
 }
 

@@ -4,6 +4,7 @@ mod state;
 
 use std::time::Duration;
 
+use agent_inject::ambient::NODE_ACCOUNT;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
@@ -21,7 +22,7 @@ const MAX_DETAIL: usize = 400;
 
 async fn observe(cluster: &Cluster, name: &str, until: Until) -> Result<State, Failure> {
     let selector = format!("--selector=app.kubernetes.io/name={name}");
-    Ok(state(&cluster.get(&["deployments,statefulsets,jobs,pods", &selector]).await?, until))
+    Ok(state(&cluster.get(&["deployments,statefulsets,daemonsets,jobs,pods", &selector]).await?, until))
 }
 
 pub(crate) async fn is_ready(cluster: &Cluster, name: &str) -> Result<bool, Failure> {
@@ -59,6 +60,20 @@ pub(crate) async fn wait(
         }
         sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Waits for the node proxies, if the chart `values` enable them.
+pub(crate) async fn wait_for_node_proxies(
+    cluster: &Cluster,
+    values: &Value,
+    progress: &Progress,
+) -> Result<(), Failure> {
+    if !values.is_true("/ambient/enabled") {
+        return Ok(());
+    }
+    let (mut cluster, (namespace, name)) = (cluster.clone(), NODE_ACCOUNT);
+    namespace.clone_into(&mut cluster.namespace);
+    wait(&cluster, name, Until::Ready, progress).await
 }
 
 /// Adds the last error of the pod's log, or else the last warning of Kubernetes.

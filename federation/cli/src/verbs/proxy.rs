@@ -39,10 +39,13 @@ pub async fn run(command: ProxyCommand, output: Format) -> Result<(), Failure> {
 /// The Envoys of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Proxies {
-    /// Connected Envoys.
+    /// Connected Envoys and node proxies.
     pub proxies: Vec<Proxy>,
     /// Running pods (`namespace/pod`) that are labeled for a sidecar but have none.
     pub pods_without_sidecar: Vec<String>,
+    /// Ambient pods that would start before their rules after a reboot, because they joined while they were running.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub ambient_pods_to_replace: Vec<String>,
     /// The replicas of the agent.
     pub agents: Vec<Agent>,
 }
@@ -87,6 +90,8 @@ pub struct Proxy {
 #[derive(Deserialize)]
 struct AgentStatus {
     xds: Vec<Proxy>,
+    #[serde(default)]
+    ambient_pods_to_replace: Vec<String>,
     kubernetes: KubernetesStatus,
     replica: Option<ReplicaStatus>,
 }
@@ -105,14 +110,20 @@ struct KubernetesStatus {
 
 /// Asks all replicas of the cluster's agent.
 pub(super) async fn status(cluster: &KubectlArgs) -> Result<Proxies, Failure> {
-    let mut all = Proxies { proxies: Vec::new(), pods_without_sidecar: Vec::new(), agents: Vec::new() };
+    let mut all = Proxies {
+        proxies: Vec::new(),
+        pods_without_sidecar: Vec::new(),
+        ambient_pods_to_replace: Vec::new(),
+        agents: Vec::new(),
+    };
     for (name, page) in kubectl::agent_pages(cluster, "status").await? {
-        let AgentStatus { xds, kubernetes, replica } =
+        let AgentStatus { xds, ambient_pods_to_replace, kubernetes, replica } =
             serde_json::from_str(&page).map_err(|error| other_version(&error))?;
         let alone = || ReplicaStatus { role: "leader".to_owned(), reaches_leader: true };
         let ReplicaStatus { role, reaches_leader } = replica.unwrap_or_else(alone);
         if role != "follower" {
             all.pods_without_sidecar = kubernetes.pods_without_sidecar;
+            all.ambient_pods_to_replace = ambient_pods_to_replace;
         }
         all.agents.push(Agent { name: name.clone(), role, reaches_leader, proxies: xds.len() });
         all.proxies.extend(xds.into_iter().map(|proxy| Proxy { agent: name.clone(), ..proxy }));
@@ -158,6 +169,11 @@ impl Report for Proxies {
             agents.row([name.clone(), role, proxies.to_string()]);
         }
         let mut text = format!("{}\n{}", table.to_text(), agents.to_text());
+        for pod in &self.ambient_pods_to_replace {
+            text += &format!(
+                "{pod} joined ambient mode while it was running, and would start unprotected after a reboot: replace it\n"
+            );
+        }
         for pod in &self.pods_without_sidecar {
             // Writing to a String cannot fail.
             let _ =

@@ -3,8 +3,10 @@
 mod quorum;
 
 use agent_inject::SIDECAR_LABEL;
+use agent_inject::ambient::CONDITION;
 use federation_model::ClusterId;
 use serde::Serialize;
+use serde_json::Value;
 
 use self::quorum::check_quorum;
 use super::{clusters, members, status};
@@ -129,9 +131,9 @@ fn forget(saved: &mut Clusterset, uid: &str) {
     }
 }
 
-/// Sidecars and ingress gateways stop working when their certificates expire.
+/// Sidecars and ingress gateways stop working when their certificates expire, and ambient pods at once.
 async fn dependents(cluster: &Cluster) -> Result<Vec<Failure>, Failure> {
-    let running = async |selector| {
+    let running = async |selector, needs_agent: fn(&Value) -> bool| {
         let pods = cluster
             .get(&[
                 "pods",
@@ -140,16 +142,27 @@ async fn dependents(cluster: &Cluster) -> Result<Vec<Failure>, Failure> {
                 "--field-selector=status.phase!=Succeeded,status.phase!=Failed",
             ])
             .await?;
-        let pods = pods.iter().filter(|pod| pod.at("/metadata/deletionTimestamp").is_null());
+        let pods =
+            pods.iter().filter(|pod| pod.at("/metadata/deletionTimestamp").is_null() && needs_agent(pod));
         Ok::<Vec<String>, Failure>(pods.map(Fields::key).collect())
     };
     let with_sidecar = format!("--selector={SIDECAR_LABEL}");
-    let (sidecars, gateways) = tokio::try_join!(running(&with_sidecar), running(leftovers::OF_INGRESS))?;
+    let without_sidecar = format!("--selector=!{SIDECAR_LABEL}");
+    let (sidecars, ambient, gateways) = tokio::try_join!(
+        running(&with_sidecar, |_| true),
+        running(&without_sidecar, |pod| pod.condition(CONDITION, "True").is_some()),
+        running(leftovers::OF_INGRESS, |_| true)
+    )?;
     let found = [
         (
             sidecars,
             "pods with a sidecar",
             "remove the label isthmus.dev/inject and replace the pods, or use --force",
+        ),
+        (
+            ambient,
+            "ambient pods",
+            "remove the label isthmus.dev/dataplane-mode; with --force, they lose their connections until they are replaced",
         ),
         (gateways, "ingress gateways", "delete their Gateways, or use --force"),
     ];

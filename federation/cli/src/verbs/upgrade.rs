@@ -218,7 +218,7 @@ impl Upgrade<'_> {
             pause(false).await?;
             rollout::wait(cluster, GATEWAY, Until::Ready, &self.progress).await?;
         }
-        Ok(())
+        rollout::wait_for_node_proxies(cluster, &all, &self.progress).await
     }
 }
 

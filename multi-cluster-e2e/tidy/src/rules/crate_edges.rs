@@ -13,6 +13,20 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("federation-api", &["federation-model"]),
     ("agent-policy", &["federation-model"]),
     ("agent-ir", &["agent-policy", "federation-model"]),
+    ("agent-ambient", &["agent-ir", "agent-policy", "federation-model"]),
+    (
+        "east-west-gateway-node",
+        &[
+            "east-west-gateway-data-path",
+            "east-west-gateway-route",
+            "agent-ambient",
+            "agent-inject",
+            "federation-model",
+            "federation-trust",
+            "federation-api",
+            "federation-kit",
+        ],
+    ),
     ("agent-objects", &["agent-policy", "federation-model"]),
     ("agent-inject", &["federation-model"]),
     ("agent-plan", &["agent-inject", "agent-ir", "agent-objects", "agent-policy", "federation-model"]),
@@ -57,6 +71,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         &[
             "agent-objects",
             "agent-policy",
+            "agent-ambient",
             "agent-ir",
             "agent-inject",
             "agent-manifests",

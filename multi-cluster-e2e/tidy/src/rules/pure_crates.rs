@@ -8,10 +8,11 @@ use crate::Problem;
 use crate::workspace::Member;
 
 /// The pure crates.
-const PURE: [&str; 8] = [
+const PURE: [&str; 9] = [
     "federation-model",
     "agent-policy",
     "agent-ir",
+    "agent-ambient",
     "agent-inject",
     "agent-objects",
     "agent-plan",

@@ -200,6 +200,7 @@ impl Agent {
             trust_problem: ca_manager.problem(),
             gateways: local_api.gateways(),
             xds: local_api.xds_status(),
+            ir: ir.clone(),
             kubernetes: kubernetes.as_ref().map(KubernetesTasks::status),
             replica,
         };

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use agent_ir::memo::Memo;
 use agent_plan::ingress::contents::Contents;
 use agent_plan::listing::{self, EndpointLister, EndpointPod};
 use agent_plan::mesh::{self, MeshObjects, PeerPolicies, Peers};
@@ -24,6 +25,7 @@ pub(in crate::app) struct MeshPlanner {
     translator: Translator,
     /// Services and pods; `None` until they are listed.
     objects: Option<Arc<MeshObjects>>,
+    with_ambient: Memo<Arc<MeshObjects>, MeshObjects>,
     /// Their source on Kubernetes.
     watched: Option<watch::Receiver<Option<Arc<MeshObjects>>>>,
     shared_policies: ByNamespace<AuthorizationPolicy>,
@@ -45,6 +47,7 @@ impl MeshPlanner {
             settings: settings.clone(),
             translator: Translator::new(settings.clone()),
             objects: None,
+            with_ambient: Memo::default(),
             watched,
             shared_policies: ByNamespace::new(),
             jwks,
@@ -90,7 +93,13 @@ impl MeshPlanner {
         cluster: &ClusterId,
     ) -> bool {
         let objects = match &mut self.watched {
-            Some(watched) => watched.borrow_and_update().clone(),
+            Some(watched) => {
+                let objects = watched.borrow_and_update().clone();
+                objects.map(|objects| match &self.settings.ambient {
+                    Some(ambient) => self.with_ambient.get(objects, |objects| ambient.enroll(objects)),
+                    None => objects,
+                })
+            }
             None if is_source_new => Some(MeshObjects::from_files(source).into()),
             None => self.objects.clone(),
         };

@@ -3,6 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 
+use agent_ambient::ConnectionPolicy;
 use agent_ir::{Ir, WorkloadClass};
 use agent_policy::{Call, Connection, Decision, Decrypted, Domain, Sent, TcpPort, TlsHost, Verdict};
 use federation_model::SpiffeId;
@@ -78,10 +79,16 @@ pub(super) fn decide(
             decision(Verdict::Denied, "a PeerAuthentication requires mTLS")
         }
         Some(namespace) => {
-            ir.policies.get(&WorkloadClass::Pods(namespace, Some(pod.labels.clone()))).decide(own, call)
+            let policies = ir.policies.get(&WorkloadClass::Pods(namespace, Some(pod.labels.clone())));
+            if pod.is_ambient {
+                let tcp_ports = (app == AppProtocol::Tcp).then_some(port.get()).into_iter().collect();
+                ConnectionPolicy::new(&policies, pod.required.clone(), tcp_ports).decide(own, call)
+            } else {
+                policies.decide(own, call)
+            }
         }
     };
-    (decision, Some("sidecar"))
+    (decision, Some(if pod.is_ambient { "node proxy" } else { "sidecar" }))
 }
 
 fn decision(verdict: Verdict, reason: &str) -> Decision {

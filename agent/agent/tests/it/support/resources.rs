@@ -139,6 +139,7 @@ impl Resources {
                     labels: labels.into(),
                     inbound_ports: PortSet::all(),
                     node: text("/spec/nodeName"),
+                    network: None,
                     gateway: istio::is_gateway(&annotations)
                         .then(|| ProxyConfig::from_annotations(&annotations).unwrap().topology),
                 };

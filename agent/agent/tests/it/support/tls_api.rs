@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
+use agent_agent::control::nodes::PodConditions;
 use agent_agent::control::{LocalApi, ReviewToken, TlsListener, TokenOwner, TokenReviewError};
 use agent_xds::MeshSender;
 use federation_kit::grpc::connect_tls;
@@ -23,14 +24,16 @@ use super::{Ca, LocalApiServer, bundles, socket};
 pub const ANY: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 0);
 const GATEWAY_ACCOUNT: &str = "isthmus-system/isthmus-gateway";
 
-/// The service account of each token, or the error of its review.
+/// The service account of each token, or the error of its review. `TOKEN@POD` is bound to a pod.
 #[derive(Debug, Default)]
 pub struct FakeReviewer(pub Mutex<BTreeMap<String, Result<&'static str, &'static str>>>);
 
 impl ReviewToken for FakeReviewer {
     fn review<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Result<TokenOwner, TokenReviewError>> {
+        let (token, pod) =
+            token.split_once('@').map_or((token, None), |(token, pod)| (token, Some(pod.to_owned())));
         let result = match self.0.lock().unwrap().get(token).copied() {
-            Some(Ok(account)) => Ok(TokenOwner { account: account.parse().unwrap(), pod: None }),
+            Some(Ok(account)) => Ok(TokenOwner { account: account.parse().unwrap(), pod }),
             Some(Err(error)) => Err(TokenReviewError::Unavailable(error.into())),
             None => Err(TokenReviewError::Invalid("unknown token".into())),
         };
@@ -68,12 +71,21 @@ fn agent_identity(ca: &Ca) -> Identity {
 }
 
 pub async fn start(ca: &Ca, listen: SocketAddr) -> TlsServer {
+    start_with_nodes(ca, listen, None).await
+}
+
+pub async fn start_with_nodes(
+    ca: &Ca,
+    listen: SocketAddr,
+    pod_conditions: Option<PodConditions>,
+) -> TlsServer {
     let dir = tempfile::tempdir().unwrap();
     let (config, receiver) = agent_xds::config::channel();
     let mut registry = Registry::default();
     let reviewer = Arc::new(FakeReviewer::default());
     reviewer.0.lock().unwrap().extend([
         ("gateway".to_owned(), Ok(GATEWAY_ACCOUNT)),
+        ("node".to_owned(), Ok("kube-system/isthmus-node")),
         ("workload".to_owned(), Ok("demo/echo")),
         ("unreviewed".to_owned(), Err("the API server is unreachable")),
     ]);
@@ -86,6 +98,7 @@ pub async fn start(ca: &Ca, listen: SocketAddr) -> TlsServer {
         reviewer: Arc::clone(&reviewer) as Arc<dyn ReviewToken>,
         accounts: BTreeSet::from([GATEWAY_ACCOUNT.parse().unwrap()]),
         mesh: Some((mesh_seen, limits)),
+        pod_conditions,
     };
     let api = LocalApi::bind(&socket(&dir), receiver, ca.issuer(), &mut registry).await.unwrap();
     let api = api.with_tls(tls, &mut registry).await.unwrap();

@@ -1,5 +1,7 @@
 //! Pods: those with a sidecar, and the labels of the others, for subsets.
 
+mod network;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use agent_inject::SIDECAR_LABEL;
@@ -29,6 +31,7 @@ struct Manifest {
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Metadata {
+    uid: String,
     labels: BTreeMap<String, String>,
     annotations: BTreeMap<String, String>,
     owner_references: Vec<Owner>,
@@ -66,12 +69,15 @@ struct Spec {
     service_account_name: Option<String>,
     node_name: Option<String>,
     host_network: bool,
+    init_containers: Vec<network::Container>,
+    containers: Vec<network::Container>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Status {
     phase: String,
+    conditions: Vec<network::Condition>,
     #[serde(rename = "podIPs")]
     pod_ips: Vec<PodIp>,
 }
@@ -111,6 +117,7 @@ impl WatchedKind for Pods {
         let key = document.key().clone();
         let workload = metadata.workload().unwrap_or(&key.name);
         let pod = MeshPod {
+            network: has_own_address.then(|| network::decode(&metadata, &spec, &status).into()),
             workload: WorkloadInfo::new(workload, &key.namespace, &metadata.labels).into(),
             namespace: document.namespace()?,
             service_account: spec.service_account_name.unwrap_or_else(|| "default".to_owned()),

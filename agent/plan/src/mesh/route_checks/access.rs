@@ -32,7 +32,7 @@ fn covers(wide: &AuthorizationRule, narrow: &AuthorizationRule) -> bool {
 
 impl Checker<'_> {
     /// Whether the policy `key` can apply to the workloads of `namespace`.
-    fn reaches(&self, key: &ObjectKey, namespace: &str) -> bool {
+    pub(super) fn reaches(&self, key: &ObjectKey, namespace: &str) -> bool {
         self.root.contains(&key.namespace) || *key.namespace == *namespace
     }
 
@@ -236,6 +236,7 @@ pub(super) fn check(
     objects: &LocalObjects,
     mut check: impl FnMut(&'static agent_objects::Resource, &ObjectKey, &dyn Fn(&mut Checker<'_>)),
 ) {
+    super::ambient::check(objects, &mut check);
     for (key, policy) in &objects.authorization_policies {
         check(&AuthorizationPolicy::RESOURCE, key, &|checker| checker.authorization_policy(policy));
     }

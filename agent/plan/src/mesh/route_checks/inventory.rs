@@ -22,6 +22,8 @@ pub struct Inventory {
     pub(super) endpoints: BTreeMap<ServiceId, Vec<Labels>>,
     /// The pods with a sidecar, and those of gateways.
     pub(super) pods: Option<BTreeSet<KnownPod>>,
+    /// The pods in ambient mode.
+    pub(super) ambient: BTreeSet<KnownPod>,
     /// The trust domains of the clusterset, and federated ones.
     pub(super) trust_domains: Option<BTreeSet<TrustDomain>>,
     /// The providers of `CUSTOM` policies.
@@ -99,6 +101,7 @@ impl Inventory {
         Self {
             catalog,
             endpoints: endpoints.collect(),
+            ambient: mesh.ambient.values().map(pod).collect(),
             pods: Some(mesh.pods.values().chain(mesh.gateway_pods()).map(pod).collect()),
             ..Self::default()
         }

@@ -33,6 +33,7 @@ fn mesh(name: &str) -> MeshObjects {
         labels: Arc::new([("version".to_owned(), "v1".to_owned())].into()),
         inbound_ports: PortSet::all(),
         gateway: None,
+        network: None,
     };
     let port = MeshPort {
         unready: [].into(),

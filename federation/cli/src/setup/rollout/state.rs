@@ -58,9 +58,14 @@ pub(super) fn state(objects: &[Value], until: Until) -> State {
     if let Some(pod) = old.iter().find(|pod| kind == "StatefulSet" && !is_ready(pod)) {
         return State::Outdated(pod.name().to_owned());
     }
-    let wanted = workload.at("/spec/replicas").as_u64().unwrap_or(1);
-    let is_updated = kind == "Job"
-        || workload.number("/status/updatedReplicas") >= wanted.max(workload.number("/status/replicas"));
+    let (wanted, updated) = match kind {
+        // Its status counts a node as updated only after the old pod has drained.
+        "DaemonSet" => ("/status/desiredNumberScheduled", "/status/currentNumberScheduled"),
+        _ => ("/spec/replicas", "/status/updatedReplicas"),
+    };
+    let wanted = workload.at(wanted).as_u64().unwrap_or(1);
+    let is_updated =
+        kind == "Job" || workload.number(updated) >= wanted.max(workload.number("/status/replicas"));
     let is_done = is_updated && new.iter().filter(is_ready).count() as u64 >= wanted;
     match until {
         Until::Started if new.iter().any(|pod| pod.is_true("/status/containerStatuses/0/started")) => {
@@ -86,6 +91,10 @@ fn is_new(pod: &Value, workload: &Value) -> bool {
     match workload.text("/kind") {
         "StatefulSet" => {
             pod.text("/metadata/labels/controller-revision-hash") == workload.text("/status/updateRevision")
+        }
+        "DaemonSet" => {
+            pod.text("/metadata/labels/pod-template-generation")
+                == workload.annotation("deprecated.daemonset.template.generation")
         }
         // Admission webhooks can replace the registry.
         _ => {

@@ -4,20 +4,13 @@
 use std::io;
 
 use east_west_gateway_route::client_protocol::ClientProtocol;
-use federation_model::data_plane::{AppProtocol, EgressListener, HTTP_DETECTION};
+use federation_model::data_plane::HTTP_DETECTION;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// Whether the gateway must announce HTTP to the endpoint. What it reads from the client is in `buffered`.
-pub(super) async fn announces_http(
-    port: &EgressListener,
-    client: &mut TcpStream,
-    buffered: &mut Vec<u8>,
-) -> io::Result<bool> {
-    if port.app != AppProtocol::Undeclared || !port.targets().any(|target| target.via.reaches_workload()) {
-        return Ok(false);
-    }
+/// Whether the client sends HTTP. What was read from it is in `buffered`.
+pub async fn detect_http(client: &mut TcpStream, buffered: &mut Vec<u8>) -> io::Result<bool> {
     let detect = async {
         while client.read_buf(buffered).await? > 0 {
             match ClientProtocol::detect(buffered) {

@@ -1,0 +1,133 @@
+//! The gRPC service `isthmus.node.v1.NodeControl`. A node proxy gets policies and certificates only for the pods of its node.
+
+mod conditions;
+
+use agent_ambient::{Changes, Member};
+use agent_inject::ambient::NODE_ACCOUNT;
+use agent_xds::config::PublishedIr;
+use agent_xds::{MeshReceiver, Workload, XdsStatus};
+use federation_api::gateway::gateway_control_server::GatewayControl;
+use federation_api::gateway::{CalledRequest, CalledResponse};
+use federation_api::node::node_control_server::NodeControl;
+use federation_api::node::{IssueRequest, IssueResponse, NodeReport, NodeUpdate};
+use federation_trust::csr;
+use futures::stream::{self, BoxStream};
+use futures::{Stream, StreamExt};
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use tonic::{Request, Response, Status, Streaming};
+
+pub use self::conditions::PodConditions;
+use self::conditions::Redirected;
+use super::gateways::MAX_PROBLEM_CHARS;
+use super::service::GatewayControlService;
+
+#[derive(Debug, Clone)]
+pub(super) struct NodeControlService {
+    pub(super) mesh: MeshReceiver,
+    /// Has the CA, and collects statistics.
+    pub(super) gateways: GatewayControlService,
+    pub(super) status: XdsStatus,
+    pub(super) conditions: PodConditions,
+    pub(super) stop: CancellationToken,
+}
+
+#[tonic::async_trait]
+impl NodeControl for NodeControlService {
+    type WatchStream = BoxStream<'static, Result<NodeUpdate, Status>>;
+
+    async fn watch(
+        &self,
+        request: Request<Streaming<NodeReport>>,
+    ) -> Result<Response<Self::WatchStream>, Status> {
+        let (caller, proxy) = authorize(&request)?;
+        let (service, revoked) = (self.clone(), caller.revoked.clone());
+        let updates = updates(self.mesh.clone(), proxy.clone());
+        let session = async move {
+            let (redirected, reported) = watch::channel(Redirected::new());
+            tokio::select! {
+                _ = service.record_reports(&proxy, request.into_inner(), redirected) => {}
+                () = service.conditions.follow(&proxy, reported, service.mesh.clone()) => {}
+                () = service.stop.cancelled() => {}
+                () = revoked => {}
+            }
+        };
+        Ok(Response::new(updates.take_until(session).boxed()))
+    }
+
+    async fn issue(&self, request: Request<IssueRequest>) -> Result<Response<IssueResponse>, Status> {
+        let (_, proxy) = authorize(&request)?;
+        let IssueRequest { pod_uid, csr } = request.into_inner();
+        let published = self.mesh.borrow().clone();
+        let member = published.and_then(|PublishedIr { ir, .. }| {
+            let member = Member::new(&ir, ir.nodes.get(&proxy)?.pods.get(&pod_uid)?)?;
+            Some((member.id, member.workload.description(&ir.federation.cluster)))
+        });
+        let (id, description) =
+            member.ok_or_else(|| Status::permission_denied("the node has no such ambient pod"))?;
+        let csr = csr::verify_csr(&csr).map_err(|error| Status::invalid_argument(format!("csr: {error}")))?;
+        let chain = self.gateways.issuer.sign(&csr, &id, Some(&description)).map_err(|error| {
+            tracing::error!(error = &error as &dyn std::error::Error, %id, "cannot issue a certificate for an ambient pod");
+            Status::unavailable("the CA of the cluster could not sign; see the log of the agent")
+        })?;
+        tracing::debug!(%id, proxy, "issued a certificate for an ambient pod");
+        Ok(Response::new(IssueResponse { chain }))
+    }
+
+    async fn called(&self, request: Request<CalledRequest>) -> Result<Response<CalledResponse>, Status> {
+        authorize(&request)?;
+        self.gateways.called(request).await
+    }
+}
+
+impl NodeControlService {
+    /// Lists the node proxy with the Envoys, so that a CA rotation waits for it. Returns when the stream ends.
+    async fn record_reports(
+        &self,
+        proxy: &str,
+        mut reports: Streaming<NodeReport>,
+        redirected: watch::Sender<Redirected>,
+    ) -> Option<()> {
+        let shorten = |text: &String| text.chars().take(MAX_PROBLEM_CHARS).collect();
+        let mut report = reports.next().await?.ok()?;
+        let status =
+            self.status.add_stream(&format!("{}/{proxy}", NODE_ACCOUNT.0), Some(shorten(&report.version)))?;
+        loop {
+            status.report(report.sequence, report.problem.as_ref().map(shorten));
+            redirected.send_replace(report.redirected);
+            report = reports.next().await?.ok()?;
+        }
+    }
+}
+
+/// The caller and the name of its pod.
+fn authorize<T>(request: &Request<T>) -> Result<(&Workload, String), Status> {
+    let caller = request.extensions().get::<Workload>();
+    let caller =
+        caller.filter(|caller| (caller.namespace.as_str(), caller.service_account.as_str()) == NODE_ACCOUNT);
+    caller
+        .and_then(|caller| Some((caller, caller.pod.clone()?)))
+        .ok_or_else(|| Status::permission_denied("the token is not that of a node proxy"))
+}
+
+fn updates(mut mesh: MeshReceiver, proxy: String) -> impl Stream<Item = Result<NodeUpdate, Status>> {
+    mesh.mark_changed();
+    stream::unfold((mesh, proxy, None::<PublishedIr>), |(mut mesh, proxy, mut last)| async move {
+        loop {
+            mesh.changed().await.ok()?;
+            let Some(next) = mesh.borrow_and_update().clone() else { continue };
+            let Some(changes) = Changes::between(last.as_ref().map(|last| &*last.ir), &next.ir, &proxy)
+            else {
+                continue;
+            };
+            let sequence = next.sequence;
+            if last.replace(next).is_none_or(|last| last.sequence != sequence)
+                || changes != Changes::default()
+            {
+                let changes =
+                    serde_json::to_vec(&changes).map_err(|error| Status::internal(error.to_string()));
+                return Some((changes.map(|changes| NodeUpdate { sequence, changes }), (mesh, proxy, last)));
+            }
+        }
+    })
+}

@@ -1,0 +1,65 @@
+//! Copies the reports of a node proxy into the conditions of its pods.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+use agent_kubernetes::{Client, pod_condition};
+use agent_xds::MeshReceiver;
+use federation_kit::backoff::Backoff;
+use federation_kit::exit::chain;
+use tokio::sync::watch;
+
+/// Whether the connections of a pod are redirected, by its UID.
+pub(super) type Redirected = BTreeMap<String, bool>;
+
+/// Writes the conditions.
+#[derive(Clone)]
+pub struct PodConditions(pub Client);
+
+impl PodConditions {
+    /// Runs until both senders have ended. Pods of other nodes are ignored.
+    pub(super) async fn follow(
+        &self,
+        proxy: &str,
+        mut reported: watch::Receiver<Redirected>,
+        mut mesh: MeshReceiver,
+    ) {
+        let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(10));
+        loop {
+            let node = mesh
+                .borrow_and_update()
+                .as_ref()
+                .and_then(|published| published.ir.nodes.get(proxy).cloned());
+            let (redirected, mut has_failed) = (reported.borrow_and_update().clone(), false);
+            for (uid, pod) in node.iter().flat_map(|node| &node.pods) {
+                let Some(&status) =
+                    redirected.get(uid).filter(|status| pod.network.condition != Some(**status))
+                else {
+                    continue;
+                };
+                if let Err(error) =
+                    pod_condition::set(&self.0, pod.namespace.as_str(), &pod.name, uid, status).await
+                {
+                    tracing::warn!(namespace = %pod.namespace, pod = pod.name, error = %chain(&error), "cannot set the ambient condition, retrying");
+                    has_failed = true;
+                }
+            }
+            if !has_failed {
+                backoff.reset();
+            }
+            tokio::select! {
+                Ok(()) = reported.changed() => {}
+                Ok(()) = mesh.changed(), if !has_failed => {}
+                () = backoff.wait(), if has_failed => {}
+                else => return,
+            }
+        }
+    }
+}
+
+impl fmt::Debug for PodConditions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("PodConditions").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,179 @@
+//! From resources to the configuration of a node proxy, and its decisions. `multi-cluster-e2e/pods/ambient` tests real pods.
+
+mod control;
+
+use std::sync::Arc;
+
+use agent_ambient::{Changes, Inbound, NodeConfig, PodNetwork};
+use agent_inject::ambient::MODE_LABEL;
+use agent_ir::Ir;
+use agent_plan::mesh::{AmbientSettings, MeshPod};
+use agent_plan::translate::Translator;
+use federation_model::ExportScope;
+use federation_model::testing::{gateway_config, parse};
+use serde_json::{Value, json};
+
+use crate::support::resources::{Resources, pod, resource, service, settings};
+
+const WEB: &str = "10.0.0.1:8080";
+
+/// The pod `web` on the node `a`, and `db` on `b`. The UID of a pod is its name.
+#[derive(Clone)]
+struct Cluster {
+    /// The label of their namespace; `None` while it is deleted.
+    mode: Option<&'static str>,
+    network: PodNetwork,
+    resources: Vec<Value>,
+}
+
+impl Cluster {
+    fn new(resources: impl IntoIterator<Item = Value>) -> Self {
+        let network = PodNetwork { condition: Some(true), ..PodNetwork::default() };
+        Self { mode: Some("ambient"), network, resources: resources.into_iter().collect() }
+    }
+
+    fn translate(&self) -> Arc<Ir> {
+        let pods = [
+            ("demo", "web", "web", "a"),
+            ("demo", "db", "db", "b"),
+            ("kube-system", "proxy-a", "isthmus-node", "a"),
+            ("kube-system", "proxy-b", "isthmus-node", "b"),
+        ];
+        let pods = pods.into_iter().zip(1..).map(|((namespace, name, account, node), host)| {
+            let mut pod = pod(name, account, format!("10.0.0.{host}"), json!({}));
+            (pod["metadata"]["namespace"], pod["spec"]["nodeName"]) = (namespace.into(), node.into());
+            pod
+        });
+        let mut all = Resources::decode(&pods.chain(self.resources.clone()).collect::<Vec<_>>());
+        for (key, pod) in std::mem::take(&mut all.mesh.pods) {
+            let network = Some(PodNetwork { uid: key.name.to_string(), ..self.network.clone() }.into());
+            all.mesh
+                .pods_without_sidecar
+                .insert(key, MeshPod { network, ..Arc::unwrap_or_clone(pod) }.into());
+        }
+        all.mesh.namespaces.extend(
+            self.mode.map(|mode| (parse("demo"), Arc::new([(MODE_LABEL.into(), mode.into())].into()))),
+        );
+        all.mesh =
+            AmbientSettings { system: parse("isthmus-system"), reads_istio_label: false }.enroll(&all.mesh);
+        all.translate(&mut Translator::new(settings()), gateway_config("east")).ir
+    }
+
+    fn config(&self) -> NodeConfig {
+        let mut config = NodeConfig::default();
+        update(&mut config, None, &self.translate());
+        config
+    }
+}
+
+fn update(config: &mut NodeConfig, last: Option<&Ir>, ir: &Ir) {
+    let message = serde_json::to_vec(&Changes::between(last, ir, "proxy-a").unwrap()).unwrap();
+    serde_json::from_slice::<Changes>(&message).unwrap().apply(config);
+}
+
+fn authorize(config: &NodeConfig, client: Option<&str>) -> Result<(), String> {
+    let inbound = Inbound {
+        client: client.map(|id| parse(&format!("spiffe://{id}"))),
+        source: parse("10.0.0.2"),
+        destination: parse(WEB),
+        server_name: String::new(),
+        service: Some(parse("demo/web:80")),
+    };
+    config.pods["web"].member.as_ref().unwrap().authorize(config.federation.as_ref().unwrap(), &inbound)
+}
+
+fn policy(action: &str, rule: Value) -> Value {
+    resource("AuthorizationPolicy", "rule", json!({"action": action, "rules": [rule]}))
+}
+
+#[test]
+fn clients_use_mtls_only_while_a_pod_is_labeled_and_redirected() {
+    let redirected = |condition| PodNetwork { condition, ..PodNetwork::default() };
+    let cases = [
+        ("joining", Some("ambient"), redirected(None), (true, false)),
+        ("joined", Some("ambient"), redirected(Some(true)), (true, true)),
+        ("new", Some("ambient"), PodNetwork { waits_for_rules: true, ..redirected(None) }, (true, true)),
+        (
+            "joining again",
+            Some("ambient"),
+            PodNetwork { waits_for_rules: true, ..redirected(Some(false)) },
+            (true, false),
+        ),
+        ("leaving", Some("none"), redirected(Some(true)), (false, false)),
+        ("namespace is deleted", None, redirected(Some(true)), (true, true)),
+        (
+            "other sidecar",
+            Some("ambient"),
+            PodNetwork { has_proxy: true, ..redirected(None) },
+            (false, false),
+        ),
+    ];
+    for (name, mode, network, expected) in cases {
+        let config = Cluster { mode, network, resources: Vec::new() }.config();
+        assert_eq!(
+            (config.pods["web"].member.is_some(), config.route(parse(WEB)).is_some()),
+            expected,
+            "{name}"
+        );
+        assert_eq!(config.pods["proxy-a"].member, None);
+        assert!(!config.pods.contains_key("db"));
+    }
+}
+
+#[test]
+fn changes_lead_to_the_same_configuration_as_a_new_stream() {
+    let with_service = |name, address| Cluster::new(service(name, address, ("http", 80), &[parse(WEB)]));
+    let clusters = [
+        with_service("web", "10.96.0.1"),
+        with_service("web", "10.96.0.2"),
+        with_service("other", "10.96.0.1"),
+        Cluster { mode: Some("none"), ..with_service("web", "10.96.0.1") },
+        Cluster::new([policy("DENY", json!({}))]),
+    ];
+    assert!(clusters[0].config().route(parse("10.96.0.1:80")).is_some());
+    for from in &clusters {
+        assert_eq!(
+            Changes::between(Some(&from.translate()), &from.translate(), "proxy-a"),
+            Some(Changes::default())
+        );
+        for (to, last) in clusters.iter().flat_map(|to| [(to, None), (to, Some(from.translate()))]) {
+            let mut config = from.config();
+            update(&mut config, last.as_deref(), &to.translate());
+            assert_eq!(config, to.config());
+        }
+    }
+}
+
+#[test]
+fn node_proxy_denies_what_it_cannot_check() {
+    let get = json!({"to": [{"operation": {"methods": ["GET"]}}]});
+    let tokens = json!({"jwtRules": [{"issuer": "a", "jwksUri": "https://issuer.test/keys"}]});
+    for policy in [
+        policy("ALLOW", get.clone()),
+        policy("DENY", get),
+        resource("RequestAuthentication", "tokens", tokens),
+    ] {
+        let reason = authorize(&Cluster::new([policy]).config(), Some("east.lab/ns/demo/sa/db")).unwrap_err();
+        assert!(reason.ends_with(" a sidecar"), "{reason}");
+    }
+}
+
+#[test]
+fn node_proxy_requires_mtls_and_an_export_to_the_cluster_of_the_client() {
+    let mut config =
+        Cluster::new([resource("PeerAuthentication", "all", json!({"mtls": {"mode": "STRICT"}}))]).config();
+    let federation = Arc::make_mut(config.federation.as_mut().unwrap());
+    federation.clusters = ["west", "south"].map(|name| (parse(&format!("{name}.lab")), parse(name))).into();
+    federation.exports.insert(parse("demo/web:80"), ExportScope::Clusters([parse("west")].into()));
+    for allowed in ["east.lab/ns/demo/sa/db", "west.lab/ns/demo/sa/db"] {
+        assert_eq!(authorize(&config, Some(allowed)), Ok(()));
+    }
+    for denied in [
+        None,
+        Some("east.lab/isthmus/gateway"),
+        Some("south.lab/ns/demo/sa/db"),
+        Some("other.test/ns/demo/sa/db"),
+    ] {
+        assert!(authorize(&config, denied).is_err(), "{denied:?}");
+    }
+}

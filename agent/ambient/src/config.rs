@@ -1,0 +1,132 @@
+//! The configuration of a node proxy.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+use agent_ir::{Backend, POD_HOST, PodNetwork};
+use federation_model::data_plane::{AppProtocol, EgressListener, GatewayConfig, ServicePortId, Target, Via};
+use federation_model::sidecars::{PortSet, Topology};
+use federation_model::{Bundle, ClusterId, ExportScope, ServiceId, SpiffeId, TrustDomain};
+use serde::{Deserialize, Serialize};
+
+use crate::Member;
+
+/// All services and peers of the cluster, and the pods of one node.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct NodeConfig {
+    /// `None` before the first update.
+    pub federation: Option<Arc<Federation>>,
+    /// Service ports by cluster IP or VIP.
+    pub routes: BTreeMap<SocketAddr, Arc<Route>>,
+    /// The pods that accept mTLS.
+    pub peers: BTreeMap<IpAddr, Peer>,
+    /// The pods of the node by UID.
+    pub pods: BTreeMap<String, Arc<PodConfig>>,
+}
+
+/// What decides about the peers of all pods.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Federation {
+    /// The local cluster.
+    pub cluster: ClusterId,
+    /// Its trust domain.
+    pub trust_domain: TrustDomain,
+    /// The CAs of all trust domains.
+    pub bundles: Vec<Bundle>,
+    /// The cluster of each trust domain.
+    pub clusters: BTreeMap<TrustDomain, ClusterId>,
+    /// The exported ports.
+    pub exports: BTreeMap<ServicePortId, ExportScope>,
+}
+
+/// The targets for one destination address.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Route {
+    /// The service with its DNS name. `None` for the address of a pod.
+    pub service: Option<(ServiceId, Arc<str>)>,
+    /// The targets by priority.
+    pub port: EgressListener,
+    /// The east-west gateways of remote endpoints, by the placeholder address of their target.
+    gateways: BTreeMap<SocketAddr, Vec<SocketAddr>>,
+}
+
+/// A pod that accepts mTLS.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Peer {
+    /// Its identity.
+    pub id: SpiffeId,
+    /// The ports that accept mTLS.
+    pub mtls: PortSet,
+    /// Whether a node proxy serves it, instead of a sidecar.
+    pub is_ambient: bool,
+}
+
+/// A pod of the node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PodConfig {
+    /// `namespace/name`.
+    pub name: String,
+    /// Its addresses.
+    pub addresses: Vec<IpAddr>,
+    /// What its rules depend on.
+    pub network: Arc<PodNetwork>,
+    /// `None` outside of ambient mode.
+    pub member: Option<Arc<Member>>,
+}
+
+impl NodeConfig {
+    /// The route to a destination. `None`: it is outside of the mesh.
+    pub fn route(&self, destination: SocketAddr) -> Option<Arc<Route>> {
+        if let Some(route) = self.routes.get(&destination) {
+            return Some(Arc::clone(route));
+        }
+        let peer = self.peers.get(&destination.ip()).filter(|peer| peer.mtls.contains(destination.port()))?;
+        let via = Via::sidecar(destination.port(), POD_HOST, [peer.id.clone()]);
+        let target = Target::new(destination, self.federation.as_ref()?.cluster.clone(), via);
+        let port = EgressListener::new(AppProtocol::Undeclared, vec![target]);
+        Some(Route { service: None, port, gateways: BTreeMap::new() }.into())
+    }
+
+    /// Whether the proxy of the client must detect HTTP, because a sidecar selects its filters before it decrypts a connection.
+    pub fn needs_detection(&self, route: &Route) -> bool {
+        let is_ambient =
+            |target: &Target| self.peers.get(&target.address.ip()).is_some_and(|peer| peer.is_ambient);
+        route.port.app == AppProtocol::Undeclared
+            && route.port.targets().any(|target| target.via.reaches_workload() && !is_ambient(target))
+    }
+}
+
+impl From<&GatewayConfig> for Federation {
+    fn from(config: &GatewayConfig) -> Self {
+        Self {
+            cluster: config.cluster.clone(),
+            trust_domain: config.trust_domain.clone(),
+            bundles: config.bundles.values().cloned().collect(),
+            clusters: config.cluster_domains.clone(),
+            exports: config.ingress.iter().map(|(id, route)| (id.clone(), route.scope.clone())).collect(),
+        }
+    }
+}
+
+impl Route {
+    pub(crate) fn new(backend: &Backend, topology: &[Topology]) -> Self {
+        let mut port = backend.preferring(backend.relevant_place(topology));
+        let gateways = port
+            .targets()
+            .filter_map(|target| Some((target.address, target.remote.as_ref()?.gateways.clone())))
+            .collect();
+        port.filter_map_targets(|mut target| {
+            if let (Some(remote), Via::Mtls { sni, .. }) = (target.remote.take(), &mut target.via) {
+                *sni = remote.sni();
+            }
+            Some(target)
+        });
+        Self { service: Some((backend.id.port.service.clone(), backend.id.host().into())), port, gateways }
+    }
+
+    /// The addresses at which a target is reachable, in the order to try them.
+    pub fn addresses<'a>(&'a self, target: &'a Target) -> &'a [SocketAddr] {
+        self.gateways.get(&target.address).map_or_else(|| target.addresses(), Vec::as_slice)
+    }
+}

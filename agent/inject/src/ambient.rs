@@ -1,0 +1,81 @@
+//! Which pods are in ambient mode, and the init container that holds them until their connections are redirected.
+
+pub mod rules;
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::core::v1::Container;
+use serde_json::{Value, json};
+
+use crate::containers::security_context;
+use crate::gateway::{GATEWAY_POD_LABEL, MANAGED_LABEL};
+use crate::options::PodOptions;
+use crate::resources::requirements;
+use crate::{
+    NotInjected, OTHER_SIDECARS, PROXY_USER, SIDECAR_LABEL, Settings, add_pull_secrets, array, field, object,
+    texts,
+};
+
+/// With `ambient`, the node proxy serves a pod, or the pods of a namespace. `none` excludes a pod.
+pub const MODE_LABEL: &str = "isthmus.dev/dataplane-mode";
+
+const ISTIO_MODE_LABEL: &str = "istio.io/dataplane-mode";
+
+/// The type of the pod condition that is true while the node proxy redirects the connections of the pod.
+pub const CONDITION: &str = "ambient.isthmus.dev/Redirected";
+
+/// The name of the init container.
+pub const WAIT_CONTAINER: &str = "isthmus-wait";
+
+/// The namespace and the service account of the node proxies.
+pub const NODE_ACCOUNT: (&str, &str) = ("kube-system", "isthmus-node");
+
+type Labels = BTreeMap<String, String>;
+
+/// Whether the labels of a pod or a namespace ask for ambient mode. `None` if they have no valid mode.
+pub fn is_requested(labels: &Labels, reads_istio_label: bool) -> Option<bool> {
+    let mode = |label| match labels.get(label)?.as_str() {
+        "ambient" => Some(true),
+        "none" => Some(false),
+        _ => None,
+    };
+    mode(MODE_LABEL).or_else(|| mode(ISTIO_MODE_LABEL).filter(|_| reads_istio_label))
+}
+
+/// Whether a pod has a sidecar of any mesh, or is a gateway.
+pub fn has_proxy<'a>(labels: &Labels, mut containers: impl Iterator<Item = &'a str>) -> bool {
+    [SIDECAR_LABEL, GATEWAY_POD_LABEL].iter().any(|label| labels.contains_key(*label))
+        || labels.get(MANAGED_LABEL.0).is_some_and(|manager| manager == MANAGED_LABEL.1)
+        || containers.any(|name| OTHER_SIDECARS.contains(&name))
+}
+
+/// Adds the init container, if the pod can be in ambient mode. The kubelet runs it again after a reboot.
+///
+/// # Errors
+/// If an annotation is invalid.
+pub fn add_wait_container(pod: &mut Value, image: &str, settings: &Settings) -> Result<(), NotInjected> {
+    let list = |name| field(pod, &["spec", name]).and_then(Value::as_array).into_iter().flatten();
+    let names = || {
+        list("initContainers")
+            .chain(list("containers"))
+            .filter_map(|container| container.get("name")?.as_str())
+    };
+    let on_host = field(pod, &["spec", "hostNetwork"]) == Some(&Value::Bool(true));
+    if on_host || has_proxy(&texts(pod, "labels"), names()) || names().any(|name| name == WAIT_CONTAINER) {
+        return Ok(());
+    }
+    PodOptions::parse(&texts(pod, "annotations"))?;
+    let container = Container {
+        name: WAIT_CONTAINER.into(),
+        image: Some(image.into()),
+        command: Some(vec!["isthmus-node".into(), "wait".into()]),
+        // Requests that equal the limits keep a pod in the QoS class Guaranteed.
+        resources: Some(requirements([("cpu", "50m", "50m"), ("memory", "32Mi", "32Mi")])),
+        security_context: Some(security_context(PROXY_USER, None)),
+        ..Default::default()
+    };
+    let spec = object(pod, "spec");
+    array(spec, "initContainers").insert(0, json!(container));
+    add_pull_secrets(spec, settings);
+    Ok(())
+}

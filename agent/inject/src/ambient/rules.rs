@@ -1,0 +1,128 @@
+//! The input of `nft` for ambient mode. Each text replaces the earlier rules in one transaction.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
+
+use crate::capture::{except, inbound_exceptions, outbound_exceptions};
+use crate::options::PodOptions;
+
+/// `SO_MARK` of the node proxy's connections to the application. They use loopback, and need none.
+pub const TO_APPLICATION: u32 = 0;
+
+/// `SO_MARK` of its other connections.
+pub const TO_PEER: u32 = 0x15a1;
+
+/// With the rules of a pod, a datagram to this address gets "host unreachable". So the init container detects them without privileges.
+pub const MARKER: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(127, 0, 0, 6), 15_020);
+
+const REMOVE: &str = "add table inet isthmus-ambient\ndelete table inet isthmus-ambient\n";
+
+/// Connections from before the rules are new to connection tracking too, and must not be redirected.
+const ONLY_SYN: &str = "    meta l4proto != tcp return\n    tcp flags & (syn | ack) != syn return\n";
+
+/// What the rules of an ambient pod depend on.
+#[derive(Debug)]
+pub struct Redirection<'a> {
+    /// What its annotations exclude.
+    pub options: &'a PodOptions,
+    /// The listener for incoming connections.
+    pub inbound_port: u16,
+    /// The listener for outgoing connections.
+    pub outbound_port: u16,
+    /// The source addresses of the kubelet.
+    pub kubelet: &'a [IpAddr],
+    /// The ports that the kubelet reaches without the proxy. Otherwise, a TCP probe would always pass.
+    pub probe_ports: &'a BTreeSet<u16>,
+}
+
+/// Redirects the connections of a pod. The filters drop a SYN that has avoided the translation of its address, and packets outside of the
+/// window, which would cause a reset.
+pub fn redirect(
+    Redirection { options, inbound_port, outbound_port, kubelet, probe_ports }: &Redirection<'_>,
+) -> String {
+    let probes = kubelet.iter().map(|address| {
+        let (family, ttl) = fields(address);
+        except(&format!("{family} saddr {address} {ttl} 255 tcp dport"), probe_ports.iter())
+    });
+    let inbound = format!("{ONLY_SYN}{}{}", probes.collect::<String>(), inbound_exceptions(options));
+    let outbound = format!(
+        "{ONLY_SYN}    meta skuid 0 meta mark {TO_PEER} return\n    oifname \"lo\" return\n{}",
+        outbound_exceptions(options)
+    );
+    pod_table(&format!(
+        "  chain inbound {{
+    type nat hook prerouting priority -100
+    fib daddr type != local return
+{inbound}    meta l4proto tcp redirect to :{inbound_port}
+  }}
+  chain outbound {{
+    type nat hook output priority -100
+    meta mark {TO_PEER} oifname \"lo\" meta l4proto tcp redirect to :{inbound_port}
+{outbound}    meta l4proto tcp redirect to :{outbound_port}
+  }}
+  chain inbound_filter {{
+    type filter hook input priority 0
+    ct status dnat return
+    tcp flags & (fin | rst) == 0 ct state invalid drop
+    iifname \"lo\" return
+{inbound}    drop
+  }}
+  chain outbound_filter {{
+    type filter hook output priority 0
+    ct status dnat return
+{outbound}    drop
+  }}
+"
+    ))
+}
+
+/// Redirects nothing. Open connections still need the translation of addresses and connection tracking, which one chain keeps active.
+pub fn release() -> String {
+    pod_table("  chain open {\n    type nat hook output priority -100\n    ct state new return\n  }\n")
+}
+
+/// The rules of the node. Only connections of its root processes reach these pods with the node's address and a TTL of 255: a bridge
+/// does not decrease the TTL of connections that kube-proxy masquerades, so a rule does.
+pub fn mark_probes(pods: &BTreeSet<IpAddr>) -> String {
+    if pods.is_empty() {
+        return REMOVE.to_owned();
+    }
+    let (mut own, mut forwarded) = (String::new(), String::new());
+    for addresses in <[Vec<&IpAddr>; 2]>::from(pods.iter().partition(|address| address.is_ipv4())) {
+        let Some((family, ttl)) = addresses.first().copied().map(fields) else { continue };
+        let list = addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+        forwarded += &format!("    {family} daddr {{ {list} }} {ttl} 255 {ttl} set 254\n");
+        own += &format!("    {family} daddr {{ {list} }} meta skuid 0 {ttl} set 255\n");
+    }
+    // The chain `own` precedes kube-proxy, so it does not match connections to Services.
+    format!(
+        "{REMOVE}table inet isthmus-ambient {{
+  chain own {{
+    type filter hook output priority -150
+{ONLY_SYN}{forwarded}{own}  }}
+  chain forwarded {{
+    type filter hook forward priority -150
+{ONLY_SYN}{forwarded}  }}
+}}
+"
+    )
+}
+
+fn pod_table(chains: &str) -> String {
+    format!(
+        "{REMOVE}table inet isthmus-ambient {{
+  chain marker {{
+    type filter hook input priority 0
+    ip daddr {} udp dport {} reject with icmp type admin-prohibited
+  }}
+{chains}}}
+",
+        MARKER.ip(),
+        MARKER.port()
+    )
+}
+
+/// The name of the IP family, and that of its TTL.
+fn fields(address: &IpAddr) -> (&'static str, &'static str) {
+    if address.is_ipv4() { ("ip", "ip ttl") } else { ("ip6", "ip6 hoplimit") }
+}

@@ -1,0 +1,80 @@
+//! The pods that node proxies serve.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use federation_model::Namespace;
+use federation_model::sidecars::{MeshPeer, SidecarPod, Topology};
+use serde::{Deserialize, Serialize};
+
+use crate::Ir;
+
+/// The host in the SNI of a connection that names no service.
+pub const POD_HOST: &str = "pod";
+
+/// The nodes by the pods of their proxies. A node has two during an upgrade.
+pub type AmbientNodes = BTreeMap<String, Arc<AmbientNode>>;
+
+/// A node with a proxy.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct AmbientNode {
+    /// Its name and its zone.
+    pub topology: Vec<Topology>,
+    /// Its pods by UID, also those outside of the mesh, which can still have rules.
+    pub pods: BTreeMap<String, NodePod>,
+}
+
+/// A pod with a network namespace of its own.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodePod {
+    /// Its namespace.
+    pub namespace: Namespace,
+    /// Its name.
+    pub name: String,
+    /// Its addresses.
+    pub addresses: Vec<IpAddr>,
+    /// What its rules depend on.
+    pub network: Arc<PodNetwork>,
+    /// Set if its labels ask for ambient mode.
+    pub member: Option<Arc<SidecarPod>>,
+}
+
+/// What the redirection of a pod depends on.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PodNetwork {
+    /// The UID of the pod.
+    pub uid: String,
+    /// Its annotations of Isthmus.
+    pub annotations: BTreeMap<String, String>,
+    /// The ports of its probes and lifecycle hooks.
+    pub probe_ports: BTreeSet<u16>,
+    /// Whether it has a sidecar of any mesh, or is a gateway.
+    pub has_proxy: bool,
+    /// Whether it has the init container that waits for the rules.
+    pub waits_for_rules: bool,
+    /// Whether its connections are redirected, according to its pod condition.
+    pub condition: Option<bool>,
+}
+
+impl Ir {
+    /// The ambient pods (`namespace/name`) without the init container that waits for the rules.
+    pub fn ambient_pods_without_wait(&self) -> BTreeSet<String> {
+        let pods = self.nodes.values().flat_map(|node| node.pods.values());
+        pods.filter(|pod| pod.member.is_some() && !pod.network.waits_for_rules)
+            .map(|pod| format!("{}/{}", pod.namespace, pod.name))
+            .collect()
+    }
+}
+
+impl PodNetwork {
+    /// Whether no connection reaches the application without the node proxy.
+    pub fn is_redirected(&self) -> bool {
+        self.condition.unwrap_or(self.waits_for_rules)
+    }
+}
+
+/// The host in the SNI for a pod, if `host` can be an address or a wildcard. Unlike Envoy, rustls rejects these.
+pub fn server_name(pod: Option<&MeshPeer>, host: impl ToString) -> String {
+    if pod.is_some_and(|pod| pod.is_ambient) { POD_HOST.to_owned() } else { host.to_string() }
+}

@@ -1,0 +1,82 @@
+//! Selects the pods for ambient mode. Clients use mTLS only after the node proxy has redirected the connections of a pod, and stop before
+//! it removes the rules.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use agent_inject::ambient::{NODE_ACCOUNT, is_requested};
+use agent_ir::{AmbientNode, AmbientNodes, NodePod};
+use federation_model::Namespace;
+use federation_model::sidecars::{SidecarPod, Topology};
+
+use super::{MeshObjects, MeshPod};
+
+/// The settings of ambient mode.
+#[derive(Debug, Clone)]
+pub struct AmbientSettings {
+    /// The system namespace. Node proxies depend on its pods and on those of their own namespace, so these never join.
+    pub system: Namespace,
+    /// Whether `istio.io/dataplane-mode` applies too.
+    pub reads_istio_label: bool,
+}
+
+impl AmbientSettings {
+    /// Fills [`MeshObjects::ambient`], and makes the pods with redirected connections peers.
+    pub fn enroll(&self, objects: &MeshObjects) -> MeshObjects {
+        let mut enrolled = objects.clone();
+        for (key, pod) in &objects.pods_without_sidecar {
+            let Some(network) = pod.network.as_ref().filter(|network| !network.has_proxy) else { continue };
+            // The labels of a namespace are unknown during its deletion, when its pods still need their policies.
+            if self.selects(pod, objects).unwrap_or_else(|| network.is_redirected()) {
+                enrolled.ambient.insert(key.clone(), Arc::clone(pod));
+                if network.is_redirected() {
+                    enrolled.pods.extend(enrolled.pods_without_sidecar.remove_entry(key));
+                }
+            }
+        }
+        enrolled
+    }
+
+    fn selects(&self, pod: &MeshPod, objects: &MeshObjects) -> Option<bool> {
+        if pod.namespace == self.system || pod.namespace.as_str() == NODE_ACCOUNT.0 {
+            return Some(false);
+        }
+        let of_namespace = || {
+            Some(is_requested(objects.namespaces.get(&pod.namespace)?, self.reads_istio_label) == Some(true))
+        };
+        is_requested(&pod.labels, self.reads_istio_label).or_else(of_namespace)
+    }
+}
+
+/// Groups the pods by the node proxies. `members` has the details of ambient pods by `namespace/name`.
+pub(crate) fn ambient_nodes(
+    objects: &MeshObjects,
+    members: &BTreeMap<String, Arc<SidecarPod>>,
+) -> AmbientNodes {
+    let proxies = objects
+        .pods_without_sidecar
+        .iter()
+        .filter(|(_, pod)| (pod.namespace.as_str(), pod.service_account.as_str()) == NODE_ACCOUNT);
+    let proxies: Vec<_> =
+        proxies.filter_map(|(key, pod)| Some((key.name.to_string(), pod.node.as_deref()?))).collect();
+    let empty = |name: &str| {
+        let zone = objects.zones.get(name).map(|zone| Topology::Zone(zone.to_string()));
+        AmbientNode {
+            topology: [Topology::Node(name.to_owned())].into_iter().chain(zone).collect(),
+            pods: BTreeMap::new(),
+        }
+    };
+    let mut nodes: BTreeMap<_, _> = proxies.iter().map(|(_, name)| (*name, empty(name))).collect();
+    for (key, pod) in objects.pods.iter().chain(&objects.pods_without_sidecar) {
+        let Some(node) = pod.node.as_deref().and_then(|name| nodes.get_mut(name)) else { continue };
+        let Some(network) = pod.network.clone() else { continue };
+        let member = objects.ambient.get(key).and_then(|_| members.get(&key.to_string())).cloned();
+        let (namespace, name) = (pod.namespace.clone(), key.name.to_string());
+        node.pods.insert(
+            network.uid.clone(),
+            NodePod { namespace, name, addresses: pod.addresses.clone(), network, member },
+        );
+    }
+    let nodes: BTreeMap<_, _> = nodes.into_iter().map(|(name, node)| (name, Arc::new(node))).collect();
+    proxies.into_iter().filter_map(|(proxy, node)| Some((proxy, Arc::clone(nodes.get(node)?)))).collect()
+}

@@ -1,0 +1,113 @@
+//! Starts the tasks of the node proxy, and drains it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use east_west_gateway_data_path::calls::CallTable;
+use east_west_gateway_data_path::memory;
+use east_west_gateway_data_path::standard_metrics::StandardMetrics;
+use federation_api::node::NodeReport;
+use federation_kit::admin::AdminServer;
+use federation_kit::build_info;
+use federation_kit::daemon::Process;
+use federation_kit::drain::DrainWatcher;
+use federation_kit::exit::{Exit, Failure, OrExit};
+use federation_kit::netns::Network;
+use federation_kit::tasks::Tasks;
+use federation_trust::SharedBundles;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::registry::Registry;
+use serde_json::{Value, json};
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use crate::agent;
+use crate::config::Config;
+use crate::ownership::Ownership;
+use crate::reconciler::Reconciler;
+use crate::state::Node;
+
+/// Minimum drain time. A TCP handshake that began before the next process took over still arrives here.
+const MIN_DRAIN: Duration = Duration::from_secs(5);
+
+pub(crate) async fn start(settings: Config, process: &Process) -> Result<(), Failure> {
+    let host = Network::of_node().map_err(|error| {
+        format!("no access to the processes of the node; hostPID and SYS_PTRACE are required: {error}")
+    });
+    let host = host.or_exit(Exit::Unavailable)?;
+    let ownership = Ownership::open(&settings.lock_dir)
+        .map_err(|error| format!("{}: {error}", settings.lock_dir.display()))
+        .or_exit(Exit::Io)?;
+    let admin = AdminServer::bind(settings.http_listen, process.readiness.clone()).await?;
+
+    let mut registry = Registry::default();
+    let rejected = Counter::default();
+    build_info::register(&mut registry, process.name);
+    registry.register(
+        "isthmus_node_connections_rejected",
+        "Connections above the limit of their pod, or with a failed TLS handshake",
+        rejected.clone(),
+    );
+    let node = Arc::new(Node {
+        settings,
+        config: watch::Sender::default(),
+        bundles: SharedBundles::default(),
+        pods: watch::Sender::default(),
+        report: watch::Sender::new(NodeReport {
+            version: build_info::VERSION.to_owned(),
+            ..NodeReport::default()
+        }),
+        metrics: StandardMetrics::register(&mut registry, "isthmus_node"),
+        rejected,
+        traffic: CallTable::default(),
+        connections: Tasks::new(),
+    });
+    let (drain, page) = (process.drain.clone(), Arc::clone(&node));
+    let (configured, is_configured) = watch::channel(false);
+    let reconciler = Reconciler::new(
+        Arc::clone(&node),
+        host,
+        ownership,
+        process.readiness.register("the rules of the ambient pods"),
+    );
+
+    process.tasks.spawn(
+        "admin endpoint",
+        admin.metrics(registry).json("/status", move || status(&page)).run(drain.clone()),
+    );
+    process.tasks.spawn("unused memory", memory::return_unused(drain.clone()));
+    // Both continue during the drain, so that policies and revocations apply to the remaining connections.
+    process.tasks.spawn_fallible("pods", async move {
+        tokio::select! {
+            () = agent::run(&node, configured) => Ok(()),
+            result = reconciler.run(is_configured) => result,
+            () = drained(&node, &drain) => Ok(()),
+            () = drain.forced() => Ok(()),
+        }
+    });
+    Ok(())
+}
+
+async fn drained(node: &Node, drain: &DrainWatcher) {
+    drain.wait().await;
+    sleep(MIN_DRAIN).await;
+    while node.connections.running() > 0 {
+        sleep(Duration::from_millis(500)).await;
+    }
+}
+
+fn status(node: &Node) -> Value {
+    let report = node.report.borrow().clone();
+    let config = node.config.borrow();
+    let pods = config.pods.iter().filter_map(|(uid, pod)| {
+        let is_redirected = report.redirected.get(uid) == Some(&true);
+        Some(json!({ "name": pod.name, "identity": pod.member.as_ref()?.id, "redirected": is_redirected }))
+    });
+    json!({
+        "pods": pods.collect::<Vec<_>>(),
+        "service_ports": config.routes.len(),
+        "connections": node.connections.running(),
+        "synced": report.sequence.is_some(),
+        "problem": report.problem,
+    })
+}

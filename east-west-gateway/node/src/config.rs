@@ -1,0 +1,28 @@
+//! The configuration file.
+
+use std::net::SocketAddr;
+use std::num::NonZeroU32;
+use std::path::PathBuf;
+
+use east_west_gateway_data_path::agent::AgentAddress;
+use serde::Deserialize;
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Config {
+    /// Address of the agent: `https://host:port`.
+    pub(crate) agent: AgentAddress,
+    /// File with the CA certificates for the agent.
+    pub(crate) agent_ca: PathBuf,
+    /// File with the service account token.
+    pub(crate) agent_token_file: PathBuf,
+    /// Directory of the node for lock files. The old and the new process of an upgrade share it.
+    pub(crate) lock_dir: PathBuf,
+    /// Listen address for probes, metrics and status.
+    pub(crate) http_listen: SocketAddr,
+    /// Maximum number of connections of one pod, for each direction.
+    pub(crate) max_connections: NonZeroU32,
+    /// Whether each connection is logged when it ends.
+    #[serde(default)]
+    pub(crate) access_log: bool,
+}

@@ -1,0 +1,189 @@
+//! What inbound and outbound connections share: sockets in the pod, the relay, metrics and the access log.
+
+use std::io;
+use std::net::SocketAddr;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use agent_ambient::Inbound;
+use east_west_gateway_data_path::copy::{Direction, copy, reset};
+use east_west_gateway_data_path::dial::{DialError, FirstData, connect_socket};
+use east_west_gateway_data_path::health::HealthTracker;
+use east_west_gateway_data_path::prefixed::PrefixedIo;
+use east_west_gateway_data_path::standard_metrics::{CountedConnection, Reporter, SeriesKey};
+use east_west_gateway_route::RefusalReason;
+use federation_kit::netns::Network;
+use federation_model::ServiceId;
+use federation_trust::verify::VerifiedPeer;
+use socket2::SockRef;
+use tokio::net::{TcpSocket, TcpStream};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::Instant;
+use tokio_util::either::Either;
+use tokio_util::sync::CancellationToken;
+
+use crate::state::{Access, Node, Pod};
+use crate::traffic::{self, TrafficKey};
+
+/// Timeout of a connection without an alternative. It exceeds that of the kernel, so the timeout of the application decides.
+pub(crate) const NO_TIMEOUT: Duration = Duration::from_secs(180);
+
+pub(crate) type Client =
+    Either<PrefixedIo<TcpStream>, Box<tokio_rustls::server::TlsStream<PrefixedIo<TcpStream>>>>;
+pub(crate) type Server = Either<TcpStream, Box<tokio_rustls::client::TlsStream<TcpStream>>>;
+
+/// The proxy of one pod.
+#[derive(Debug)]
+pub(crate) struct PodProxy {
+    pub(crate) node: Arc<Node>,
+    pub(crate) pod: Arc<Pod>,
+    pub(crate) network: Arc<Network>,
+    /// For each pod, because NetworkPolicies differ.
+    pub(crate) health: HealthTracker,
+    pub(crate) ended: CancellationToken,
+}
+
+pub(crate) struct Accepted {
+    pub(crate) stream: TcpStream,
+    pub(crate) source: SocketAddr,
+    pub(crate) destination: SocketAddr,
+    pub(crate) permit: OwnedSemaphorePermit,
+}
+
+/// What is checked and reported of a connection.
+pub(crate) struct Connection<'a> {
+    proxy: &'a PodProxy,
+    addresses: (SocketAddr, SocketAddr),
+    started: Instant,
+    pub(crate) service: Option<(ServiceId, Arc<str>)>,
+    pub(crate) peer: Option<VerifiedPeer>,
+    /// `None` for an outbound connection.
+    pub(crate) inbound: Option<Inbound>,
+}
+
+impl PodProxy {
+    /// Connects from the network namespace of the pod.
+    pub(crate) async fn connect(
+        &self,
+        address: SocketAddr,
+        mark: u32,
+        first: FirstData,
+        limit: Duration,
+    ) -> Result<TcpStream, DialError> {
+        let socket =
+            self.network.enter(if address.is_ipv4() { TcpSocket::new_v4 } else { TcpSocket::new_v6 });
+        let socket = socket.map_err(DialError::Connect)?;
+        SockRef::from(&socket).set_mark(mark).map_err(DialError::Connect)?;
+        connect_socket(socket, address, first, limit).await.inspect(reset)
+    }
+}
+
+impl<'a> Connection<'a> {
+    pub(crate) fn new(proxy: &'a PodProxy, source: SocketAddr, destination: SocketAddr) -> Self {
+        Self {
+            proxy,
+            addresses: (source, destination),
+            started: Instant::now(),
+            service: None,
+            peer: None,
+            inbound: None,
+        }
+    }
+
+    /// Fails with the reason if the present configuration forbids the connection.
+    pub(crate) fn authorize(&self) -> Result<(), String> {
+        if self.peer.as_ref().is_some_and(|peer| !self.proxy.node.bundles.load().still_trusts(peer)) {
+            return Err("the peer is no longer trusted".to_owned());
+        }
+        let access = self.proxy.pod.access.borrow();
+        self.inbound.as_ref().map_or(Ok(()), |inbound| access.member.authorize(&access.federation, inbound))
+    }
+
+    /// Reports a connection that reached no application.
+    pub(crate) fn fail(&self, reason: RefusalReason, error: &str) {
+        self.count(|key| key.failed(reason));
+        if let Some(key) = self.traffic_key(false) {
+            self.proxy.node.traffic.failed(key);
+        }
+        self.log([0, 0], Some(error));
+    }
+
+    /// Forwards data until the connection ends or is forbidden. Both sides get a reset, unless both have closed properly.
+    pub(crate) async fn relay(&self, client: &mut Client, server: &mut Server) {
+        let (counted, bytes) = (self.count(|key| key), [0, 0].map(AtomicUsize::new));
+        let call = self.traffic_key(true).map(|key| self.proxy.node.traffic.connected(key, self.started, 0));
+        let moved = |direction, count| {
+            let [from_client, to_client] = &bytes;
+            if direction == Direction::ToServer { from_client } else { to_client }.fetch_add(count, Relaxed);
+            counted.iter().for_each(|counted| counted.moved(direction, count));
+            call.iter().for_each(|call| call.moved(direction, count));
+        };
+        let result = self.while_allowed(copy(client, server, moved)).await;
+        if result.is_ok() {
+            close_properly(client_socket(client));
+            close_properly(match server {
+                Either::Left(plain) => plain,
+                Either::Right(tls) => tls.get_ref().0,
+            });
+        }
+        self.log(bytes.map(AtomicUsize::into_inner), result.err().as_deref());
+    }
+
+    async fn while_allowed(&self, copy: impl Future<Output = io::Result<()>>) -> Result<(), String> {
+        let (mut copy, mut changes) = (pin!(copy), self.proxy.pod.access.subscribe());
+        loop {
+            self.authorize()?;
+            tokio::select! {
+                result = &mut copy => return result.map_err(|error| error.to_string()),
+                () = self.proxy.ended.cancelled() => return Err("the pod or the proxy has ended".to_owned()),
+                _ = changes.changed() => {}
+            }
+        }
+    }
+
+    fn traffic_key(&self, is_connected: bool) -> Option<TrafficKey> {
+        traffic::key(self, &self.proxy.pod.access.borrow(), is_connected)
+    }
+
+    fn count(&self, complete: impl FnOnce(SeriesKey) -> SeriesKey) -> Option<CountedConnection> {
+        let Access { member, federation } = self.proxy.pod.access.borrow().clone();
+        let reporter = if self.inbound.is_some() { Reporter::Destination } else { Reporter::Source };
+        let pod = (Arc::clone(&member.workload), member.id.clone());
+        let key = SeriesKey::of_pod(reporter, pod, self.service.clone(), self.peer.as_ref());
+        self.proxy.node.metrics.count(complete(key), &federation.cluster, &federation.clusters)
+    }
+
+    fn log(&self, [bytes_received, bytes_sent]: [usize; 2], error: Option<&str>) {
+        if self.proxy.node.settings.access_log {
+            tracing::info!(
+                target: "access",
+                pod = self.proxy.pod.name,
+                direction = if self.inbound.is_some() { "inbound" } else { "outbound" },
+                source = %self.addresses.0,
+                destination = %self.addresses.1,
+                service = self.service.as_ref().map(|(_, host)| &**host),
+                peer = self.peer.as_ref().map(|peer| peer.id.to_string()),
+                bytes_received,
+                bytes_sent,
+                duration_ms = u64::try_from(self.started.elapsed().as_millis()).ok(),
+                error,
+                "connection ended"
+            );
+        }
+    }
+}
+
+pub(crate) fn client_socket(client: &Client) -> &TcpStream {
+    match client {
+        Either::Left(plain) => plain.get_ref(),
+        Either::Right(tls) => tls.get_ref().0.get_ref(),
+    }
+}
+
+/// Lets the kernel deliver the remaining data after the close, instead of a reset.
+pub(crate) fn close_properly(stream: &TcpStream) {
+    let _disconnected = SockRef::from(stream).set_linger(None);
+}

@@ -1,0 +1,47 @@
+//! `isthmus-node`: the proxy for the ambient pods of one node. It has listeners and a certificate for each of them.
+//!
+//! Reading order: `app` → `agent` (configuration and certificates) → `reconciler` → `sandbox` (rules and listeners of a pod) → `outbound` →
+//! `inbound` → `connection` → `traffic`. `ownership` coordinates two processes during an upgrade. The tests with pods are in
+//! `multi-cluster-e2e/pods/ambient`.
+
+mod agent;
+mod app;
+mod config;
+mod connection;
+mod inbound;
+mod listener;
+mod outbound;
+mod ownership;
+mod reconciler;
+mod sandbox;
+mod state;
+mod traffic;
+mod wait;
+
+use std::process::ExitCode;
+
+use federation_kit::daemon::Daemon;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+const EXAMPLES: &str = "Examples:
+  isthmus-node --config /etc/isthmus/node.toml --drain-seconds 300
+  isthmus-node wait     in an init container: exits when the node proxy has written the rules of the pod
+
+The DaemonSet isthmus-node runs it if the chart value ambient.enabled is true.
+
+Exit codes: 0 stopped on request, 64 invalid command line or configuration, 69 port in use or no access to the
+processes of the node, 70 internal error, 74 directory not usable.";
+
+fn main() -> ExitCode {
+    if std::env::args_os().skip(1).eq(["wait"]) {
+        return wait::run();
+    }
+    Daemon {
+        name: "isthmus-node",
+        about: "Adds mTLS and authorization to the ambient pods of a node",
+        examples: EXAMPLES,
+    }
+    .run(federation_kit::config::load, app::start)
+}

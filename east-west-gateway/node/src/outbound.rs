@@ -1,0 +1,146 @@
+//! Connections of an ambient pod. The proxy sends data only after an endpoint has accepted, so it can try several.
+
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use agent_ambient::Route;
+use agent_inject::ambient::rules::TO_PEER;
+use east_west_gateway_data_path::detect::detect_http;
+use east_west_gateway_data_path::dial::race::{DialOutcome, race};
+use east_west_gateway_data_path::dial::{
+    Credentials, DialError, FirstData, MtlsTarget, handshake_with_workload,
+};
+use east_west_gateway_data_path::health::HealthKey;
+use east_west_gateway_data_path::prefixed::PrefixedIo;
+use east_west_gateway_route::decide::{GATEWAY_ALPN, UNREACHABLE};
+use east_west_gateway_route::health::{Failure, TargetHealth};
+use east_west_gateway_route::pick::{self, Choice};
+use east_west_gateway_route::{ClientKey, RefusalReason};
+use federation_kit::exit::chain;
+use federation_model::data_plane::{ServicePortId, Target, Via};
+use federation_trust::verify::VerifiedPeer;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::time::timeout;
+use tokio_util::either::Either;
+
+use crate::connection::{Accepted, Connection, NO_TIMEOUT, PodProxy, Server};
+
+/// Timeout of each step of an attempt. The next target is tried long before.
+const STEP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Maximum number of addresses for one connection.
+const MAX_ATTEMPTS: usize = 8;
+
+type Connected = (Server, Option<VerifiedPeer>);
+
+pub(crate) async fn serve(proxy: Arc<PodProxy>, accepted: Accepted) {
+    let Accepted { mut stream, source, destination, permit: _permit } = accepted;
+    let (mut connection, mut buffered) = (Connection::new(&proxy, source, destination), Vec::new());
+    let route = proxy.node.config.borrow().route(destination);
+    let connected = match route {
+        None => {
+            let server = proxy.connect(destination, TO_PEER, FirstData::Unknown, NO_TIMEOUT).await;
+            server.map(|server| (Either::Left(server), None)).map_err(Some)
+        }
+        Some(route) => {
+            connection.service.clone_from(&route.service);
+            let needs_detection = proxy.node.config.borrow().needs_detection(&route);
+            let is_http =
+                if needs_detection { detect_http(&mut stream, &mut buffered).await } else { Ok(false) };
+            let Ok(is_http) = is_http else { return };
+            let key = route.port.sticky.then(|| ClientKey::of(source.ip()));
+            // Boxed, so that an open connection does not keep the memory of its attempts.
+            Box::pin(Dialer { proxy: &proxy, route: &route, is_http, key }.connect(destination.port())).await
+        }
+    };
+    match connected {
+        Ok((mut server, peer)) => {
+            connection.peer = peer;
+            connection.relay(&mut Either::Left(PrefixedIo::new(buffered, stream)), &mut server).await;
+        }
+        Err(Some(error)) => connection.fail(RefusalReason::Unreachable, &chain(&error).to_string()),
+        Err(None) => connection.fail(RefusalReason::NoEndpoint, "the service has no ready endpoint"),
+    }
+}
+
+struct Dialer<'a> {
+    proxy: &'a PodProxy,
+    route: &'a Route,
+    is_http: bool,
+    key: Option<ClientKey>,
+}
+
+impl Dialer<'_> {
+    /// Fails with the error of the first attempt, if there is a target.
+    async fn connect(&self, port: u16) -> Result<Connected, Option<DialError>> {
+        let (health, route) = (&self.proxy.health, self.route);
+        let port = route
+            .service
+            .clone()
+            .zip(port.try_into().ok())
+            .map(|((service, _), port)| ServicePortId { service, port });
+        let (mut tried, first_error) = (Vec::new(), OnceLock::new());
+        // An east-west gateway tries other endpoints itself, so each address gets one attempt.
+        let next = || {
+            let best = |target: &Target| {
+                let untried = route.addresses(target).iter().filter(|address| !tried.contains(*address));
+                untried
+                    .map(|address| (health.status(port.as_ref(), *address), *address))
+                    .min_by_key(|(health, _)| *health > TargetHealth::RetryDue)
+            };
+            let status =
+                |target: &Target| best(target).map_or(TargetHealth::Unresponsive, |(health, _)| health);
+            let target =
+                pick::targets(&route.port, Choice::new(rand::random(), self.key), 1, status).pop()?;
+            let (_, address) = best(target)?;
+            tried.push(address);
+            (tried.len() <= MAX_ATTEMPTS && health.may_dial(port.as_ref(), address))
+                .then_some(((target, address), route.port.connect_timeout / 2))
+        };
+        let record = |(_, address), outcome| {
+            match outcome {
+                DialOutcome::Connected => return health.record_success(port.as_ref(), address),
+                DialOutcome::Failed(error) => drop(first_error.set(error)),
+                DialOutcome::Slow => {}
+            }
+            // No probes bring a target back, so it always stays the last resort.
+            health.record_failure(HealthKey { address, port: port.clone() }, Failure::Refused);
+        };
+        let connected = race(next, |(target, address)| self.dial(target, address), record).await;
+        connected.map(|(_, connected)| connected).ok_or_else(|| first_error.into_inner())
+    }
+
+    async fn dial(&self, target: &Target, address: SocketAddr) -> Result<Connected, DialError> {
+        let connect = |first| self.proxy.connect(address, TO_PEER, first, STEP_TIMEOUT);
+        let Via::Mtls { sni, trust_domain, expect } = &target.via else {
+            return Ok((Either::Left(connect(FirstData::Unknown).await?), None));
+        };
+        let target = MtlsTarget { address, sni, trust_domain, expect };
+        let credentials =
+            Credentials { identity: &self.proxy.pod.identity, bundles: &self.proxy.node.bundles };
+        let (mut server, peer) = handshake_with_workload(
+            connect(FirstData::Ours),
+            target,
+            credentials,
+            STEP_TIMEOUT,
+            self.is_http,
+            self.key,
+        )
+        .await?;
+        if server.get_ref().1.alpn_protocol() == Some(GATEWAY_ALPN.as_bytes()) {
+            let reply = async {
+                server.write_all(&ClientKey::to_bytes(self.key)).await?;
+                server.flush().await?;
+                server.read_u8().await
+            };
+            // A denied connection ends without a reply. It must not fail over, so the relay passes the error on.
+            if let Ok(UNREACHABLE) =
+                timeout(STEP_TIMEOUT, reply).await.map_err(|_| DialError::TimedOut(STEP_TIMEOUT))?
+            {
+                return Err(DialError::Connect(std::io::ErrorKind::ConnectionRefused.into()));
+            }
+        }
+        Ok((Either::Right(server.into()), Some(peer)))
+    }
+}

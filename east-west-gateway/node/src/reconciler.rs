@@ -1,0 +1,115 @@
+//! Keeps the rules of all pods in line with the configuration.
+//!
+//! Only a pod that the agent lists outside of ambient mode is released. The rules of a missing pod stay, and refuse its connections.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use agent_ambient::PodConfig;
+use agent_inject::ambient::rules;
+use federation_kit::netns::{self, Network};
+use federation_kit::readiness::ReadinessGate;
+use tokio::sync::watch;
+use tokio::task::spawn_blocking;
+
+use crate::ownership::Ownership;
+use crate::sandbox::Sandbox;
+use crate::state::Node;
+
+/// Time between two passes without an update. They find new network namespaces, and the end of a newer process.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+type Pods = BTreeMap<String, Arc<PodConfig>>;
+
+#[derive(Debug)]
+pub(crate) struct Reconciler {
+    node: Arc<Node>,
+    host: Network,
+    ownership: Ownership,
+    /// By the UID of the pod.
+    sandboxes: BTreeMap<String, Sandbox>,
+    /// The addresses in the rules of the node.
+    probed: Option<BTreeSet<IpAddr>>,
+    ready: Option<ReadinessGate>,
+}
+
+impl Reconciler {
+    pub(crate) fn new(node: Arc<Node>, host: Network, ownership: Ownership, ready: ReadinessGate) -> Self {
+        Self { node, host, ownership, sandboxes: BTreeMap::new(), probed: None, ready: Some(ready) }
+    }
+
+    /// Returns only after a panic, or when the process stops.
+    pub(crate) async fn run(mut self, mut configured: watch::Receiver<bool>) -> io::Result<()> {
+        while configured.wait_for(|is_configured| *is_configured).await.is_ok() {
+            self = spawn_blocking(move || {
+                self.pass();
+                self
+            })
+            .await?;
+            let _elapsed = tokio::time::timeout(INTERVAL, configured.changed()).await;
+        }
+        Ok(())
+    }
+
+    fn pass(&mut self) {
+        let pods = self.node.config.borrow().pods.clone();
+        self.sandboxes.retain(|uid, sandbox| pods.contains_key(uid) && sandbox.exists());
+        let problem = self.write_rules(&pods).err();
+        if problem.is_none() {
+            self.ready = None;
+        }
+        let redirected =
+            self.sandboxes.iter().filter_map(|(uid, sandbox)| Some((uid.clone(), sandbox.is_redirected()?)));
+        self.node.report(|report| {
+            if problem.is_some() && problem != report.problem {
+                tracing::error!(error = problem, "cannot write rules, retrying");
+            }
+            (report.redirected, report.problem) = (redirected.collect(), problem);
+        });
+    }
+
+    /// Returns the first error, after it has tried all pods.
+    fn write_rules(&mut self, pods: &Pods) -> Result<(), String> {
+        let turn = self.ownership.turn().map_err(|error| format!("lock_dir: {error}"))?;
+        if turn.as_ref().is_none_or(|turn| turn.is_takeover) {
+            self.sandboxes.values_mut().for_each(Sandbox::forget_rules);
+            self.probed = None;
+        }
+        let Some(_turn) = turn else { return Ok(()) };
+
+        // Without its address, clients would not know that a pod accepts mTLS.
+        let needs_rules = |pod: &PodConfig| {
+            !pod.addresses.is_empty()
+                && (pod.member.is_some() || pod.network.waits_for_rules || pod.network.is_redirected())
+        };
+        let missing = pods.iter().filter(|(uid, pod)| needs_rules(pod) && !self.sandboxes.contains_key(*uid));
+        let found = netns::find(missing.map(|(uid, _)| uid), self.host.id);
+        self.sandboxes.extend(found.into_iter().map(|(uid, network)| (uid, Sandbox::new(network))));
+
+        let mut result = self.mark_probes(pods);
+        for (uid, pod) in pods {
+            let Some(sandbox) = self.sandboxes.get_mut(uid) else { continue };
+            let written = sandbox
+                .reconcile(&self.node, pod, &self.host)
+                .map_err(|error| format!("pod {}: {error}", pod.name));
+            result = result.and(written);
+        }
+        result
+    }
+
+    fn mark_probes(&mut self, pods: &Pods) -> Result<(), String> {
+        let members = pods.values().filter(|pod| pod.member.is_some() || pod.network.is_redirected());
+        let probed = members
+            .filter(|pod| !pod.network.probe_ports.is_empty())
+            .flat_map(|pod| pod.addresses.clone())
+            .collect();
+        if self.probed.as_ref() != Some(&probed) {
+            self.host.nft(&rules::mark_probes(&probed)).map_err(|error| format!("node: {error}"))?;
+            self.probed = Some(probed);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,110 @@
+//! The rules and listeners in the network namespace of one pod.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use agent_ambient::PodConfig;
+use agent_inject::ambient::rules::{self, Redirection};
+use agent_inject::options::{PodOptions, inbound_ports};
+use federation_kit::netns::Network;
+use federation_model::sidecars::PortSet;
+
+use crate::listener::Listeners;
+use crate::state::Node;
+
+/// How long a pod that leaves ambient mode still accepts mTLS. Clients in all clusters must learn of the change in this time.
+const LEAVE_DELAY: Duration = Duration::from_secs(10);
+
+#[derive(Debug)]
+pub(crate) struct Sandbox {
+    network: Arc<Network>,
+    /// They stay when the pod leaves, because its open connections end with them.
+    listeners: Option<Listeners>,
+    /// The last rules that this process wrote, and the configuration that they are for.
+    written: Option<(String, Arc<PodConfig>)>,
+    leaving_since: Option<Instant>,
+}
+
+impl Sandbox {
+    pub(crate) fn new(network: Network) -> Self {
+        Self { network: network.into(), listeners: None, written: None, leaving_since: None }
+    }
+
+    pub(crate) fn exists(&self) -> bool {
+        self.network.is_in_use()
+    }
+
+    /// `None` if this process does not know the rules.
+    pub(crate) fn is_redirected(&self) -> Option<bool> {
+        self.written.as_ref().map(|(_, config)| config.member.is_some())
+    }
+
+    pub(crate) fn forget_rules(&mut self) {
+        self.written = None;
+    }
+
+    pub(crate) fn reconcile(
+        &mut self,
+        node: &Arc<Node>,
+        config: &Arc<PodConfig>,
+        host: &Network,
+    ) -> io::Result<()> {
+        self.leaving_since.take_if(|_| config.member.is_some());
+        if self.written.as_ref().is_some_and(|(_, written)| written == config) {
+            return Ok(());
+        }
+        let rules = if config.member.is_some() { self.join(node, config, host)? } else { self.leave(config) };
+        let Some(rules) = rules else { return Ok(()) };
+        if self.written.as_ref().is_none_or(|(written, _)| *written != rules) {
+            self.network.nft(&rules).map_err(io::Error::other)?;
+            tracing::info!(pod = config.name, redirected = config.member.is_some(), "rules written");
+        }
+        self.written = Some((rules, Arc::clone(config)));
+        Ok(())
+    }
+
+    /// Starts the listeners, and returns the rules. `None` until the pod has a certificate.
+    fn join(&mut self, node: &Arc<Node>, config: &PodConfig, host: &Network) -> io::Result<Option<String>> {
+        let pod = node.pods.borrow().get(&config.network.uid).cloned();
+        let Some(pod) = pod.filter(|pod| pod.identity.get().is_some()) else { return Ok(None) };
+        let listeners = match self.listeners.take().filter(|listeners| listeners.serve(&pod)) {
+            Some(listeners) => listeners,
+            None => Listeners::start(node, pod, &self.network)?,
+        };
+        let Listeners { inbound_port, outbound_port, .. } = *self.listeners.insert(listeners);
+        let annotations = &config.network.annotations;
+        let options = PodOptions::parse(annotations).unwrap_or_else(|error| {
+            tracing::warn!(pod = config.name, %error, "ignoring invalid exclusions");
+            PodOptions {
+                inbound_ports: inbound_ports(annotations).unwrap_or_else(|_| PortSet::all()),
+                ..PodOptions::default()
+            }
+        });
+        let kubelet: Vec<_> = host
+            .enter(|| Ok(config.addresses.iter().flat_map(|address| source_address(*address)).collect()))?;
+        let probe_ports = &config.network.probe_ports;
+        Ok(Some(rules::redirect(&Redirection {
+            options: &options,
+            inbound_port,
+            outbound_port,
+            kubelet: &kubelet,
+            probe_ports,
+        })))
+    }
+
+    fn leave(&mut self, config: &PodConfig) -> Option<String> {
+        let is_redirected = self.is_redirected().unwrap_or_else(|| config.network.is_redirected());
+        (!is_redirected || self.leaving_since.get_or_insert_with(Instant::now).elapsed() >= LEAVE_DELAY)
+            .then(rules::release)
+    }
+}
+
+/// The source address of connections to a pod. No packet is sent.
+fn source_address(pod: IpAddr) -> io::Result<IpAddr> {
+    let any: IpAddr = if pod.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    let socket = UdpSocket::bind((any, 0))?;
+    socket.connect((pod, 1))?;
+    Ok(socket.local_addr()?.ip())
+}

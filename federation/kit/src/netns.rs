@@ -1,0 +1,123 @@
+//! The network namespaces of pods.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::OnceLock;
+
+use nix::sched::{CloneFlags, setns};
+
+/// The number of a network namespace.
+pub type NetworkId = u64;
+
+/// An open network namespace.
+#[derive(Debug)]
+pub struct Network {
+    /// Its number.
+    pub id: NetworkId,
+    file: File,
+    path: PathBuf,
+}
+
+/// The namespace of this process.
+static OWN: OnceLock<File> = OnceLock::new();
+
+impl Network {
+    /// Opens the namespace of the node. Its connections must never be redirected.
+    ///
+    /// # Errors
+    /// If this process has no access to the processes of the node.
+    pub fn of_node() -> io::Result<Self> {
+        Self::open(Path::new("/proc/1"))
+    }
+
+    fn open(process: &Path) -> io::Result<Self> {
+        let path = process.join("ns/net");
+        let file = File::open(&path)?;
+        Ok(Self { id: file.metadata()?.ino(), file, path })
+    }
+
+    /// Whether the process by which it was found still runs in it.
+    pub fn is_in_use(&self) -> bool {
+        fs::metadata(&self.path).is_ok_and(|now| now.ino() == self.id)
+    }
+
+    /// Runs `work` on this thread in the namespace. Sockets and child processes that it creates stay there.
+    ///
+    /// # Errors
+    /// Those of `work`, or without the capability `SYS_ADMIN`.
+    pub fn enter<T>(&self, work: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+        let own = match OWN.get() {
+            Some(own) => own,
+            None => File::open("/proc/thread-self/ns/net").map(|file| OWN.get_or_init(|| file))?,
+        };
+        setns(&self.file, CloneFlags::CLONE_NEWNET)?;
+        let _restore = Restore(own);
+        work()
+    }
+
+    /// Runs `nft` in this namespace.
+    ///
+    /// # Errors
+    /// With its output if it fails.
+    pub fn nft(&self, rules: &str) -> Result<(), String> {
+        match self.enter(|| Command::new("nft").arg(rules).output()) {
+            Ok(output) if output.status.success() => Ok(()),
+            Ok(output) => Err(format!("nft: {}", String::from_utf8_lossy(&output.stderr).trim())),
+            Err(error) => Err(format!("cannot run nft in the network namespace: {error}")),
+        }
+    }
+}
+
+/// Returns the thread to a namespace, also after a panic.
+struct Restore(&'static File);
+
+impl Drop for Restore {
+    fn drop(&mut self) {
+        // Otherwise, the thread would open the connections of the process in a pod.
+        if setns(self.0, CloneFlags::CLONE_NEWNET).is_err() {
+            std::process::abort();
+        }
+    }
+}
+
+/// Finds the network namespaces of pods by the control groups of their processes. The first process of a pod holds its
+/// namespace, and runs before its containers.
+pub fn find<'a>(uids: impl Iterator<Item = &'a String>, node: NetworkId) -> BTreeMap<String, Network> {
+    // The names of control groups have `-` or `_`, depending on the kubelet's cgroup driver.
+    let wanted: Vec<_> =
+        uids.map(|uid| (uid, [format!("pod{uid}"), format!("pod{}", uid.replace('-', "_"))])).collect();
+    let mut found = BTreeMap::<String, (u64, Network)>::new();
+    let processes = fs::read_dir("/proc").into_iter().filter(|_| !wanted.is_empty()).flatten().flatten();
+    for process in processes.map(|entry| entry.path()) {
+        let Ok(groups) = fs::read_to_string(process.join("cgroup")) else { continue };
+        let Some((uid, _)) = wanted.iter().find(|(_, names)| names.iter().any(|name| groups.contains(name)))
+        else {
+            continue;
+        };
+        // Process ids wrap around, so they do not tell which one is the first.
+        let started =
+            start_time(&process).filter(|time| found.get(*uid).is_none_or(|(first, _)| time < first));
+        // If the process has ended, its number may belong to another one.
+        let network = Network::open(&process).ok().filter(|network| network.id != node);
+        let network =
+            network.filter(|_| fs::read_to_string(process.join("cgroup")).is_ok_and(|now| now == groups));
+        found.extend(started.zip(network).map(|first| ((*uid).clone(), first)));
+    }
+    found.into_iter().map(|(uid, (_, network))| (uid, network)).collect()
+}
+
+/// Field 22 of `stat`, in clock ticks since the boot.
+fn start_time(process: &Path) -> Option<u64> {
+    fs::read_to_string(process.join("stat"))
+        .ok()?
+        .rsplit_once(')')?
+        .1
+        .split_whitespace()
+        .nth(19)?
+        .parse()
+        .ok()
+}
