@@ -323,6 +323,24 @@ sidecars:
   # The API server must reach this port of the agent. Firewalls of managed clusters often allow 10250.
   webhookPort: 15017
 
+# Ambient mode (alpha): mTLS and an identity for pods without a sidecar. Namespaces opt in with the label
+# isthmus.dev/dataplane-mode=ambient. Guide: docs/guides/ambient.md.
+ambient:
+  # Runs the node proxy on each node. Requires sidecars.enabled. Remove all labels before you disable it.
+  enabled: false
+  # Whether the label istio.io/dataplane-mode applies too. Remove Istio's ambient mode first.
+  istioLabel: false
+  # How long a replaced node proxy serves its open connections.
+  drainSeconds: 300
+  # Maximum number of connections of one pod, for each direction.
+  maxConnections: 20000
+  # Whether the node proxy logs each connection when it ends.
+  accessLog: false
+  # Threads that forward connections.
+  threads: 2
+  # CPU and memory of the node proxy. If it exceeds a memory limit, all ambient pods of its node lose their connections.
+  resources: {requests: {cpu: 50m, memory: 64Mi}}
+
 # Metrics, access logs and traces of sidecars and ingress gateways. Reference: docs/reference/telemetry.md.
 telemetry:
   # New pods report Istio's standard metrics, and follow Telemetry resources. Restarts the east-west gateways. Requires sidecars.enabled.

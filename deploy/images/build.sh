@@ -68,6 +68,8 @@ for tool in ldd strip nft; do
 done
 
 programs='isthmus isthmus-agent isthmus-gateway isthmus-server'
+# Earlier releases lack it.
+[ -n "$from" ] && [ ! -e "$from/isthmus-node" ] || programs="$programs isthmus-node"
 if [ -z "$from" ]; then
     # The same packages as in other builds, so that cargo reuses the results, but only the binaries of the images.
     binaries=$programs

@@ -17,3 +17,4 @@ telemetry:
     short: {protocol: stdout, fields: {status: "%RESPONSE_CODE%", user.agent: "%REQ(USER-AGENT)%"}}
   defaultProviders: {accessLogging: [short], tracing: [jaeger]}
 podMonitor: {enabled: true}
+ambient: {enabled: true, istioLabel: true}

@@ -86,6 +86,9 @@ semantics = "istio"
 {{- end }}
 outbound_traffic_policy = {{ .Values.sidecars.outboundTrafficPolicy | toJson }}
 webhook = "{{ .Values.listenAddress }}:{{ int .Values.sidecars.webhookPort }}"
+{{- if dig "ambient" "enabled" false .Values.AsMap }}
+ambient = { image = {{ include "isthmus.image" . | toJson }}, istio_label = {{ .Values.ambient.istioLabel }} }
+{{- end }}
 {{- if .Values.ingress.enabled }}
 
 [sidecars.ingress]

@@ -83,6 +83,21 @@ rules:
   - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE], scope: Namespaced}
 {{- end }}
 
+{{- /* For a container that enters the network namespaces of pods. Argument: whether Kubernetes has the field appArmorProfile. */}}
+{{- define "isthmus.nodeSecurity" -}}
+runAsUser: 0
+runAsGroup: 0
+readOnlyRootFilesystem: true
+allowPrivilegeEscalation: false
+capabilities: {drop: [ALL], add: [NET_ADMIN, SYS_ADMIN, SYS_PTRACE]}
+seccompProfile: {type: RuntimeDefault}
+# Both would deny access to the processes of other pods.
+{{- if . }}
+appArmorProfile: {type: Unconfined}
+{{- end }}
+seLinuxOptions: {type: spc_t}
+{{- end }}
+
 {{- define "isthmus.pullSecrets" -}}
 {{- range .Values.image.pullSecrets }}
 - name: {{ . }}

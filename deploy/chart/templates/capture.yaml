@@ -79,15 +79,5 @@ spec:
             requests: {cpu: 10m, memory: 16Mi}
             limits: {memory: 128Mi}
           securityContext:
-            runAsUser: 0
-            runAsGroup: 0
-            readOnlyRootFilesystem: true
-            allowPrivilegeEscalation: false
-            capabilities: {drop: [ALL], add: [NET_ADMIN, SYS_ADMIN, SYS_PTRACE]}
-            seccompProfile: {type: RuntimeDefault}
-            # Both would deny access to the processes of other pods.
-            {{- if $hasAppArmorField }}
-            appArmorProfile: {type: Unconfined}
-            {{- end }}
-            seLinuxOptions: {type: spc_t}
+            {{- include "isthmus.nodeSecurity" $hasAppArmorField | nindent 12 }}
 {{- end }}

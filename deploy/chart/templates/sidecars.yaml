@@ -71,6 +71,22 @@ webhooks:
   {{- end }}
   {{- end }}
   {{- end }}
+  {{- if dig "ambient" "enabled" false .Values.AsMap }}
+  {{- /* Last, because a sidecar has priority. */}}
+  {{- range $domain := ternary (list "isthmus.dev" "istio.io") (list "isthmus.dev") .Values.ambient.istioLabel }}
+  {{- range $scope := list "namespaces" "pods" }}
+  - name: {{ $scope }}.ambient.{{ $domain }}
+    {{- include "isthmus.webhook" $ | replace "/inject" "/ambient" | nindent 4 }}
+    namespaceSelector:
+      matchExpressions:
+        - {key: {{ $domain }}/dataplane-mode, operator: {{ ternary "NotIn" "In" (eq $scope "pods") }}, values: [ambient]}
+        - {key: kubernetes.io/metadata.name, operator: NotIn, values: {{ toJson $excluded }}}
+    objectSelector:
+      matchExpressions:
+        - {key: {{ $domain }}/dataplane-mode, {{ ternary "operator: In, values: [ambient]" "operator: NotIn, values: [none]" (eq $scope "pods") }}}
+  {{- end }}
+  {{- end }}
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -80,6 +96,9 @@ metadata:
     {{- include "isthmus.labels" . | nindent 4 }}
 rules:
   - {apiGroups: [""], resources: [pods], verbs: [get, list, watch]}
+  {{- if dig "ambient" "enabled" false .Values.AsMap }}
+  - {apiGroups: [""], resources: [pods/status], verbs: [patch]}
+  {{- end }}
   - {apiGroups: [gateway.networking.k8s.io], resources: [httproutes/status, grpcroutes/status], verbs: [patch]}
   - {apiGroups: [""], resources: [configmaps], verbs: [create]}
   - {apiGroups: [""], resources: [configmaps], resourceNames: [isthmus-ca], verbs: [get, watch, update, patch]}
