@@ -12,7 +12,7 @@ RELEASE ?= db25686
 LAB := $(addprefix -p ,federation-server federation-cli agent-agent east-west-gateway-gateway multi-cluster-e2e-lab)
 
 .DEFAULT_GOAL := help
-.PHONY: help lab test e2e programs docs docs-check chart-check dist rust-tests lab-check default-failover kind-check kind-e2e availability telemetry kind-istio kind-install kind-upgrade check torture bench sim setup envoy kubernetes prometheus chromium build fmt lint deny clean kind kind-down images conformance gateway-conformance interop upgrade
+.PHONY: help lab test e2e programs docs docs-check chart-check dist rust-tests lab-check default-failover kind-check kind-e2e availability telemetry kind-istio kind-ambient kind-install kind-upgrade check torture bench sim setup envoy kubernetes prometheus chromium build fmt lint deny clean kind kind-down images conformance gateway-conformance interop upgrade
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-19s %s\n", $$1, $$2 }' Makefile
@@ -24,8 +24,8 @@ lab: envoy ## Build and run three clusters and three federation servers as local
 test: ## Run formatting checks, lints, all Rust tests, and end-to-end checks in the lab and on kind clusters
 	@deploy/setup/stages.sh setup lint programs docs-check chart-check rust-tests lab-check kind-check
 
-e2e: ## Run the longer suites: failover with the default policy; failures, transparency, policies, availability, telemetry, Istio's resources, installation and upgrades on kind
-	@deploy/setup/stages.sh programs default-failover kind-e2e availability telemetry kind-istio kind-install kind-upgrade
+e2e: ## Run the longer suites: failover with the default policy; failures, transparency, policies, availability, telemetry, Istio's resources, ambient mode, installation and upgrades on kind
+	@deploy/setup/stages.sh programs default-failover kind-e2e availability telemetry kind-istio kind-ambient kind-install kind-upgrade
 
 # The stages of `test` and `e2e`. The later ones start the binaries in $(TARGET)/debug.
 programs:
@@ -67,6 +67,9 @@ telemetry:
 
 kind-istio:
 	@deploy/kind/istio.sh --from $(TARGET)/debug $(ARGS)
+
+kind-ambient:
+	@deploy/kind/ambient.sh --from $(TARGET)/debug $(ARGS)
 
 kind-install:
 	@deploy/kind/install.sh --from $(TARGET)/debug $(ARGS)

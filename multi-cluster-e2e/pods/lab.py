@@ -22,6 +22,9 @@ TOOLS = f"{Path(KUBECTL).parent}:{Path(SETTINGS['HELM']).parent}"
 ENVIRONMENT = {**os.environ, "KUBECONFIG": str(STATE / "config"), "PATH": f"{TOOLS}:{os.environ['PATH']}"}
 # Pods in MESHED have a sidecar. Servers run in west.
 PLAIN, MESHED, SYSTEM = "e2e-plain", "e2e-meshed", "isthmus-system"
+# With ISTHMUS_AMBIENT=1, the differential test and the policy matrix have the paths from and to ambient pods instead of the others.
+AMBIENT, HAS_AMBIENT = "e2e-ambient", os.environ.get("ISTHMUS_AMBIENT") == "1"
+NAMESPACES = [PLAIN, MESHED, AMBIENT] if HAS_AMBIENT else [PLAIN, MESHED]
 POOL = ThreadPoolExecutor(32)
 
 Json = dict[str, Any]
@@ -141,3 +144,5 @@ class Caller:
 
 CALLERS = [Caller(cluster, namespace) for cluster in ("west", "east") for namespace in (PLAIN, MESHED)]
 LOCAL_PLAIN, LOCAL, REMOTE_PLAIN, REMOTE = CALLERS
+LOCAL_AMBIENT, REMOTE_AMBIENT = Caller("west", AMBIENT), Caller("east", AMBIENT)
+CALLERS += [LOCAL_AMBIENT, REMOTE_AMBIENT] if HAS_AMBIENT else []

@@ -3,7 +3,22 @@
 from functools import partial
 from typing import Any
 
-from lab import CALLERS, HERE, LOCAL_PLAIN, MESHED, PLAIN, Caller, Json, apply, host, kubectl, wait_for, wait_ready
+from lab import (
+    AMBIENT,
+    CALLERS,
+    HAS_AMBIENT,
+    HERE,
+    LOCAL_PLAIN,
+    MESHED,
+    NAMESPACES,
+    Caller,
+    Json,
+    apply,
+    host,
+    kubectl,
+    wait_for,
+    wait_ready,
+)
 from workload import CERTIFICATE, GREETING, HTTP, HTTPS, KEY, PORTS
 
 VERSIONS = {
@@ -47,7 +62,12 @@ def container(name: str = "app", **fields: Any) -> Json:
 def deployment(name: str, namespace: str, *containers: Json, replicas: int = 1, grace_seconds: int = 1) -> Json:
     labels = {"app": name, **(TARGET if name == "server" else {})}
     volume = {"name": "workload", "configMap": {"name": "workload"}}
-    pod = {"containers": containers, "volumes": [volume], "terminationGracePeriodSeconds": grace_seconds}
+    pod: Json = {"containers": containers, "volumes": [volume], "terminationGracePeriodSeconds": grace_seconds}
+    if HAS_AMBIENT:
+        # Clients and servers run on different nodes. East has only one.
+        pod["nodeSelector"] = (
+            {"node-role.kubernetes.io/control-plane": ""} if name == "client" else {"kubernetes.io/hostname": "west-worker"}
+        )
     template = {"metadata": {"labels": labels}, "spec": pod}
     return resource("Deployment", name, namespace, replicas=replicas, selector={"matchLabels": labels}, template=template)
 
@@ -102,7 +122,9 @@ def wait_reachable(service: str, namespace: str = MESHED) -> None:
 def client(caller: Caller) -> list[Json]:
     """The pod of a caller, with its namespace."""
     files = {path.name: path.read_text() for path in HERE.glob("workload/*.py")}
-    labels = {"isthmus.dev/inject": "enabled"} if caller.namespace == MESHED else {}
+    labels = {MESHED: {"isthmus.dev/inject": "enabled"}, AMBIENT: {"isthmus.dev/dataplane-mode": "ambient"}}.get(
+        caller.namespace, {}
+    )
     return [
         {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": caller.namespace, "labels": labels}},
         resource("ConfigMap", "workload", caller.namespace) | {"data": files},
@@ -115,9 +137,9 @@ def set_up() -> None:
         apply(*client(caller), cluster=caller.cluster)
     for caller in CALLERS:
         wait_ready(caller.namespace, "client", caller.cluster)
-    for namespace in (PLAIN, MESHED):
+    for namespace in NAMESPACES:
         apply(*server("server", namespace, args=["all"]), *ingress(namespace))
-    for namespace in (PLAIN, MESHED):
+    for namespace in NAMESPACES:
         wait_reachable("server", namespace)
         wait_ready(namespace, INGRESS)
         wait_for(partial(LOCAL_PLAIN.call, "status", host(INGRESS, namespace)), 200)
@@ -125,4 +147,4 @@ def set_up() -> None:
 
 def tear_down() -> None:
     for cluster in ("east", "west"):
-        kubectl("delete", "namespace", PLAIN, MESHED, "--ignore-not-found", cluster=cluster)
+        kubectl("delete", "namespace", *NAMESPACES, "--ignore-not-found", cluster=cluster)

@@ -10,11 +10,14 @@ import pytest
 import yaml
 
 from lab import (
+    AMBIENT,
     BINARIES,
     CALLERS,
+    HAS_AMBIENT,
     LOCAL,
     LOCAL_PLAIN,
     MESHED,
+    NAMESPACES,
     PLAIN,
     POOL,
     REMOTE,
@@ -34,7 +37,7 @@ ADMIN_PATHS = ["/admin", "/%61dmin", "//admin"]
 
 class Cell(NamedTuple):
     caller: Caller
-    # What enforces the policy: the sidecar, the east-west gateway for a pod without one, or an ingress gateway.
+    # What enforces the policy: the sidecar, the node proxy, the east-west gateway for a pod with neither, or an ingress gateway.
     proxy: str
     name: str
     port: int
@@ -47,31 +50,41 @@ class Cell(NamedTuple):
     @property
     def is_http(self) -> bool:
         """Whether the proxy reads requests."""
-        return self.path is not None and self.proxy != "gateway"
+        return self.path is not None and self.proxy not in ("gateway", "node")
+
+    @property
+    def has_local_identity(self) -> bool:
+        return self.caller.cluster == "west" and self.caller != LOCAL_PLAIN
 
     @property
     def hides_address(self) -> bool:
-        return self.name == "clusterset" and self.caller != LOCAL
+        return self.name == "clusterset" and not self.has_local_identity
 
     @property
     def service(self) -> tuple[str, str]:
-        return {"sidecar": ("server", MESHED), "gateway": ("server", PLAIN), "ingress": (INGRESS, PLAIN)}[self.proxy]
+        return {
+            "sidecar": ("server", MESHED),
+            "node": ("server", AMBIENT),
+            "gateway": ("server", PLAIN),
+            "ingress": (INGRESS, PLAIN),
+        }[self.proxy]
 
 
 REQUESTS = [(HTTP, path) for path in ["/", "/a%2Fb", *ADMIN_PATHS]]
 STREAMS = [(TCP, None), (GREETING, None)]
 LISTENERS = [*REQUESTS, *STREAMS, (UNDECLARED, "/"), (UNDECLARED, "/admin")]
 CELLS = [
-    *(Cell(caller, "sidecar", "clusterset", *listener) for caller in CALLERS for listener in LISTENERS),
     *(
-        Cell(caller, "sidecar", name, *listener)
-        for caller in (LOCAL, LOCAL_PLAIN)
-        for name in ("cluster", "pod")
+        Cell(caller, proxy, name, *listener)
+        for proxy in ("sidecar", "node")
+        for caller in CALLERS
+        for name in (("clusterset", "cluster", "pod") if caller.cluster == "west" else ("clusterset",))
         for listener in LISTENERS
     ),
     *(
         Cell(caller, "gateway", "clusterset", *listener)
-        for caller in (REMOTE, REMOTE_PLAIN)
+        for caller in CALLERS
+        if caller.cluster == "east"
         for listener in [(HTTP, "/"), *STREAMS]
     ),
     *(
@@ -79,6 +92,7 @@ CELLS = [
         for listener in [*REQUESTS, *STREAMS, (HTTPS, None), (TERMINATED_TLS, None)]
     ),
 ]
+CELLS = [cell for cell in CELLS if (cell.proxy == "node" or cell.caller.namespace == AMBIENT) == HAS_AMBIENT]
 
 
 def source(action: str, condition: str) -> str:
@@ -93,22 +107,22 @@ def operation(action: str, condition: str) -> str:
 RULES: dict[str, tuple[str, Callable[[Cell], bool]]] = {
     "audit": ("{action: AUDIT, rules: [{}]}", lambda _: True),
     "allow nothing": ("{}", lambda _: False),
-    "strict": ("mtls: {mode: STRICT}", lambda cell: cell.caller != LOCAL_PLAIN or cell.proxy != "sidecar"),
-    "allow any principal": (source("ALLOW", "principals: ['*']"), lambda cell: cell.caller == LOCAL),
+    "strict": ("mtls: {mode: STRICT}", lambda cell: cell.caller != LOCAL_PLAIN or cell.proxy == "ingress"),
+    "allow any principal": (source("ALLOW", "principals: ['*']"), lambda cell: cell.has_local_identity),
     "allow remote workload": (
-        source("ALLOW", f"principals: [east.lab/ns/{MESHED}/sa/default]"),
-        lambda cell: cell.caller == REMOTE,
+        source("ALLOW", f"principals: [east.lab/ns/{MESHED}/sa/default, east.lab/ns/{AMBIENT}/sa/default]"),
+        lambda cell: cell.caller.cluster == "east" and cell.caller != REMOTE_PLAIN,
     ),
     "allow namespace": (source("ALLOW", f"namespaces: [{MESHED}, {PLAIN}]"), lambda cell: cell.caller == LOCAL),
     "allow namespace suffix": (source("ALLOW", f"namespaces: ['*{MESHED[1:]}']"), lambda cell: cell.caller == LOCAL),
     "allow remote cluster": (source("ALLOW", "principals: [east.lab/*]"), lambda cell: cell.caller.cluster == "east"),
     "deny namespace": (source("DENY", f"namespaces: [{PLAIN}]"), lambda cell: cell.caller != REMOTE_PLAIN),
-    "deny without principal": (source("DENY", "notPrincipals: ['*']"), lambda cell: cell.caller == LOCAL),
+    "deny without principal": (source("DENY", "notPrincipals: ['*']"), lambda cell: cell.has_local_identity),
     "deny remote workload": (
         source("DENY", f"principals: [east.lab/ns/{MESHED}/sa/default]"),
-        lambda cell: cell.caller.cluster == "west",
+        lambda cell: cell.caller not in (REMOTE, REMOTE_PLAIN),
     ),
-    "deny address": (source("DENY", "ipBlocks: [ADDRESS]"), lambda cell: cell.caller == LOCAL),
+    "deny address": (source("DENY", "ipBlocks: [ADDRESS]"), lambda cell: cell.has_local_identity),
     "allow pod range": (source("ALLOW", "ipBlocks: [10.240.0.0/12]"), lambda cell: not cell.hides_address),
     "deny port": (operation("DENY", f"ports: ['{GREETING}', '{HTTP}']"), lambda cell: cell.port not in (GREETING, HTTP)),
     "deny path": (operation("DENY", "paths: [/admin*]"), lambda cell: cell.is_http and cell.path not in ADMIN_PATHS),
@@ -126,7 +140,7 @@ def address(namespace: str, app: str, cluster: str = "west") -> str:
 
 def observe(caller: Caller) -> dict[Cell, Any]:
     def call(cell: Cell) -> tuple[object, ...]:
-        target = address(MESHED, "server") if cell.name == "pod" else host(*cell.service, cell.name)
+        target = address(cell.service[1], "server") if cell.name == "pod" else host(*cell.service, cell.name)
         if cell.path or cell.port == HTTPS:
             data, expected = f"GET {cell.path or '/'} HTTP/1.1\r\nHost: a\r\n\r\n", "HTTP/1.1 200"
         else:
@@ -141,7 +155,7 @@ def observe(caller: Caller) -> dict[Cell, Any]:
 def question(cell: Cell) -> tuple[str, ...]:
     caller = cell.caller
     anonymous = f"{caller.cluster}/none" if cell.name == "clusterset" else "none"
-    client = ("--from", f"{caller}/default" if caller.namespace == MESHED else anonymous)
+    client = ("--from", f"{caller}/default" if caller.namespace != PLAIN else anonymous)
     traffic = ("--path", cell.path) if cell.path else ("--tcp",)
     return *client, "--address", address(caller.namespace, "client", caller.cluster), "--to", ".".join(cell.service), *traffic
 
@@ -161,7 +175,7 @@ def test_policy_decides_alike_everywhere(rule: str) -> None:
     def wrong() -> dict[Cell, Any]:
         return {cell: seen for cells in POOL.map(observe, CALLERS) for cell, seen in cells.items() if seen != allows(cell)}
 
-    with applied(*(resource(kind, "matrix", name, selector={"matchLabels": TARGET}, **spec) for name in (PLAIN, MESHED))):
+    with applied(*(resource(kind, "matrix", name, selector={"matchLabels": TARGET}, **spec) for name in NAMESPACES)):
         wait_for(wrong, {}, seconds=15)
         questions = list({question(cell) for cell in CELLS})
         answers = dict(zip(questions, ThreadPoolExecutor(2).map(ask, questions), strict=True))

@@ -5,7 +5,24 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from lab import CALLERS, HERE, LOCAL, LOCAL_PLAIN, MESHED, PLAIN, POOL, REMOTE, REMOTE_PLAIN, Caller, host, pod_field
+from lab import (
+    AMBIENT,
+    CALLERS,
+    HAS_AMBIENT,
+    HERE,
+    LOCAL,
+    LOCAL_AMBIENT,
+    LOCAL_PLAIN,
+    NAMESPACES,
+    PLAIN,
+    POOL,
+    REMOTE,
+    REMOTE_AMBIENT,
+    REMOTE_PLAIN,
+    Caller,
+    host,
+    pod_field,
+)
 from resources import INGRESS
 
 BEHAVIORS = re.findall(r"^def ([a-z]\w+)", (HERE / "workload/behaviors.py").read_text(), re.MULTILINE)
@@ -36,9 +53,14 @@ ROUTES = [
     (LOCAL, "pod"),
     (REMOTE_PLAIN, "clusterset"),
     (REMOTE, "clusterset"),
+    (LOCAL_AMBIENT, "cluster"),
+    (LOCAL_AMBIENT, "clusterset"),
+    (LOCAL_AMBIENT, "pod"),
+    (REMOTE_AMBIENT, "clusterset"),
 ]
-PATHS = [Path(caller, via, namespace) for caller, via in ROUTES for namespace in (PLAIN, MESHED)]
+PATHS = [Path(caller, via, namespace) for caller, via in ROUTES for namespace in NAMESPACES]
 WITHOUT_MESH = Path(LOCAL_PLAIN, "cluster", PLAIN)
+PATHS = [path for path in PATHS if path == WITHOUT_MESH or (AMBIENT in (path.caller.namespace, path.namespace)) == HAS_AMBIENT]
 
 Results = dict[tuple[str, Path], Any]
 

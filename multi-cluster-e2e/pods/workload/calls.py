@@ -162,3 +162,15 @@ def text(host: str, port: int, path: str) -> str:
 def greeting(host: str) -> str:
     with socket.create_connection((host, GREETING)) as connection:
         return read_until(connection, "\n")
+
+
+def command(host: str, line: str) -> str:
+    return read_until(send(host, TCP, f"{line}\n"), "\n")
+
+
+def status_with_ttl(address: str, port: int, ttl: int) -> str:
+    with socket.socket() as connection:
+        connection.setsockopt(socket.IPPROTO_IP, socket.IP_TTL, ttl)
+        connection.connect((address, port))
+        connection.sendall(b"GET / HTTP/1.1\r\nHost: a\r\n\r\n")
+        return read_until(connection, "\n")

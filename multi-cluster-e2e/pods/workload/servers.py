@@ -7,6 +7,7 @@ import signal
 import socket
 import socketserver
 import ssl
+import struct
 import subprocess
 import sys
 import threading
@@ -108,6 +109,10 @@ class Tcp(socketserver.StreamRequestHandler):
                     self.wfile.write(b"%d\n" % sum(map(len, iter(lambda: self.rfile.read(1 << 16), b""))))
                 case ["download", size]:
                     self.wfile.write(bytes(int(size)))
+                    return
+                case ["reset"]:
+                    self.connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+                    os.close(self.connection.detach())
                     return
                 case ["note", text]:
                     NOTES.add(text)
