@@ -28,11 +28,15 @@ CONFIGURATIONS = [
         ],
     ),
     ("isthmus-gateway", "Config", ["east-west-gateway/gateway/src/config.rs"]),
+    ("isthmus-node", "Config", ["east-west-gateway/node/src/config.rs"]),
 ]
 ANNOTATIONS = [
     ("Annotations of a ServiceExport", ["agent/plan/src/derive/annotations.rs"]),
     ("Annotations of a pod", ["agent/inject/src/options.rs"]),
-    ("Labels", ["agent/inject/src/manifest.rs", "agent/objects/src/istio/authorization_policy.rs"]),
+    (
+        "Labels",
+        ["agent/inject/src/manifest.rs", "agent/inject/src/ambient.rs", "agent/objects/src/istio/authorization_policy.rs"],
+    ),
     ("Set by the injection", ["agent/inject/src/lib.rs"]),
 ]
 
@@ -44,7 +48,7 @@ def read(patterns: list[str]) -> list[str]:
 def keys_of_struct(lines: list[str], name: str, prefix: str) -> Iterator[Row]:
     start = next((index for index, line in enumerate(lines) if re.search(rf"\bstruct {name} {{$", line)), None)
     for index in range(start + 1, lines.index("}", start)) if start is not None else ():
-        field = re.fullmatch(r"    (?:pub )?(\w+): (.*),", lines[index])
+        field = re.fullmatch(r"    (?:pub |pub\(crate\) )?(\w+): (.*),", lines[index])
         if field is None or "serde(skip)" in lines[index - 1]:
             continue
         key, kind = prefix + field[1], field[2]

@@ -16,6 +16,7 @@ PORTS = {"isthmus-server": 7402, "isthmus-agent": 15014, "isthmus-gateway": 1502
 # The prefixes of files that get their registry from another one.
 PREFIXES = {
     "agent/agent/src/control/authorizer.rs": ["isthmus_agent_control"],
+    "east-west-gateway/data-path/src/standard_metrics.rs": ["isthmus_gateway", "isthmus_node"],
     "federation/raft/src/metrics.rs": ["isthmus_raft"],
     "federation/kit/src/grpc/handshake_metrics.rs": [
         *(f"isthmus_{port}" for port in ("api", "raft", "bundle_endpoint", "dashboard")),
@@ -24,11 +25,11 @@ PREFIXES = {
 }
 SECTIONS = {
     "agent": "Agent",
-    "east-west-gateway": "East-west gateway",
+    "east-west-gateway": "East-west gateway and node proxy",
     "federation/kit": "Several components",
     "federation": "Server",
 }
-NAME, HELP = r'"(?P<name>[a-z][a-z_]+)"', r'"(?P<help>(?:[A-Z1]|xDS)[^"{]* [^"{]*)"'
+NAME, HELP = r'"(?P<name>(?!istio_)[a-z][a-z_]+)"', r'"(?P<help>(?:[A-Z1]|xDS)[^"{]* [^"{]*)"'
 # A name with its help text, or with a variable that the statement before has set. `rest` ends at the next string.
 REGISTRATIONS = [
     rf"(?:(?P<field>\w+): register\(\s*registry,\s*)?{NAME},\s*{HELP}(?=(?P<rest>[^\"]*))",
