@@ -101,7 +101,12 @@ def test_policy_for_http_denies_and_says_why() -> None:
 
 def test_server_reports_the_remote_workload() -> None:
     wait_for(lambda: reaches(REMOTE_AMBIENT, IMPORT), True)
-    labels = [f'source_principal="spiffe://east.lab/ns/{AMBIENT}/sa/default"', 'source_workload="client"', 'destination_workload="server"', '="mutual_tls"']
+    labels = [
+        f'source_principal="spiffe://east.lab/ns/{AMBIENT}/sa/default"',
+        'source_workload="client"',
+        'destination_workload="server"',
+        '="mutual_tls"',
+    ]
     opened = [line for line in page("metrics").splitlines() if line.startswith("istio_tcp_connections_opened_total")]
     assert any(all(label in line for label in labels) and not line.endswith(" 0") for line in opened)
     proxies = json.loads(run(STATE / "isthmus", "proxy", "status", "--context", "kind-west", "-o", "json").stdout)["proxies"]
