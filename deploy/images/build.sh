@@ -5,7 +5,7 @@
 #                          [--sample] [--sample-base IMAGE] [--envoy PATH]
 #
 #   --profile       build profile (default: release)
-#   --from          use the programs in DIR instead of building them: isthmus, isthmus-agent, isthmus-gateway,
+#   --from          use the programs in DIR instead of building them: isthmus, isthmus-agent, isthmus-gateway, isthmus-node,
 #                   isthmus-server, and isthmus-lab for --sample
 #   --base          base image, whose libraries this machine's replace (default: scratch)
 #   --tag           tag of the images isthmus and isthmus-sample (default: the version in Cargo.toml)
