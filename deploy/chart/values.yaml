@@ -328,7 +328,7 @@ sidecars:
 ambient:
   # Runs the node proxy on each node. Requires sidecars.enabled. Remove all labels before you disable it.
   enabled: false
-  # Whether the label istio.io/dataplane-mode applies too. Remove Istio's ambient mode first.
+  # Whether the labels istio.io/dataplane-mode and istio.io/use-waypoint apply too. Remove Istio's ambient mode first.
   istioLabel: false
   # How long a replaced node proxy serves its open connections.
   drainSeconds: 300
@@ -338,6 +338,14 @@ ambient:
   accessLog: false
   # Threads that forward connections.
   threads: 2
+  # A CNI plugin holds pods after a reboot until their connections are redirected. It is active only while a node has pods that joined without a restart.
+  cni:
+    # Without it, replace pods after they have joined.
+    enabled: true
+    # The directory of the nodes with the CNI configuration.
+    confDir: /etc/cni/net.d
+    # The directory with the CNI plugins.
+    binDir: /opt/cni/bin
   # CPU and memory of the node proxy. If it exceeds a memory limit, all ambient pods of its node lose their connections.
   resources: {requests: {cpu: 50m, memory: 64Mi}}
 

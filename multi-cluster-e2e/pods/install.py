@@ -78,8 +78,14 @@ def test_check_needs_no_flags_and_tests_all_paths() -> None:
         ("west", "east", True),
     ]
     assert all(path[step]["micros"] > 0 for path in check["connectivity"] for step in ("dns", "tcp", "udp"))
-    for cluster in ("east", "west"):
-        assert "probe" not in kubectl("-n", SYSTEM, "get", "all,serviceexports,networkpolicies", cluster=cluster)
+
+    def probes(*selector: str) -> list[str]:
+        get = ["-n", SYSTEM, "get", "all,serviceexports,networkpolicies", *selector]
+        return [line for name in ("east", "west") for line in kubectl(*get, cluster=name).splitlines() if "probe" in line]
+
+    assert not probes("-l", "app.kubernetes.io/managed-by!=isthmus")
+    # The agents remove the objects of an import after its export has ended.
+    wait_for(probes, [])
 
 
 def test_kubectl_explains_the_crds() -> None:

@@ -22,9 +22,11 @@ TOOLS = f"{Path(KUBECTL).parent}:{Path(SETTINGS['HELM']).parent}"
 ENVIRONMENT = {**os.environ, "KUBECONFIG": str(STATE / "config"), "PATH": f"{TOOLS}:{os.environ['PATH']}"}
 # Pods in MESHED have a sidecar. Servers run in west.
 PLAIN, MESHED, SYSTEM = "e2e-plain", "e2e-meshed", "isthmus-system"
-# With ISTHMUS_AMBIENT=1, the differential test and the policy matrix have the paths from and to ambient pods instead of the others.
-AMBIENT, HAS_AMBIENT = "e2e-ambient", os.environ.get("ISTHMUS_AMBIENT") == "1"
-NAMESPACES = [PLAIN, MESHED, AMBIENT] if HAS_AMBIENT else [PLAIN, MESHED]
+AMBIENT, WAYPOINT, MACHINE = "e2e-ambient", "e2e-waypoint", "e2e-machine"
+# With ISTHMUS_AMBIENT, the differential test and the policy matrix have only the paths from and to one of these namespaces.
+SUBJECT = {"": None, "node": AMBIENT, "waypoint": WAYPOINT, "machine": MACHINE}[os.environ.get("ISTHMUS_AMBIENT", "")]
+NAMESPACES = [PLAIN, MESHED, AMBIENT, WAYPOINT, MACHINE]
+del NAMESPACES[NAMESPACES.index(SUBJECT or MESHED) + 1 :]
 POOL = ThreadPoolExecutor(32)
 
 Json = dict[str, Any]
@@ -145,4 +147,8 @@ class Caller:
 CALLERS = [Caller(cluster, namespace) for cluster in ("west", "east") for namespace in (PLAIN, MESHED)]
 LOCAL_PLAIN, LOCAL, REMOTE_PLAIN, REMOTE = CALLERS
 LOCAL_AMBIENT, REMOTE_AMBIENT = Caller("west", AMBIENT), Caller("east", AMBIENT)
-CALLERS += [LOCAL_AMBIENT, REMOTE_AMBIENT] if HAS_AMBIENT else []
+CALLERS += [LOCAL_AMBIENT, REMOTE_AMBIENT] if SUBJECT else []
+
+
+def is_selected(caller: Caller, namespace: str) -> bool:
+    return caller in CALLERS and namespace in NAMESPACES and SUBJECT in (None, caller.namespace, namespace)

@@ -6,7 +6,8 @@ from typing import Any
 from lab import (
     AMBIENT,
     CALLERS,
-    HAS_AMBIENT,
+    SUBJECT,
+    WAYPOINT,
     HERE,
     LOCAL_PLAIN,
     MESHED,
@@ -27,11 +28,17 @@ VERSIONS = {
     "multicluster.x-k8s.io/v1beta1": ["ServiceExport"],
     "security.istio.io/v1": ["AuthorizationPolicy", "PeerAuthentication", "RequestAuthentication"],
     "networking.istio.io/v1": ["DestinationRule", "Sidecar", "VirtualService"],
+    "isthmus.dev/v1alpha1": ["RateLimitPolicy"],
     "telemetry.istio.io/v1": ["Telemetry"],
     "gateway.networking.k8s.io/v1": ["Gateway", "HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute"],
 }
 # The label of the servers and ingress gateways, by which policies select them.
 TARGET = {"role": "target"}
+LABELS = {
+    MESHED: {"isthmus.dev/inject": "enabled"},
+    AMBIENT: {"isthmus.dev/dataplane-mode": "ambient"},
+    WAYPOINT: {"isthmus.dev/dataplane-mode": "ambient", "isthmus.dev/use-waypoint": "waypoint"},
+}
 INGRESS = "edge-isthmus"
 # The ingress gateways terminate TLS here, and forward to GREETING.
 TERMINATED_TLS = 7443
@@ -63,7 +70,7 @@ def deployment(name: str, namespace: str, *containers: Json, replicas: int = 1, 
     labels = {"app": name, **(TARGET if name == "server" else {})}
     volume = {"name": "workload", "configMap": {"name": "workload"}}
     pod: Json = {"containers": containers, "volumes": [volume], "terminationGracePeriodSeconds": grace_seconds}
-    if HAS_AMBIENT:
+    if SUBJECT:
         # Clients and servers run on different nodes. East has only one.
         pod["nodeSelector"] = (
             {"node-role.kubernetes.io/control-plane": ""} if name == "client" else {"kubernetes.io/hostname": "west-worker"}
@@ -122,9 +129,7 @@ def wait_reachable(service: str, namespace: str = MESHED) -> None:
 def client(caller: Caller) -> list[Json]:
     """The pod of a caller, with its namespace."""
     files = {path.name: path.read_text() for path in HERE.glob("workload/*.py")}
-    labels = {MESHED: {"isthmus.dev/inject": "enabled"}, AMBIENT: {"isthmus.dev/dataplane-mode": "ambient"}}.get(
-        caller.namespace, {}
-    )
+    labels = LABELS.get(caller.namespace, {})
     return [
         {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": caller.namespace, "labels": labels}},
         resource("ConfigMap", "workload", caller.namespace) | {"data": files},
@@ -132,7 +137,19 @@ def client(caller: Caller) -> list[Json]:
     ]
 
 
+def waypoint() -> list[Json]:
+    """The rule makes the waypoint route the requests of ambient clients to the local name."""
+    listener = {"name": "mesh", "port": 15008, "protocol": "isthmus.dev/mesh"}
+    by_client = {"loadBalancer": {"consistentHash": {"useSourceIp": True}}}
+    return [
+        resource("Gateway", "waypoint", WAYPOINT, gatewayClassName="isthmus-waypoint", listeners=[listener]),
+        resource("DestinationRule", "server", WAYPOINT, host=host("server", WAYPOINT), trafficPolicy=by_client),
+    ]
+
+
 def set_up() -> None:
+    if WAYPOINT in NAMESPACES:
+        apply(*client(Caller("west", WAYPOINT))[:-1], *waypoint())
     for caller in CALLERS:
         apply(*client(caller), cluster=caller.cluster)
     for caller in CALLERS:

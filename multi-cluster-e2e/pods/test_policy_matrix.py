@@ -13,7 +13,8 @@ from lab import (
     AMBIENT,
     BINARIES,
     CALLERS,
-    HAS_AMBIENT,
+    is_selected,
+    WAYPOINT,
     LOCAL,
     LOCAL_PLAIN,
     MESHED,
@@ -37,7 +38,7 @@ ADMIN_PATHS = ["/admin", "/%61dmin", "//admin"]
 
 class Cell(NamedTuple):
     caller: Caller
-    # What enforces the policy: the sidecar, the node proxy, the east-west gateway for a pod with neither, or an ingress gateway.
+    # What enforces the policy: a proxy of the server, the east-west gateway for a pod without one, or an ingress gateway.
     proxy: str
     name: str
     port: int
@@ -65,6 +66,7 @@ class Cell(NamedTuple):
         return {
             "sidecar": ("server", MESHED),
             "node": ("server", AMBIENT),
+            "waypoint": ("server", WAYPOINT),
             "gateway": ("server", PLAIN),
             "ingress": (INGRESS, PLAIN),
         }[self.proxy]
@@ -76,7 +78,7 @@ LISTENERS = [*REQUESTS, *STREAMS, (UNDECLARED, "/"), (UNDECLARED, "/admin")]
 CELLS = [
     *(
         Cell(caller, proxy, name, *listener)
-        for proxy in ("sidecar", "node")
+        for proxy in ("sidecar", "node", "waypoint")
         for caller in CALLERS
         for name in (("clusterset", "cluster", "pod") if caller.cluster == "west" else ("clusterset",))
         for listener in LISTENERS
@@ -92,7 +94,7 @@ CELLS = [
         for listener in [*REQUESTS, *STREAMS, (HTTPS, None), (TERMINATED_TLS, None)]
     ),
 ]
-CELLS = [cell for cell in CELLS if (cell.proxy == "node" or cell.caller.namespace == AMBIENT) == HAS_AMBIENT]
+CELLS = [cell for cell in CELLS if is_selected(cell.caller, cell.service[1])]
 
 
 def source(action: str, condition: str) -> str:

@@ -6,9 +6,8 @@ from typing import Any, NamedTuple
 import pytest
 
 from lab import (
-    AMBIENT,
     CALLERS,
-    HAS_AMBIENT,
+    is_selected,
     HERE,
     LOCAL,
     LOCAL_AMBIENT,
@@ -60,7 +59,7 @@ ROUTES = [
 ]
 PATHS = [Path(caller, via, namespace) for caller, via in ROUTES for namespace in NAMESPACES]
 WITHOUT_MESH = Path(LOCAL_PLAIN, "cluster", PLAIN)
-PATHS = [path for path in PATHS if path == WITHOUT_MESH or (AMBIENT in (path.caller.namespace, path.namespace)) == HAS_AMBIENT]
+PATHS = [path for path in PATHS if path == WITHOUT_MESH or is_selected(path.caller, path.namespace)]
 
 Results = dict[tuple[str, Path], Any]
 

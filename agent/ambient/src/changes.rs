@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use agent_ir::waypoint::Waypoint;
 use agent_ir::{AmbientNode, Backend, Ir};
+use agent_policy::USE_WAYPOINT;
 use federation_model::sidecars::MeshPeer;
 use serde::{Deserialize, Serialize};
 
@@ -35,13 +37,20 @@ impl Changes {
         let federation = |ir: &Ir| Federation::from(ir.federation.as_ref());
         let is_federation_new =
             last.is_none_or(|last| last.federation != ir.federation && federation(last) != federation(ir));
-        let peer =
-            |pod: &MeshPeer| Peer { id: pod.id.clone(), mtls: pod.mtls.clone(), is_ambient: pod.is_ambient };
+        let peer = |pod: &MeshPeer| Peer {
+            id: pod.id.clone(),
+            mtls: pod.mtls.clone(),
+            reads_http: !pod.is_ambient || pod.labels.contains_key(USE_WAYPOINT),
+        };
         Some(Self {
             is_complete: last.is_none(),
             federation: is_federation_new.then(|| federation(ir).into()),
-            routes: diff(last.map(backends).as_ref(), &backends(ir), |backend| {
-                Route::new(backend, &node.topology).into()
+            routes: diff(last.map(backends).as_ref(), &backends(ir), |(backend, waypoint)| {
+                let route = Route::new(backend, &node.topology);
+                Arc::new(match waypoint {
+                    Some(waypoint) => route.through(waypoint, &backend.id, &ir.federation.cluster),
+                    None => route,
+                })
             }),
             peers: diff(last.map(|last| last.pods.as_ref()), &ir.pods, peer),
             pods: diff(known.map(|(last, node)| pods(last, node)).as_ref(), &pods(ir, node), Arc::clone),
@@ -60,11 +69,13 @@ impl Changes {
     }
 }
 
-fn backends(ir: &Ir) -> BTreeMap<SocketAddr, &Arc<Backend>> {
+fn backends(ir: &Ir) -> BTreeMap<SocketAddr, (&Arc<Backend>, Option<&Arc<Waypoint>>)> {
     let ports = ir.backends.values().filter(|backend| backend.id.subset.is_none());
     ports
         .flat_map(|backend| {
-            backend.port.vip.iter().map(move |vip| ((*vip, backend.id.port.port.get()).into(), backend))
+            backend.port.vip.iter().map(move |vip| {
+                ((*vip, backend.id.port.port.get()).into(), (backend, ir.routing_waypoint(backend)))
+            })
         })
         .collect()
 }

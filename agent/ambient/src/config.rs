@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use agent_ir::{Backend, POD_HOST, PodNetwork};
-use federation_model::data_plane::{AppProtocol, EgressListener, GatewayConfig, ServicePortId, Target, Via};
+use agent_ir::waypoint::{Waypoint, service_name};
+use agent_ir::{Backend, BackendId, POD_HOST, PodNetwork};
+use federation_model::data_plane::{
+    AppProtocol, EgressListener, GatewayConfig, ServicePortId, Target, TargetGroup, Via,
+};
 use federation_model::sidecars::{PortSet, Topology};
-use federation_model::{Bundle, ClusterId, ExportScope, ServiceId, SpiffeId, TrustDomain};
+use federation_model::{Bundle, ClusterId, ExportScope, Revoked, ServiceId, SpiffeId, TrustDomain};
 use serde::{Deserialize, Serialize};
 
 use crate::Member;
@@ -47,6 +50,8 @@ pub struct Route {
     pub service: Option<(ServiceId, Arc<str>)>,
     /// The targets by priority.
     pub port: EgressListener,
+    /// The route for HTTP connections, if a waypoint replaces the local targets.
+    pub http: Option<Arc<Route>>,
     /// The east-west gateways of remote endpoints, by the placeholder address of their target.
     gateways: BTreeMap<SocketAddr, Vec<SocketAddr>>,
 }
@@ -58,8 +63,8 @@ pub struct Peer {
     pub id: SpiffeId,
     /// The ports that accept mTLS.
     pub mtls: PortSet,
-    /// Whether a node proxy serves it, instead of a sidecar.
-    pub is_ambient: bool,
+    /// Whether it has a sidecar or a waypoint.
+    pub reads_http: bool,
 }
 
 /// A pod of the node.
@@ -84,16 +89,27 @@ impl NodeConfig {
         let peer = self.peers.get(&destination.ip()).filter(|peer| peer.mtls.contains(destination.port()))?;
         let via = Via::sidecar(destination.port(), POD_HOST, [peer.id.clone()]);
         let target = Target::new(destination, self.federation.as_ref()?.cluster.clone(), via);
-        let port = EgressListener::new(AppProtocol::Undeclared, vec![target]);
-        Some(Route { service: None, port, gateways: BTreeMap::new() }.into())
+        Some(Route::to(vec![target]).into())
     }
 
     /// Whether the proxy of the client must detect HTTP, because a sidecar selects its filters before it decrypts a connection.
     pub fn needs_detection(&self, route: &Route) -> bool {
-        let is_ambient =
-            |target: &Target| self.peers.get(&target.address.ip()).is_some_and(|peer| peer.is_ambient);
+        let ignores_http =
+            |target: &Target| self.peers.get(&target.address.ip()).is_some_and(|peer| !peer.reads_http);
         route.port.app == AppProtocol::Undeclared
-            && route.port.targets().any(|target| target.via.reaches_workload() && !is_ambient(target))
+            && (route.http.is_some()
+                || route.port.targets().any(|target| target.via.reaches_workload() && !ignores_http(target)))
+    }
+}
+
+impl Federation {
+    pub(crate) fn revokes(&self, id: &SpiffeId) -> bool {
+        let mut revoked = self
+            .bundles
+            .iter()
+            .filter(|bundle| bundle.trust_domain == *id.trust_domain())
+            .flat_map(|bundle| &bundle.revoked);
+        revoked.any(|revoked| matches!(revoked, Revoked::Identity(revoked) if revoked == id))
     }
 }
 
@@ -110,6 +126,16 @@ impl From<&GatewayConfig> for Federation {
 }
 
 impl Route {
+    /// A route without a service.
+    pub fn to(targets: Vec<Target>) -> Self {
+        Self {
+            service: None,
+            port: EgressListener::new(AppProtocol::Undeclared, targets),
+            http: None,
+            gateways: BTreeMap::new(),
+        }
+    }
+
     pub(crate) fn new(backend: &Backend, topology: &[Topology]) -> Self {
         let mut port = backend.preferring(backend.relevant_place(topology));
         let gateways = port
@@ -122,7 +148,34 @@ impl Route {
             }
             Some(target)
         });
-        Self { service: Some((backend.id.port.service.clone(), backend.id.host().into())), port, gateways }
+        Self {
+            service: Some((backend.id.port.service.clone(), backend.id.host().into())),
+            port,
+            http: None,
+            gateways,
+        }
+    }
+
+    /// Adds the route for HTTP. The Envoys of the waypoint get the priority and the total weight of the first local targets.
+    pub(crate) fn through(self, waypoint: &Waypoint, id: &BackendId, local: &ClusterId) -> Self {
+        let count = u32::try_from(waypoint.endpoints.len()).unwrap_or(u32::MAX);
+        let mut http = self.clone();
+        let groups = Arc::make_mut(&mut http.port.groups);
+        groups.resize(groups.len().max(1), TargetGroup { targets: Vec::new() });
+        let first = groups
+            .iter()
+            .position(|group| group.targets.iter().any(|target| target.cluster == *local))
+            .unwrap_or_default();
+        for (index, TargetGroup { targets }) in groups.iter_mut().enumerate() {
+            let total = targets
+                .extract_if(.., |target| target.cluster == *local)
+                .map(|target| target.weight)
+                .fold(0, u32::saturating_add);
+            let envoys = waypoint.targets(service_name(id), local).filter(|_| index == first);
+            targets.extend(envoys.map(|envoy| Target { weight: (total / count).max(1), ..envoy }));
+        }
+        groups.retain(|group| !group.targets.is_empty());
+        Self { http: Some(http.into()), ..self }
     }
 
     /// The addresses at which a target is reachable, in the order to try them.

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
+use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use agent_ir::{Ir, NodePod, WorkloadClass};
@@ -11,7 +12,7 @@ use federation_model::workload_info::WorkloadInfo;
 use federation_model::{ServiceId, SpiffeId};
 use serde::{Deserialize, Serialize};
 
-use crate::{ConnectionPolicy, Federation};
+use crate::{ConnectionPolicy, Federation, Hop, PodWaypoint};
 
 /// A pod in ambient mode.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,6 +23,8 @@ pub struct Member {
     pub workload: Arc<WorkloadInfo>,
     /// Its policies.
     pub policy: ConnectionPolicy,
+    /// Its waypoint.
+    pub waypoint: Option<PodWaypoint>,
     /// The service ports of which it is an endpoint, ready or not.
     pub services: BTreeSet<ServicePortId>,
     /// The first Service for each of its ports, with its DNS name.
@@ -41,11 +44,13 @@ pub struct Inbound {
     pub server_name: String,
     /// The service port in the SNI, if the pod was one of its endpoints when the connection began.
     pub service: Option<ServicePortId>,
+    /// Decided when the connection began.
+    pub hop: Hop,
 }
 
 impl Member {
     /// `None` for a pod outside of ambient mode.
-    pub fn new(ir: &Ir, NodePod { namespace, member, .. }: &NodePod) -> Option<Self> {
+    pub fn new(ir: &Ir, of_node @ NodePod { namespace, member, .. }: &NodePod) -> Option<Self> {
         let pod = member.as_ref()?;
         let policies =
             ir.policies.get(&WorkloadClass::Pods(namespace.clone(), Some(Arc::clone(&pod.labels))));
@@ -56,6 +61,7 @@ impl Member {
             id: SpiffeId::workload(&ir.federation.trust_domain, namespace, &pod.service_account).ok()?,
             workload: Arc::clone(&pod.workload),
             policy: ConnectionPolicy::new(&policies, pod.required.clone(), tcp_ports.collect()),
+            waypoint: PodWaypoint::new(ir, of_node, &policies),
             services: pod.services.clone(),
             port_services: pod.port_services.iter().map(|(port, id)| (*port, with_host(id))).collect(),
         })
@@ -67,6 +73,16 @@ impl Member {
     /// With the reason for the denial.
     pub fn authorize(&self, federation: &Federation, inbound: &Inbound) -> Result<(), String> {
         let own = &federation.trust_domain;
+        if inbound.hop == Hop::FromWaypoint {
+            return inbound
+                .is_from(self.waypoint.as_ref())
+                .then_some(())
+                .ok_or_else(|| "the client is not the waypoint of the pod".to_owned());
+        }
+        // The node proxy has no certificate of a client that a waypoint names.
+        if inbound.client.as_ref().is_some_and(|client| federation.revokes(client)) {
+            return Err("the identity of the client is revoked".to_owned());
+        }
         if let Some(domain) =
             inbound.client.as_ref().map(SpiffeId::trust_domain).filter(|domain| *domain != own)
         {
@@ -79,17 +95,31 @@ impl Member {
                 return Err(format!("the service is not exported to {cluster}"));
             }
         }
-        let call = Call {
-            client: inbound.client.as_ref(),
-            port: inbound.destination.port().try_into().map_err(|_| "the port is 0")?,
-            sent: Sent::Tcp,
-            connection: Connection {
-                source: Some(inbound.source),
-                destination: Some(inbound.destination.ip()),
-                server_name: Some(&inbound.server_name),
-            },
-        };
-        let decision = self.policy.decide(own, call);
+        let hop = if self.waypoint.is_some() { inbound.hop } else { Hop::Direct };
+        let decision = self.policy.decide(own, inbound.call(), hop);
         if decision.verdict == Verdict::Allowed { Ok(()) } else { Err(decision.reason) }
+    }
+
+    /// Whether the waypoint denies all new requests on a connection.
+    pub fn denies_all_requests(&self, federation: &Federation, inbound: &Inbound) -> bool {
+        let waypoint = self.waypoint.as_ref().filter(|_| inbound.hop == Hop::ToWaypoint);
+        waypoint.is_some_and(|waypoint| {
+            waypoint.rules.decide(&federation.trust_domain, inbound.call(), true).verdict == Verdict::Denied
+        })
+    }
+}
+
+impl Inbound {
+    fn call(&self) -> Call<'_> {
+        Call {
+            client: self.client.as_ref(),
+            port: NonZeroU16::new(self.destination.port()).unwrap_or(NonZeroU16::MAX),
+            sent: Sent::Any,
+            connection: Connection {
+                source: Some(self.source),
+                destination: Some(self.destination.ip()),
+                server_name: Some(&self.server_name),
+            },
+        }
     }
 }

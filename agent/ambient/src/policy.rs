@@ -7,6 +7,8 @@ use federation_model::TrustDomain;
 use federation_model::sidecars::PortSet;
 use serde::{Deserialize, Serialize};
 
+use crate::Hop;
+
 /// Allows no connection on which a sidecar could deny a request.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConnectionPolicy {
@@ -36,18 +38,24 @@ impl ConnectionPolicy {
     }
 
     /// Decides about a connection, whatever the client sends on it. `own` is the local trust domain.
-    pub fn decide(&self, own: &TrustDomain, call: Call<'_>) -> Decision {
+    pub fn decide(&self, own: &TrustDomain, call: Call<'_>, hop: Hop) -> Decision {
         let denied = |reason| Decision { verdict: Verdict::Denied, reason };
         if call.is_plaintext(own) && self.required.contains(call.port.get()) {
             return denied("a PeerAuthentication requires mTLS".to_owned());
         }
-        if let Some(policy) = self.http_policy.as_ref().filter(|_| !self.tcp_ports.contains(&call.port.get()))
+        if hop == Hop::ToWaypoint {
+            return Decision { verdict: Verdict::Allowed, reason: "the waypoint decides".to_owned() };
+        }
+        if let Some(policy) = self
+            .http_policy
+            .as_ref()
+            .filter(|_| hop == Hop::Direct && !self.tcp_ports.contains(&call.port.get()))
         {
-            return denied(format!("{policy} needs a sidecar"));
+            return denied(format!("{policy} needs a waypoint or a sidecar"));
         }
         let mut decision = self.rules.decide(own, Call { sent: Sent::Tcp, ..call }, true);
-        if decision.verdict == Verdict::Denied && self.has_http_rules {
-            decision.reason.push_str("; conditions on HTTP requests need a sidecar");
+        if decision.verdict == Verdict::Denied && self.has_http_rules && hop == Hop::Direct {
+            decision.reason.push_str("; conditions on HTTP requests need a waypoint or a sidecar");
         }
         decision
     }

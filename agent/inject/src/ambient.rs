@@ -21,6 +21,8 @@ pub const MODE_LABEL: &str = "isthmus.dev/dataplane-mode";
 
 const ISTIO_MODE_LABEL: &str = "istio.io/dataplane-mode";
 
+/// The GatewayClasses of waypoints. The second one exists on request.
+pub const WAYPOINT_CLASSES: [&str; 2] = ["isthmus-waypoint", "istio-waypoint"];
 /// The type of the pod condition that is true while the node proxy redirects the connections of the pod.
 pub const CONDITION: &str = "ambient.isthmus.dev/Redirected";
 

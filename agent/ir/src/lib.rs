@@ -13,6 +13,7 @@ mod locality;
 pub mod memo;
 mod policies;
 mod routes;
+pub mod waypoint;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -65,6 +66,8 @@ pub struct Ir {
     pub sidecars: Arc<BTreeMap<String, Arc<SidecarPod>>>,
     /// The nodes with a node proxy.
     pub nodes: Arc<AmbientNodes>,
+    /// The waypoints of ambient pods.
+    pub waypoints: Arc<waypoint::Waypoints>,
     /// The ingress gateways by their Deployment (`namespace/name`). `None` until their Secrets are read.
     pub ingresses: Option<BTreeMap<String, Arc<IngressGateway>>>,
     /// The security policies of each class of workloads.

@@ -18,6 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use agent_inject::ambient::WAYPOINT_CLASSES;
 use agent_inject::gateway::Exposure;
 use agent_objects::listener::{Listener, NamespacesFrom};
 use agent_objects::{
@@ -116,9 +117,13 @@ struct Planner<'a> {
 }
 
 /// The Gateways whose class belongs to this controller.
-fn owned_gateways(objects: &LocalObjects) -> impl Iterator<Item = (&ObjectKey, &Arc<Gateway>)> {
+pub(crate) fn owned_gateways(objects: &LocalObjects) -> impl Iterator<Item = (&ObjectKey, &Arc<Gateway>)> {
     let is_own = |class: &str| objects.gateway_classes.keys().any(|key| *key.name == *class);
     objects.gateways.iter().filter(move |(_, gateway)| is_own(&gateway.spec.gateway_class_name))
+}
+
+pub(crate) fn is_waypoint(gateway: &Gateway) -> bool {
+    WAYPOINT_CLASSES.contains(&gateway.spec.gateway_class_name.as_str())
 }
 
 /// The objects that [`plan`] uses.

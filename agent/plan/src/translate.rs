@@ -11,6 +11,7 @@ mod external;
 mod gateways;
 mod headless;
 mod settings;
+mod waypoints;
 mod workloads;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -181,6 +182,7 @@ impl Translator {
             pods: workloads.pods.clone(),
             sidecars: workloads.sidecars.clone(),
             nodes: workloads.nodes.clone(),
+            waypoints: context.waypoints(objects).into(),
             ingresses: planned
                 .as_ref()
                 .map(|planned| context.ingress_gateways(planned, &external, &policies)),

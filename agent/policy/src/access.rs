@@ -32,8 +32,8 @@ pub use glob::glob_regex;
 pub use limits::{LimitScope, RateLimitPolicy, RequestLimit};
 pub use path::{AMBIGUOUS_PATH, any_reading, path_condition};
 pub use policies::{
-    ByNamespace, GatewayTarget, PolicyTarget, SecurityPolicies, Selection, Selective, gateway_labels,
-    selects_gateways,
+    ByNamespace, GatewayTarget, PolicyTarget, SecurityPolicies, Selection, Selective, USE_WAYPOINT,
+    gateway_labels, selects_gateways,
 };
 pub use tokens::{ClaimHeader, RequestAuthentication, TokenHeader, TokenIssuer, TokenKeys};
 

@@ -38,8 +38,8 @@ pub use access::{
     AuthorizerProtocol, ByNamespace, Call, ClaimHeader, ClientIdentity, Condition, Connection, Decision,
     EffectivePolicies, GatewayTarget, Glob, IpRange, LimitScope, NamedRule, PolicyAction, PolicyTarget,
     RateLimitPolicy, RequestAuthentication, RequestLimit, RuleSet, SecurityPolicies, Selection, Selective,
-    Sent, TokenHeader, TokenIssuer, TokenKeys, TrustDomainAliases, Verdict, any_reading, gateway_labels,
-    glob_regex, path_condition, selects_gateways,
+    Sent, TokenHeader, TokenIssuer, TokenKeys, TrustDomainAliases, USE_WAYPOINT, Verdict, any_reading,
+    gateway_labels, glob_regex, path_condition, selects_gateways,
 };
 pub use action::{Action, HeaderChanges, PathRewrite, Redirect, RedirectPort};
 pub use client_tls::{ServerTls, TlsFiles, TlsMode};

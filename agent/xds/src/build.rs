@@ -1,7 +1,7 @@
 //! Encodes the IR as the xDS resources of one Envoy. Pure.
 //!
 //! Reading order: [`Encoder`] → `backend` ([`cluster`], [`endpoint`], [`tls`]) → `virtual_host` → `outbound` and `inbound_capture`
-//! (sidecars) → `ingress` → `standalone` ([`listener`], [`route`], [`inbound`]). `access` has the filters of security policies,
+//! (sidecars) → `ingress` → `waypoint` → `standalone` ([`listener`], [`route`], [`inbound`]). `access` has the filters of security policies,
 //! and `telemetry` and `envoy_filter` change finished listeners.
 
 mod access;
@@ -30,6 +30,7 @@ mod standalone;
 pub(crate) mod telemetry;
 pub mod tls;
 mod virtual_host;
+pub(crate) mod waypoint;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -37,6 +38,7 @@ use std::sync::Arc;
 use agent_ir::Ir;
 use agent_ir::memo::Memo;
 use agent_policy::Client;
+use federation_model::Namespace;
 use federation_model::data_plane::GatewayConfig;
 use federation_model::sidecars::SidecarPod;
 
@@ -47,6 +49,7 @@ use self::ingress::IngressBuilder;
 use self::outbound::OutboundBuilder;
 pub use self::outbound::PodDestinations;
 use self::standalone::StandaloneBuilder;
+use self::waypoint::WaypointBuilder;
 use crate::node::NodeInfo;
 use crate::resource::{Resource, ResourceType, Resources, Snapshot};
 use crate::role::Role;
@@ -60,6 +63,7 @@ pub struct Encoder {
     outbound: OutboundBuilder,
     inbound: InboundBuilder,
     ingresses: BTreeMap<String, IngressBuilder>,
+    waypoints: BTreeMap<(Namespace, String), WaypointBuilder>,
     standalone: StandaloneBuilder,
     access: AccessFilters,
     trust_bundles: Memo<TrustOf, Resources>,
@@ -117,6 +121,16 @@ impl Encoder {
                     );
                 }
                 snapshot
+            }
+            Role::Waypoint(key, waypoint) => {
+                self.waypoints.retain(|key, _| ir.waypoints.contains_key(key));
+                let mut snapshot =
+                    self.waypoints.entry((*key).clone()).or_default().build(ir, &key.0, waypoint, ipv6);
+                snapshot.add(
+                    ResourceType::Extension,
+                    self.inbound.filters(&ir.federation, &SidecarPod::default()),
+                );
+                return self.complete(snapshot, &ir.federation);
             }
             Role::Standalone => self.standalone.build(ir, &node.meta),
         };

@@ -43,7 +43,10 @@ impl ProxyPatches {
         plain: &Resources,
         snapshot: &mut Snapshot,
     ) {
-        let Some(class) = role.class(node).filter(|_| !matches!(role, Role::Standalone)) else { return };
+        let Some(class) = role.class(node).filter(|_| !matches!(role, Role::Standalone | Role::Waypoint(..)))
+        else {
+            return;
+        };
         let (namespace, target) = class.target();
         let wanted = ir.envoy_filters.patches(namespace, target);
         if wanted != self.wanted {

@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
+use agent_ir::waypoint::Waypoint;
 use agent_ir::{IngressGateway, Ir, WorkloadClass};
+use agent_policy::GatewayTarget;
+use federation_model::Namespace;
 use federation_model::sidecars::{PortSet, SidecarPod};
 use federation_model::workload_info::WorkloadInfo;
 
@@ -16,6 +19,8 @@ pub(crate) enum Role<'a> {
     },
     /// With the name of its Deployment.
     Ingress(Option<(&'a String, &'a Arc<IngressGateway>)>),
+    /// With the namespace and name of its Gateway.
+    Waypoint(&'a (Namespace, String), &'a Waypoint),
     Standalone,
 }
 
@@ -26,6 +31,11 @@ impl<'a> Role<'a> {
             return Self::Standalone;
         }
         if meta.gateway {
+            let mut of_namespace =
+                ir.waypoints.iter().filter(|((namespace, _), _)| meta.namespace.as_ref() == Some(namespace));
+            if let Some((key, waypoint)) = of_namespace.find(|(_, waypoint)| waypoint.deployment == account) {
+                return Self::Waypoint(key, waypoint);
+            }
             let account =
                 format!("{}/{account}", meta.namespace.as_ref().map_or("", |namespace| namespace.as_str()));
             return Self::Ingress(ir.ingress_of(id, &account));
@@ -50,6 +60,9 @@ impl<'a> Role<'a> {
                 let (namespace, name) = deployment.split_once('/')?;
                 Some(WorkloadInfo::new(name, namespace, target.labels()).into())
             }
+            Self::Waypoint((namespace, _), waypoint) => {
+                Some(WorkloadInfo::new(&waypoint.deployment, namespace.as_str(), &[].into()).into())
+            }
             Self::Standalone => None,
         }
     }
@@ -62,6 +75,9 @@ impl<'a> Role<'a> {
                 WorkloadClass::Pods(namespace, is_known.then(|| Arc::clone(&pod.labels)))
             }
             Self::Ingress(Some((_, gateway))) => gateway.class.clone(),
+            Self::Waypoint((_, name), _) => {
+                WorkloadClass::Ingress(namespace, GatewayTarget::new(name, [].into()))
+            }
             Self::Ingress(None) => WorkloadClass::Ingress(namespace, Default::default()),
             Self::Standalone => WorkloadClass::Pods(namespace, meta.labels.clone()),
         })

@@ -74,6 +74,7 @@ impl ProxyTelemetry {
         let account = node.meta.service_account.as_deref().unwrap_or_default();
         let pod = Pod {
             sidecar: if let Role::Sidecar { pod, .. } = role { Some(Arc::clone(pod)) } else { None },
+            is_waypoint: matches!(role, Role::Waypoint(..)),
             description: workload.description(&config.cluster),
             id: SpiffeId::workload(&config.trust_domain, namespace, account).ok(),
             clusters: config.cluster_domains.clone(),

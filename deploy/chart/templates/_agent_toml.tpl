@@ -100,6 +100,9 @@ priority_class = {{ toJson . }}
 {{- if .Values.ingress.istioClass }}
 istio_class = true
 {{- end }}
+{{- if dig "ambient" "enabled" false $.Values.AsMap }}
+waypoints = true
+{{- end }}
 {{- range $key, $value := .Values.ingress.topology }}
 {{- if $value }}
 topology.{{ snakecase $key }} = {{ toJson $value }}

@@ -6,6 +6,9 @@ lock_dir = "/run/isthmus-node"
 http_listen = "{{ .Values.listenAddress }}:15020"
 max_connections = {{ int .Values.ambient.maxConnections }}
 access_log = {{ .Values.ambient.accessLog }}
+{{- if .Values.ambient.cni.enabled }}
+cni = {conf_dir = "/cni/conf", bin_dir = "/cni/bin"}
+{{- end }}
 {{- end }}
 {{- if and .Values.agent.enabled (dig "ambient" "enabled" false .Values.AsMap) }}
 {{- if not .Values.sidecars.enabled }}
@@ -94,6 +97,10 @@ spec:
           volumeMounts:
             - {name: config, mountPath: /etc/isthmus, readOnly: true}
             - {name: locks, mountPath: /run/isthmus-node}
+            {{- if .Values.ambient.cni.enabled }}
+            - {name: cni-conf, mountPath: /cni/conf}
+            - {name: cni-bin, mountPath: /cni/bin}
+            {{- end }}
       volumes:
         - name: config
           projected:
@@ -104,4 +111,10 @@ spec:
               - serviceAccountToken: {path: token, audience: isthmus-agent, expirationSeconds: 3600}
         - name: locks
           hostPath: {path: /run/isthmus-node, type: DirectoryOrCreate}
+        {{- if .Values.ambient.cni.enabled }}
+        - name: cni-conf
+          hostPath: {path: {{ quote .Values.ambient.cni.confDir }}, type: Directory}
+        - name: cni-bin
+          hostPath: {path: {{ quote .Values.ambient.cni.binDir }}, type: Directory}
+        {{- end }}
 {{- end }}

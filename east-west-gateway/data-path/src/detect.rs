@@ -12,10 +12,11 @@ use tokio::time::timeout;
 /// Whether the client sends HTTP. What was read from it is in `buffered`.
 pub async fn detect_http(client: &mut TcpStream, buffered: &mut Vec<u8>) -> io::Result<bool> {
     let detect = async {
-        while client.read_buf(buffered).await? > 0 {
+        loop {
             match ClientProtocol::detect(buffered) {
                 ClientProtocol::Http1 | ClientProtocol::Http2 => return Ok(true),
                 ClientProtocol::Other => break,
+                ClientProtocol::NeedMore if client.read_buf(buffered).await? == 0 => break,
                 ClientProtocol::NeedMore => {}
             }
         }

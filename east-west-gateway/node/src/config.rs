@@ -7,6 +7,8 @@ use std::path::PathBuf;
 use east_west_gateway_data_path::agent::AgentAddress;
 use serde::Deserialize;
 
+use crate::cni::Cni;
+
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Config {
@@ -18,6 +20,8 @@ pub(crate) struct Config {
     pub(crate) agent_token_file: PathBuf,
     /// Directory of the node for lock files. The old and the new process of an upgrade share it.
     pub(crate) lock_dir: PathBuf,
+    /// Without it, pods that joined while they were running have no rules at first after a reboot.
+    pub(crate) cni: Option<Cni>,
     /// Listen address for probes, metrics and status.
     pub(crate) http_listen: SocketAddr,
     /// Maximum number of connections of one pod, for each direction.

@@ -8,7 +8,7 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use agent_ambient::Inbound;
+use agent_ambient::{Hop, Inbound};
 use east_west_gateway_data_path::copy::{Direction, copy, reset};
 use east_west_gateway_data_path::dial::{DialError, FirstData, connect_socket};
 use east_west_gateway_data_path::health::HealthTracker;
@@ -134,8 +134,14 @@ impl<'a> Connection<'a> {
 
     async fn while_allowed(&self, copy: impl Future<Output = io::Result<()>>) -> Result<(), String> {
         let (mut copy, mut changes) = (pin!(copy), self.proxy.pod.access.subscribe());
+        let mut was_allowed = false;
         loop {
             self.authorize()?;
+            // A denied client gets its responses from the waypoint, but must not keep a stream that was allowed earlier.
+            let is_allowed = !self.denies_all_requests();
+            if std::mem::replace(&mut was_allowed, is_allowed) && !is_allowed {
+                return Err("the policies deny all requests of the client".to_owned());
+            }
             tokio::select! {
                 result = &mut copy => return result.map_err(|error| error.to_string()),
                 () = self.proxy.ended.cancelled() => return Err("the pod or the proxy has ended".to_owned()),
@@ -144,11 +150,26 @@ impl<'a> Connection<'a> {
         }
     }
 
+    fn denies_all_requests(&self) -> bool {
+        let access = self.proxy.pod.access.borrow();
+        self.inbound
+            .as_ref()
+            .is_some_and(|inbound| access.member.denies_all_requests(&access.federation, inbound))
+    }
+
+    /// Its data was counted on the way to the waypoint.
+    fn is_from_waypoint(&self) -> bool {
+        self.inbound.as_ref().is_some_and(|inbound| inbound.hop == Hop::FromWaypoint)
+    }
+
     fn traffic_key(&self, is_connected: bool) -> Option<TrafficKey> {
-        traffic::key(self, &self.proxy.pod.access.borrow(), is_connected)
+        traffic::key(self, &self.proxy.pod.access.borrow(), is_connected).filter(|_| !self.is_from_waypoint())
     }
 
     fn count(&self, complete: impl FnOnce(SeriesKey) -> SeriesKey) -> Option<CountedConnection> {
+        if self.is_from_waypoint() {
+            return None;
+        }
         let Access { member, federation } = self.proxy.pod.access.borrow().clone();
         let reporter = if self.inbound.is_some() { Reporter::Destination } else { Reporter::Source };
         let pod = (Arc::clone(&member.workload), member.id.clone());

@@ -6,8 +6,10 @@
 
 mod agent;
 mod app;
+mod cni;
 mod config;
 mod connection;
+mod handshake;
 mod inbound;
 mod listener;
 mod outbound;
@@ -17,6 +19,7 @@ mod sandbox;
 mod state;
 mod traffic;
 mod wait;
+mod waypoint;
 
 use std::process::ExitCode;
 

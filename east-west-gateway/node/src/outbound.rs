@@ -18,7 +18,7 @@ use east_west_gateway_route::health::{Failure, TargetHealth};
 use east_west_gateway_route::pick::{self, Choice};
 use east_west_gateway_route::{ClientKey, RefusalReason};
 use federation_kit::exit::chain;
-use federation_model::data_plane::{ServicePortId, Target, Via};
+use federation_model::data_plane::{AppProtocol, ServicePortId, Target, Via};
 use federation_trust::verify::VerifiedPeer;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
@@ -27,7 +27,7 @@ use tokio_util::either::Either;
 use crate::connection::{Accepted, Connection, NO_TIMEOUT, PodProxy, Server};
 
 /// Timeout of each step of an attempt. The next target is tried long before.
-const STEP_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Maximum number of addresses for one connection.
 const MAX_ATTEMPTS: usize = 8;
@@ -49,9 +49,14 @@ pub(crate) async fn serve(proxy: Arc<PodProxy>, accepted: Accepted) {
             let is_http =
                 if needs_detection { detect_http(&mut stream, &mut buffered).await } else { Ok(false) };
             let Ok(is_http) = is_http else { return };
+            let route = route
+                .http
+                .as_ref()
+                .filter(|_| is_http || route.port.app != AppProtocol::Undeclared)
+                .unwrap_or(&route);
             let key = route.port.sticky.then(|| ClientKey::of(source.ip()));
             // Boxed, so that an open connection does not keep the memory of its attempts.
-            Box::pin(Dialer { proxy: &proxy, route: &route, is_http, key }.connect(destination.port())).await
+            Box::pin(Dialer { proxy: &proxy, route, is_http, key }.connect(destination.port())).await
         }
     };
     match connected {
@@ -64,16 +69,16 @@ pub(crate) async fn serve(proxy: Arc<PodProxy>, accepted: Accepted) {
     }
 }
 
-struct Dialer<'a> {
-    proxy: &'a PodProxy,
-    route: &'a Route,
-    is_http: bool,
-    key: Option<ClientKey>,
+pub(crate) struct Dialer<'a> {
+    pub(crate) proxy: &'a PodProxy,
+    pub(crate) route: &'a Route,
+    pub(crate) is_http: bool,
+    pub(crate) key: Option<ClientKey>,
 }
 
 impl Dialer<'_> {
     /// Fails with the error of the first attempt, if there is a target.
-    async fn connect(&self, port: u16) -> Result<Connected, Option<DialError>> {
+    pub(crate) async fn connect(&self, port: u16) -> Result<Connected, Option<DialError>> {
         let (health, route) = (&self.proxy.health, self.route);
         let port = route
             .service

@@ -89,7 +89,7 @@ impl Reconciler {
         let found = netns::find(missing.map(|(uid, _)| uid), self.host.id);
         self.sandboxes.extend(found.into_iter().map(|(uid, network)| (uid, Sandbox::new(network))));
 
-        let mut result = self.mark_probes(pods);
+        let mut result = self.mark_probes(pods).and(self.hold_after_reboot(pods));
         for (uid, pod) in pods {
             let Some(sandbox) = self.sandboxes.get_mut(uid) else { continue };
             let written = sandbox
@@ -98,6 +98,15 @@ impl Reconciler {
             result = result.and(written);
         }
         result
+    }
+
+    fn hold_after_reboot(&self, pods: &Pods) -> Result<(), String> {
+        let Some(cni) = &self.node.settings.cni else { return Ok(()) };
+        let uids = pods
+            .iter()
+            .filter(|(_, pod)| pod.member.is_some() && !pod.network.waits_for_rules)
+            .map(|(uid, _)| uid.as_str());
+        cni.hold(&uids.collect(), &self.host).map_err(|error| format!("CNI plugin: {error}"))
     }
 
     fn mark_probes(&mut self, pods: &Pods) -> Result<(), String> {

@@ -56,7 +56,7 @@ impl Node {
             for (uid, pod) in &config.pods {
                 let left = || {
                     let last = pods.get(uid)?.access.borrow().member.as_ref().clone();
-                    Some(Member { policy: ConnectionPolicy::default(), ..last }.into())
+                    Some(Member { policy: ConnectionPolicy::default(), waypoint: None, ..last }.into())
                 };
                 let Some(member) = pod.member.clone().or_else(left) else { continue };
                 let access = Access { member, federation: Arc::clone(federation) };

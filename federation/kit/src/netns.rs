@@ -35,7 +35,14 @@ impl Network {
     }
 
     fn open(process: &Path) -> io::Result<Self> {
-        let path = process.join("ns/net");
+        Self::at(process.join("ns/net"))
+    }
+
+    /// Opens the namespace at a path in `/proc`.
+    ///
+    /// # Errors
+    /// If its process has ended.
+    pub fn at(path: PathBuf) -> io::Result<Self> {
         let file = File::open(&path)?;
         Ok(Self { id: file.metadata()?.ino(), file, path })
     }

@@ -12,6 +12,7 @@ from ambient.support import (
     node_proxies,
     patch_daemon_set,
     reaches,
+    reboot,
     strict,
     system,
 )
@@ -127,3 +128,24 @@ def test_pods_fail_closed_without_the_node_proxy() -> None:
     finally:
         patch_daemon_set(nodeSelector={"missing": None})
     wait_for(lambda: reaches(LOCAL_AMBIENT, SERVER), True, seconds=120)
+
+
+def test_pod_that_joined_while_running_fails_closed_after_a_reboot() -> None:
+    label, target = ["-n", PLAIN, "label", "pods", "-l", "app=server"], host("server", PLAIN)
+    kubectl(*label, f"{MODE}=ambient")
+    wait_for(lambda: condition(PLAIN, "server"), "True")
+    with applied(strict(PLAIN)):
+        wait_for(lambda: reaches(LOCAL_PLAIN, target), False)
+        with LOCAL_PLAIN.during("load", target, False) as plaintext:
+            patch_daemon_set(nodeSelector={"missing": "label"})
+            try:
+                system("delete", "pods", "-l", "app.kubernetes.io/name=isthmus-node", "--grace-period=1")
+                reboot(WORKER)
+                wait_for(lambda: "waits for the pod isthmus-node" in kubectl("-n", PLAIN, "get", "events"), True, seconds=180)
+                wait_for(lambda: reaches(LOCAL_PLAIN, host("server")), True, seconds=180)
+            finally:
+                patch_daemon_set(nodeSelector={"missing": None})
+            wait_for(lambda: reaches(LOCAL, target) and reaches(LOCAL_AMBIENT, SERVER), True, seconds=180)
+    assert plaintext.result() and "200" not in plaintext.result()
+    kubectl(*label, f"{MODE}-")
+    wait_for(lambda: "isthmus.conflist" in docker("exec", WORKER, "ls", "/etc/cni/net.d"), False)

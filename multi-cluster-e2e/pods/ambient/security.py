@@ -92,7 +92,7 @@ def test_policy_for_http_denies_and_says_why() -> None:
     with applied(tokens):
         wait_for(lambda: reaches(LOCAL_AMBIENT, SERVER), False)
         assert LOCAL_AMBIENT.call("command", SERVER, "ping") == "ping\n"
-        reason = f"RequestAuthentication {AMBIENT}/tokens needs a sidecar"
+        reason = f"RequestAuthentication {AMBIENT}/tokens needs a waypoint or a sidecar"
         check = ["authz", "check", "--context", "kind-west", "--from", f"{AMBIENT}/default", "--to", f"server.{AMBIENT}"]
         assert reason in run(BINARIES / "isthmus", *check, check=False).stdout
         assert reason in system("logs", "--tail=50", node_proxies()[0])

@@ -3,7 +3,7 @@
 import json
 from typing import Any
 
-from lab import AMBIENT, Caller, Json, host, kubectl, pod_field
+from lab import AMBIENT, Caller, Json, docker, host, kubectl, pod_field
 from resources import resource
 
 WORKER = "west-worker"
@@ -27,6 +27,14 @@ def page(path: str) -> str:
 
 def patch_daemon_set(**pod: Any) -> None:
     system("patch", "daemonset", "isthmus-node", "--type=merge", "-p", json.dumps({"spec": {"template": {"spec": pod}}}))
+
+
+def reboot(node: str) -> None:
+    """The lab's CNI has no daemon that restores the routes to the pods of other nodes."""
+    routes = [line for line in docker("exec", node, "ip", "route").splitlines() if " via " in line]
+    docker("restart", "--time=0", node)
+    for route in routes:
+        docker("exec", node, "ip", "route", "replace", *route.split())
 
 
 def condition(namespace: str, app: str, name: str = "ambient.isthmus.dev/Redirected") -> str:

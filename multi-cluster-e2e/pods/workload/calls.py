@@ -50,6 +50,10 @@ def status(host: str, path: str = "/", headers: dict[str, str] | None = None) ->
     return request(host, path, headers=headers).status
 
 
+def seen(host: str, headers: dict[str, str]) -> Any:
+    return received(request(host, headers=headers))
+
+
 def addresses(host: str) -> list[str]:
     return sorted({str(entry[4][0]) for entry in socket.getaddrinfo(f"{host}.", HTTP)})
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use agent_inject::Settings;
+use agent_inject::ambient::WAYPOINT_CLASSES;
 use agent_inject::gateway::Exposure;
 use agent_kubernetes::apply::gateway_pods::{self, GatewayObjects};
 use agent_kubernetes::{Client, references};
@@ -49,7 +50,12 @@ impl IngressTask {
             references::run(client.clone(), references.subscribe(), contents, drain.clone()),
         );
         let (desired, source) = (pods.subscribe(), self.source.clone());
-        let classes: &[&str] = if self.exposure.istio_class { &["isthmus", "istio"] } else { &["isthmus"] };
+        let classes: &[&str] = match (self.exposure.istio_class, self.exposure.waypoints) {
+            (false, false) => &["isthmus"],
+            (true, false) => &["isthmus", "istio"],
+            (false, true) => &["isthmus", WAYPOINT_CLASSES[0]],
+            (true, true) => &["isthmus", "istio", WAYPOINT_CLASSES[0], WAYPOINT_CLASSES[1]],
+        };
         leadership.spawn_writer(process, "ingress pods", move |drain| {
             gateway_pods::run(client.clone(), classes, desired.clone(), source.clone(), envoys.clone(), drain)
         });

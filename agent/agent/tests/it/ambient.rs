@@ -4,7 +4,7 @@ mod control;
 
 use std::sync::Arc;
 
-use agent_ambient::{Changes, Inbound, NodeConfig, PodNetwork};
+use agent_ambient::{Changes, Hop, Inbound, NodeConfig, PodNetwork};
 use agent_inject::ambient::MODE_LABEL;
 use agent_ir::Ir;
 use agent_plan::mesh::{AmbientSettings, MeshPod};
@@ -78,6 +78,7 @@ fn authorize(config: &NodeConfig, client: Option<&str>) -> Result<(), String> {
         destination: parse(WEB),
         server_name: String::new(),
         service: Some(parse("demo/web:80")),
+        hop: Hop::Direct,
     };
     config.pods["web"].member.as_ref().unwrap().authorize(config.federation.as_ref().unwrap(), &inbound)
 }

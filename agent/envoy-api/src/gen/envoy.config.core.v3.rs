@@ -112,6 +112,21 @@ impl ::prost::Name for Address {
         "type.googleapis.com/envoy.config.core.v3.Address".into()
     }
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackoffStrategy {
+    #[prost(message, optional, tag = "1")]
+    pub base_interval: ::core::option::Option<::prost_types::Duration>,
+}
+impl ::prost::Name for BackoffStrategy {
+    const NAME: &'static str = "BackoffStrategy";
+    const PACKAGE: &'static str = "envoy.config.core.v3";
+    fn full_name() -> ::prost::alloc::string::String {
+        "envoy.config.core.v3.BackoffStrategy".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "type.googleapis.com/envoy.config.core.v3.BackoffStrategy".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Pipe {
     #[prost(string, tag = "1")]

@@ -39,6 +39,10 @@ pub struct TcpProxy {
     pub check_drain_close: ::core::option::Option<bool>,
     #[prost(message, optional, tag = "17")]
     pub access_log_options: ::core::option::Option<tcp_proxy::TcpAccessLogOptions>,
+    #[prost(message, optional, tag = "18")]
+    pub backoff_options: ::core::option::Option<
+        super::super::super::super::super::config::core::v3::BackoffStrategy,
+    >,
     #[prost(enumeration = "UpstreamConnectMode", tag = "21")]
     pub upstream_connect_mode: i32,
     #[prost(oneof = "tcp_proxy::ClusterSpecifier", tags = "2, 10")]

@@ -76,6 +76,16 @@ pub fn redirect(
     ))
 }
 
+/// Delays all connections of a pod: their clients repeat the dropped SYN.
+pub fn hold() -> String {
+    let chain = |hook, interface| {
+        format!(
+            "  chain {hook} {{\n    type filter hook {hook} priority 0\n{ONLY_SYN}    {interface} != \"lo\" drop\n  }}\n"
+        )
+    };
+    pod_table(&(chain("input", "iifname") + &chain("output", "oifname")))
+}
+
 /// Redirects nothing. Open connections still need the translation of addresses and connection tracking, which one chain keeps active.
 pub fn release() -> String {
     pod_table("  chain open {\n    type nat hook output priority -100\n    ct state new return\n  }\n")

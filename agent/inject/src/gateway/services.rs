@@ -45,6 +45,8 @@ pub struct Exposure {
     pub priority_class: Option<String>,
     /// Whether the agent also creates the GatewayClass `istio`, and names the objects of its Gateways as Istio does.
     pub istio_class: bool,
+    /// Whether it creates the GatewayClasses of waypoints.
+    pub waypoints: bool,
     /// How gateways learn the address of a client behind a load balancer.
     pub topology: Topology,
     /// The pods for Istio Gateways, with Istio's semantics.
@@ -59,6 +61,7 @@ impl Default for Exposure {
             replicas: NonZeroU16::MIN,
             priority_class: None,
             istio_class: false,
+            waypoints: false,
             topology: Topology::default(),
             gateways: Vec::new(),
         }

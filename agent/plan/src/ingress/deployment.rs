@@ -97,8 +97,9 @@ pub(super) fn of_gateway(
         .or_else(|| read.as_ref().err())
         .map(|message| Cause::new("InvalidParameters", message));
     let mut parameters = read.unwrap_or_default();
-    parameters.service_type =
-        parameters.service_type.or_else(|| gateway.is_internal.then_some(ServiceType::ClusterIP));
+    parameters.service_type = parameters
+        .service_type
+        .or_else(|| (gateway.is_internal || super::is_waypoint(gateway)).then_some(ServiceType::ClusterIP));
     if let [address] = gateway.spec.addresses.as_slice() {
         parameters.address = address.value.as_ref().and_then(|text| text.parse().ok()).or(parameters.address);
     }

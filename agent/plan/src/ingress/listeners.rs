@@ -28,6 +28,8 @@ pub(super) enum Protocol {
     Tls(ListenerTlsMode),
     Tcp,
     Udp,
+    /// Routes attach to the Services of a waypoint, not to its listener.
+    Waypoint,
 }
 
 /// A listener with its state.
@@ -63,12 +65,19 @@ impl Protocol {
         }
     }
 
+    /// Istio's manifests name HBONE.
+    fn of_waypoint(Listener { port, protocol, .. }: &Listener) -> Option<Self> {
+        (port.get() == agent_ir::waypoint::PORT && ["isthmus.dev/mesh", "HBONE"].contains(&protocol.as_str()))
+            .then_some(Self::Waypoint)
+    }
+
     fn kinds(self) -> &'static [&'static str] {
         match self {
             Self::Http | Self::Https => &["HTTPRoute", "GRPCRoute"],
             Self::Tls(_) => &["TLSRoute"],
             Self::Tcp => &["TCPRoute"],
             Self::Udp => &["UDPRoute"],
+            Self::Waypoint => &[],
         }
     }
 
@@ -84,7 +93,7 @@ impl<'a> PlannedListener<'a> {
         let ends_tls =
             matches!(self.protocol, Some(Protocol::Https | Protocol::Tls(ListenerTlsMode::Terminate)));
         self.accepted.is_ok()
-            && !self.kinds.is_empty()
+            && (!self.kinds.is_empty() || self.protocol == Some(Protocol::Waypoint))
             && (!ends_tls || self.is_mesh_mtls || !self.certificates.is_empty())
     }
 }
@@ -125,8 +134,13 @@ impl<'a> Planner<'a> {
         owner: Owner<'a>,
         listener: &'a Listener,
     ) -> PlannedListener<'a> {
-        let protocol = Protocol::parse(listener);
+        let is_waypoint = super::is_waypoint(gateway);
+        let protocol = if is_waypoint { Protocol::of_waypoint(listener) } else { Protocol::parse(listener) };
         let mut accepted = match protocol {
+            None if is_waypoint => Err(Cause::new(
+                "UnsupportedProtocol",
+                "a waypoint needs the port 15008 with the protocol isthmus.dev/mesh",
+            )),
             None => Err(Cause::new(
                 "UnsupportedProtocol",
                 "supported are HTTP, HTTPS (without passthrough), TLS, TCP and UDP",

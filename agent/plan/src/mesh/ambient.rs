@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use agent_inject::ambient::{NODE_ACCOUNT, is_requested};
 use agent_ir::{AmbientNode, AmbientNodes, NodePod};
+use agent_policy::USE_WAYPOINT;
 use federation_model::Namespace;
 use federation_model::sidecars::{SidecarPod, Topology};
 
@@ -16,7 +17,7 @@ use super::{MeshObjects, MeshPod};
 pub struct AmbientSettings {
     /// The system namespace. Node proxies depend on its pods and on those of their own namespace, so these never join.
     pub system: Namespace,
-    /// Whether `istio.io/dataplane-mode` applies too.
+    /// Whether Istio's labels apply too.
     pub reads_istio_label: bool,
 }
 
@@ -28,13 +29,32 @@ impl AmbientSettings {
             let Some(network) = pod.network.as_ref().filter(|network| !network.has_proxy) else { continue };
             // The labels of a namespace are unknown during its deletion, when its pods still need their policies.
             if self.selects(pod, objects).unwrap_or_else(|| network.is_redirected()) {
-                enrolled.ambient.insert(key.clone(), Arc::clone(pod));
+                let pod = self.with_waypoint(pod, objects);
+                enrolled.ambient.insert(key.clone(), Arc::clone(&pod));
                 if network.is_redirected() {
-                    enrolled.pods.extend(enrolled.pods_without_sidecar.remove_entry(key));
+                    enrolled.pods_without_sidecar.remove(key);
+                    enrolled.pods.insert(key.clone(), pod);
                 }
             }
         }
         enrolled
+    }
+
+    /// Resolves the label [`USE_WAYPOINT`], so that later steps need only the labels of the pod.
+    fn with_waypoint(&self, pod: &Arc<MeshPod>, objects: &MeshObjects) -> Arc<MeshPod> {
+        let named =
+            [&pod.labels].into_iter().chain(objects.namespaces.get(&pod.namespace)).find_map(|labels| {
+                labels
+                    .get(USE_WAYPOINT)
+                    .or_else(|| labels.get("istio.io/use-waypoint").filter(|_| self.reads_istio_label))
+            });
+        let mut resolved = Arc::clone(pod);
+        if let Some(name) = named {
+            let labels = Arc::make_mut(&mut Arc::make_mut(&mut resolved).labels);
+            labels.remove(USE_WAYPOINT);
+            labels.extend((name != "none").then(|| (USE_WAYPOINT.to_owned(), name.clone())));
+        }
+        resolved
     }
 
     fn selects(&self, pod: &MeshPod, objects: &MeshObjects) -> Option<bool> {

@@ -12,12 +12,15 @@ use crate::{RootNamespaces, matches_labels};
 /// Policies by their namespace and name.
 pub type ByNamespace<T> = BTreeMap<Arc<str>, BTreeMap<Arc<str>, Arc<T>>>;
 
+/// The label of an ambient pod or its namespace with the name of its waypoint.
+pub const USE_WAYPOINT: &str = "isthmus.dev/use-waypoint";
+
 /// What a policy applies to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Selection {
     /// Pods with these labels. Empty: all pods of its scope.
     Pods(BTreeMap<String, String>),
-    /// Gateways of its namespace with one of these names.
+    /// Gateways of its namespace with one of these names, and the pods that use them as their waypoint.
     Gateways(Vec<String>),
 }
 
@@ -134,7 +137,9 @@ impl Selection {
                 self.includes(PolicyTarget::Pod(Some(&gateway.labels)))
             }
             (Self::Gateways(names), PolicyTarget::Gateway(gateway)) => Some(names.contains(&gateway.name)),
-            _ => Some(false),
+            (Self::Gateways(names), PolicyTarget::Pod(labels)) => Some(
+                labels.and_then(|labels| labels.get(USE_WAYPOINT)).is_some_and(|name| names.contains(name)),
+            ),
         }
     }
 }

@@ -5,6 +5,7 @@
 
 mod condition;
 mod ext_authz;
+pub(super) mod forwarded;
 pub(super) mod gate;
 pub(super) mod identity;
 pub(super) mod jwt;
@@ -37,8 +38,12 @@ use super::listener::{after_gate, discovered, filter};
 use super::messages::extension;
 use super::{backend, http};
 use crate::resource::{Resource, Resources};
+use crate::role::Role;
 
-pub(super) use self::log::{plain_text_log, with_logs};
+pub(super) use self::log::{audit_log, plain_text_log, with_logs};
+
+/// The format of the identity of a client whose mTLS this Envoy terminates.
+pub(super) const PEER: &str = "%DOWNSTREAM_PEER_URI_SAN%";
 
 /// The name of a filter, and the types that its configuration can have.
 type FilterTypes = (&'static str, &'static [fn() -> String]);
@@ -121,12 +126,23 @@ impl AccessFilters {
 }
 
 /// Filters that deny all clients.
-pub(crate) fn deny_all(ir: &Ir) -> Resources {
-    filters(ir, &EffectivePolicies::deny_all("rejected policies", "Envoy rejected the policies"))
+pub(crate) fn deny_all(ir: &Ir, role: &Role<'_>) -> Resources {
+    let policies = EffectivePolicies::deny_all("rejected policies", "Envoy rejected the policies");
+    match role {
+        Role::Waypoint(_, waypoint) => Resources::shared(
+            waypoint.pods.keys().flat_map(|uid| forwarded::filters(ir, &policies, uid)).collect(),
+        ),
+        _ => filters(ir, &policies),
+    }
 }
 
-fn filters(ir: &Ir, policies: &EffectivePolicies) -> Resources {
-    let (http, tcp) = rules::filters(policies, &ir.federation.trust_domain);
+/// `client` is the format of the key for limits per client.
+fn http_configs(
+    ir: &Ir,
+    policies: &EffectivePolicies,
+    rules: &[HttpFilter; 4],
+    client: &str,
+) -> Vec<TypedExtensionConfig> {
     let ext_authz = policies.authorizer.as_ref().map(|(name, authorizer)| {
         // Without a cluster, each check fails.
         ext_authz::filter(
@@ -140,23 +156,29 @@ fn filters(ir: &Ir, policies: &EffectivePolicies) -> Resources {
     let others = [
         extension(JWT, &tokens),
         optional(EXT_AUTHZ, ext_authz.as_ref()),
-        extension(LIMITS, &limits::filter(policies)),
-        optional(GLOBAL_LIMITS, limits::global_filter(policies, false).as_ref()),
-        optional(STRICT_LIMITS, limits::global_filter(policies, true).as_ref()),
+        extension(LIMITS, &limits::filter(policies, client)),
+        optional(GLOBAL_LIMITS, limits::global_filter(policies, client, false).as_ref()),
+        optional(STRICT_LIMITS, limits::global_filter(policies, client, true).as_ref()),
     ];
+    [AUDIT, DENY, ALLOW, SHARED]
+        .into_iter()
+        .zip(rules)
+        .map(|(name, filter)| extension(name, filter))
+        .chain(others)
+        .collect()
+}
+
+fn filters(ir: &Ir, policies: &EffectivePolicies) -> Resources {
+    let (http, tcp) = rules::filters(policies, &ir.federation.trust_domain);
     let [_audit, enforced @ ..] = &tcp;
     let gates = [Stage::Accept, Stage::Handshake].map(|stage| {
         extension(gate_name(stage), &gate(stage, enforced.iter().flat_map(|filter| &filter.rules)))
     });
-    let http =
-        [AUDIT, DENY, ALLOW, SHARED].into_iter().zip(&http).map(|(name, filter)| extension(name, filter));
+    let client = if policies.is_ingress { "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%" } else { PEER };
+    let http = http_configs(ir, policies, &http, client).into_iter();
     let tcp = TCP.into_iter().zip(&tcp).map(|(name, filter)| extension(name, filter));
     Resources::shared(
-        http.chain(tcp)
-            .chain(gates)
-            .chain(others)
-            .map(|filter| (filter.name.clone(), Resource::new(&filter)))
-            .collect(),
+        http.chain(tcp).chain(gates).map(|filter| (filter.name.clone(), Resource::new(&filter))).collect(),
     )
 }
 

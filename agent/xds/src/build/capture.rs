@@ -45,7 +45,7 @@ pub(super) const REFUSED: &str = "refused";
 /// The cluster with the application of the pod.
 pub(super) const APPLICATION: &str = "application";
 /// The header with the original destination, for the route. It is never forwarded.
-const DESTINATION_HEADER: &str = "x-isthmus-destination";
+pub(super) const DESTINATION_HEADER: &str = "x-isthmus-destination";
 /// The original destination.
 const DESTINATION: &str = "%DOWNSTREAM_LOCAL_ADDRESS%";
 /// The name of the route configuration.

@@ -95,7 +95,7 @@ pub(super) fn tls_listener(
         name: TLS.to_owned(),
         address: Some(address(TLS_ADDRESS)),
         listener_filters: vec![
-            listener_filter("proxy_protocol", &ProxyProtocol {}),
+            listener_filter("proxy_protocol", &ProxyProtocol::default()),
             listener_filter("tls_inspector", &TlsInspector {}),
         ],
         listener_filters_timeout: Some(duration(DETECTION)),

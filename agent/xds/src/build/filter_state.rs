@@ -20,6 +20,8 @@ use super::messages::inline;
 pub(super) const CLIENT: &str = "isthmus.client";
 /// The address for an `ORIGINAL_DST` cluster.
 const ADDRESS: &str = "envoy.network.transport_socket.original_dst_address";
+/// The ALPN protocols for upstream connections.
+pub(super) const ALPN: &str = "envoy.network.application_protocols";
 /// The cluster of the TCP proxy.
 const CLUSTER: &str = "envoy.tcp_proxy.cluster";
 
@@ -66,8 +68,7 @@ pub(super) fn address_by_port(addresses: &BTreeMap<u16, SocketAddr>) -> Filter {
 
 /// Replaces the ALPN protocols of the cluster.
 pub(super) fn alpn(protocols: &[&str]) -> Filter {
-    let key = "envoy.network.application_protocols";
-    set(&Config { on_new_connection: vec![value(key, key, &protocols.join(","))], ..Config::default() })
+    set(&Config { on_new_connection: vec![value(ALPN, ALPN, &protocols.join(","))], ..Config::default() })
 }
 
 /// Sets `key` after the TLS handshake.
@@ -116,7 +117,7 @@ pub(super) fn set(config: &Config) -> Filter {
     filter("envoy.filters.network.set_filter_state", config)
 }
 
-fn value(key: &str, factory: &str, format: &str) -> FilterStateValue {
+pub(super) fn value(key: &str, factory: &str, format: &str) -> FilterStateValue {
     let format = Format::TextFormatSource(inline(format.to_owned()));
     FilterStateValue {
         key: Some(filter_state_value::Key::ObjectKey(key.to_owned())),

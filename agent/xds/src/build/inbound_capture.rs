@@ -118,6 +118,15 @@ fn mark_failures() -> hcm::LocalReplyConfig {
 /// Forwards requests. With mTLS, the header `x-forwarded-client-cert` contains the identity of the client; otherwise it is
 /// removed, because the client could have written anything.
 pub(super) fn http_proxy(cluster: &str, is_mtls: bool, first: Option<hcm::HttpFilter>) -> lds::Filter {
+    let manager = http_manager(cluster, is_mtls, first.into_iter().chain(access::http_filters()).collect());
+    filter("envoy.filters.network.http_connection_manager", &access::with_logs(manager))
+}
+
+pub(super) fn http_manager(
+    cluster: &str,
+    is_mtls: bool,
+    filters: Vec<hcm::HttpFilter>,
+) -> hcm::HttpConnectionManager {
     let mutations = vec![
         // Envoy would write `https` for the mTLS of a gateway, and applications would redirect to that scheme.
         mutation::set("x-forwarded-proto", "http", HeaderAppendAction::AddIfAbsent),
@@ -134,13 +143,12 @@ pub(super) fn http_proxy(cluster: &str, is_mtls: bool, first: Option<hcm::HttpFi
     };
     let certificate =
         if is_mtls { ForwardClientCertDetails::SanitizeSet } else { ForwardClientCertDetails::Sanitize };
-    let manager = hcm::HttpConnectionManager {
+    hcm::HttpConnectionManager {
         route_specifier: Some(RouteSpecifier::RouteConfig(routes)),
         forward_client_cert_details: certificate.into(),
         local_reply_config: Some(mark_failures()),
         set_current_client_cert_details: is_mtls
             .then(|| SetCurrentClientCertDetails { uri: true, ..SetCurrentClientCertDetails::default() }),
-        ..http::manager("inbound", mutations, first.into_iter().chain(access::http_filters()).collect())
-    };
-    filter("envoy.filters.network.http_connection_manager", &access::with_logs(manager))
+        ..http::manager("inbound", mutations, filters)
+    }
 }

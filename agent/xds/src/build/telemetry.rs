@@ -31,7 +31,7 @@ use self::metrics::Destination;
 use super::access_log::{both, not_at};
 use super::capture::REFUSED;
 use super::messages::{any, duration, struct_of};
-use super::{external, inbound_capture};
+use super::{access, external, inbound_capture, waypoint};
 use crate::resource::Resource;
 
 /// Istio's names of the service for unknown destinations that are allowed, and for those that are blocked.
@@ -112,7 +112,11 @@ pub(crate) fn instrument(listener: &Resource, versions: &[&Settings]) -> Resourc
         return listener.clone();
     };
     selection::use_matcher(&mut listener);
-    let mode = if listener.name == inbound_capture::LISTENER { Mode::Server } else { Mode::Client };
+    let mode = if listener.name == inbound_capture::LISTENER || listener.name.starts_with(waypoint::POD) {
+        Mode::Server
+    } else {
+        Mode::Client
+    };
     let (mut chains, mut selected) = (BTreeMap::new(), BTreeMap::new());
     for settings in versions {
         for chain in &listener.filter_chains {
@@ -131,15 +135,18 @@ fn instrument_chain(mut chain: FilterChain, settings: &Settings, mode: Mode) -> 
     let (signals, destination) = match (mode, chain.name.as_str()) {
         // These connections pass through a second listener, which knows their destination.
         (_, external::TLS) => return chain,
+        (_, name) if name.starts_with(waypoint::TUNNEL) => return chain,
         (Mode::Client, REFUSED) => (&settings.client, Destination::Blocked),
         (Mode::Client, _) => (&settings.client, Destination::Upstream),
         (Mode::Server, _) => (&settings.server, Destination::Application),
     };
+    let is_forwarded = chain.name == waypoint::POD;
+    let client = if is_forwarded { access::forwarded::CLIENT } else { access::PEER };
     let last = chain.filters.last_mut().and_then(|filter| filter.config_type.as_mut());
     let Some(lds::filter::ConfigType::TypedConfig(proxy)) = last else { return chain };
     edit(proxy, |manager: &mut HttpConnectionManager| {
         manager.access_log.extend(metrics::http(&signals.metrics, destination));
-        manager.access_log.extend(logs::loggers(signals, settings, AccessLogType::DownstreamEnd));
+        manager.access_log.extend(logs::loggers(signals, settings, client, AccessLogType::DownstreamEnd));
         manager.tracing = signals.tracing.as_ref().map(|tracing| tracing::config(tracing, settings));
     });
     edit(proxy, |proxy: &mut TcpProxy| {
@@ -152,10 +159,10 @@ fn instrument_chain(mut chain: FilterChain, settings: &Settings, mode: Mode) -> 
         let interval = options.access_log_flush_interval.get_or_insert_with(|| duration(TCP_INTERVAL));
         let interval = Duration::try_from(*interval).unwrap_or_default();
         proxy.access_log.extend(metrics::tcp(&signals.metrics, destination, interval));
-        proxy.access_log.extend(logs::loggers(signals, settings, AccessLogType::TcpConnectionEnd));
+        proxy.access_log.extend(logs::loggers(signals, settings, client, AccessLogType::TcpConnectionEnd));
     });
     chain.name = format!("{}#{:.8}", chain.name, Resource::new(&proxy.value).version);
-    if mode == Mode::Server {
+    if mode == Mode::Server && !is_forwarded {
         chain.filters.insert(0, filters::describe_connection());
     }
     chain

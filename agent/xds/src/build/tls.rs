@@ -6,8 +6,8 @@ use agent_envoy_api::envoy::config::core::v3::{TransportSocket, transport_socket
 use agent_envoy_api::envoy::extensions::transport_sockets::raw_buffer::v3::RawBuffer;
 use agent_envoy_api::envoy::extensions::transport_sockets::tls::v3 as tls;
 use agent_envoy_api::envoy::r#type::matcher::v3::StringMatcher;
-use federation_model::TrustDomain;
 use federation_model::data_plane::{EgressListener, ExpectedPeer, Target, Via};
+use federation_model::{SpiffeId, TrustDomain};
 use prost::{Message, Name};
 use tls::common_tls_context::{CombinedCertificateValidationContext, ValidationContextType};
 use tls::downstream_tls_context::SessionTicketKeysType;
@@ -122,6 +122,20 @@ pub fn downstream<'a>(domains: impl Iterator<Item = &'a TrustDomain>) -> Transpo
 /// detects the version of HTTP from the data.
 pub(super) fn sidecar() -> TransportSocket {
     server(&[], Vec::new())
+}
+
+/// mTLS from one identity.
+pub(super) fn from_only(client: &SpiffeId) -> TransportSocket {
+    server(&[], vec![uri(exact(client.to_string()))])
+}
+
+/// mTLS to one identity.
+pub(super) fn to_only(server: &SpiffeId, sni: &str) -> TransportSocket {
+    let expect = &ExpectedPeer::OneOf([server.clone()].into());
+    upstream(
+        &Mtls { sni, trust_domain: server.trust_domain(), expect, names_endpoint: false },
+        &ALPN_UPSTREAM,
+    )
 }
 
 fn server(alpn: &[&str], expected: Vec<tls::SubjectAltNameMatcher>) -> TransportSocket {

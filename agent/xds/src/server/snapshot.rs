@@ -110,7 +110,7 @@ impl XdsServer {
             proxy.is_fail_closed &= proxy.filters == filters.shared_version();
             filters.shared_version().clone_into(&mut proxy.filters);
             if proxy.is_fail_closed {
-                snapshot.share(ResourceType::Extension, &deny_all(ir));
+                snapshot.share(ResourceType::Extension, &deny_all(ir, &role));
             }
             let plain = snapshot.resources(ResourceType::Listener).clone();
             if node.has_telemetry {

@@ -3,11 +3,14 @@
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 
-use agent_ambient::ConnectionPolicy;
+use agent_ambient::{ConnectionPolicy, Hop};
 use agent_ir::{Ir, WorkloadClass};
-use agent_policy::{Call, Connection, Decision, Decrypted, Domain, Sent, TcpPort, TlsHost, Verdict};
+use agent_policy::{
+    Call, Connection, Decision, Decrypted, Domain, Sent, TcpPort, TlsHost, USE_WAYPOINT, Verdict,
+};
 use federation_model::SpiffeId;
 use federation_model::data_plane::{AppProtocol, GatewayConfig, ServicePortId};
+use federation_model::sidecars::MeshPeer;
 
 use super::request::ClientRequest;
 
@@ -73,22 +76,44 @@ pub(super) fn decide(
     let is_terminated =
         remote.is_some() && config.ingress.get(id).is_some_and(|route| !route.is_end_to_end(&endpoint));
     let call = call(client.filter(|_| !is_terminated), app == AppProtocol::Tcp);
-    let decision = match pod.id.namespace().and_then(|name| name.parse().ok()) {
-        None => decision(Verdict::Denied, "unknown pod"),
-        Some(_) if call.is_plaintext(own) && pod.required.contains(port.get()) => {
-            decision(Verdict::Denied, "a PeerAuthentication requires mTLS")
-        }
-        Some(namespace) => {
-            let policies = ir.policies.get(&WorkloadClass::Pods(namespace, Some(pod.labels.clone())));
-            if pod.is_ambient {
-                let tcp_ports = (app == AppProtocol::Tcp).then_some(port.get()).into_iter().collect();
-                ConnectionPolicy::new(&policies, pod.required.clone(), tcp_ports).decide(own, call)
-            } else {
-                policies.decide(own, call)
-            }
-        }
+    decide_at_pod(ir, pod, call, app)
+}
+
+fn decide_at_pod(
+    ir: &Ir,
+    pod: &MeshPeer,
+    call: Call<'_>,
+    app: AppProtocol,
+) -> (Decision, Option<&'static str>) {
+    let (own, port) = (&ir.federation.trust_domain, call.port.get());
+    let proxy = Some(if pod.is_ambient { "node proxy" } else { "sidecar" });
+    let Some(namespace) = pod.id.namespace().and_then(|name| name.parse().ok()) else {
+        return (decision(Verdict::Denied, "unknown pod"), proxy);
     };
-    (decision, Some(if pod.is_ambient { "node proxy" } else { "sidecar" }))
+    if call.is_plaintext(own) && pod.required.contains(port) {
+        return (decision(Verdict::Denied, "a PeerAuthentication requires mTLS"), proxy);
+    }
+    let is_ready =
+        ir.waypoint(&namespace, &pod.labels).is_some_and(|waypoint| !waypoint.endpoints.is_empty());
+    let policies = ir.policies.get(&WorkloadClass::Pods(namespace, Some(pod.labels.clone())));
+    match (pod.is_ambient, pod.labels.get(USE_WAYPOINT), call.sent) {
+        (false, ..) | (_, Some(_), Sent::Tcp) => (policies.decide(own, call), proxy),
+        (_, Some(_), _) if is_ready => (policies.decide(own, call), Some("waypoint")),
+        (_, Some(name), _) => {
+            (decision(Verdict::Denied, &format!("the waypoint {name} has no ready pod")), proxy)
+        }
+        (_, None, _) => {
+            let tcp_ports = (app == AppProtocol::Tcp).then_some(port).into_iter().collect();
+            (
+                ConnectionPolicy::new(&policies, pod.required.clone(), tcp_ports).decide(
+                    own,
+                    call,
+                    Hop::Direct,
+                ),
+                proxy,
+            )
+        }
+    }
 }
 
 fn decision(verdict: Verdict, reason: &str) -> Decision {

@@ -1,7 +1,9 @@
 //! Policies that a node proxy cannot enforce as they are written.
 
 use agent_objects::{FieldPath, Kind, LocalObjects, ObjectKey, Resource};
-use agent_policy::{AuthorizationPolicy, RateLimitPolicy, RequestAuthentication, Selection, matches_labels};
+use agent_policy::{
+    AuthorizationPolicy, RateLimitPolicy, RequestAuthentication, Selection, USE_WAYPOINT, matches_labels,
+};
 
 use super::Checker;
 use crate::source_state::Reason;
@@ -11,10 +13,12 @@ impl Checker<'_> {
         let Selection::Pods(selector) = selection else { return };
         let mut pods = self.inventory.ambient.iter();
         if let Some(pod) = pods.find(|pod| {
-            self.reaches(self.key, pod.namespace.as_str()) && matches_labels(selector, &pod.labels)
+            self.reaches(self.key, pod.namespace.as_str())
+                && matches_labels(selector, &pod.labels)
+                && !pod.labels.contains_key(USE_WAYPOINT)
         }) {
             let message = format!(
-                "selects ambient pods in {}, whose node proxy does not read HTTP: it denies {effect}; give these pods a sidecar",
+                "selects ambient pods in {}, whose node proxy does not read HTTP: it denies {effect}; give these pods a waypoint or a sidecar",
                 pod.namespace
             );
             self.warn(Reason::NotHttp, FieldPath::of(&["spec"]), message);

@@ -175,7 +175,7 @@ fn text(attribute: &str, matcher: &StringMatcher) -> Option<String> {
 }
 
 fn filter_state(FilterStateMatcher { key, matcher }: &FilterStateMatcher) -> Option<String> {
-    let filter_state_matcher::Matcher::StringMatch(matcher) = matcher.as_ref()?;
+    let filter_state_matcher::Matcher::StringMatch(matcher) = matcher.as_ref()? else { return None };
     let MatchPattern::Exact(value) = matcher.match_pattern.as_ref()? else { return None };
     Some(state_equals(key, value))
 }

@@ -33,10 +33,14 @@ fn limits(policies: &EffectivePolicies) -> impl Iterator<Item = (String, &Reques
 }
 
 /// Asks the agent about requests with global rate limits. `is_strict`: only those that are rejected if it does not answer.
-pub(super) fn global_filter(policies: &EffectivePolicies, is_strict: bool) -> Option<GlobalRateLimit> {
+pub(super) fn global_filter(
+    policies: &EffectivePolicies,
+    client: &str,
+    is_strict: bool,
+) -> Option<GlobalRateLimit> {
     let is_relevant = |limit: &RequestLimit| limit.scope != LimitScope::Pod && limit.is_strict == is_strict;
     let limits = limits(policies).filter(|(_, limit)| is_relevant(limit));
-    let rate_limits: Vec<_> = limits.map(|(id, limit)| matching(&id, limit, policies.is_ingress)).collect();
+    let rate_limits: Vec<_> = limits.map(|(id, limit)| matching(&id, limit, client)).collect();
     (!rate_limits.is_empty()).then(|| GlobalRateLimit {
         domain: "isthmus".to_owned(),
         timeout: Some(duration(TIMEOUT)),
@@ -52,7 +56,7 @@ pub(super) fn global_filter(policies: &EffectivePolicies, is_strict: bool) -> Op
 }
 
 /// Limits of the pod alone.
-pub(super) fn filter(policies: &EffectivePolicies) -> LocalRateLimit {
+pub(super) fn filter(policies: &EffectivePolicies, client: &str) -> LocalRateLimit {
     let limits: Vec<_> = limits(policies).filter(|(_, limit)| limit.scope == LimitScope::Pod).collect();
     let all = RuntimeFractionalPercent {
         default_value: Some(FractionalPercent { numerator: 100, ..FractionalPercent::default() }),
@@ -64,7 +68,7 @@ pub(super) fn filter(policies: &EffectivePolicies) -> LocalRateLimit {
         filter_enforced: enabled,
         descriptors: limits.iter().map(|(id, limit)| bucket(id, limit)).collect(),
         rate_limited_as_resource_exhausted: true,
-        rate_limits: limits.iter().map(|(id, limit)| matching(id, limit, policies.is_ingress)).collect(),
+        rate_limits: limits.iter().map(|(id, limit)| matching(id, limit, client)).collect(),
         max_dynamic_descriptors: Some(MAX_CLIENTS),
         ..LocalRateLimit::default()
     }
@@ -89,7 +93,7 @@ fn bucket(id: &str, limit: &RequestLimit) -> ratelimit::LocalRateLimitDescriptor
 }
 
 /// The entries of a request that the limit applies to.
-fn matching(id: &str, limit: &RequestLimit, is_ingress: bool) -> RateLimit {
+fn matching(id: &str, limit: &RequestLimit, client: &str) -> RateLimit {
     let matches = |pattern| HeaderMatchSpecifier::StringMatch(regex(pattern));
     let methods = limit.methods.iter().map(|method| glob_regex(method, ".")).collect::<Vec<_>>();
     let paths = limit.paths.iter().map(any_reading).collect::<Vec<_>>();
@@ -104,8 +108,6 @@ fn matching(id: &str, limit: &RequestLimit, is_ingress: bool) -> RateLimit {
         ],
         ..HeaderValueMatch::default()
     };
-    let client =
-        if is_ingress { "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%" } else { "%DOWNSTREAM_PEER_URI_SAN%" };
     let client = limit.is_per_client.then(|| {
         ActionSpecifier::GenericKey(GenericKey {
             descriptor_key: "client".to_owned(),

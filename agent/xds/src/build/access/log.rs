@@ -25,10 +25,9 @@ use crate::open_connections::report;
 const PERIODIC: [AccessLogType; 2] = [AccessLogType::TcpPeriodic, AccessLogType::DownstreamPeriodic];
 
 /// The fields, with Envoy's variables.
-const FIELDS: [(&str, &str); 11] = [
+const FIELDS: [(&str, &str); 10] = [
     ("log", "audit"),
     ("time", "%START_TIME%"),
-    ("client", "%DOWNSTREAM_PEER_URI_SAN%"),
     ("client_address", "%DOWNSTREAM_REMOTE_ADDRESS%"),
     ("port", "%DOWNSTREAM_LOCAL_PORT%"),
     ("method", "%REQ(:METHOD)%"),
@@ -54,7 +53,7 @@ pub(in crate::build) fn plain_text_log() -> accesslog::AccessLog {
 /// Adds the audit log and the report of open requests.
 pub(in crate::build) fn with_logs(manager: HttpConnectionManager) -> HttpConnectionManager {
     HttpConnectionManager {
-        access_log: vec![audit_log(), open_connection_log(true)],
+        access_log: vec![audit_log(super::PEER), open_connection_log(true)],
         access_log_options: Some(HcmAccessLogOptions {
             access_log_flush_interval: Some(duration(report::INTERVAL)),
         }),
@@ -65,7 +64,7 @@ pub(in crate::build) fn with_logs(manager: HttpConnectionManager) -> HttpConnect
 /// The same for connections.
 pub(super) fn with_tcp_logs(proxy: TcpProxy) -> TcpProxy {
     TcpProxy {
-        access_log: vec![audit_log(), open_connection_log(false)],
+        access_log: vec![audit_log(super::PEER), open_connection_log(false)],
         access_log_options: Some(TcpAccessLogOptions {
             access_log_flush_interval: Some(duration(report::INTERVAL)),
             flush_access_log_on_connected: false,
@@ -75,14 +74,14 @@ pub(super) fn with_tcp_logs(proxy: TcpProxy) -> TcpProxy {
 }
 
 /// Writes one line of JSON for each request or connection that an earlier filter has marked.
-fn audit_log() -> accesslog::AccessLog {
+pub(in crate::build) fn audit_log(client: &str) -> accesslog::AccessLog {
     let marked = ValueMatcher { match_pattern: Some(value_matcher::MatchPattern::BoolMatch(true)) };
     let marked = accesslog::MetadataFilter {
         matcher: Some(metadata("envoy.common", ["access_log_hint"], marked)),
         match_if_key_not_found: Some(false),
     };
     let filter = both(not_at(&PERIODIC), only(FilterSpecifier::MetadataFilter(marked)));
-    logger("audit", filter, &stdout(json(FIELDS)))
+    logger("audit", filter, &stdout(json(FIELDS.into_iter().chain([("client", client)]))))
 }
 
 /// Counts the connections and requests of a filter chain periodically while they are open, by their client.

@@ -14,7 +14,7 @@ pub(in crate::build) fn set(name: &str, format: &str, when: HeaderAppendAction) 
     HeaderMutation { action: Some(Action::Append(HeaderValueOption { header, append_action: when.into() })) }
 }
 
-pub(super) fn remove(name: &str) -> HeaderMutation {
+pub(in crate::build) fn remove(name: &str) -> HeaderMutation {
     HeaderMutation { action: Some(Action::Remove(name.to_owned())) }
 }
 
@@ -25,6 +25,6 @@ pub(in crate::build) fn remove_matching(names: &str) -> HeaderMutation {
     }
 }
 
-pub(super) fn early(mutations: Vec<HeaderMutation>) -> TypedExtensionConfig {
+pub(in crate::build) fn early(mutations: Vec<HeaderMutation>) -> TypedExtensionConfig {
     extension("envoy.http.early_header_mutation.header_mutation", &EarlyMutation { mutations })
 }

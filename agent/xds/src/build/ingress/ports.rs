@@ -80,7 +80,7 @@ impl<'a> Ports<'a> {
             }
         };
         if self.ingress.topology.proxy_protocol {
-            listener_filters.insert(0, listener_filter("proxy_protocol", &ProxyProtocol {}));
+            listener_filters.insert(0, listener_filter("proxy_protocol", &ProxyProtocol::default()));
         }
         lds::Listener {
             name,

@@ -16,10 +16,10 @@ use crate::build::messages::{extension, inline};
 use crate::resource::{ByName, Resource};
 
 /// The filter state with the service that an inbound connection is for.
-pub(super) const SERVICE: &str = "isthmus.service";
+pub(in crate::build) const SERVICE: &str = "isthmus.service";
 /// The same with the SPIFFE id and the subject of the client. They are set only after a successful handshake.
-pub(super) const PRINCIPAL: &str = "isthmus.principal";
-pub(super) const SUBJECT: &str = "isthmus.subject";
+pub(in crate::build) const PRINCIPAL: &str = "isthmus.principal";
+pub(in crate::build) const SUBJECT: &str = "isthmus.subject";
 
 const CONNECTION_FILTER: &str = "telemetry_connection";
 /// The bootstrap of pods has this name too.
@@ -36,6 +36,7 @@ pub(super) fn describe_connection() -> Filter {
 pub(crate) struct Pod {
     /// `None` for an ingress gateway.
     pub(crate) sidecar: Option<std::sync::Arc<SidecarPod>>,
+    pub(crate) is_waypoint: bool,
     /// As in its certificate.
     pub(crate) description: String,
     pub(crate) id: Option<SpiffeId>,
@@ -56,8 +57,8 @@ impl Pod {
         let clusters: String =
             self.clusters.iter().map(|(domain, cluster)| format!("['{domain}']='{cluster}',")).collect();
         let constants = format!(
-            "local OWN, OWN_ID, CLUSTERS = 'description={}', '{id}', {{{clusters}}}",
-            self.description
+            "local OWN, OWN_ID, CLUSTERS, IS_WAYPOINT = 'description={}', '{id}', {{{clusters}}}, {}",
+            self.description, self.is_waypoint
         );
         Lua {
             default_source_code: Some(inline(format!("{constants} {}", include_str!("labels.lua")))),

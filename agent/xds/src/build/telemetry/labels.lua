@@ -1,6 +1,6 @@
 -- Rewrites Envoy's Prometheus page while it passes: the tag _key becomes Istio's labels. metrics.rs has the format of the key.
--- The agent defines OWN and OWN_ID (subject and SPIFFE id of this workload), and CLUSTERS (by trust domain).
--- luacheck: globals envoy_on_response, read globals OWN OWN_ID CLUSTERS
+-- The agent defines OWN and OWN_ID (subject and SPIFFE id of this workload), CLUSTERS (by trust domain) and IS_WAYPOINT.
+-- luacheck: globals envoy_on_response, read globals OWN OWN_ID CLUSTERS IS_WAYPOINT
 
 local WORKLOAD = { "workload", "workload_namespace", "app", "version", "canonical_service", "canonical_revision", "cluster" }
 local DESCRIPTION = "^description=" .. ("([%w_.-]*):"):rep(#WORKLOAD) .. "$"
@@ -43,9 +43,14 @@ local function expand(key, is_tcp)
     end
   end
   local is_source = reporter == "s"
+  local own, own_id = OWN, OWN_ID
+  -- A waypoint reports for the pod, whose subject and id precede the subject of the client.
+  if IS_WAYPOINT and not is_source then
+    own, own_id, subject = subject:match("^([^|]*)|?([^|]*)|?(.*)$")
+  end
   add("reporter", is_source and "source" or "destination")
   add_workload(add, "source_", is_source and OWN or subject, is_source and OWN_ID or id)
-  add_workload(add, "destination_", is_source and subject or OWN, is_source and id or OWN_ID)
+  add_workload(add, "destination_", is_source and subject or own, is_source and id or own_id)
   local name, namespace = service:match("^([^.]+)%.([^.]+)%.svc%.")
   add("destination_service", known(service))
   add("destination_service_name", known(name or service))

@@ -8,6 +8,7 @@ use agent_envoy_api::opentelemetry::proto::common::v1::{AnyValue, KeyValue, KeyV
 use agent_policy::telemetry::{Collector, LogFormat, Signals};
 
 use super::{Settings, collector};
+use crate::build::access::PEER;
 use crate::build::access_log::{at, both, expression, json, logger, stdout};
 use crate::build::messages::inline;
 
@@ -42,24 +43,25 @@ const MORE_FIELDS: [(&str, &str); 7] = [
     ("method", "%REQ(:METHOD)%"),
     ("path", "%REQ(:PATH)%"),
     ("protocol", "%PROTOCOL%"),
-    ("downstream_principal", "%DOWNSTREAM_PEER_URI_SAN%"),
+    ("downstream_principal", PEER),
     ("upstream_principal", "%UPSTREAM_PEER_URI_SAN%"),
     ("trace_id", "%TRACE_ID%"),
 ];
 
-/// The loggers for requests or connections. They write an entry at its `end`.
+/// The loggers for requests or connections. They write an entry at its `end`. `client` is the format of the downstream identity.
 pub(super) fn loggers(
     signals: &Signals,
     settings: &Settings,
+    client: &str,
     end: AccessLogType,
 ) -> impl Iterator<Item = AccessLog> {
     signals.logs.iter().map(move |log| {
         let filter = log.filter.as_deref().map(expression).into_iter().fold(at(&[end]), both);
         match (&log.collector, &log.format) {
-            (Some(collector), format) => logger("otlp", filter, &otlp(collector, format, settings)),
+            (Some(collector), format) => logger("otlp", filter, &otlp(collector, format, settings, client)),
             (None, format) => {
                 let text = line(format).map(|line| Format::TextFormatSource(inline(line + "\n")));
-                logger("stdout", filter, &stdout(text.unwrap_or_else(|| json(fields(format)))))
+                logger("stdout", filter, &stdout(text.unwrap_or_else(|| json(fields(format, client)))))
             }
         }
     })
@@ -79,11 +81,12 @@ fn line(format: &LogFormat) -> Option<String> {
     )
 }
 
-fn fields(format: &LogFormat) -> Vec<(&str, &str)> {
+fn fields<'a>(format: &'a LogFormat, client: &'a str) -> Vec<(&'a str, &'a str)> {
     match format {
         LogFormat::Text(_) => Vec::new(),
         LogFormat::Fields(custom) if custom.is_empty() => {
-            FIELDS.into_iter().map(|(name, value, _)| (name, value)).chain(MORE_FIELDS).collect()
+            let more = MORE_FIELDS.map(|(name, value)| (name, if value == PEER { client } else { value }));
+            FIELDS.into_iter().map(|(name, value, _)| (name, value)).chain(more).collect()
         }
         LogFormat::Fields(custom) => {
             custom.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect()
@@ -91,7 +94,12 @@ fn fields(format: &LogFormat) -> Vec<(&str, &str)> {
     }
 }
 
-fn otlp(to: &Collector, format: &LogFormat, settings: &Settings) -> OpenTelemetryAccessLogConfig {
+fn otlp(
+    to: &Collector,
+    format: &LogFormat,
+    settings: &Settings,
+    client: &str,
+) -> OpenTelemetryAccessLogConfig {
     let text = |value: &str| AnyValue { string_value: Some(value.to_owned()) };
     let list = |pairs: Vec<(&str, &str)>| KeyValueList {
         values: pairs
@@ -103,7 +111,7 @@ fn otlp(to: &Collector, format: &LogFormat, settings: &Settings) -> OpenTelemetr
     let (grpc_service, http_service) = collector::services(to, "/v1/logs");
     OpenTelemetryAccessLogConfig {
         body: line(format).as_deref().map(text),
-        attributes: Some(list(fields(format))),
+        attributes: Some(list(fields(format, client))),
         resource_attributes: Some(list(
             settings.tags().chain([("service.name", service.as_str())]).collect(),
         )),

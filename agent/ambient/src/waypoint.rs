@@ -1,0 +1,109 @@
+//! How the node proxy of a pod works with its waypoint.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use agent_ir::waypoint::{CLIENT_ALPN, pod_name};
+use agent_ir::{Ir, NodePod};
+use agent_policy::{Authorization, EffectivePolicies, USE_WAYPOINT};
+use federation_model::SpiffeId;
+use federation_model::data_plane::AppProtocol;
+use serde::{Deserialize, Serialize};
+
+use crate::{Inbound, Route};
+
+/// The waypoint that a pod names.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PodWaypoint {
+    /// The name of its Gateway.
+    pub name: String,
+    /// `None` if it does not exist.
+    pub id: Option<SpiffeId>,
+    /// Its ready Envoys.
+    pub route: Route,
+    /// The SNI for this pod, in both directions.
+    pub server_name: String,
+    /// The protocols that Services declare for the ports of the pod.
+    protocols: BTreeMap<u16, AppProtocol>,
+    /// The addresses of the pod.
+    addresses: Vec<IpAddr>,
+    /// The rules that it enforces.
+    pub(crate) rules: Authorization,
+}
+
+/// Where a connection to a pod goes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Hop {
+    /// To the application. The pod had no waypoint, so the protocol is unknown.
+    Direct,
+    /// To the application, because it is not HTTP.
+    NotHttp,
+    /// To the waypoint.
+    ToWaypoint,
+    /// To the application, with requests that the waypoint has allowed.
+    FromWaypoint,
+}
+
+impl PodWaypoint {
+    pub(crate) fn new(ir: &Ir, pod: &NodePod, policies: &EffectivePolicies) -> Option<Self> {
+        let member = pod.member.as_ref()?;
+        let waypoint = ir.waypoint(&pod.namespace, &member.labels);
+        Some(Self {
+            name: member.labels.get(USE_WAYPOINT)?.clone(),
+            id: waypoint.map(|waypoint| waypoint.id.clone()),
+            route: Route::to(
+                waypoint
+                    .iter()
+                    .flat_map(|waypoint| waypoint.targets(pod_name(&pod.network.uid), &ir.federation.cluster))
+                    .collect(),
+            ),
+            server_name: pod_name(&pod.network.uid),
+            protocols: member.protocols.clone(),
+            addresses: pod.addresses.clone(),
+            rules: policies.http.clone(),
+        })
+    }
+
+    /// Whether a port is declared as HTTP. `None`: what the client sends decides.
+    pub fn is_http(&self, port: u16) -> Option<bool> {
+        self.protocols
+            .get(&port)
+            .filter(|app| **app != AppProtocol::Undeclared)
+            .map(|app| *app != AppProtocol::Tcp)
+    }
+}
+
+impl Inbound {
+    /// Replaces the waypoint by the client that it names in its ALPN protocols.
+    ///
+    /// # Errors
+    /// If another peer names a client. It can be the previous waypoint, whose identity must not decide.
+    pub fn resolve_client(
+        &mut self,
+        waypoint: Option<&PodWaypoint>,
+        protocols: &[Box<[u8]>],
+    ) -> Result<(), &'static str> {
+        let Some(named) = protocols.iter().find_map(|name| name.strip_prefix(CLIENT_ALPN.as_bytes())) else {
+            return Ok(());
+        };
+        if !self.is_from(waypoint) {
+            return Err("only the waypoint of the pod can name a client");
+        }
+        let (source, client) = parse_client(named).ok_or("the waypoint has named an invalid client")?;
+        (self.source, self.client) = (source.to_canonical(), Some(client));
+        // The waypoint can have used another IP family than the client.
+        let mut addresses = waypoint.iter().flat_map(|waypoint| &waypoint.addresses);
+        let own = addresses.find(|own| own.is_ipv4() == self.source.is_ipv4());
+        self.destination.set_ip(*own.ok_or("the pod has no address in the IP family of the client")?);
+        Ok(())
+    }
+
+    pub(crate) fn is_from(&self, waypoint: Option<&PodWaypoint>) -> bool {
+        self.client.is_some() && waypoint.is_some_and(|waypoint| waypoint.id == self.client)
+    }
+}
+
+fn parse_client(named: &[u8]) -> Option<(IpAddr, SpiffeId)> {
+    let (address, id) = str::from_utf8(named).ok()?.split_once(' ')?;
+    Some((address.parse().ok()?, id.parse().ok()?))
+}

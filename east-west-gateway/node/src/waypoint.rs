@@ -1,0 +1,77 @@
+//! Sends an HTTP connection of a pod to its waypoint. The node proxy of the server does this, so no client can avoid the waypoint.
+
+use std::io;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use agent_ambient::{Inbound, PodWaypoint, Record};
+use east_west_gateway_data_path::dial::DialError;
+use federation_kit::exit::chain;
+use ppp::v2::{Builder, Command, Protocol, Version};
+use tokio::io::AsyncWriteExt;
+use tokio::time::{Instant, sleep};
+
+use crate::connection::{Connection, PodProxy, Server};
+use crate::outbound::Dialer;
+use crate::state::Access;
+
+/// How long failed handshakes are repeated. The waypoint can learn of a pod later than the node proxy.
+const RETRY_TIME: Duration = Duration::from_secs(3);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+
+/// Fails with the text for the access log.
+pub(crate) async fn connect(
+    proxy: &PodProxy,
+    connection: &Connection<'_>,
+    inbound: &Inbound,
+    source_port: u16,
+) -> Result<Server, String> {
+    let (access, started) = (proxy.pod.access.borrow().clone(), Instant::now());
+    let PodWaypoint { name, route, .. } =
+        access.member.waypoint.as_ref().ok_or("the pod has left its waypoint")?;
+    let mut server = loop {
+        match (Dialer { proxy, route, is_http: true, key: None }).connect(0).await {
+            Ok((server, _)) => break server,
+            Err(Some(DialError::Handshake(_))) if started.elapsed() < RETRY_TIME => sleep(RETRY_DELAY).await,
+            Err(Some(error)) => return Err(format!("waypoint {name}: {}", chain(&error))),
+            Err(None) => return Err(format!("the waypoint {name} has no ready pod")),
+        }
+    };
+    let send = async {
+        server.write_all(&header(&access, connection, inbound, source_port)?).await?;
+        server.flush().await
+    };
+    send.await.map_err(|error| format!("waypoint {name}: {error}"))?;
+    Ok(server)
+}
+
+/// The PROXY header that describes the client.
+fn header(
+    Access { member, federation }: &Access,
+    Connection { peer, service, .. }: &Connection<'_>,
+    inbound: &Inbound,
+    source_port: u16,
+) -> io::Result<Vec<u8>> {
+    let client = inbound.client.as_ref();
+    // After routing, the peer is the waypoint.
+    let description =
+        peer.as_ref().filter(|peer| Some(&peer.id) == client).and_then(|peer| peer.description.as_deref());
+    let workloads = format!(
+        "description={}|{}|description={}",
+        member.workload.description(&federation.cluster),
+        member.id,
+        description.unwrap_or_default()
+    );
+    let named = inbound.service.as_ref().and_then(|_| inbound.server_name.rsplit("_.").next());
+    let records = [
+        (Record::Identity, client.map(ToString::to_string)),
+        (Record::Certificate, client.map(|client| format!("By={};URI={client}", member.id))),
+        (Record::ServerName, client.map(|_| inbound.server_name.clone())),
+        (Record::Service, named.or_else(|| Some(&service.as_ref()?.1)).map(str::to_ascii_lowercase)),
+        (Record::Workloads, Some(workloads)),
+    ];
+    let addresses = (SocketAddr::new(inbound.source, source_port), inbound.destination);
+    let start = Builder::with_addresses(Version::Two | Command::Proxy, Protocol::Stream, addresses);
+    let mut present = records.into_iter().filter_map(|(record, value)| Some((record as u8, value?)));
+    present.try_fold(start, |header, (record, value)| header.write_tlv(record, value.as_bytes()))?.build()
+}
