@@ -330,6 +330,8 @@ ambient:
   enabled: false
   # Whether the labels istio.io/dataplane-mode and istio.io/use-waypoint apply too. Remove Istio's ambient mode first.
   istioLabel: false
+  # Lets virtual machines join. The east-west gateways then forward their connections to the agent, and the agent may read Secrets by name.
+  machines: false
   # How long a replaced node proxy serves its open connections.
   drainSeconds: 300
   # Maximum number of connections of one pod, for each direction.

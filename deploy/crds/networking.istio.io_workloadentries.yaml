@@ -22,6 +22,9 @@ spec:
         - name: address
           type: string
           jsonPath: .spec.address
+        - name: ready
+          type: string
+          jsonPath: .metadata.annotations.machines\.isthmus\.dev/ready
         - name: age
           type: date
           jsonPath: .metadata.creationTimestamp

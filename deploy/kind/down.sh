@@ -18,5 +18,7 @@ export ISTHMUS_KIND
 remove() { "$root/deploy/setup/kind-cluster.sh" down "$1" "$(index_of "$1")" "$kubeconfig" 9>&-; }
 # shellcheck disable=SC2086 # names
 at_once remove $clusters
+# The virtual machines of the tests.
+docker ps --all --quiet --filter "label=isthmus.dev/lab=$state" | while read -r machine; do docker rm --force --volumes "$machine" >/dev/null; done
 rm -rf "$state"
 done_in "$began" "removed: $clusters"

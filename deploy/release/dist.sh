@@ -32,6 +32,7 @@ if [ $# = 0 ]; then
     image=$(deploy/images/build.sh)
     docker save --output "dist/isthmus-image-$version-$platform.tar" "$image"
     gzip "dist/isthmus-image-$version-$platform.tar"
+    tar -czf "dist/isthmus-node-$version-$platform.tar.gz" LICENSE -C "$binaries" isthmus-node
     tools=$(deploy/setup/kubernetes.sh helm syft)
     "$tools/helm" package deploy/chart --destination dist >&2
     SYFT_CHECK_FOR_APP_UPDATE=false "$tools/syft" scan --quiet file:Cargo.lock --source-name isthmus --source-version "$version" \

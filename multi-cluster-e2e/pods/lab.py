@@ -27,6 +27,8 @@ AMBIENT, WAYPOINT, MACHINE = "e2e-ambient", "e2e-waypoint", "e2e-machine"
 SUBJECT = {"": None, "node": AMBIENT, "waypoint": WAYPOINT, "machine": MACHINE}[os.environ.get("ISTHMUS_AMBIENT", "")]
 NAMESPACES = [PLAIN, MESHED, AMBIENT, WAYPOINT, MACHINE]
 del NAMESPACES[NAMESPACES.index(SUBJECT or MESHED) + 1 :]
+# The containers of the virtual machine: one with systemd, and one with the workload in the same network namespace.
+MACHINE_HOST, MACHINE_APP = "west-machine", "west-machine-app"
 POOL = ThreadPoolExecutor(32)
 
 Json = dict[str, Any]
@@ -42,8 +44,8 @@ def kubectl(*arguments: str, cluster: str = "west", stdin: str = "") -> str:
     return run(KUBECTL, "--context", f"kind-{cluster}", *arguments, stdin=stdin).stdout
 
 
-def docker(*arguments: str) -> str:
-    return run("docker", "--host", SETTINGS["DOCKER_HOST"], *arguments).stdout
+def docker(*arguments: str, stdin: str = "") -> str:
+    return run("docker", "--host", SETTINGS["DOCKER_HOST"], *arguments, stdin=stdin).stdout
 
 
 def apply(*resources: Json, cluster: str = "west") -> None:
@@ -84,6 +86,12 @@ def pod_field(namespace: str, app: str, field: str, cluster: str = "west") -> st
     return kubectl("-n", namespace, "get", "pods", "-l", f"app={app}", "-o", f"jsonpath={{.items[*].{field}}}", cluster=cluster)
 
 
+def address(namespace: str, app: str, cluster: str = "west") -> str:
+    if namespace == MACHINE:
+        return docker("inspect", "--format={{.NetworkSettings.Networks.kind.IPAddress}}", MACHINE_HOST).strip()
+    return pod_field(namespace, app, "status.podIP", cluster)
+
+
 def proxy_status(namespace: str, app: str, field: str, cluster: str = "west") -> str:
     return pod_field(namespace, app, f'status.initContainerStatuses[?(@.name=="isthmus-proxy")].{field}', cluster)
 
@@ -110,6 +118,8 @@ class Caller:
         return f"{self.cluster}/{self.namespace}"
 
     def exec(self, *command: str, stdin: str = "") -> str:
+        if self.namespace == MACHINE:
+            return docker("exec", "-i", MACHINE_APP, *command, stdin=stdin)
         return kubectl(
             "-n",
             self.namespace,
@@ -148,6 +158,8 @@ CALLERS = [Caller(cluster, namespace) for cluster in ("west", "east") for namesp
 LOCAL_PLAIN, LOCAL, REMOTE_PLAIN, REMOTE = CALLERS
 LOCAL_AMBIENT, REMOTE_AMBIENT = Caller("west", AMBIENT), Caller("east", AMBIENT)
 CALLERS += [LOCAL_AMBIENT, REMOTE_AMBIENT] if SUBJECT else []
+LOCAL_MACHINE = Caller("west", MACHINE)
+CALLERS += [LOCAL_MACHINE] if SUBJECT == MACHINE else []
 
 
 def is_selected(caller: Caller, namespace: str) -> bool:

@@ -3,15 +3,17 @@
 from functools import partial
 from typing import Any
 
+import machine
 from lab import (
     AMBIENT,
     CALLERS,
-    SUBJECT,
-    WAYPOINT,
     HERE,
     LOCAL_PLAIN,
+    MACHINE,
     MESHED,
     NAMESPACES,
+    SUBJECT,
+    WAYPOINT,
     Caller,
     Json,
     apply,
@@ -27,7 +29,7 @@ VERSIONS = {
     "discovery.k8s.io/v1": ["EndpointSlice"],
     "multicluster.x-k8s.io/v1beta1": ["ServiceExport"],
     "security.istio.io/v1": ["AuthorizationPolicy", "PeerAuthentication", "RequestAuthentication"],
-    "networking.istio.io/v1": ["DestinationRule", "Sidecar", "VirtualService"],
+    "networking.istio.io/v1": ["DestinationRule", "Sidecar", "VirtualService", "WorkloadGroup"],
     "isthmus.dev/v1alpha1": ["RateLimitPolicy"],
     "telemetry.istio.io/v1": ["Telemetry"],
     "gateway.networking.k8s.io/v1": ["Gateway", "HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute"],
@@ -121,7 +123,8 @@ def ingress(namespace: str) -> list[Json]:
 
 
 def wait_reachable(service: str, namespace: str = MESHED) -> None:
-    wait_ready(namespace, service)
+    if namespace != MACHINE:
+        wait_ready(namespace, service)
     for caller in CALLERS:
         wait_for(partial(caller.call, "status", host(service, namespace, "clusterset")), 200)
 
@@ -137,25 +140,38 @@ def client(caller: Caller) -> list[Json]:
     ]
 
 
-def waypoint() -> list[Json]:
+def waypoint(namespace: str = WAYPOINT) -> list[Json]:
     """The rule makes the waypoint route the requests of ambient clients to the local name."""
     listener = {"name": "mesh", "port": 15008, "protocol": "isthmus.dev/mesh"}
     by_client = {"loadBalancer": {"consistentHash": {"useSourceIp": True}}}
     return [
-        resource("Gateway", "waypoint", WAYPOINT, gatewayClassName="isthmus-waypoint", listeners=[listener]),
-        resource("DestinationRule", "server", WAYPOINT, host=host("server", WAYPOINT), trafficPolicy=by_client),
+        resource("Gateway", "waypoint", namespace, gatewayClassName="isthmus-waypoint", listeners=[listener]),
+        resource("DestinationRule", "server", namespace, host=host("server", namespace), trafficPolicy=by_client),
     ]
 
 
+def machines() -> list[Json]:
+    """The same as `server`, with a WorkloadGroup instead of the Deployment."""
+    template = {"ports": {name: port for port, name in PORTS.items()}}
+    probe = {"httpGet": {"port": HTTP}, "periodSeconds": 2, "timeoutSeconds": 10}
+    group = resource(
+        "WorkloadGroup", "server", MACHINE, metadata={"labels": {"app": "server", **TARGET}}, template=template, probe=probe
+    )
+    return [group, *server("server", MACHINE)[1:]]
+
+
 def set_up() -> None:
-    if WAYPOINT in NAMESPACES:
-        apply(*client(Caller("west", WAYPOINT))[:-1], *waypoint())
-    for caller in CALLERS:
-        apply(*client(caller), cluster=caller.cluster)
-    for caller in CALLERS:
+    pods = [caller for caller in CALLERS if caller.namespace != MACHINE]
+    for caller in (Caller(cluster, namespace) for cluster in ("west", "east") for namespace in NAMESPACES):
+        apply(*client(caller)[: None if caller in pods else -1], cluster=caller.cluster)
+    for caller in pods:
         wait_ready(caller.namespace, "client", caller.cluster)
     for namespace in NAMESPACES:
-        apply(*server("server", namespace, args=["all"]), *ingress(namespace))
+        apply(*(machines() if namespace == MACHINE else server("server", namespace, args=["all"])), *ingress(namespace))
+    if WAYPOINT in NAMESPACES:
+        apply(*waypoint())
+    if MACHINE in NAMESPACES:
+        machine.create()
     for namespace in NAMESPACES:
         wait_reachable("server", namespace)
         wait_ready(namespace, INGRESS)
@@ -163,5 +179,7 @@ def set_up() -> None:
 
 
 def tear_down() -> None:
+    if MACHINE in NAMESPACES:
+        machine.remove()
     for cluster in ("east", "west"):
         kubectl("delete", "namespace", *NAMESPACES, "--ignore-not-found", cluster=cluster)

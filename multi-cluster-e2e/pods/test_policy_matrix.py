@@ -9,24 +9,25 @@ from typing import Any, NamedTuple
 import pytest
 import yaml
 
+import lab
 from lab import (
     AMBIENT,
     BINARIES,
     CALLERS,
-    is_selected,
-    WAYPOINT,
     LOCAL,
     LOCAL_PLAIN,
+    MACHINE,
     MESHED,
     NAMESPACES,
     PLAIN,
     POOL,
     REMOTE,
     REMOTE_PLAIN,
+    WAYPOINT,
     Caller,
     applied,
     host,
-    pod_field,
+    is_selected,
     run,
     wait_for,
 )
@@ -51,7 +52,7 @@ class Cell(NamedTuple):
     @property
     def is_http(self) -> bool:
         """Whether the proxy reads requests."""
-        return self.path is not None and self.proxy not in ("gateway", "node")
+        return self.path is not None and self.proxy not in ("gateway", "node", "machine")
 
     @property
     def has_local_identity(self) -> bool:
@@ -62,11 +63,18 @@ class Cell(NamedTuple):
         return self.name == "clusterset" and not self.has_local_identity
 
     @property
+    def source(self) -> str:
+        """A machine has no route to pods, so their nodes translate their addresses."""
+        is_translated = self.proxy == "machine" and self.caller.namespace != MACHINE
+        return "192.0.2.1" if is_translated else address(self.caller.namespace, "client", self.caller.cluster)
+
+    @property
     def service(self) -> tuple[str, str]:
         return {
             "sidecar": ("server", MESHED),
             "node": ("server", AMBIENT),
             "waypoint": ("server", WAYPOINT),
+            "machine": ("server", MACHINE),
             "gateway": ("server", PLAIN),
             "ingress": (INGRESS, PLAIN),
         }[self.proxy]
@@ -78,9 +86,10 @@ LISTENERS = [*REQUESTS, *STREAMS, (UNDECLARED, "/"), (UNDECLARED, "/admin")]
 CELLS = [
     *(
         Cell(caller, proxy, name, *listener)
-        for proxy in ("sidecar", "node", "waypoint")
+        for proxy in ("sidecar", "node", "waypoint", "machine")
         for caller in CALLERS
         for name in (("clusterset", "cluster", "pod") if caller.cluster == "west" else ("clusterset",))
+        if (caller.namespace, name) != (MACHINE, "pod")
         for listener in LISTENERS
     ),
     *(
@@ -124,8 +133,14 @@ RULES: dict[str, tuple[str, Callable[[Cell], bool]]] = {
         source("DENY", f"principals: [east.lab/ns/{MESHED}/sa/default]"),
         lambda cell: cell.caller not in (REMOTE, REMOTE_PLAIN),
     ),
-    "deny address": (source("DENY", "ipBlocks: [ADDRESS]"), lambda cell: cell.has_local_identity),
-    "allow pod range": (source("ALLOW", "ipBlocks: [10.240.0.0/12]"), lambda cell: not cell.hides_address),
+    "deny address": (
+        source("DENY", "ipBlocks: [ADDRESS]"),
+        lambda cell: not cell.hides_address and cell.source != address(PLAIN, "client"),
+    ),
+    "allow pod range": (
+        source("ALLOW", "ipBlocks: [10.240.0.0/12]"),
+        lambda cell: not cell.hides_address and cell.source.startswith("10."),
+    ),
     "deny port": (operation("DENY", f"ports: ['{GREETING}', '{HTTP}']"), lambda cell: cell.port not in (GREETING, HTTP)),
     "deny path": (operation("DENY", "paths: [/admin*]"), lambda cell: cell.is_http and cell.path not in ADMIN_PATHS),
     "allow method": (operation("ALLOW", "methods: [GET]"), lambda cell: cell.is_http),
@@ -135,9 +150,7 @@ RULES: dict[str, tuple[str, Callable[[Cell], bool]]] = {
 }
 
 
-@cache
-def address(namespace: str, app: str, cluster: str = "west") -> str:
-    return pod_field(namespace, app, "status.podIP", cluster)
+address = cache(lab.address)
 
 
 def observe(caller: Caller) -> dict[Cell, Any]:
@@ -159,7 +172,7 @@ def question(cell: Cell) -> tuple[str, ...]:
     anonymous = f"{caller.cluster}/none" if cell.name == "clusterset" else "none"
     client = ("--from", f"{caller}/default" if caller.namespace != PLAIN else anonymous)
     traffic = ("--path", cell.path) if cell.path else ("--tcp",)
-    return *client, "--address", address(caller.namespace, "client", caller.cluster), "--to", ".".join(cell.service), *traffic
+    return *client, "--address", cell.source, "--to", ".".join(cell.service), *traffic
 
 
 def ask(arguments: tuple[str, ...]) -> dict[int, list[str]]:

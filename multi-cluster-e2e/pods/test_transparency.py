@@ -7,10 +7,10 @@ import pytest
 
 from lab import (
     CALLERS,
-    is_selected,
     HERE,
     LOCAL,
     LOCAL_AMBIENT,
+    LOCAL_MACHINE,
     LOCAL_PLAIN,
     NAMESPACES,
     PLAIN,
@@ -19,8 +19,9 @@ from lab import (
     REMOTE_AMBIENT,
     REMOTE_PLAIN,
     Caller,
+    address,
     host,
-    pod_field,
+    is_selected,
 )
 from resources import INGRESS
 
@@ -39,7 +40,7 @@ class Path(NamedTuple):
 
     def host(self) -> str:
         if self.via == "pod":
-            return pod_field(self.namespace, "server", "status.podIP")
+            return address(self.namespace, "server")
         return host(INGRESS, self.namespace) if self.via == "ingress" else host("server", self.namespace, self.via)
 
 
@@ -56,6 +57,8 @@ ROUTES = [
     (LOCAL_AMBIENT, "clusterset"),
     (LOCAL_AMBIENT, "pod"),
     (REMOTE_AMBIENT, "clusterset"),
+    (LOCAL_MACHINE, "cluster"),
+    (LOCAL_MACHINE, "clusterset"),
 ]
 PATHS = [Path(caller, via, namespace) for caller, via in ROUTES for namespace in NAMESPACES]
 WITHOUT_MESH = Path(LOCAL_PLAIN, "cluster", PLAIN)

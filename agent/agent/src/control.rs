@@ -6,7 +6,7 @@
 //! gateway sends is only a label. The agent never receives the private key of a gateway, and tokens never appear in
 //! logs, errors or metrics.
 //!
-//! Reading order: [`gateways`] (status) and [`probes`] (measured links) → [`service`] (gateway control) → [`nodes`] → [`request_limits`] →
+//! Reading order: [`gateways`] (status) and [`probes`] (measured links) → [`service`] (gateway control) → [`nodes`] → `machines` → [`request_limits`] →
 //! [`token_review`], [`authorizer`] and [`authorized_service`] (authorization over TLS) → [`connection_limit`] and
 //! [`tls`] → [`listener`].
 
@@ -16,11 +16,13 @@ mod config_encoder;
 pub mod connection_limit;
 pub mod gateways;
 pub mod listener;
+mod machines;
 pub mod nodes;
 pub mod probes;
 pub mod request_limits;
 pub mod service;
 pub mod tls;
+mod tls_server;
 pub mod token_review;
 
 pub use authorizer::CallRefusal;

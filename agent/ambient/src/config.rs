@@ -103,6 +103,11 @@ impl NodeConfig {
 }
 
 impl Federation {
+    /// The CAs of the local trust domain.
+    pub fn own_bundle(&self) -> Option<&Bundle> {
+        self.bundles.iter().find(|bundle| bundle.trust_domain == self.trust_domain)
+    }
+
     pub(crate) fn revokes(&self, id: &SpiffeId) -> bool {
         let mut revoked = self
             .bundles

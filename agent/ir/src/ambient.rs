@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use federation_model::Namespace;
+use federation_model::machine::Registration;
 use federation_model::sidecars::{MeshPeer, SidecarPod, Topology};
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +14,7 @@ use crate::Ir;
 /// The host in the SNI of a connection that names no service.
 pub const POD_HOST: &str = "pod";
 
-/// The nodes by the pods of their proxies. A node has two during an upgrade.
+/// The nodes by the pods of their proxies. A node has two during an upgrade. A virtual machine is a node with one pod, under `namespace/name` of that pod.
 pub type AmbientNodes = BTreeMap<String, Arc<AmbientNode>>;
 
 /// A node with a proxy.
@@ -55,9 +56,17 @@ pub struct PodNetwork {
     pub waits_for_rules: bool,
     /// Whether its connections are redirected, according to its pod condition.
     pub condition: Option<bool>,
+    /// Set for a virtual machine.
+    pub machine: Option<Registration>,
 }
 
 impl Ir {
+    /// The virtual machine `namespace/machine:name`.
+    pub fn machine(&self, name: &str) -> Option<(&NodePod, &Registration)> {
+        let pod = self.nodes.get(name)?.pods.values().next()?;
+        Some((pod, pod.network.machine.as_ref()?))
+    }
+
     /// The ambient pods (`namespace/name`) without the init container that waits for the rules.
     pub fn ambient_pods_without_wait(&self) -> BTreeSet<String> {
         let pods = self.nodes.values().flat_map(|node| node.pods.values());

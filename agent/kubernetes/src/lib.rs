@@ -27,6 +27,7 @@ pub mod config_map;
 pub mod connect;
 pub mod coredns;
 pub mod lease;
+pub mod machines;
 pub mod missing_sidecars;
 pub mod node_pods;
 pub mod permissions;

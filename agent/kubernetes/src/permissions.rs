@@ -147,7 +147,7 @@ pub const RULES: &[Rule] = &[
     rule(Cluster, NETWORKING, "envoyfilters/status", &["patch"], VALIDATION_STATUS),
     rule(Cluster, NETWORKING, "proxyconfigs", READ, UNSUPPORTED),
     rule(Cluster, NETWORKING, "proxyconfigs/status", &["patch"], VALIDATION_STATUS),
-    rule(Cluster, NETWORKING, "workloadgroups", READ, UNSUPPORTED),
+    rule(Cluster, NETWORKING, "workloadgroups", READ, "validating WorkloadGroups"),
     rule(Cluster, NETWORKING, "workloadgroups/status", &["patch"], VALIDATION_STATUS),
     rule(Cluster, EXTENSIONS, "wasmplugins", READ, UNSUPPORTED),
     rule(Cluster, EXTENSIONS, "wasmplugins/status", &["patch"], VALIDATION_STATUS),

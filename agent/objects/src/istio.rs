@@ -43,6 +43,7 @@ mod unsupported;
 mod values;
 mod virtual_service;
 mod workload_entry;
+mod workload_group;
 
 use std::collections::BTreeMap;
 
@@ -54,9 +55,10 @@ pub(crate) use access_values::PathText;
 pub use gateway::{IstioGateway, Server, ServerHost, ServerKind, ServerTls};
 pub use request_authentication::is_key_set;
 pub(crate) use selection::{Selector, TargetRef, selection};
-pub use unsupported::{ProxyConfig, TrafficExtension, WasmPlugin, WorkloadGroup};
+pub use unsupported::{ProxyConfig, TrafficExtension, WasmPlugin};
 pub use values::parse_duration;
 pub use virtual_service::{Delegation, ForGateways, TlsRule, VirtualService};
+pub use workload_group::WorkloadGroup;
 
 /// A resource with its creation time, which decides between contradicting resources.
 #[derive(Deserialize)]

@@ -118,6 +118,8 @@ kinds! {
     service_entries: ServiceEntry,
     /// WorkloadEntries, which ServiceEntries select.
     workload_entries: WorkloadEntry,
+    /// Only validated: `isthmus machine token` reads them.
+    workload_groups: WorkloadGroup,
     /// Sidecars: what sidecars may connect to.
     sidecars: Sidecar,
     /// HTTPRoutes of services.
@@ -146,8 +148,6 @@ kinds! {
     envoy_filters: EnvoyFilter,
     /// Always empty: each resource is reported as unsupported.
     proxy_configs: ProxyConfig,
-    /// The same.
-    workload_groups: WorkloadGroup,
     /// The same.
     wasm_plugins: WasmPlugin,
     /// The same.

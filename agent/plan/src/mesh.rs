@@ -21,6 +21,7 @@ mod ambient;
 pub(crate) mod delegates;
 mod external;
 mod gateway_access;
+pub mod machines;
 mod peers;
 pub mod route_checks;
 mod route_scope;

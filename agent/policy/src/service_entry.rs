@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use federation_model::Namespace;
 use federation_model::data_plane::AppProtocol;
+use federation_model::machine::Registration;
 use serde::{Deserialize, Serialize};
 
 use crate::{Clients, Hostname, ServiceRoutes, StreamRule};
@@ -78,6 +79,9 @@ pub struct WorkloadEntry {
     pub weight: u32,
     /// Its service account, if it accepts mTLS.
     pub service_account: Option<String>,
+    /// Set if `isthmus machine token` has created it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub machine: Option<Registration>,
 }
 
 impl WorkloadEntry {

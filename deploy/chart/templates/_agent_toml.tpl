@@ -87,7 +87,8 @@ semantics = "istio"
 outbound_traffic_policy = {{ .Values.sidecars.outboundTrafficPolicy | toJson }}
 webhook = "{{ .Values.listenAddress }}:{{ int .Values.sidecars.webhookPort }}"
 {{- if dig "ambient" "enabled" false .Values.AsMap }}
-ambient = { image = {{ include "isthmus.image" . | toJson }}, istio_label = {{ .Values.ambient.istioLabel }} }
+ambient = { image = {{ include "isthmus.image" . | toJson }}, istio_label = {{ .Values.ambient.istioLabel }}
+{{- if dig "ambient" "machines" false .Values.AsMap }}, machines = "{{ .Values.listenAddress }}:15016"{{ end }} }
 {{- end }}
 {{- if .Values.ingress.enabled }}
 

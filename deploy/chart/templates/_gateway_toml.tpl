@@ -14,6 +14,9 @@ http_listen = "{{ .Values.listenAddress }}:15020"
 {{- if dig "telemetry" "enabled" false .Values.AsMap }}
 standard_metrics = true
 {{- end }}
+{{- if dig "ambient" "machines" false .Values.AsMap }}
+machine_agent = "isthmus-agent.{{ .Release.Namespace }}.svc:15016"
+{{- end }}
 
 [limits]
 max_connections = {{ int .Values.gateway.maxConnections }}

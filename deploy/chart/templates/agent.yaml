@@ -23,6 +23,9 @@ spec:
     app.kubernetes.io/name: isthmus-agent
   ports:
     - {name: grpc, port: 15012, targetPort: grpc}
+    {{- if dig "ambient" "machines" false .Values.AsMap }}
+    - {name: machines, port: 15016}
+    {{- end }}
     {{- if .Values.sidecars.enabled }}
     - {name: webhook, port: 443, targetPort: webhook}
     {{- end }}

@@ -1,14 +1,18 @@
 {{- define "isthmus.nodeToml" -}}
+http_listen = "{{ .Values.listenAddress }}:15020"
+max_connections = {{ int .Values.ambient.maxConnections }}
+access_log = {{ .Values.ambient.accessLog }}
+[host.kubernetes]
 agent = "https://isthmus-agent.{{ .Release.Namespace }}.svc:15012"
 agent_ca = "/etc/isthmus/ca.pem"
 agent_token_file = "/etc/isthmus/token"
 lock_dir = "/run/isthmus-node"
-http_listen = "{{ .Values.listenAddress }}:15020"
-max_connections = {{ int .Values.ambient.maxConnections }}
-access_log = {{ .Values.ambient.accessLog }}
 {{- if .Values.ambient.cni.enabled }}
 cni = {conf_dir = "/cni/conf", bin_dir = "/cni/bin"}
 {{- end }}
+{{- end }}
+{{- if and (dig "ambient" "machines" false .Values.AsMap) (not .Values.ambient.enabled) }}
+{{- fail "ambient.machines requires ambient.enabled" }}
 {{- end }}
 {{- if and .Values.agent.enabled (dig "ambient" "enabled" false .Values.AsMap) }}
 {{- if not .Values.sidecars.enabled }}

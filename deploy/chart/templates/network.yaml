@@ -25,6 +25,9 @@ spec:
 {{- if dig "networkPolicy" "enabled" false .Values.AsMap }}
 {{- if .Values.agent.enabled }}
 {{- $ports := list (dict "port" 15012) (dict "port" 15053) (dict "port" 15053 "protocol" "UDP") (dict "port" (int .Values.sidecars.webhookPort)) }}
+{{- if dig "ambient" "machines" false .Values.AsMap }}
+{{- $ports = append $ports (dict "port" 15016) }}
+{{- end }}
 {{- include "isthmus.networkPolicy" (list . "isthmus-agent" $ports) }}
 {{- end }}
 {{- if .Values.gateway.enabled }}

@@ -99,6 +99,10 @@ rules:
   {{- if dig "ambient" "enabled" false .Values.AsMap }}
   - {apiGroups: [""], resources: [pods/status], verbs: [patch]}
   {{- end }}
+  {{- if dig "ambient" "machines" false .Values.AsMap }}
+  - {apiGroups: [networking.istio.io], resources: [workloadentries], verbs: [patch]}
+  - {apiGroups: [""], resources: [secrets], verbs: [get]}
+  {{- end }}
   - {apiGroups: [gateway.networking.k8s.io], resources: [httproutes/status, grpcroutes/status], verbs: [patch]}
   - {apiGroups: [""], resources: [configmaps], verbs: [create]}
   - {apiGroups: [""], resources: [configmaps], resourceNames: [isthmus-ca], verbs: [get, watch, update, patch]}

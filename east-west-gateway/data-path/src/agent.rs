@@ -14,11 +14,13 @@ use std::time::Duration;
 use federation_kit::files::{self, FileError};
 use federation_kit::grpc::{LocalAddr, connect_local, connect_tls};
 use federation_model::Bundle;
+use federation_model::machine::AGENT_NAME;
 use federation_model::trust_domain::TrustDomain;
 use federation_trust::authorize::AllowOnly;
 use federation_trust::bundle_set::{bundle_from_pem, domain_in_pem};
 use federation_trust::tls::{ClientTls, ServerAuth, client_config};
 use federation_trust::{BundleSet, SharedBundles, TrustError, infra};
+use rustls_pki_types::ServerName;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
 
@@ -81,7 +83,8 @@ pub enum AgentEndpoint {
 /// Parameters of a TLS connection to the agent.
 #[derive(Debug)]
 pub struct TlsEndpoint {
-    address: HttpsAddress,
+    authority: String,
+    server_name: ServerName<'static>,
     ca: PathBuf,
     domain: Option<TrustDomain>,
     token: PathBuf,
@@ -102,12 +105,27 @@ impl AgentEndpoint {
         match address {
             AgentAddress::Local(address) => Self::Local(address.clone()),
             AgentAddress::Https(address) => Self::Tls(Arc::new(TlsEndpoint {
-                address: address.clone(),
+                authority: address.authority(),
+                server_name: address.host.clone(),
                 ca: ca.to_owned(),
                 domain: domain.cloned(),
                 token: token.to_owned(),
             })),
         }
+    }
+
+    /// For a virtual machine. `gateway` is `host:port` of an east-west gateway.
+    pub fn behind_gateway(gateway: &str, ca: PathBuf, token: PathBuf) -> Option<Self> {
+        Some(Self::Tls(
+            TlsEndpoint {
+                authority: gateway.to_owned(),
+                server_name: AGENT_NAME.try_into().ok()?,
+                ca,
+                domain: None,
+                token,
+            }
+            .into(),
+        ))
     }
 
     /// Prepares a connection. `own` is the bundle of the cluster's own trust domain from the last configuration.
@@ -195,6 +213,6 @@ impl TlsEndpoint {
         // The proxy has no certificate yet when it first connects, so the token authenticates it.
         let tls = client_config(ClientTls { identity: None, server, alpn: vec![b"h2".to_vec()] });
         let tls = tls.map_err(AgentConnectionError::Setup)?;
-        Ok(connect_tls(self.address.authority(), tls, self.address.host.clone()))
+        Ok(connect_tls(&self.authority, tls, self.server_name.clone()))
     }
 }

@@ -16,6 +16,7 @@ use federation_trust::verify::VerifiedPeer;
 use federation_trust::{SharedBundles, SharedIdentity, TrustError};
 use rustls_pki_types::{InvalidDnsNameError, ServerName};
 use socket2::{SockRef, TcpKeepalive};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
@@ -166,14 +167,14 @@ pub async fn connect_workload(
 }
 
 /// The same on the connection that `stream` opens.
-pub async fn handshake_with_workload(
-    stream: impl Future<Output = Result<TcpStream, DialError>>,
+pub async fn handshake_with_workload<S: AsyncRead + AsyncWrite + Unpin>(
+    stream: impl Future<Output = Result<S, DialError>>,
     target: MtlsTarget<'_>,
     credentials: Credentials<'_>,
     limit: Duration,
     is_http: bool,
     key: Option<ClientKey>,
-) -> Result<(TlsStream<TcpStream>, VerifiedPeer), DialError> {
+) -> Result<(TlsStream<S>, VerifiedPeer), DialError> {
     let ([_tunnel, mesh @ ..], key) = (OFFERED_ALPN, key.map(ClientKey::to_alpn));
     let alpn: Vec<&str> =
         is_http.then_some(HTTP_ALPN).into_iter().chain(mesh).chain(key.as_deref()).collect();
@@ -190,13 +191,14 @@ pub async fn connect_gateway(
         .await
 }
 
-async fn handshake(
-    stream: impl Future<Output = Result<TcpStream, DialError>>,
+/// Completes the TLS handshake on the connection that `stream` opens.
+pub async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(
+    stream: impl Future<Output = Result<S, DialError>>,
     target: MtlsTarget<'_>,
     credentials: Credentials<'_>,
     limit: Duration,
     alpn: &[&str],
-) -> Result<(TlsStream<TcpStream>, VerifiedPeer), DialError> {
+) -> Result<(TlsStream<S>, VerifiedPeer), DialError> {
     if credentials.identity.get().is_none_or(|identity| identity.not_after() <= SystemTime::now()) {
         return Err(DialError::NoIdentity);
     }

@@ -23,6 +23,7 @@ use crate::config_source::{AgentEndpoint, ConfigSource, ConfigSourceParts, Readi
 use crate::egress::{Egress, EgressOptions, EgressState, socket};
 use crate::listen::Protocol;
 use crate::listen::threads::Listeners;
+use crate::machines::MachineAccess;
 use crate::metrics::Metrics;
 use crate::probe;
 use crate::proxy_state::ProxyState;
@@ -73,6 +74,7 @@ impl Gateway {
         let mut registry = Registry::default();
         build_info::register(&mut registry, process.name);
         let mut proxy = ProxyState::new(config.limits, Metrics::new(&mut registry));
+        proxy.machines = config.machine_agent.clone().map(MachineAccess::new);
         proxy.expects_proxy_header = config.proxy_protocol;
         proxy.standard_metrics =
             config.standard_metrics.then(|| StandardMetrics::register(&mut registry, "isthmus_gateway"));

@@ -52,6 +52,9 @@ pub struct Config {
     /// Whether `/metrics` has Istio's standard TCP metrics for pods without a sidecar.
     #[serde(default)]
     pub standard_metrics: bool,
+    /// `host:port` of the agent's listener for virtual machines. Absent: the gateway serves none.
+    #[serde(default)]
+    pub machine_agent: Option<String>,
     /// Listeners for local clients.
     #[serde(default)]
     pub egress: Egress,

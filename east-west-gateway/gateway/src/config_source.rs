@@ -170,6 +170,7 @@ impl ConfigSource {
         let (gateway, version) = (self.name.clone(), build_info::version().to_owned());
         let request = wire::WatchRequest { gateway, version, selects_endpoints: true, accepts_patches: true };
         let mut stream = client.watch(request).await.map_err(SessionError::Watch)?.into_inner();
+        let mut machines = Box::pin(crate::machines::follow(Arc::clone(&self.proxy), connection.channel));
         let mut reported = None;
         let mut probe_reporter = ProbeReporter::new(&self.name, &self.links);
         let mut call_reporter = CallReporter::new(&self.proxy);
@@ -186,6 +187,7 @@ impl ConfigSource {
                     self.handle_message(message).await?;
                 }
                 () = renewal_due => {}
+                never = &mut machines => match never {},
                 () = &mut ca_replaced => return Err(SessionError::CaReplaced),
                 changed = self.egress.changed() => changed.map_err(|_| SessionError::StreamClosed)?,
                 () = probe_reporter.changed() => probe_reporter.report(&mut client).await,

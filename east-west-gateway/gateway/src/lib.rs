@@ -16,6 +16,7 @@ pub mod config_source;
 pub mod datagrams;
 pub mod egress;
 pub mod listen;
+mod machines;
 pub mod metrics;
 pub mod probe;
 pub mod proxy_header;

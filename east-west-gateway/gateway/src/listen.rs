@@ -7,6 +7,7 @@ use std::time::Duration;
 use east_west_gateway_route::decide::offers_session;
 use east_west_gateway_route::{Decision, RefusalReason, decide};
 use federation_kit::drain::DrainWatcher;
+use federation_model::machine::{AGENT_NAME, TUNNEL_NAME};
 use futures::FutureExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -120,9 +121,15 @@ async fn ingress(
     let Some(applied) = proxy.current().filter(|_| proxy.identity.get().is_some()) else {
         return Err(RefusalReason::NotReady);
     };
-    match protocol {
-        Protocol::Mesh => route(proxy, applied, inbound).await,
-        Protocol::Hbone => ingress::serve_session(proxy, applied, inbound).await.map(|()| None),
+    match (protocol, &proxy.machines, inbound.hello.server_name.as_deref()) {
+        (Protocol::Mesh, Some(machines), Some(AGENT_NAME)) => {
+            machines.forward_to_agent(proxy, inbound).await.map(|()| None)
+        }
+        (Protocol::Mesh, Some(machines), Some(TUNNEL_NAME)) => {
+            machines.tunnel(proxy, applied, inbound).await.map(|()| None)
+        }
+        (Protocol::Mesh, ..) => route(proxy, applied, inbound).await,
+        (Protocol::Hbone, ..) => ingress::serve_session(proxy, applied, inbound).await.map(|()| None),
     }
 }
 

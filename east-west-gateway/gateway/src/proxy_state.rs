@@ -21,6 +21,7 @@ use crate::admission::Admission;
 use crate::applied_config::AppliedConfig;
 use crate::calls::CallRecorder;
 use crate::config::Limits;
+use crate::machines::MachineAccess;
 use crate::metrics::Metrics;
 use crate::probe::{ATTEMPT_DELAY, PeerLinks};
 use crate::relay::RelayLimits;
@@ -69,6 +70,8 @@ pub struct ProxyState {
     pub relay_limits: RelayLimits,
     /// Whether connections from other clusters start with a PROXY protocol header.
     pub expects_proxy_header: bool,
+    /// Set if the gateway serves virtual machines.
+    pub(crate) machines: Option<MachineAccess>,
     /// Cancelled when the drain begins. Probes of other gateways then end.
     pub draining: CancellationToken,
 }
@@ -102,6 +105,7 @@ impl ProxyState {
             },
             limits,
             expects_proxy_header: false,
+            machines: None,
             draining: CancellationToken::new(),
         }
     }

@@ -56,14 +56,22 @@ struct Session<'a> {
 }
 
 /// Runs forever. `configured` is true once all pods have had a certificate, and is sent after each update.
-pub(crate) async fn run(node: &Node, configured: watch::Sender<bool>) {
-    let settings = &node.settings;
-    let agent = AgentEndpoint::new(&settings.agent, &settings.agent_ca, &settings.agent_token_file, None);
+pub(crate) async fn run(node: &Node, agents: &[AgentEndpoint], configured: watch::Sender<bool>) {
     let backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(3));
     let mut session = Session { node, certificates: BTreeMap::new(), backoff, configured };
     let mut logged = String::new();
-    loop {
-        let Err(error) = session.follow(&agent).await;
+    for agent in agents.iter().cycle() {
+        let Err(error) = session.follow(agent).await;
+        let is_rejected =
+            matches!(&error, SessionError::Call(status) if status.code() == tonic::Code::Unauthenticated);
+        if is_rejected
+            && node.tunnels.is_some()
+            && node.config.send_if_modified(|config| config.pods.pop_first().is_some())
+        {
+            tracing::error!(
+                "the agent no longer accepts this machine, so its connections are refused; to remove the rules: isthmus-node leave"
+            );
+        }
         node.report(|report| report.sequence = None);
         if std::mem::replace(&mut logged, chain(&error).to_string()) != logged {
             tracing::warn!(error = logged, "agent unavailable, keeping the last configuration");
@@ -75,8 +83,7 @@ pub(crate) async fn run(node: &Node, configured: watch::Sender<bool>) {
 impl Session<'_> {
     async fn follow(&mut self, agent: &AgentEndpoint) -> Result<Infallible, SessionError> {
         let federation = self.node.config.borrow().federation.clone();
-        let own = federation
-            .and_then(|it| it.bundles.iter().find(|bundle| bundle.trust_domain == it.trust_domain).cloned());
+        let own = federation.and_then(|it| it.own_bundle().cloned());
         let connection = agent.open(own).await?;
         let mut ca_replaced = pin!(connection.ca_replaced());
         let mut client = Client::new(connection.channel).max_decoding_message_size(MAX_LOCAL_MESSAGE_BYTES);

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use east_west_gateway_data_path::agent::AgentEndpoint;
 use east_west_gateway_data_path::calls::CallTable;
 use east_west_gateway_data_path::memory;
 use east_west_gateway_data_path::standard_metrics::StandardMetrics;
@@ -12,7 +13,6 @@ use federation_kit::build_info;
 use federation_kit::daemon::Process;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::{Exit, Failure, OrExit};
-use federation_kit::netns::Network;
 use federation_kit::tasks::Tasks;
 use federation_trust::SharedBundles;
 use prometheus_client::metrics::counter::Counter;
@@ -20,10 +20,11 @@ use prometheus_client::registry::Registry;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::sleep;
+use tokio_util::either::Either;
 
 use crate::agent;
-use crate::config::Config;
-use crate::ownership::Ownership;
+use crate::config::{Config, Host};
+use crate::machine::{self, Tunnels};
 use crate::reconciler::Reconciler;
 use crate::state::Node;
 
@@ -31,13 +32,6 @@ use crate::state::Node;
 const MIN_DRAIN: Duration = Duration::from_secs(5);
 
 pub(crate) async fn start(settings: Config, process: &Process) -> Result<(), Failure> {
-    let host = Network::of_node().map_err(|error| {
-        format!("no access to the processes of the node; hostPID and SYS_PTRACE are required: {error}")
-    });
-    let host = host.or_exit(Exit::Unavailable)?;
-    let ownership = Ownership::open(&settings.lock_dir)
-        .map_err(|error| format!("{}: {error}", settings.lock_dir.display()))
-        .or_exit(Exit::Io)?;
     let admin = AdminServer::bind(settings.http_listen, process.readiness.clone()).await?;
 
     let mut registry = Registry::default();
@@ -48,7 +42,12 @@ pub(crate) async fn start(settings: Config, process: &Process) -> Result<(), Fai
         "Connections above the limit of their pod, or with a failed TLS handshake",
         rejected.clone(),
     );
+    let tunnels = match &settings.host {
+        Host::Machine(config) => Some(Tunnels::new(config).or_exit(Exit::Io)?),
+        Host::Kubernetes(_) => None,
+    };
     let node = Arc::new(Node {
+        tunnels,
         settings,
         config: watch::Sender::default(),
         bundles: SharedBundles::default(),
@@ -64,13 +63,17 @@ pub(crate) async fn start(settings: Config, process: &Process) -> Result<(), Fai
     });
     let (drain, page) = (process.drain.clone(), Arc::clone(&node));
     let (configured, is_configured) = watch::channel(false);
-    let reconciler = Reconciler::new(
-        Arc::clone(&node),
-        host,
-        ownership,
-        process.readiness.register("the rules of the ambient pods"),
-    );
-
+    let ready = process.readiness.register("the rules of the ambient pods");
+    let (agents, rules) = match &node.settings.host {
+        Host::Kubernetes(config) => (
+            vec![AgentEndpoint::new(&config.agent, &config.agent_ca, &config.agent_token_file, None)],
+            Either::Left(Reconciler::new(Arc::clone(&node), config, ready)?.run(is_configured)),
+        ),
+        Host::Machine(config) => (
+            config.agents(),
+            Either::Right(machine::run(Arc::clone(&node), config.probe.clone(), is_configured, ready)),
+        ),
+    };
     process.tasks.spawn(
         "admin endpoint",
         admin.metrics(registry).json("/status", move || status(&page)).run(drain.clone()),
@@ -79,8 +82,8 @@ pub(crate) async fn start(settings: Config, process: &Process) -> Result<(), Fai
     // Both continue during the drain, so that policies and revocations apply to the remaining connections.
     process.tasks.spawn_fallible("pods", async move {
         tokio::select! {
-            () = agent::run(&node, configured) => Ok(()),
-            result = reconciler.run(is_configured) => result,
+            () = agent::run(&node, &agents, configured) => Ok(()),
+            result = rules => result,
             () = drained(&node, &drain) => Ok(()),
             () = drain.forced() => Ok(()),
         }

@@ -9,7 +9,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use agent_inject::ambient::rules;
-use federation_kit::files::write_atomic;
+use federation_kit::files::update;
 use federation_kit::netns::Network;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -20,7 +20,7 @@ const PODS: &str = "isthmus-wait.d";
 const COPY: &str = "00-0-isthmus.conflist";
 
 /// The CNI directories of the node.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Cni {
     conf_dir: PathBuf,
@@ -59,10 +59,10 @@ impl Cni {
         let config = self.with_plugin()?;
         fs::create_dir_all(&pods)?;
         for file in uids.iter().map(|uid| pods.join(uid)).filter(|file| !file.exists()) {
-            write(&file, "", 0o600)?;
+            update(&file, "", 0o600)?;
         }
-        write(&self.bin_dir.join(PLUGIN), include_str!("cni/plugin.sh"), 0o755)?;
-        write(&copy, &config.to_string(), 0o600)
+        update(&self.bin_dir.join(PLUGIN), include_str!("cni/plugin.sh"), 0o755)?;
+        update(&copy, &config.to_string(), 0o600)
     }
 
     /// The configuration that the runtime would use, with the plugin at its end.
@@ -107,13 +107,6 @@ fn waiting_network(file: &Path, uid: &str) -> Option<Network> {
     String::from_utf8_lossy(&environment)
         .contains(&format!("K8S_POD_UID={uid}"))
         .then(|| Network::at(process.join("fd/3")).ok())?
-}
-
-fn write(path: &Path, text: &str, mode: u32) -> io::Result<()> {
-    if fs::read_to_string(path).is_ok_and(|known| known == text) {
-        return Ok(());
-    }
-    write_atomic(path, text.as_bytes(), mode).map_err(io::Error::other)
 }
 
 #[cfg(test)]

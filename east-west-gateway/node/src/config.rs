@@ -8,10 +8,32 @@ use east_west_gateway_data_path::agent::AgentAddress;
 use serde::Deserialize;
 
 use crate::cni::Cni;
+use crate::machine::MachineConfig;
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Config {
+    /// Listen address for probes, metrics and status.
+    pub(crate) http_listen: SocketAddr,
+    /// Maximum number of connections of one pod, for each direction.
+    pub(crate) max_connections: NonZeroU32,
+    /// Whether each connection is logged when it ends.
+    #[serde(default)]
+    pub(crate) access_log: bool,
+    pub(crate) host: Host,
+}
+
+/// Where the proxy runs.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Host {
+    Kubernetes(KubernetesConfig),
+    Machine(MachineConfig),
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct KubernetesConfig {
     /// Address of the agent: `https://host:port`.
     pub(crate) agent: AgentAddress,
     /// File with the CA certificates for the agent.
@@ -22,11 +44,4 @@ pub(crate) struct Config {
     pub(crate) lock_dir: PathBuf,
     /// Without it, pods that joined while they were running have no rules at first after a reboot.
     pub(crate) cni: Option<Cni>,
-    /// Listen address for probes, metrics and status.
-    pub(crate) http_listen: SocketAddr,
-    /// Maximum number of connections of one pod, for each direction.
-    pub(crate) max_connections: NonZeroU32,
-    /// Whether each connection is logged when it ends.
-    #[serde(default)]
-    pub(crate) access_log: bool,
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use agent_ambient::{Hop, Inbound};
 use east_west_gateway_data_path::copy::{Direction, copy, reset};
-use east_west_gateway_data_path::dial::{DialError, FirstData, connect_socket};
+use east_west_gateway_data_path::dial::{Credentials, DialError, FirstData, connect_socket};
 use east_west_gateway_data_path::health::HealthTracker;
 use east_west_gateway_data_path::prefixed::PrefixedIo;
 use east_west_gateway_data_path::standard_metrics::{CountedConnection, Reporter, SeriesKey};
@@ -33,7 +33,10 @@ pub(crate) const NO_TIMEOUT: Duration = Duration::from_secs(180);
 
 pub(crate) type Client =
     Either<PrefixedIo<TcpStream>, Box<tokio_rustls::server::TlsStream<PrefixedIo<TcpStream>>>>;
-pub(crate) type Server = Either<TcpStream, Box<tokio_rustls::client::TlsStream<TcpStream>>>;
+type MaybeTls<S> = Either<S, Box<tokio_rustls::client::TlsStream<S>>>;
+/// A TCP connection, or the tunnel of a virtual machine.
+pub(crate) type Transport = MaybeTls<TcpStream>;
+pub(crate) type Server = MaybeTls<Transport>;
 
 /// The proxy of one pod.
 #[derive(Debug)]
@@ -65,6 +68,10 @@ pub(crate) struct Connection<'a> {
 }
 
 impl PodProxy {
+    pub(crate) fn credentials(&self) -> Credentials<'_> {
+        Credentials { identity: &self.pod.identity, bundles: &self.node.bundles }
+    }
+
     /// Connects from the network namespace of the pod.
     pub(crate) async fn connect(
         &self,
@@ -124,10 +131,7 @@ impl<'a> Connection<'a> {
         let result = self.while_allowed(copy(client, server, moved)).await;
         if result.is_ok() {
             close_properly(client_socket(client));
-            close_properly(match server {
-                Either::Left(plain) => plain,
-                Either::Right(tls) => tls.get_ref().0,
-            });
+            close_properly(below_tls(below_tls(server)));
         }
         self.log(bytes.map(AtomicUsize::into_inner), result.err().as_deref());
     }
@@ -194,6 +198,17 @@ impl<'a> Connection<'a> {
                 "connection ended"
             );
         }
+    }
+}
+
+pub(crate) fn plain(stream: TcpStream) -> Server {
+    Either::Left(Either::Left(stream))
+}
+
+fn below_tls<S>(stream: &MaybeTls<S>) -> &S {
+    match stream {
+        Either::Left(plain) => plain,
+        Either::Right(tls) => tls.get_ref().0,
     }
 }
 

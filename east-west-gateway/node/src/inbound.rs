@@ -10,9 +10,8 @@ use east_west_gateway_route::{RefusalReason, sni};
 use federation_kit::exit::chain;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use tokio_util::either::Either;
 
-use crate::connection::{Accepted, Client, Connection, NO_TIMEOUT, PodProxy, Server};
+use crate::connection::{Accepted, Client, Connection, NO_TIMEOUT, PodProxy, Server, plain};
 use crate::handshake::{self, HANDSHAKE_TIMEOUT, Handshake};
 use crate::waypoint;
 
@@ -64,7 +63,7 @@ async fn connect(
         }
         _ => {
             let server = proxy.connect(destination, TO_APPLICATION, FirstData::Unknown, NO_TIMEOUT).await;
-            server.map(Either::Left).map_err(|error| chain(&error).to_string())
+            server.map(plain).map_err(|error| chain(&error).to_string())
         }
     };
     // The relay notices if the client has disconnected.

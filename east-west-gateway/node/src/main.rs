@@ -1,7 +1,8 @@
 //! `isthmus-node`: the proxy for the ambient pods of one node. It has listeners and a certificate for each of them.
 //!
 //! Reading order: `app` → `agent` (configuration and certificates) → `reconciler` → `sandbox` (rules and listeners of a pod) → `outbound` →
-//! `inbound` → `connection` → `traffic`. `ownership` coordinates two processes during an upgrade. The tests with pods are in
+//! `inbound` → `connection` → `traffic`. `ownership` coordinates two processes during an upgrade.
+//! On a virtual machine, `machine` replaces the reconciler. The tests with pods are in
 //! `multi-cluster-e2e/pods/ambient`.
 
 mod agent;
@@ -12,6 +13,7 @@ mod connection;
 mod handshake;
 mod inbound;
 mod listener;
+mod machine;
 mod outbound;
 mod ownership;
 mod reconciler;
@@ -30,7 +32,9 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const EXAMPLES: &str = "Examples:
   isthmus-node --config /etc/isthmus/node.toml --drain-seconds 300
-  isthmus-node wait     in an init container: exits when the node proxy has written the rules of the pod
+  isthmus-node join token.json   adds this virtual machine to the mesh
+  isthmus-node leave             removes it again
+  isthmus-node wait              in an init container: exits when the node proxy has written the rules of the pod
 
 The DaemonSet isthmus-node runs it if the chart value ambient.enabled is true.
 
@@ -38,12 +42,14 @@ Exit codes: 0 stopped on request, 64 invalid command line or configuration, 69 p
 processes of the node, 70 internal error, 74 directory not usable.";
 
 fn main() -> ExitCode {
-    if std::env::args_os().skip(1).eq(["wait"]) {
-        return wait::run();
+    match std::env::args_os().nth(1).unwrap_or_default().to_str() {
+        Some("wait") => return wait::run(),
+        Some("join" | "leave") => return machine::setup::run(),
+        _ => {}
     }
     Daemon {
         name: "isthmus-node",
-        about: "Adds mTLS and authorization to the ambient pods of a node",
+        about: "Adds mTLS and authorization to the ambient pods of a node, or to a virtual machine",
         examples: EXAMPLES,
     }
     .run(federation_kit::config::load, app::start)

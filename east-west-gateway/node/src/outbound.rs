@@ -8,9 +8,7 @@ use agent_ambient::Route;
 use agent_inject::ambient::rules::TO_PEER;
 use east_west_gateway_data_path::detect::detect_http;
 use east_west_gateway_data_path::dial::race::{DialOutcome, race};
-use east_west_gateway_data_path::dial::{
-    Credentials, DialError, FirstData, MtlsTarget, handshake_with_workload,
-};
+use east_west_gateway_data_path::dial::{DialError, FirstData, MtlsTarget, handshake_with_workload};
 use east_west_gateway_data_path::health::HealthKey;
 use east_west_gateway_data_path::prefixed::PrefixedIo;
 use east_west_gateway_route::decide::{GATEWAY_ALPN, UNREACHABLE};
@@ -24,7 +22,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 use tokio_util::either::Either;
 
-use crate::connection::{Accepted, Connection, NO_TIMEOUT, PodProxy, Server};
+use crate::connection::{Accepted, Connection, NO_TIMEOUT, PodProxy, Server, plain};
 
 /// Timeout of each step of an attempt. The next target is tried long before.
 pub(crate) const STEP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -41,7 +39,7 @@ pub(crate) async fn serve(proxy: Arc<PodProxy>, accepted: Accepted) {
     let connected = match route {
         None => {
             let server = proxy.connect(destination, TO_PEER, FirstData::Unknown, NO_TIMEOUT).await;
-            server.map(|server| (Either::Left(server), None)).map_err(Some)
+            server.map(|server| (plain(server), None)).map_err(Some)
         }
         Some(route) => {
             connection.service.clone_from(&route.service);
@@ -117,17 +115,21 @@ impl Dialer<'_> {
     }
 
     async fn dial(&self, target: &Target, address: SocketAddr) -> Result<Connected, DialError> {
-        let connect = |first| self.proxy.connect(address, TO_PEER, first, STEP_TIMEOUT);
+        let is_local = self.proxy.pod.access.borrow().federation.cluster == target.cluster;
+        let connect = |first| async move {
+            match self.proxy.node.tunnels.as_ref().filter(|_| is_local) {
+                Some(tunnels) => Box::pin(tunnels.open(self.proxy, address)).await,
+                None => self.proxy.connect(address, TO_PEER, first, STEP_TIMEOUT).await.map(Either::Left),
+            }
+        };
         let Via::Mtls { sni, trust_domain, expect } = &target.via else {
             return Ok((Either::Left(connect(FirstData::Unknown).await?), None));
         };
         let target = MtlsTarget { address, sni, trust_domain, expect };
-        let credentials =
-            Credentials { identity: &self.proxy.pod.identity, bundles: &self.proxy.node.bundles };
         let (mut server, peer) = handshake_with_workload(
             connect(FirstData::Ours),
             target,
-            credentials,
+            self.proxy.credentials(),
             STEP_TIMEOUT,
             self.is_http,
             self.key,

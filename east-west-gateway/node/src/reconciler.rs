@@ -10,11 +10,14 @@ use std::time::Duration;
 
 use agent_ambient::PodConfig;
 use agent_inject::ambient::rules;
+use federation_kit::exit::{Exit, Failure, OrExit};
 use federation_kit::netns::{self, Network};
 use federation_kit::readiness::ReadinessGate;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
+use crate::cni::Cni;
+use crate::config::KubernetesConfig;
 use crate::ownership::Ownership;
 use crate::sandbox::Sandbox;
 use crate::state::Node;
@@ -29,6 +32,7 @@ pub(crate) struct Reconciler {
     node: Arc<Node>,
     host: Network,
     ownership: Ownership,
+    cni: Option<Cni>,
     /// By the UID of the pod.
     sandboxes: BTreeMap<String, Sandbox>,
     /// The addresses in the rules of the node.
@@ -37,8 +41,27 @@ pub(crate) struct Reconciler {
 }
 
 impl Reconciler {
-    pub(crate) fn new(node: Arc<Node>, host: Network, ownership: Ownership, ready: ReadinessGate) -> Self {
-        Self { node, host, ownership, sandboxes: BTreeMap::new(), probed: None, ready: Some(ready) }
+    pub(crate) fn new(
+        node: Arc<Node>,
+        settings: &KubernetesConfig,
+        ready: ReadinessGate,
+    ) -> Result<Self, Failure> {
+        let host = Network::of_node().map_err(|error| {
+            format!("no access to the processes of the node; hostPID and SYS_PTRACE are required: {error}")
+        });
+        let host = host.or_exit(Exit::Unavailable)?;
+        let ownership = Ownership::open(&settings.lock_dir)
+            .map_err(|error| format!("{}: {error}", settings.lock_dir.display()))
+            .or_exit(Exit::Io)?;
+        Ok(Self {
+            node,
+            host,
+            ownership,
+            cni: settings.cni.clone(),
+            sandboxes: BTreeMap::new(),
+            probed: None,
+            ready: Some(ready),
+        })
     }
 
     /// Returns only after a panic, or when the process stops.
@@ -101,7 +124,7 @@ impl Reconciler {
     }
 
     fn hold_after_reboot(&self, pods: &Pods) -> Result<(), String> {
-        let Some(cni) = &self.node.settings.cni else { return Ok(()) };
+        let Some(cni) = &self.cni else { return Ok(()) };
         let uids = pods
             .iter()
             .filter(|(_, pod)| pod.member.is_some() && !pod.network.waits_for_rules)

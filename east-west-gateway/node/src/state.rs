@@ -14,11 +14,14 @@ use prometheus_client::metrics::counter::Counter;
 use tokio::sync::watch;
 
 use crate::config::Config;
+use crate::machine::Tunnels;
 use crate::traffic::TrafficKey;
 
 #[derive(Debug)]
 pub(crate) struct Node {
     pub(crate) settings: Config,
+    /// Set on a virtual machine.
+    pub(crate) tunnels: Option<Tunnels>,
     pub(crate) config: watch::Sender<NodeConfig>,
     /// Updated before the pods learn of a new configuration.
     pub(crate) bundles: SharedBundles,

@@ -14,10 +14,15 @@ pub(crate) fn run() -> ExitCode {
     eprintln!(
         "waiting for the node proxy; if this lasts, see the pod isthmus-node of this node in kube-system"
     );
-    while !probe().is_err_and(|error| error.kind() == io::ErrorKind::HostUnreachable) {
+    while !has_rules() {
         std::thread::sleep(INTERVAL);
     }
     ExitCode::SUCCESS
+}
+
+/// Whether the network namespace of this process has the rules.
+pub(crate) fn has_rules() -> bool {
+    probe().is_err_and(|error| error.kind() == io::ErrorKind::HostUnreachable)
 }
 
 fn probe() -> io::Result<usize> {

@@ -7,6 +7,7 @@ mod dns;
 mod drain_target;
 mod explain;
 mod failover;
+mod machine;
 mod members;
 mod migrate;
 mod proxy;
@@ -29,6 +30,7 @@ pub use self::dns::DnsCommand;
 pub use self::drain_target::DrainTarget;
 pub use self::explain::RequestArgs;
 pub use self::failover::{FailoverCommand, RehearseArgs};
+pub use self::machine::{MachineCommand, MachineTokenArgs};
 pub use self::members::MembersCommand;
 pub use self::migrate::MigrateArgs;
 pub use self::proxy::{InjectArgs, KubectlArgs, PodArgs, ProxyCommand, Section};
@@ -390,6 +392,9 @@ pub enum Verb {
     /// Show the Envoys of a cluster and their configuration.
     #[command(subcommand)]
     Proxy(ProxyCommand),
+    /// Add virtual machines to a cluster.
+    #[command(subcommand)]
+    Machine(MachineCommand),
     /// Create, list and revoke join tokens.
     #[command(subcommand)]
     Token(TokenCommand),

@@ -19,6 +19,7 @@ mod gather;
 pub mod inject;
 mod install;
 mod join;
+mod machine;
 pub mod members;
 pub mod migrate;
 pub mod plain_text;
@@ -42,8 +43,8 @@ use std::time::Duration;
 use federation_model::Traffic;
 
 use crate::arguments::{
-    Arguments, ClustersCommand, DnsCommand, FailoverCommand, Format, SnapshotCommand, TokenCommand,
-    TokenFormat, Verb,
+    Arguments, ClustersCommand, DnsCommand, FailoverCommand, Format, MachineCommand, SnapshotCommand,
+    TokenCommand, TokenFormat, Verb,
 };
 use crate::client::Client;
 use crate::failure::Failure;
@@ -172,6 +173,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Authz(command) => authz::run(command, output).await,
         Verb::Inject(arguments) => inject::run(&arguments, output).await,
         Verb::Proxy(command) => proxy::run(command, output).await,
+        Verb::Machine(MachineCommand::Token(arguments)) => machine::token(&connection, &arguments).await,
         Verb::Version => print(&version::fetch(&connection).await, output),
         Verb::Completions { shell } => completions::run(shell),
     }

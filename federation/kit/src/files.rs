@@ -109,6 +109,17 @@ fn temporary_name(directory: &Path, path: &Path) -> PathBuf {
     directory.join(format!(".{name}.{}.{unique}.tmp", std::process::id()))
 }
 
+/// Replaces a file atomically, unless it has this content.
+///
+/// # Errors
+/// Those of [`write_atomic`].
+pub fn update(path: &Path, text: &str, mode: u32) -> io::Result<()> {
+    if fs::read_to_string(path).is_ok_and(|known| known == text) {
+        return Ok(());
+    }
+    write_atomic(path, text.as_bytes(), mode).map_err(io::Error::other)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

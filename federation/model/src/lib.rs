@@ -45,6 +45,7 @@ pub mod import;
 pub mod ip_family;
 pub mod item;
 pub mod link;
+pub mod machine;
 pub mod measurements;
 pub mod policy;
 pub mod proxy_imports;

@@ -38,6 +38,20 @@ pub trait CertificateIssuer: fmt::Debug + Send + Sync + 'static {
         csr: &VerifiedCsr,
         id: &SpiffeId,
         description: Option<&str>,
+    ) -> Result<Vec<Vec<u8>>, IssueError> {
+        self.sign_for(Duration::MAX, csr, id, description)
+    }
+
+    /// The same with a maximum lifetime.
+    ///
+    /// # Errors
+    /// See [`CertificateIssuer::sign`].
+    fn sign_for(
+        &self,
+        at_most: Duration,
+        csr: &VerifiedCsr,
+        id: &SpiffeId,
+        description: Option<&str>,
     ) -> Result<Vec<Vec<u8>>, IssueError>;
 
     /// Generates a key and issues a certificate for it.
@@ -93,13 +107,14 @@ impl CertificateIssuer for LocalCa {
         self.ca.load().id()
     }
 
-    fn sign(
+    fn sign_for(
         &self,
+        at_most: Duration,
         csr: &VerifiedCsr,
         id: &SpiffeId,
         description: Option<&str>,
     ) -> Result<Vec<Vec<u8>>, IssueError> {
-        let lifetime = Lifetime::starting_at(SystemTime::now(), self.lifetime);
+        let lifetime = Lifetime::starting_at(SystemTime::now(), self.lifetime.min(at_most));
         let chain = self.ca.load().issue_described(csr, id, description, lifetime).map_err(IssueError::Ca)?;
         Ok(chain.into_iter().map(|certificate| certificate.to_vec()).collect())
     }

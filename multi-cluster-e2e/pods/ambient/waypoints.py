@@ -7,8 +7,25 @@ from functools import partial
 import pytest
 
 from ambient.support import node_proxies, reaches, system
-from lab import AMBIENT, CALLERS, LOCAL, LOCAL_AMBIENT, LOCAL_PLAIN, REMOTE_AMBIENT, WAYPOINT, Json, Caller, applied, host, kubectl, pod_field, replace_pods, stopped, wait_for, wait_ready
-from resources import INGRESS, client, resource, server, waypoint
+from lab import (
+    AMBIENT,
+    CALLERS,
+    LOCAL,
+    LOCAL_AMBIENT,
+    LOCAL_PLAIN,
+    REMOTE_AMBIENT,
+    WAYPOINT,
+    Json,
+    applied,
+    host,
+    kubectl,
+    pod_field,
+    replace_pods,
+    stopped,
+    wait_for,
+    wait_ready,
+)
+from resources import INGRESS, resource, server, waypoint
 from workload import HTTP
 
 SERVER, IMPORT = host("server", WAYPOINT), host("server", WAYPOINT, "clusterset")
@@ -18,7 +35,11 @@ CANARY = {"version": "canary"}
 
 def statuses(path: str = "/") -> list[object]:
     """What each kind of client gets."""
-    direct = [(LOCAL_PLAIN, host(INGRESS, WAYPOINT)), (LOCAL_PLAIN, pod_field(WAYPOINT, "server", "status.podIP")), (LOCAL_AMBIENT, SERVER)]
+    direct = [
+        (LOCAL_PLAIN, host(INGRESS, WAYPOINT)),
+        (LOCAL_PLAIN, pod_field(WAYPOINT, "server", "status.podIP")),
+        (LOCAL_AMBIENT, SERVER),
+    ]
     return [caller.call("status", name, path) for caller, name in [*direct, *((caller, IMPORT) for caller in CALLERS)]]
 
 
@@ -88,16 +109,27 @@ def test_waypoint_validates_tokens_and_limits_each_client() -> None:
 def test_metrics_name_the_client_and_the_pod() -> None:
     wait_for(partial(reaches, REMOTE_AMBIENT, IMPORT), True)
     pods = kubectl("-n", WAYPOINT, "get", "pods", "-o", "name", "-l", "gateway.networking.k8s.io/gateway-name=waypoint").split()
-    pages = [kubectl("get", "--raw", f"/api/v1/namespaces/{WAYPOINT}/pods/{pod[4:]}:15090/proxy/stats/prometheus") for pod in pods]
-    labels = ['istio_requests_total{reporter="destination"', 'source_workload="client"', 'source_cluster="east"', 'destination_workload="server"', f'destination_service="{IMPORT}"']
+    pages = [
+        kubectl("get", "--raw", f"/api/v1/namespaces/{WAYPOINT}/pods/{pod[4:]}:15090/proxy/stats/prometheus") for pod in pods
+    ]
+    labels = [
+        'istio_requests_total{reporter="destination"',
+        'source_workload="client"',
+        'source_cluster="east"',
+        'destination_workload="server"',
+        f'destination_service="{IMPORT}"',
+    ]
     assert any(all(label in line for label in labels) for page in pages for line in page.splitlines())
 
 
 def test_service_fails_over_when_the_pods_behind_the_waypoint_are_gone() -> None:
     by_client = {"loadBalancer": {"consistentHash": {"useSourceIp": True}}}
-    remote = [*client(Caller("east", WAYPOINT))[:-1], *waypoint(), *server("server", WAYPOINT)]
+    remote = [*waypoint(), *server("server", WAYPOINT)]
     del remote[-3]["spec"]["template"]["spec"]["nodeSelector"]
-    with applied(*remote, cluster="east"), applied(resource("DestinationRule", "import", WAYPOINT, host=IMPORT, trafficPolicy=by_client)):
+    with (
+        applied(*remote, cluster="east"),
+        applied(resource("DestinationRule", "import", WAYPOINT, host=IMPORT, trafficPolicy=by_client)),
+    ):
         wait_ready(WAYPOINT, "server", "east")
         assert LOCAL_AMBIENT.call("pods", IMPORT) == [pod_field(WAYPOINT, "server", "metadata.name")]
         with stopped(WAYPOINT, "deployment/server", "west"):

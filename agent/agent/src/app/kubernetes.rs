@@ -183,6 +183,7 @@ impl KubernetesTasks {
             identity: certificate.identity(),
             reviewer: Arc::new(ApiServerReviewer(TokenReviewer::new(self.api.client()))),
             accounts: control.accounts.clone(),
+            machines: sidecars.as_ref().and_then(|sidecars| sidecars.machines),
             pod_conditions: sidecars
                 .as_ref()
                 .filter(|sidecars| sidecars.has_ambient)

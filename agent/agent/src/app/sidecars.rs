@@ -2,13 +2,14 @@
 //! adds them to pods.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use agent_inject::Settings;
 use agent_inject::ambient::NODE_ACCOUNT;
-use agent_kubernetes::missing_sidecars;
 use agent_kubernetes::permissions::WEBHOOK_SECRET;
 use agent_kubernetes::pod_events::{self, PodWithoutSidecar};
+use agent_kubernetes::{machines, missing_sidecars};
 use agent_plan::SourceState;
 use federation_kit::build_info;
 use federation_kit::channel::send_if_changed;
@@ -47,6 +48,9 @@ pub(super) struct SidecarTasks {
     service: String,
     has_replicas: bool,
     pub(super) has_ambient: bool,
+    /// The listen address for virtual machines.
+    pub(super) machines: Option<SocketAddr>,
+    source: watch::Receiver<Arc<SourceState>>,
     certificate: WebhookCertificate,
     without_sidecar: mpsc::Receiver<PodWithoutSidecar>,
     ingress: Option<IngressTask>,
@@ -93,7 +97,7 @@ impl SidecarTasks {
         );
         let webhook = webhook.await?;
         let ingress = sidecars.ingress.clone().map(|exposure| IngressTask {
-            source,
+            source: source.clone(),
             translations: mesh.translations.clone(),
             inputs: mesh.ingress.clone(),
             settings: settings.clone(),
@@ -108,6 +112,8 @@ impl SidecarTasks {
             service,
             has_replicas: kubernetes.replica.is_some(),
             has_ambient: sidecars.ambient.is_some(),
+            machines: sidecars.ambient.as_ref().and_then(|ambient| ambient.machines),
+            source,
             certificate,
             without_sidecar,
             ingress,
@@ -142,6 +148,12 @@ impl SidecarTasks {
                 drain,
             )
         });
+        if self.machines.is_some() {
+            let (client, source) = (client.clone(), self.source);
+            leadership.spawn_writer(process, "endpoints of machines", move |drain| {
+                machines::slices::run(client.clone(), source.clone(), drain)
+            });
+        }
         if let Some(ingress) = self.ingress {
             ingress.start(client.clone(), leadership, process);
         }

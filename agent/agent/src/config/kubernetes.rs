@@ -86,6 +86,7 @@ impl KubernetesConfig {
             envoy_filter_namespaces: sidecars.envoy_filter_namespaces,
             cluster_local_failover: sidecars.cluster_local_failover,
             ambient: sidecars.ambient.map(|ambient| AmbientSettings {
+                has_machines: ambient.machines.is_some(),
                 system: self.namespace.clone(),
                 reads_istio_label: ambient.istio_label,
             }),

@@ -59,9 +59,11 @@ pub struct SidecarConfig {
 pub struct AmbientConfig {
     /// Image with `isthmus-node`, for the init container that waits for the redirection.
     pub image: String,
-    /// Whether the label `istio.io/dataplane-mode` applies too.
+    /// Whether Istio's labels apply too.
     #[serde(default)]
     pub istio_label: bool,
+    /// Listen address for virtual machines, to which the east-west gateways forward. Absent: none can join.
+    pub machines: Option<SocketAddr>,
 }
 
 #[derive(Debug, Deserialize)]

@@ -111,6 +111,11 @@ impl CallAuthorizer {
         Self { accounts: None, ..self.clone() }
     }
 
+    /// The same for other kinds of tokens.
+    pub(super) fn with_reviewer(&self, reviewer: Arc<dyn ReviewToken>) -> Self {
+        Self { reviewer, ..self.for_all_accounts() }
+    }
+
     /// The number of requests denied for `reason`.
     pub fn refusals(&self, reason: CallRefusal) -> u64 {
         self.refused.get_or_create(&[("reason", reason.label())]).get()

@@ -3,7 +3,6 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use agent_envoy_api::envoy::service::accesslog::v3::access_log_service_server::AccessLogServiceServer;
 use agent_envoy_api::envoy::service::metrics::v3::metrics_service_server::MetricsServiceServer;
@@ -14,7 +13,6 @@ use agent_xds::{
 };
 use federation_api::MAX_LOCAL_MESSAGE_BYTES;
 use federation_api::gateway::gateway_control_server::GatewayControlServer;
-use federation_api::node::node_control_server::NodeControlServer;
 use federation_kit::bind::BindError;
 use federation_kit::grpc::{LocalAddr, LocalIncoming};
 use federation_trust::CertificateIssuer;
@@ -23,16 +21,11 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::Server;
 
 use super::RequestLimits;
-use super::authorized_service::AuthorizedService;
 use super::gateways::Gateways;
-use super::nodes::NodeControlService;
 use super::probes::Probes;
 use super::service::{GatewayControlService, GatewayReports};
-use super::tls::{MAX_CALLS, MAX_REQUEST_BYTES, Tls, TlsListenError, TlsListener};
-
-/// Interval and timeout of HTTP/2 pings over TLS. They free the connections of machines that disappeared.
-const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
-const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
+use super::tls::{Tls, TlsListenError, TlsListener};
+use super::tls_server::serve_tls;
 
 /// The local listener failed.
 #[derive(Debug, thiserror::Error)]
@@ -194,52 +187,4 @@ impl LocalApi {
             () = stopping => Ok(()),
         }
     }
-}
-
-/// Largest flush of an Envoy's statistics. It must hold the maximum number of series of the standard metrics and of open connections.
-const MAX_STATS_BYTES: usize = 16 << 20;
-
-/// Serves gateway control, xDS and the receiver of statistics to clients with a valid token.
-async fn serve_tls(
-    tls: Tls,
-    control: GatewayControlService,
-    (xds, (calls, plaintext)): (XdsServer, (CallCollector, PlainTextLog)),
-    status: XdsStatus,
-    stop: CancellationToken,
-) -> Result<(), tonic::transport::Error> {
-    let Tls { incoming, authorizer, mesh, pod_conditions, .. } = tls;
-    let all_accounts = || authorizer.for_all_accounts();
-    let (mesh, limits) = mesh.unzip();
-    let nodes = mesh.clone().zip(pod_conditions).map(|(mesh, conditions)| {
-        let service = NodeControlService {
-            mesh,
-            gateways: control.clone(),
-            status,
-            conditions,
-            stop: stop.child_token(),
-        };
-        NodeControlServer::new(service).max_decoding_message_size(MAX_REQUEST_BYTES)
-    });
-    let xds = mesh.map(|mesh| xds.with_mesh(mesh));
-    let stats = xds
-        .as_ref()
-        .map(|xds| MetricsServiceServer::new(xds.stats(calls)).max_decoding_message_size(MAX_STATS_BYTES));
-    let plaintext = xds.is_some().then(|| AccessLogServiceServer::new(plaintext));
-    let limits = limits.map(RateLimitServiceServer::new);
-    let sidecars = xds.map(|xds| AdsService::new(xds, MAX_REQUEST_BYTES));
-    let control = GatewayControlServer::new(control)
-        .max_decoding_message_size(MAX_REQUEST_BYTES)
-        .max_encoding_message_size(MAX_LOCAL_MESSAGE_BYTES);
-    Server::builder()
-        .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
-        .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
-        .max_concurrent_streams(Some(MAX_CALLS))
-        .add_service(AuthorizedService::new(control, authorizer.clone()))
-        .add_optional_service(sidecars.map(|service| AuthorizedService::new(service, all_accounts())))
-        .add_optional_service(nodes.map(|service| AuthorizedService::new(service, all_accounts())))
-        .add_optional_service(stats.map(|service| AuthorizedService::new(service, all_accounts())))
-        .add_optional_service(plaintext.map(|service| AuthorizedService::new(service, all_accounts())))
-        .add_optional_service(limits.map(|service| AuthorizedService::new(service, all_accounts())))
-        .serve_with_incoming_shutdown(incoming, stop.cancelled_owned())
-        .await
 }

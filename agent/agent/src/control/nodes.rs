@@ -2,6 +2,8 @@
 
 mod conditions;
 
+use std::time::Duration;
+
 use agent_ambient::{Changes, Member};
 use agent_inject::ambient::NODE_ACCOUNT;
 use agent_xds::config::PublishedIr;
@@ -10,6 +12,7 @@ use federation_api::gateway::gateway_control_server::GatewayControl;
 use federation_api::gateway::{CalledRequest, CalledResponse};
 use federation_api::node::node_control_server::NodeControl;
 use federation_api::node::{IssueRequest, IssueResponse, NodeReport, NodeUpdate};
+use federation_model::machine::NAME_PREFIX;
 use federation_trust::csr;
 use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt};
@@ -18,9 +21,11 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
 pub use self::conditions::PodConditions;
-use self::conditions::Redirected;
 use super::gateways::MAX_PROBLEM_CHARS;
 use super::service::GatewayControlService;
+
+/// Other clusters accept the certificate of a deleted machine for at most this time.
+const MACHINE_CERTIFICATE_LIFETIME: Duration = Duration::from_secs(3_600);
 
 #[derive(Debug, Clone)]
 pub(super) struct NodeControlService {
@@ -44,10 +49,17 @@ impl NodeControl for NodeControlService {
         let (service, revoked) = (self.clone(), caller.revoked.clone());
         let updates = updates(self.mesh.clone(), proxy.clone());
         let session = async move {
-            let (redirected, reported) = watch::channel(Redirected::new());
+            let (last, reported) = watch::channel(NodeReport::default());
+            let write_status = async {
+                if is_machine(&proxy) {
+                    service.follow_machine(&proxy, reported).await;
+                } else {
+                    service.conditions.follow(&proxy, reported, service.mesh.clone()).await;
+                }
+            };
             tokio::select! {
-                _ = service.record_reports(&proxy, request.into_inner(), redirected) => {}
-                () = service.conditions.follow(&proxy, reported, service.mesh.clone()) => {}
+                _ = service.record_reports(&proxy, request.into_inner(), last) => {}
+                () = write_status => {}
                 () = service.stop.cancelled() => {}
                 () = revoked => {}
             }
@@ -56,17 +68,22 @@ impl NodeControl for NodeControlService {
     }
 
     async fn issue(&self, request: Request<IssueRequest>) -> Result<Response<IssueResponse>, Status> {
-        let (_, proxy) = authorize(&request)?;
+        let (caller, proxy) = authorize(&request)?;
+        let account = caller.service_account.clone();
         let IssueRequest { pod_uid, csr } = request.into_inner();
         let published = self.mesh.borrow().clone();
         let member = published.and_then(|PublishedIr { ir, .. }| {
-            let member = Member::new(&ir, ir.nodes.get(&proxy)?.pods.get(&pod_uid)?)?;
+            let pod = ir.nodes.get(&proxy)?.pods.get(&pod_uid)?;
+            // The entry of a machine can have changed since its token was verified.
+            pod.member.as_ref().filter(|member| !is_machine(&proxy) || member.service_account == account)?;
+            let member = Member::new(&ir, pod)?;
             Some((member.id, member.workload.description(&ir.federation.cluster)))
         });
         let (id, description) =
             member.ok_or_else(|| Status::permission_denied("the node has no such ambient pod"))?;
         let csr = csr::verify_csr(&csr).map_err(|error| Status::invalid_argument(format!("csr: {error}")))?;
-        let chain = self.gateways.issuer.sign(&csr, &id, Some(&description)).map_err(|error| {
+        let lifetime = if is_machine(&proxy) { MACHINE_CERTIFICATE_LIFETIME } else { Duration::MAX };
+        let chain = self.gateways.issuer.sign_for(lifetime, &csr, &id, Some(&description)).map_err(|error| {
             tracing::error!(error = &error as &dyn std::error::Error, %id, "cannot issue a certificate for an ambient pod");
             Status::unavailable("the CA of the cluster could not sign; see the log of the agent")
         })?;
@@ -86,27 +103,33 @@ impl NodeControlService {
         &self,
         proxy: &str,
         mut reports: Streaming<NodeReport>,
-        redirected: watch::Sender<Redirected>,
+        last: watch::Sender<NodeReport>,
     ) -> Option<()> {
         let shorten = |text: &String| text.chars().take(MAX_PROBLEM_CHARS).collect();
         let mut report = reports.next().await?.ok()?;
-        let status =
-            self.status.add_stream(&format!("{}/{proxy}", NODE_ACCOUNT.0), Some(shorten(&report.version)))?;
+        let name = if is_machine(proxy) { proxy.to_owned() } else { format!("{}/{proxy}", NODE_ACCOUNT.0) };
+        let status = self.status.add_stream(&name, Some(shorten(&report.version)))?;
         loop {
             status.report(report.sequence, report.problem.as_ref().map(shorten));
-            redirected.send_replace(report.redirected);
+            last.send_replace(report);
             report = reports.next().await?.ok()?;
         }
     }
 }
 
-/// The caller and the name of its pod.
+fn is_machine(proxy: &str) -> bool {
+    proxy.contains(NAME_PREFIX)
+}
+
+/// The caller, and the key of its node in the IR.
 fn authorize<T>(request: &Request<T>) -> Result<(&Workload, String), Status> {
+    let key = |Workload { namespace, service_account, pod, .. }: &Workload| match pod.as_ref()? {
+        name if is_machine(name) => Some(format!("{namespace}/{name}")),
+        name => ((namespace.as_str(), service_account.as_str()) == NODE_ACCOUNT).then(|| name.clone()),
+    };
     let caller = request.extensions().get::<Workload>();
-    let caller =
-        caller.filter(|caller| (caller.namespace.as_str(), caller.service_account.as_str()) == NODE_ACCOUNT);
     caller
-        .and_then(|caller| Some((caller, caller.pod.clone()?)))
+        .zip(caller.and_then(key))
         .ok_or_else(|| Status::permission_denied("the token is not that of a node proxy"))
 }
 

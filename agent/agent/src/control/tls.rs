@@ -22,6 +22,8 @@ use crate::config::AccountName;
 
 /// Maximum number of open connections. Further ones wait in the accept queue. A gateway or sidecar needs one.
 pub const MAX_CONNECTIONS: usize = 16_384;
+/// The same for virtual machines. Their listener is reachable from outside of the cluster.
+const MAX_MACHINES: usize = 2_048;
 /// Maximum number of concurrent requests on a connection.
 pub const MAX_CALLS: u32 = 16;
 /// Maximum size of a request, in bytes. Reports are the largest requests.
@@ -42,6 +44,8 @@ pub struct TlsListener {
     pub mesh: Option<(MeshReceiver, RequestLimits)>,
     /// Enables the service for node proxies.
     pub pod_conditions: Option<PodConditions>,
+    /// A second address with only that service, for virtual machines.
+    pub machines: Option<SocketAddr>,
 }
 
 /// The listener cannot start.
@@ -73,21 +77,31 @@ pub(super) struct Tls {
     pub(super) authorizer: CallAuthorizer,
     pub(super) mesh: Option<(MeshReceiver, RequestLimits)>,
     pub(super) pod_conditions: Option<PodConditions>,
+    pub(super) machines: Option<LimitedIncoming>,
 }
 
 impl TlsListener {
     pub(super) async fn bind(self, registry: &mut Registry) -> Result<Tls, TlsListenError> {
-        let Self { listen, identity, reviewer, accounts, mesh, pod_conditions } = self;
+        let Self { listen, identity, reviewer, accounts, mesh, pod_conditions, machines } = self;
         let config = server_config(identity)?;
         let control = registry.sub_registry_with_prefix("isthmus_agent_control");
         let metrics = HandshakeMetrics::register(control);
         let authorizer = CallAuthorizer::new(reviewer, accounts, control);
+        let machines = match machines {
+            Some(listen) => Some(
+                TlsIncoming::bind(listen, Arc::clone(&config), metrics.clone())
+                    .await
+                    .map_err(TlsListenError::Bind)?,
+            ),
+            None => None,
+        };
         let bound = TlsIncoming::bind(listen, config, metrics).await;
         let incoming = bound.map_err(TlsListenError::Bind)?;
         let local_addr = incoming.local_addr();
         Ok(Tls {
             incoming: LimitedIncoming::new(incoming, MAX_CONNECTIONS),
             local_addr,
+            machines: machines.map(|incoming| LimitedIncoming::new(incoming, MAX_MACHINES)),
             authorizer,
             mesh,
             pod_conditions,

@@ -55,7 +55,8 @@ impl Cluster {
             self.mode.map(|mode| (parse("demo"), Arc::new([(MODE_LABEL.into(), mode.into())].into()))),
         );
         all.mesh =
-            AmbientSettings { system: parse("isthmus-system"), reads_istio_label: false }.enroll(&all.mesh);
+            AmbientSettings { system: parse("isthmus-system"), reads_istio_label: false, has_machines: true }
+                .enroll(&all.mesh, &all.objects.workload_entries);
         all.translate(&mut Translator::new(settings()), gateway_config("east")).ir
     }
 

@@ -15,7 +15,8 @@ pub const TO_PEER: u32 = 0x15a1;
 /// With the rules of a pod, a datagram to this address gets "host unreachable". So the init container detects them without privileges.
 pub const MARKER: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(127, 0, 0, 6), 15_020);
 
-const REMOVE: &str = "add table inet isthmus-ambient\ndelete table inet isthmus-ambient\n";
+/// Removes all rules.
+pub const REMOVE: &str = "add table inet isthmus-ambient\ndelete table inet isthmus-ambient\n";
 
 /// Connections from before the rules are new to connection tracking too, and must not be redirected.
 const ONLY_SYN: &str = "    meta l4proto != tcp return\n    tcp flags & (syn | ack) != syn return\n";

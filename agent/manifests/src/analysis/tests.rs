@@ -25,7 +25,7 @@ fn assert_problems(files: &[(String, Vec<u8>)], expected: &[&str]) {
 fn only_what_concerns_isthmus_is_reported() {
     let export = "apiVersion: multicluster.x-k8s.io/v1beta1\nkind: ServiceExport\nmetadata: {name: web, namespace: shop}\n";
     let others = "services: {db: {image: postgres}}\n---\napiVersion: apps/v1\nkind: Deployment\n---\n\
-                  apiVersion: networking.istio.io/v1\nkind: WorkloadGroup\nmetadata: {name: web}\n";
+                  apiVersion: networking.istio.io/v1\nkind: ProxyConfig\nmetadata: {name: web}\n";
     let invalid = "apiVersion: security.istio.io/v1\nkind: PeerAuthentication\nmetadata: {name: web}\nspec:\n  mtls: {mode: STRCT}\n";
     let files =
         [file("a.yaml", export), file("b.yaml", export), file("c.yaml", others), file("d.yaml", invalid)];

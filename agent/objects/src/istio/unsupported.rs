@@ -33,11 +33,6 @@ const fn extension(kind: &'static str, plural: &'static str) -> Resource {
 unsupported!(WasmPlugin, extension("WasmPlugin", "WasmPlugins"), INSTEAD_OF_WASM);
 unsupported!(TrafficExtension, extension("TrafficExtension", "TrafficExtensions"), INSTEAD_OF_WASM);
 unsupported!(
-    WorkloadGroup,
-    resource("WorkloadGroup", "WorkloadGroups"),
-    "create a WorkloadEntry for each machine"
-);
-unsupported!(
     ProxyConfig,
     resource("ProxyConfig", "ProxyConfigs"),
     "set concurrency in the pod annotation proxy.istio.io/config"

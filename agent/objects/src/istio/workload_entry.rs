@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use agent_policy::{Hostname, WorkloadEntry};
+use federation_model::machine::{KEY_HASH, READY, Registration, TOKEN_HASH};
 use serde::Deserialize;
+use serde_json::Value;
 
 use super::resource;
 use super::values::{Number, Port};
@@ -71,6 +73,7 @@ impl From<Endpoint> for WorkloadEntry {
             labels: endpoint.labels,
             weight: endpoint.weight.and_then(Number::non_zero).unwrap_or(1),
             service_account: Some(endpoint.service_account).filter(|account| !account.is_empty()),
+            machine: None,
         }
     }
 }
@@ -83,8 +86,10 @@ struct Manifest {
 }
 
 #[derive(Default, Deserialize)]
+#[serde(default)]
 struct Metadata {
-    #[serde(default)]
+    uid: Option<String>,
+    annotations: Option<BTreeMap<String, Value>>,
     labels: BTreeMap<String, String>,
 }
 
@@ -95,6 +100,14 @@ impl Kind for WorkloadEntry {
         let Manifest { metadata, spec } = document.parse()?;
         let mut entry = Self::from(spec);
         entry.labels.extend(metadata.labels);
+        let annotation = |name| Some(metadata.annotations.as_ref()?.get(name)?.as_str()?.to_owned());
+        entry.machine = annotation(TOKEN_HASH).zip(metadata.uid).map(|(token_hash, uid)| Registration {
+            uid,
+            token_hash,
+            key_hash: annotation(KEY_HASH),
+            has_reported: annotation(READY).is_some(),
+            ports: entry.ports.values().map(|port| port.get()).collect(),
+        });
         Ok(entry)
     }
 }

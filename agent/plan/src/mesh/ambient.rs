@@ -6,11 +6,13 @@ use std::sync::Arc;
 
 use agent_inject::ambient::{NODE_ACCOUNT, is_requested};
 use agent_ir::{AmbientNode, AmbientNodes, NodePod};
-use agent_policy::USE_WAYPOINT;
+use agent_objects::{ObjectKey, Table};
+use agent_policy::{USE_WAYPOINT, WorkloadEntry};
 use federation_model::Namespace;
+use federation_model::machine::NAME_PREFIX;
 use federation_model::sidecars::{SidecarPod, Topology};
 
-use super::{MeshObjects, MeshPod};
+use super::{MeshObjects, MeshPod, machines};
 
 /// The settings of ambient mode.
 #[derive(Debug, Clone)]
@@ -19,16 +21,21 @@ pub struct AmbientSettings {
     pub system: Namespace,
     /// Whether Istio's labels apply too.
     pub reads_istio_label: bool,
+    /// Whether virtual machines can join.
+    pub has_machines: bool,
 }
 
 impl AmbientSettings {
     /// Fills [`MeshObjects::ambient`], and makes the pods with redirected connections peers.
-    pub fn enroll(&self, objects: &MeshObjects) -> MeshObjects {
+    pub fn enroll(&self, objects: &MeshObjects, entries: &Table<WorkloadEntry>) -> MeshObjects {
         let mut enrolled = objects.clone();
-        for (key, pod) in &objects.pods_without_sidecar {
+        let machines = if self.has_machines { machines::as_pods(objects, entries) } else { BTreeMap::new() };
+        for (key, pod) in objects.pods_without_sidecar.iter().chain(&machines) {
             let Some(network) = pod.network.as_ref().filter(|network| !network.has_proxy) else { continue };
             // The labels of a namespace are unknown during its deletion, when its pods still need their policies.
-            if self.selects(pod, objects).unwrap_or_else(|| network.is_redirected()) {
+            if network.machine.is_some()
+                || self.selects(pod, objects).unwrap_or_else(|| network.is_redirected())
+            {
                 let pod = self.with_waypoint(pod, objects);
                 enrolled.ambient.insert(key.clone(), Arc::clone(&pod));
                 if network.is_redirected() {
@@ -87,16 +94,31 @@ pub(crate) fn ambient_nodes(
         }
     };
     let mut nodes: BTreeMap<_, _> = proxies.iter().map(|(_, name)| (*name, empty(name))).collect();
-    for (key, pod) in objects.pods.iter().chain(&objects.pods_without_sidecar) {
-        let Some(node) = pod.node.as_deref().and_then(|name| nodes.get_mut(name)) else { continue };
-        let Some(network) = pod.network.clone() else { continue };
+    let entry = |key: &ObjectKey, pod: &MeshPod| {
+        let network = pod.network.clone()?;
         let member = objects.ambient.get(key).and_then(|_| members.get(&key.to_string())).cloned();
         let (namespace, name) = (pod.namespace.clone(), key.name.to_string());
-        node.pods.insert(
+        Some((
             network.uid.clone(),
             NodePod { namespace, name, addresses: pod.addresses.clone(), network, member },
-        );
+        ))
+    };
+    for (key, pod) in objects.pods.iter().chain(&objects.pods_without_sidecar) {
+        if let Some(node) = pod.node.as_deref().and_then(|name| nodes.get_mut(name)) {
+            node.pods.extend(entry(key, pod));
+        }
     }
+    let machines = objects.ambient.iter().filter(|(key, _)| key.name.starts_with(NAME_PREFIX));
+    let machines = machines.map(|(key, pod)| {
+        (
+            key.to_string(),
+            AmbientNode { topology: Vec::new(), pods: entry(key, pod).into_iter().collect() }.into(),
+        )
+    });
     let nodes: BTreeMap<_, _> = nodes.into_iter().map(|(name, node)| (name, Arc::new(node))).collect();
-    proxies.into_iter().filter_map(|(proxy, node)| Some((proxy, Arc::clone(nodes.get(node)?)))).collect()
+    proxies
+        .into_iter()
+        .filter_map(|(proxy, node)| Some((proxy, Arc::clone(nodes.get(node)?))))
+        .chain(machines)
+        .collect()
 }

@@ -107,6 +107,7 @@ impl Context<'_> {
             labels,
             weight: 1,
             service_account: None,
+            machine: None,
         };
         let is_usable = |workload: &&WorkloadEntry| {
             entry.resolution != Resolution::Static || workload.address.parse::<IpAddr>().is_ok()

@@ -99,6 +99,18 @@ fn decision(verdict: Verdict, reason: &str) -> Decision {
 }
 
 impl Authorization {
+    /// Whether a decision can depend on the address of the client.
+    pub fn reads_addresses(&self) -> bool {
+        let rules = [&self.custom, &self.deny]
+            .into_iter()
+            .chain(&self.allow)
+            .flat_map(|set| set.enforced.iter().flatten());
+        let mut conditions = rules.flat_map(|named| named.rule.from.iter().flatten().chain(&named.rule.when));
+        conditions.any(|condition| {
+            matches!(condition.attribute, Attribute::Address(_) | Attribute::ForwardedAddress(_))
+        })
+    }
+
     /// Evaluates the stages. `is_sidecar` is false for an ingress gateway, whose clients use no east-west gateway.
     pub fn decide(&self, own: &TrustDomain, call: Call<'_>, is_sidecar: bool) -> Decision {
         let Self { custom, deny, allow, .. } = self;

@@ -33,6 +33,8 @@ pub enum ConnectionKind {
         /// The verified server; `None` for an endpoint in the same cluster.
         server: Option<Box<VerifiedPeer>>,
     },
+    /// The tunnel of a virtual machine.
+    Machine(Box<VerifiedPeer>),
     /// Datagrams, in either direction.
     Datagrams(Box<DatagramSession>),
 }
@@ -90,7 +92,7 @@ impl ConnectionKind {
     /// Direction of the connection.
     pub fn direction(&self) -> Direction {
         match self {
-            Self::Terminated { .. } | Self::Relayed { .. } => Direction::Ingress,
+            Self::Terminated { .. } | Self::Relayed { .. } | Self::Machine(_) => Direction::Ingress,
             Self::Outbound { .. } => Direction::Egress,
             Self::Datagrams(session) => session.direction,
         }
@@ -107,6 +109,7 @@ impl ConnectionKind {
                 check_peer(caller)?;
                 authorize(&applied.config, target, &caller.id).map(drop).map_err(CloseReason::NoLongerAllowed)
             }
+            Self::Machine(caller) => check_peer(caller),
             Self::Relayed { target } => {
                 check_relayed(&applied.config, target).map_err(CloseReason::NoLongerAllowed)
             }

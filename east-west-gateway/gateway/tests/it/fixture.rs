@@ -158,6 +158,7 @@ pub(crate) fn gateway_config(agent: &LocalAddr, data_dir: &Path) -> Config {
     let any = SocketAddr::from(([127, 0, 0, 1], 0));
     Config {
         standard_metrics: true,
+        machine_agent: None,
         name: "gw-1".to_owned(),
         agent: AgentAddress::Local(agent.clone()),
         agent_ca: "/nowhere/ca.pem".into(),

@@ -8,7 +8,7 @@ use crate::json::Fields;
 use crate::setup::helm::with_defaults;
 
 /// Kinds, fields at any depth of their `spec`, and how these differ.
-const FIELDS: [(&str, &str, &str); 12] = [
+const FIELDS: [(&str, &str, &str); 13] = [
     (
         "DestinationRule",
         "zoneAwareLbSetting",
@@ -26,7 +26,8 @@ const FIELDS: [(&str, &str, &str); 12] = [
     ("WorkloadEntry", "network", "clients connect directly, and not through a gateway"),
     ("ServiceEntry", "locality", "the endpoints of all localities get requests"),
     ("WorkloadEntry", "locality", "the endpoints of all localities get requests"),
-    ("WorkloadEntry", "labels", "only ServiceEntries select it, and no Service"),
+    ("WorkloadEntry", "labels", "Services select only the entries of `isthmus machine token`"),
+    ("WorkloadGroup", "template", "its machines join with `isthmus machine token`, and have no sidecar"),
     ("Gateway", "defaultScope", "has no effect"),
     (
         "BackendTLSPolicy",

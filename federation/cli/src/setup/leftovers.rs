@@ -18,6 +18,11 @@ pub(crate) async fn remove(cluster: &Cluster) -> Result<(), Failure> {
     let deletions: [&[&str]; _] = [
         &["serviceimports.multicluster.x-k8s.io", "--all-namespaces", OF_AGENT],
         &["services,endpointslices", "--all-namespaces", OF_AGENT],
+        &[
+            "endpointslices",
+            "--all-namespaces",
+            "--selector=endpointslice.kubernetes.io/managed-by=machines.isthmus.dev",
+        ],
         &["clusterproperties.about.k8s.io", OF_AGENT],
         &["configmaps", "--all-namespaces", "--field-selector=metadata.name=isthmus-ca"],
         &["deployments,services,serviceaccounts,poddisruptionbudgets", "--all-namespaces", OF_INGRESS],

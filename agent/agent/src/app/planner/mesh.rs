@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use agent_ir::memo::Memo;
+use agent_objects::Table;
 use agent_plan::ingress::contents::Contents;
 use agent_plan::listing::{self, EndpointLister, EndpointPod};
 use agent_plan::mesh::{self, MeshObjects, PeerPolicies, Peers};
 use agent_plan::translate::{Input, MeshSettings, Translation, Translator};
 use agent_plan::{ClusterFacts, LocalObjects, LocalView, SourceState};
-use agent_policy::{AuthorizationPolicy, ByNamespace, SecurityPolicies};
+use agent_policy::{AuthorizationPolicy, ByNamespace, SecurityPolicies, WorkloadEntry};
 use agent_xds::MeshSender;
 use agent_xds::config::PublishedConfig;
 use federation_model::{ClusterId, FederationView};
@@ -25,7 +26,7 @@ pub(in crate::app) struct MeshPlanner {
     translator: Translator,
     /// Services and pods; `None` until they are listed.
     objects: Option<Arc<MeshObjects>>,
-    with_ambient: Memo<Arc<MeshObjects>, MeshObjects>,
+    with_ambient: Memo<(Arc<MeshObjects>, Table<WorkloadEntry>), MeshObjects>,
     /// Their source on Kubernetes.
     watched: Option<watch::Receiver<Option<Arc<MeshObjects>>>>,
     shared_policies: ByNamespace<AuthorizationPolicy>,
@@ -96,7 +97,11 @@ impl MeshPlanner {
             Some(watched) => {
                 let objects = watched.borrow_and_update().clone();
                 objects.map(|objects| match &self.settings.ambient {
-                    Some(ambient) => self.with_ambient.get(objects, |objects| ambient.enroll(objects)),
+                    Some(ambient) => self
+                        .with_ambient
+                        .get((objects, source.workload_entries.clone()), |(objects, entries)| {
+                            ambient.enroll(objects, entries)
+                        }),
                     None => objects,
                 })
             }

@@ -1,17 +1,14 @@
 //! Copies the reports of a node proxy into the conditions of its pods.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
 use agent_kubernetes::{Client, pod_condition};
 use agent_xds::MeshReceiver;
+use federation_api::node::NodeReport;
 use federation_kit::backoff::Backoff;
 use federation_kit::exit::chain;
 use tokio::sync::watch;
-
-/// Whether the connections of a pod are redirected, by its UID.
-pub(super) type Redirected = BTreeMap<String, bool>;
 
 /// Writes the conditions.
 #[derive(Clone)]
@@ -22,7 +19,7 @@ impl PodConditions {
     pub(super) async fn follow(
         &self,
         proxy: &str,
-        mut reported: watch::Receiver<Redirected>,
+        mut reported: watch::Receiver<NodeReport>,
         mut mesh: MeshReceiver,
     ) {
         let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(10));
@@ -31,7 +28,7 @@ impl PodConditions {
                 .borrow_and_update()
                 .as_ref()
                 .and_then(|published| published.ir.nodes.get(proxy).cloned());
-            let (redirected, mut has_failed) = (reported.borrow_and_update().clone(), false);
+            let (redirected, mut has_failed) = (reported.borrow_and_update().redirected.clone(), false);
             for (uid, pod) in node.iter().flat_map(|node| &node.pods) {
                 let Some(&status) =
                     redirected.get(uid).filter(|status| pod.network.condition != Some(**status))

@@ -93,6 +93,7 @@ pub async fn start_with_nodes(
     let mesh_seen = mesh.subscribe();
     let limits = request_limits(&mesh_seen, &mut registry);
     let tls = TlsListener {
+        machines: None,
         listen,
         identity: SharedIdentity::new(agent_identity(ca)),
         reviewer: Arc::clone(&reviewer) as Arc<dyn ReviewToken>,

@@ -77,6 +77,7 @@ pub(super) fn decode(metadata: &Metadata, spec: &Spec, status: &Status) -> PodNe
         annotations: annotations.map(|(name, value)| (name.clone(), value.clone())).collect(),
         probe_ports: containers().flat_map(Container::probe_ports).collect(),
         has_proxy: has_proxy(&metadata.labels, containers().map(|container| container.name.as_str())),
+        machine: None,
         waits_for_rules: spec.init_containers.iter().any(|container| container.name == WAIT_CONTAINER),
         condition: condition.map(|condition| condition.status == "True"),
     }

@@ -1,0 +1,92 @@
+//! The gRPC services on the TLS listeners.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use agent_envoy_api::envoy::service::accesslog::v3::access_log_service_server::AccessLogServiceServer;
+use agent_envoy_api::envoy::service::metrics::v3::metrics_service_server::MetricsServiceServer;
+use agent_envoy_api::envoy::service::ratelimit::v3::rate_limit_service_server::RateLimitServiceServer;
+use agent_xds::{AdsService, CallCollector, PlainTextLog, XdsServer, XdsStatus};
+use federation_api::MAX_LOCAL_MESSAGE_BYTES;
+use federation_api::gateway::gateway_control_server::GatewayControlServer;
+use federation_api::node::machine_directory_server::MachineDirectoryServer;
+use federation_api::node::node_control_server::NodeControlServer;
+use tokio_util::sync::CancellationToken;
+use tonic::transport::Server;
+
+use super::authorized_service::AuthorizedService;
+use super::machines::MachineReviewer;
+use super::nodes::NodeControlService;
+use super::service::GatewayControlService;
+use super::tls::{MAX_CALLS, MAX_REQUEST_BYTES, Tls};
+
+/// Interval and timeout of HTTP/2 pings over TLS. They free the connections of machines that disappeared.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
+const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Largest flush of an Envoy's statistics. It must hold the maximum number of series of the standard metrics and of open connections.
+const MAX_STATS_BYTES: usize = 16 << 20;
+
+/// Serves gateway control, xDS and the receiver of statistics to clients with a valid token.
+pub(super) async fn serve_tls(
+    tls: Tls,
+    control: GatewayControlService,
+    (xds, (calls, plaintext)): (XdsServer, (CallCollector, PlainTextLog)),
+    status: XdsStatus,
+    stop: CancellationToken,
+) -> Result<(), tonic::transport::Error> {
+    let Tls { incoming, authorizer, mesh, pod_conditions, machines, .. } = tls;
+    let all_accounts = || authorizer.for_all_accounts();
+    let (mesh, limits) = mesh.unzip();
+    let nodes = mesh.clone().zip(pod_conditions).map(|(mesh, conditions)| NodeControlService {
+        mesh,
+        gateways: control.clone(),
+        status,
+        conditions,
+        stop: stop.child_token(),
+    });
+    let xds = mesh.map(|mesh| xds.with_mesh(mesh));
+    let stats = xds
+        .as_ref()
+        .map(|xds| MetricsServiceServer::new(xds.stats(calls)).max_decoding_message_size(MAX_STATS_BYTES));
+    let plaintext = xds.is_some().then(|| AccessLogServiceServer::new(plaintext));
+    let limits = limits.map(RateLimitServiceServer::new);
+    let sidecars = xds.map(|xds| AdsService::new(xds, MAX_REQUEST_BYTES));
+    let control = GatewayControlServer::new(control)
+        .max_decoding_message_size(MAX_REQUEST_BYTES)
+        .max_encoding_message_size(MAX_LOCAL_MESSAGE_BYTES);
+    let directory = nodes
+        .clone()
+        .map(|nodes| AuthorizedService::new(MachineDirectoryServer::new(nodes), authorizer.clone()));
+    let node_control = |nodes, authorizer| {
+        AuthorizedService::new(
+            NodeControlServer::new(nodes).max_decoding_message_size(MAX_REQUEST_BYTES),
+            authorizer,
+        )
+    };
+    let for_machines = async {
+        let Some((incoming, nodes)) = machines.zip(nodes.clone()) else { return Ok(()) };
+        let authorizer = authorizer.with_reviewer(Arc::new(MachineReviewer::new(&nodes)));
+        server()
+            .add_service(node_control(nodes, authorizer))
+            .serve_with_incoming_shutdown(incoming, stop.cancelled())
+            .await
+    };
+    let for_pods = server()
+        .add_optional_service(directory)
+        .add_service(AuthorizedService::new(control, authorizer.clone()))
+        .add_optional_service(sidecars.map(|service| AuthorizedService::new(service, all_accounts())))
+        .add_optional_service(nodes.clone().map(|nodes| node_control(nodes, all_accounts())))
+        .add_optional_service(stats.map(|service| AuthorizedService::new(service, all_accounts())))
+        .add_optional_service(plaintext.map(|service| AuthorizedService::new(service, all_accounts())))
+        .add_optional_service(limits.map(|service| AuthorizedService::new(service, all_accounts())))
+        .serve_with_incoming_shutdown(incoming, stop.cancelled());
+    tokio::try_join!(for_pods, for_machines).map(drop)
+}
+
+fn server() -> Server {
+    Server::builder()
+        .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
+        .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
+        .max_concurrent_streams(Some(MAX_CALLS))
+}

@@ -1,0 +1,130 @@
+//! Connects the virtual machines of this cluster to the agent, and to the endpoints of Services, to which they have no route.
+
+use std::convert::Infallible;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use east_west_gateway_data_path::agent::AgentChannel;
+use east_west_gateway_data_path::copy::copy;
+use east_west_gateway_data_path::dial::{FirstData, set_socket_options};
+use east_west_gateway_data_path::prefixed::PrefixedIo;
+use east_west_gateway_route::RefusalReason;
+use east_west_gateway_route::decide::CONNECTED;
+use federation_api::MAX_LOCAL_MESSAGE_BYTES;
+use federation_api::node::machine_directory_client::MachineDirectoryClient;
+use federation_api::node::{Machines, MachinesRequest};
+use federation_model::machine::hash;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::sync::{Semaphore, watch};
+use tokio::time::{sleep, timeout};
+
+use crate::applied_config::AppliedConfig;
+use crate::listen::ingress::refusal;
+use crate::metrics::{Direction, Mode};
+use crate::proxy_state::ProxyState;
+use crate::relay;
+use crate::tls::{self, ClientTlsStream, InboundConnection, RequestedAccess};
+use crate::tracker::ConnectionKind;
+
+/// Maximum number of connections to the agent. The gateway cannot authenticate them, so they must not use up its other limit.
+const MAX_AGENT_CONNECTIONS: usize = 1_024;
+const RECONNECT_DELAY: Duration = Duration::from_secs(3);
+
+#[derive(Debug)]
+pub(crate) struct MachineAccess {
+    agent: String,
+    permits: Semaphore,
+    directory: watch::Sender<Machines>,
+}
+
+/// Keeps the list of machines current. The last one stays while the agent is unavailable.
+pub(crate) async fn follow(proxy: Arc<ProxyState>, channel: AgentChannel) -> Infallible {
+    let Some(access) = &proxy.machines else { return std::future::pending().await };
+    let mut client = MachineDirectoryClient::new(channel).max_decoding_message_size(MAX_LOCAL_MESSAGE_BYTES);
+    loop {
+        match client.watch(MachinesRequest {}).await {
+            Ok(mut response) => {
+                while let Ok(Some(machines)) = response.get_mut().message().await {
+                    access.directory.send_replace(machines);
+                }
+            }
+            Err(status) => tracing::warn!(%status, "cannot get the list of machines, retrying"),
+        }
+        sleep(RECONNECT_DELAY).await;
+    }
+}
+
+impl MachineAccess {
+    pub(crate) fn new(agent: String) -> Self {
+        Self { agent, permits: Semaphore::new(MAX_AGENT_CONNECTIONS), directory: watch::Sender::default() }
+    }
+
+    /// The agent terminates TLS, and authenticates the machine.
+    pub(crate) async fn forward_to_agent(
+        &self,
+        proxy: &ProxyState,
+        inbound: InboundConnection,
+    ) -> Result<(), RefusalReason> {
+        let _permit = self.permits.try_acquire().map_err(|_| RefusalReason::TooManyConnections)?;
+        let Ok(Ok(mut agent)) = timeout(proxy.limits.dial(), TcpStream::connect(&self.agent)).await else {
+            return Err(RefusalReason::Unreachable);
+        };
+        set_socket_options(&agent);
+        let mut machine = PrefixedIo::new(inbound.bytes, inbound.stream);
+        let _ended = proxy.draining.run_until_cancelled(copy(&mut machine, &mut agent, |_, _| {})).await;
+        Ok(())
+    }
+
+    /// Relays one connection, until the WorkloadEntry is deleted. The certificate names only a service account, so the key names the machine.
+    pub(crate) async fn tunnel(
+        &self,
+        proxy: &ProxyState,
+        applied: Arc<AppliedConfig>,
+        inbound: InboundConnection,
+    ) -> Result<(), RefusalReason> {
+        let limit = Duration::from_secs(proxy.limits.handshake_seconds);
+        let (mut client, caller) =
+            tls::accept(inbound, applied, RequestedAccess::Session, proxy.credentials(), limit).await?;
+        let Ok(Ok((key_hash, endpoint))) = timeout(limit, read_request(&mut client)).await else {
+            return Err(RefusalReason::HandshakeFailed);
+        };
+        let (id, mut directory) = (caller.id.to_string(), self.directory.subscribe());
+        let is_denied = |all: &Machines| {
+            all.machines
+                .get(&key_hash)
+                .is_none_or(|machine| machine.identity != id || machine.denied.contains(&endpoint))
+        };
+        if is_denied(&directory.borrow()) {
+            return Err(RefusalReason::PolicyDenied);
+        }
+        let endpoint =
+            endpoint.parse().ok().filter(|_| directory.borrow().endpoints.binary_search(&endpoint).is_ok());
+        let mut tracked = proxy.tracker.register(ConnectionKind::Machine(caller.into())).map_err(refusal)?;
+        let mut server = proxy.dial_endpoint(endpoint.as_slice(), FirstData::Unknown).await?;
+        // The relay notices if the machine has disconnected.
+        let _disconnected = client.write_u8(CONNECTED).await.and(client.flush().await);
+
+        let _open = proxy.metrics.connection_opened(Direction::Ingress, Mode::Terminate);
+        let bytes = proxy.metrics.bytes(Direction::Ingress);
+        let reset = |_client: &_, server: &_| relay::reset(server);
+        let outcome = tokio::select! {
+            outcome = relay::relay(&mut client, &mut server, &bytes, &proxy.relay_limits, &mut tracked, reset) => outcome.label(),
+            _ = directory.wait_for(is_denied) => {
+                relay::reset(&server);
+                "no_longer_allowed"
+            }
+        };
+        proxy.metrics.connection_closed(outcome);
+        Ok(())
+    }
+}
+
+/// The hash of the machine's key, and the endpoint.
+async fn read_request(client: &mut ClientTlsStream) -> io::Result<(String, String)> {
+    let mut request = vec![0; client.read_u8().await?.into()];
+    client.read_exact(&mut request).await?;
+    let parts = str::from_utf8(&request).ok().and_then(|request| request.split_once(' '));
+    Ok(parts.map(|(key, endpoint)| (hash(key), endpoint.to_owned())).ok_or(io::ErrorKind::InvalidData)?)
+}

@@ -1,0 +1,143 @@
+//! The node proxy on a virtual machine, which is its only workload. Only the addresses of Services and the ports of the WorkloadEntry are
+//! redirected, so SSH stays reachable.
+//!
+//! Reading order: [`setup`] → [`run`] → [`hosts`] → [`probe`] → [`tunnel`].
+
+mod hosts;
+mod probe;
+pub(crate) mod setup;
+mod tunnel;
+
+use std::error::Error;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use agent_inject::ambient::rules::{self, Redirection};
+use agent_inject::options::PodOptions;
+use east_west_gateway_data_path::agent::AgentEndpoint;
+use federation_kit::exit::chain;
+use federation_kit::files::update;
+use federation_kit::netns::Network;
+use federation_kit::readiness::ReadinessGate;
+use federation_model::machine::Probe;
+use federation_model::sidecars::PortSet;
+use federation_trust::bundle_set::bundle_to_pem;
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+use tokio::task::block_in_place;
+
+pub(crate) use self::tunnel::Tunnels;
+use crate::listener::Listeners;
+use crate::state::Node;
+use crate::wait::has_rules;
+
+const DIRECTORY: &str = "/var/lib/isthmus-node";
+const CA: &str = "/var/lib/isthmus-node/ca.pem";
+const CREDENTIAL: &str = "/var/lib/isthmus-node/credential";
+/// The unit loads them at boot, before the network is up.
+const RULES: &str = "/var/lib/isthmus-node/rules.nft";
+/// Time between two passes without an update. They restore rules and names that another tool has removed.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct MachineConfig {
+    /// `host:port` of the east-west gateways of its cluster.
+    gateways: Vec<String>,
+    pub(crate) probe: Option<Probe>,
+}
+
+impl MachineConfig {
+    pub(crate) fn agents(&self) -> Vec<AgentEndpoint> {
+        self.gateways
+            .iter()
+            .filter_map(|gateway| AgentEndpoint::behind_gateway(gateway, CA.into(), CREDENTIAL.into()))
+            .collect()
+    }
+}
+
+struct Machine {
+    node: Arc<Node>,
+    network: Arc<Network>,
+    listeners: Option<Listeners>,
+    rules: String,
+}
+
+fn own_network() -> io::Result<Network> {
+    Network::at("/proc/self/ns/net".into())
+}
+
+/// Keeps the rules and names current, and reports the readiness.
+pub(crate) async fn run(
+    node: Arc<Node>,
+    probe: Option<Probe>,
+    mut configured: watch::Receiver<bool>,
+    ready: ReadinessGate,
+) -> io::Result<()> {
+    let mut machine = Machine { node, network: own_network()?.into(), listeners: None, rules: String::new() };
+    let (failure, mut ready) =
+        (watch::Sender::new(Some("the probe has not passed yet".to_owned())), Some(ready));
+    let passes = async {
+        while configured.wait_for(|is_configured| *is_configured).await.is_ok() {
+            let result = block_in_place(|| machine.reconcile()).map_err(|error| chain(&*error).to_string());
+            ready.take_if(|_| result.is_ok());
+            let problem = result.clone().err().or_else(|| failure.borrow().clone());
+            machine.node.report(|report| {
+                if problem.is_some() && problem != report.problem {
+                    tracing::warn!(reason = problem, "the machine is not ready");
+                }
+                report.redirected.extend(result.map(|uid| (uid, true)));
+                report.problem = problem;
+            });
+            let _elapsed = tokio::time::timeout(INTERVAL, configured.changed()).await;
+        }
+    };
+    tokio::select! {
+        () = passes => Ok(()),
+        never = probe::run(probe.unwrap_or_default(), &failure) => match never {},
+    }
+}
+
+impl Machine {
+    /// Returns the UID of the entry. Without one, the rules stay and the listeners close.
+    fn reconcile(&mut self) -> Result<String, Box<dyn Error>> {
+        let (config, last) = (self.node.config.borrow().clone(), self.listeners.take());
+        let entry = config.pods.values().find_map(|pod| pod.network.machine.as_ref());
+        let pod = entry.and_then(|entry| self.node.pods.borrow().get(&entry.uid).cloned());
+        let (entry, pod) = entry.zip(pod).ok_or("the agent does not accept its credential")?;
+        let listeners = match last.filter(|listeners| listeners.serve(&pod)) {
+            Some(listeners) => listeners,
+            None => Listeners::start(&self.node, pod, &self.network)?,
+        };
+        let Listeners { inbound_port, outbound_port, .. } = *self.listeners.insert(listeners);
+        let options = &PodOptions {
+            inbound_ports: PortSet { by_default: false, exceptions: entry.ports.clone() },
+            include_outbound_ips: Some(config.routes.keys().map(|address| address.ip().into()).collect()),
+            ..PodOptions::default()
+        };
+        let rules = rules::redirect(&Redirection {
+            options,
+            inbound_port,
+            outbound_port,
+            kubelet: &[],
+            probe_ports: &[].into(),
+        });
+        if rules != self.rules || !has_rules() {
+            self.network.nft(&rules)?;
+            self.rules = rules;
+        }
+        update(Path::new(RULES), &self.rules, 0o600)?;
+        // After a CA rotation and a reboot, the CA of the token would no longer verify the agent.
+        if let Some(own) = config.federation.as_ref().and_then(|federation| federation.own_bundle()) {
+            update(Path::new(CA), &bundle_to_pem(own), 0o600)?;
+        }
+        let names = config
+            .routes
+            .iter()
+            .filter_map(|(address, route)| Some((&*route.service.as_ref()?.1, address.ip())));
+        hosts::update(&names.collect()).map_err(|error| format!("{}: {error}", hosts::FILE))?;
+        Ok(entry.uid.clone())
+    }
+}

@@ -1,0 +1,87 @@
+//! Reaches the endpoints of the local cluster through its east-west gateways. The mTLS to the endpoint runs inside the tunnel.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use agent_inject::ambient::rules::TO_PEER;
+use east_west_gateway_data_path::dial::race::{DialOutcome, race};
+use east_west_gateway_data_path::dial::{DialError, FirstData, MtlsTarget, handshake};
+use federation_model::data_plane::ExpectedPeer;
+use federation_model::machine::TUNNEL_NAME;
+use federation_trust::infra::gateway_id;
+use rand::seq::SliceRandom;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::lookup_host;
+use tokio::time::timeout;
+use tokio_util::either::Either;
+
+use super::{CREDENTIAL, MachineConfig};
+use crate::connection::{PodProxy, Transport};
+use crate::outbound::STEP_TIMEOUT;
+
+/// Time after which the next gateway is tried too.
+const ATTEMPT_DELAY: Duration = Duration::from_millis(500);
+
+pub(crate) struct Tunnels {
+    gateways: Vec<String>,
+    key: String,
+}
+
+impl Tunnels {
+    pub(crate) fn new(config: &MachineConfig) -> Result<Self, String> {
+        let credential =
+            std::fs::read_to_string(CREDENTIAL).map_err(|error| format!("{CREDENTIAL}: {error}"))?;
+        Ok(Self { gateways: config.gateways.clone(), key: credential.rsplit('/').take(1).collect() })
+    }
+
+    pub(crate) async fn open(&self, proxy: &PodProxy, endpoint: SocketAddr) -> Result<Transport, DialError> {
+        let mut gateways = Vec::new();
+        for name in &self.gateways {
+            gateways.extend(lookup_host(name).await.into_iter().flatten());
+        }
+        gateways.shuffle(&mut rand::rng());
+        let trust_domain = &proxy.pod.access.borrow().federation.trust_domain.clone();
+        let (expect, first_error) =
+            (&ExpectedPeer::OneOf([gateway_id(trust_domain)].into()), OnceLock::new());
+        let dial = |address| {
+            let stream = proxy.connect(address, TO_PEER, FirstData::Ours, STEP_TIMEOUT);
+            handshake(
+                stream,
+                MtlsTarget { address, sni: TUNNEL_NAME, trust_domain, expect },
+                proxy.credentials(),
+                STEP_TIMEOUT,
+                &[],
+            )
+        };
+        let record = |_, outcome| {
+            if let DialOutcome::Failed(error) = outcome {
+                drop(first_error.set(error));
+            }
+        };
+        let connected = race(|| Some((gateways.pop()?, ATTEMPT_DELAY)), dial, record).await;
+        let failed = |message| DialError::Connect(io::Error::other(message));
+        let (_, (mut tunnel, _)) = connected.ok_or_else(|| {
+            first_error.into_inner().unwrap_or_else(|| failed("no east-west gateway has an address"))
+        })?;
+
+        let request = format!("{} {endpoint}", self.key);
+        let exchange = async {
+            let length = u8::try_from(request.len()).map_err(io::Error::other)?;
+            tunnel.write_all(&[&[length], request.as_bytes()].concat()).await?;
+            tunnel.flush().await?;
+            tunnel.read_u8().await
+        };
+        match timeout(STEP_TIMEOUT, exchange).await {
+            Ok(Ok(_connected)) => Ok(Either::Right(tunnel.into())),
+            _ => Err(failed("the east-west gateway has not connected to the endpoint")),
+        }
+    }
+}
+
+impl std::fmt::Debug for Tunnels {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Tunnels").field("gateways", &self.gateways).finish_non_exhaustive()
+    }
+}
