@@ -3,10 +3,10 @@
 //! First, one program relays TLS connections. It decrypts nothing. So a client only sends a real ClientHello, and the server returns
 //! whatever it receives. Then, two programs encrypt the connections of clients and decrypt them again.
 
-mod agent;
-mod load;
+pub(crate) mod agent;
+pub(crate) mod load;
 mod pair;
-mod relay;
+pub(crate) mod relay;
 
 use std::time::{Duration, Instant};
 
@@ -40,7 +40,9 @@ pub async fn measure(rounds: usize, seconds: u64, idle: usize) -> anyhow::Result
         (Load::Connections(CONNECTIONS), "connections", "us"),
         (Load::Bulk, "bulk", "us/MB"),
     ] {
-        results.extend(compare(&ours, theirs.as_ref(), (load, name, unit), rounds, time).await?);
+        results.extend(
+            compare(("gateway", "haproxy"), &ours, theirs.as_ref(), (load, name, unit), rounds, time).await?,
+        );
     }
     let (own, kept) = memory(&ours, idle).await?;
     let mut result = BenchResult::lower_is_better("gateway", "idle", "memory", "B", own, idle as u64);
@@ -58,7 +60,9 @@ pub async fn measure(rounds: usize, seconds: u64, idle: usize) -> anyhow::Result
         (Load::Connections(CONNECTIONS), "pair connections", "us"),
         (Load::Bulk, "pair bulk", "us/MB"),
     ] {
-        results.extend(compare(&ours, theirs.as_ref(), (load, name, unit), rounds, time).await?);
+        results.extend(
+            compare(("gateway", "haproxy"), &ours, theirs.as_ref(), (load, name, unit), rounds, time).await?,
+        );
     }
     let (mut own, mut other) = (Vec::new(), Vec::new());
     for _ in 0..rounds {
@@ -74,7 +78,8 @@ pub async fn measure(rounds: usize, seconds: u64, idle: usize) -> anyhow::Result
 }
 
 /// CPU time and rate of a load, in turns.
-async fn compare(
+pub(crate) async fn compare(
+    (benchmark, peer): (&'static str, &'static str),
     ours: &Relay,
     theirs: Option<&Relay>,
     (load, name, unit): (Load, &'static str, &'static str),
@@ -95,10 +100,10 @@ async fn compare(
     let mut medians = measured.iter().map(|(cpu, rate)| (median(cpu), median(rate)));
     let (cpu, rate) = medians.next().unwrap_or((f64::NAN, f64::NAN));
     let rate_unit = if matches!(load, Load::Bulk) { "MB/s" } else { "1/s" };
-    let cpu = BenchResult::lower_is_better("gateway", name, "cpu", unit, cpu, samples);
-    let rate = BenchResult::higher_is_better("gateway", name, "rate", rate_unit, rate, samples);
+    let cpu = BenchResult::lower_is_better(benchmark, name, "cpu", unit, cpu, samples);
+    let rate = BenchResult::higher_is_better(benchmark, name, "rate", rate_unit, rate, samples);
     Ok(match medians.next() {
-        Some(theirs) => [cpu.compared_with("haproxy", theirs.0), rate.compared_with("haproxy", theirs.1)],
+        Some(theirs) => [cpu.compared_with(peer, theirs.0), rate.compared_with(peer, theirs.1)],
         None => [cpu, rate],
     })
 }

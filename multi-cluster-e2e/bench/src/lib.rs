@@ -11,6 +11,7 @@ pub mod idle;
 pub mod kubernetes;
 mod lab;
 pub mod machine;
+pub mod node;
 pub mod plan;
 pub mod probe;
 mod program;

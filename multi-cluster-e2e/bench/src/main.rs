@@ -9,8 +9,8 @@ use clap::{Parser, Subcommand, ValueEnum};
 use multi_cluster_e2e_bench::bench_result::BenchResult;
 use multi_cluster_e2e_bench::kubernetes::{self, Options};
 use multi_cluster_e2e_bench::{
-    bench_result, dns, envoy, failover, gateway, idle, machine, plan, propagation, raft, scale, sidecars,
-    trust,
+    bench_result, dns, envoy, failover, gateway, idle, machine, node, plan, propagation, raft, scale,
+    sidecars, trust,
 };
 
 /// Many objects are allocated on one thread and freed on another, for which the allocator of glibc takes locks.
@@ -40,6 +40,7 @@ Examples:
   isthmus-bench failover -n 50          failover time and failed requests
   isthmus-bench envoy --baseline DIR    CPU time of an Envoy per remote request, compared with the build in DIR
   isthmus-bench gateway --rounds 5      resource usage of a gateway, compared with HAProxy
+  isthmus-bench node --ztunnel FILE     resource usage of node proxies, compared with ztunnel
   isthmus-bench dns --services 5000     queries per second of CPU time, compared with unbound and CoreDNS
   isthmus-bench raft --writers 16,256   writes to three servers, compared with etcd
   isthmus-bench scale --clusters 25 --services 20
@@ -123,6 +124,15 @@ enum Benchmark {
         /// Number of idle connections. Each needs two files in the gateway.
         #[arg(long, default_value_t = 4_000)]
         idle: usize,
+    },
+    /// CPU time of two node proxies, compared with ztunnel, and the memory of a full node. Needs root, ip, nft, nsenter and unshare.
+    Node {
+        /// Number of measurements of each case.
+        #[arg(long, default_value_t = 5)]
+        rounds: usize,
+        /// A ztunnel that was built with the feature `testing`.
+        #[arg(long, value_name = "FILE")]
+        ztunnel: Option<PathBuf>,
     },
     /// Resource usage of the DNS server, compared with unbound and CoreDNS. Needs dnsperf.
     Dns {
@@ -225,6 +235,9 @@ fn main() -> ExitCode {
 }
 
 fn run(arguments: &Arguments) -> anyhow::Result<()> {
+    if matches!(arguments.benchmark, Benchmark::Node { .. }) {
+        node::isolate()?;
+    }
     eprintln!("{}", machine::description());
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
     let results: Vec<BenchResult> = runtime.block_on(async {
@@ -241,6 +254,7 @@ fn run(arguments: &Arguments) -> anyhow::Result<()> {
                 envoy::measure(*rounds, *requests, baseline.clone()).await
             }
             &Benchmark::Gateway { rounds, seconds, idle } => gateway::measure(rounds, seconds, idle).await,
+            Benchmark::Node { rounds, ztunnel } => node::measure(*rounds, ztunnel.as_deref()).await,
             &Benchmark::Dns { rounds, seconds, services } => dns::measure(rounds, seconds, services).await,
             &Benchmark::DnsServer { address, services } => {
                 dns::serve(address, services).await.map(|()| Vec::new())

@@ -48,7 +48,7 @@ impl Program {
         resident_kib(self.pid()).map_or(f64::NAN, |kib| kib as f64 * 1_024.0)
     }
 
-    fn pid(&self) -> u32 {
+    pub(crate) fn pid(&self) -> u32 {
         self.0.id().unwrap_or_default()
     }
 }

@@ -22,7 +22,7 @@ use tonic::{Request, Response, Status};
 
 /// Runs until it is dropped.
 #[derive(Debug)]
-pub(super) struct Agent {
+pub(crate) struct Agent {
     _task: AbortOnDropHandle<()>,
 }
 
@@ -33,7 +33,7 @@ struct Service {
 
 impl Agent {
     /// Sends this configuration to the gateway at `socket`, and issues its certificates with `ca`.
-    pub(super) async fn start(socket: &Path, ca: DomainCa, config: &GatewayConfig) -> anyhow::Result<Self> {
+    pub(crate) async fn start(socket: &Path, ca: DomainCa, config: &GatewayConfig) -> anyhow::Result<Self> {
         let config = wire::GatewayConfig { version: "1".to_owned(), ..config.into() };
         let incoming = LocalIncoming::bind(&LocalAddr::Unix(socket.to_owned())).await?;
         let server = tonic::transport::Server::builder()
@@ -49,12 +49,12 @@ impl Agent {
 }
 
 /// The CA of a cluster.
-pub(super) fn new_ca(cluster: &str) -> anyhow::Result<DomainCa> {
+pub(crate) fn new_ca(cluster: &str) -> anyhow::Result<DomainCa> {
     Ok(DomainCa::create(&format!("{cluster}.lab").parse()?, lifetime())?)
 }
 
 /// The configuration of a gateway in the first of these clusters. It trusts all of them.
-pub(super) fn config(clusters: &[(&str, &DomainCa)]) -> anyhow::Result<GatewayConfig> {
+pub(crate) fn config(clusters: &[(&str, &DomainCa)]) -> anyhow::Result<GatewayConfig> {
     let (cluster, _) = clusters.first().context("no cluster")?;
     let bundle = |ca: &DomainCa| Bundle::new(ca.domain().clone(), vec![ca.ca_certificate()], 1, 300);
     let domain = |(cluster, ca): &(&str, &DomainCa)| anyhow::Ok((ca.domain().clone(), cluster.parse()?));
@@ -66,7 +66,7 @@ pub(super) fn config(clusters: &[(&str, &DomainCa)]) -> anyhow::Result<GatewayCo
 }
 
 /// An export with one endpoint.
-pub(super) fn route(server: SocketAddr, end_to_end: bool) -> IngressRoute {
+pub(crate) fn route(server: SocketAddr, end_to_end: bool) -> IngressRoute {
     IngressRoute {
         scope: ExportScope::All,
         end_to_end,
@@ -79,7 +79,7 @@ pub(super) fn route(server: SocketAddr, end_to_end: bool) -> IngressRoute {
     }
 }
 
-fn lifetime() -> Lifetime {
+pub(crate) fn lifetime() -> Lifetime {
     Lifetime::starting_at(SystemTime::now(), Duration::from_secs(86_400))
 }
 

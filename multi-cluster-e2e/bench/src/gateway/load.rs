@@ -22,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What clients do.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Load {
+pub(crate) enum Load {
     /// Requests on this number of open connections.
     Requests(usize),
     /// New connections, this number at a time.
@@ -33,14 +33,17 @@ pub(super) enum Load {
 
 /// A server that returns what it receives.
 #[derive(Debug)]
-pub(super) struct Echo {
-    pub(super) address: SocketAddr,
+pub(crate) struct Echo {
+    pub(crate) address: SocketAddr,
     _task: AbortOnDropHandle<()>,
 }
 
 impl Echo {
-    pub(super) async fn start() -> anyhow::Result<Self> {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+    pub(crate) async fn start() -> anyhow::Result<Self> {
+        Self::serve(TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?)
+    }
+
+    pub(crate) fn serve(listener: TcpListener) -> anyhow::Result<Self> {
         let address = listener.local_addr()?;
         let serve = async move {
             let mut connections = JoinSet::new();
@@ -88,7 +91,7 @@ async fn connect(relay: SocketAddr, hello: &[u8]) -> anyhow::Result<TcpStream> {
 }
 
 /// Opens connections, a few at a time.
-pub(super) async fn open(relay: SocketAddr, hello: &[u8], count: usize) -> anyhow::Result<Vec<TcpStream>> {
+pub(crate) async fn open(relay: SocketAddr, hello: &[u8], count: usize) -> anyhow::Result<Vec<TcpStream>> {
     let mut open = Vec::with_capacity(count);
     while open.len() < count {
         let some = (count - open.len()).min(64);
@@ -98,12 +101,12 @@ pub(super) async fn open(relay: SocketAddr, hello: &[u8], count: usize) -> anyho
 }
 
 /// Opens this number of connections at once.
-pub(super) async fn open_at_once(relay: SocketAddr, hello: &[u8], count: usize) -> anyhow::Result<()> {
+pub(crate) async fn open_at_once(relay: SocketAddr, hello: &[u8], count: usize) -> anyhow::Result<()> {
     try_join_all((0..count).map(|_| connect(relay, hello))).await.map(drop)
 }
 
 /// Runs a load for this time. Returns the number of requests, connections or megabytes.
-pub(super) async fn run(
+pub(crate) async fn run(
     relay: SocketAddr,
     hello: &Arc<[u8]>,
     load: Load,

@@ -22,17 +22,17 @@ const START_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A running program. It is killed when this is dropped.
 #[derive(Debug)]
-pub(super) struct Relay {
-    pub(super) address: SocketAddr,
+pub(crate) struct Relay {
+    pub(crate) address: SocketAddr,
     /// The first message of a client that the program relays.
-    pub(super) hello: Arc<[u8]>,
+    pub(crate) hello: Arc<[u8]>,
     processes: Vec<Program>,
     _agents: Vec<Agent>,
 }
 
 impl Relay {
     /// Starts a gateway that relays connections to `server`.
-    pub(super) async fn isthmus(directory: &Path, server: SocketAddr) -> anyhow::Result<Self> {
+    pub(crate) async fn isthmus(directory: &Path, server: SocketAddr) -> anyhow::Result<Self> {
         let port = service()?;
         let (ca, address) = (new_ca("west")?, unused_address().await?);
         let mut config = config(&[("west", &ca)])?;
@@ -42,7 +42,7 @@ impl Relay {
     }
 
     /// The same with HAProxy. `None` if it is not installed.
-    pub(super) async fn haproxy(directory: &Path, server: SocketAddr) -> anyhow::Result<Option<Self>> {
+    pub(crate) async fn haproxy(directory: &Path, server: SocketAddr) -> anyhow::Result<Option<Self>> {
         let (port, address) = (service()?, unused_address().await?);
         let config = format!(
             "global\n  maxconn 9000\ndefaults\n  mode tcp\n  timeout connect 5s\n  timeout client 1h\n  timeout server 1h\n\
@@ -60,7 +60,7 @@ impl Relay {
     }
 
     /// Waits until connections are relayed.
-    pub(super) async fn new(
+    pub(crate) async fn new(
         address: SocketAddr,
         hello: Arc<[u8]>,
         processes: Vec<Program>,
@@ -77,18 +77,18 @@ impl Relay {
     }
 
     /// The CPU time that it has used.
-    pub(super) fn cpu(&self) -> anyhow::Result<Duration> {
+    pub(crate) fn cpu(&self) -> anyhow::Result<Duration> {
         self.processes.iter().map(Program::cpu).sum()
     }
 
     /// Its memory in bytes.
-    pub(super) fn memory(&self) -> f64 {
+    pub(crate) fn memory(&self) -> f64 {
         self.processes.iter().map(Program::memory).sum()
     }
 }
 
 /// Starts a gateway that listens on `address`.
-pub(super) async fn start_gateway(
+pub(crate) async fn start_gateway(
     directory: &Path,
     address: SocketAddr,
     ca: DomainCa,
