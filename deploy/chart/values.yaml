@@ -46,7 +46,7 @@ crds:
   multicluster: true
   # ClusterProperty.
   about: true
-  # VirtualService, DestinationRule, Gateway, ServiceEntry, WorkloadEntry and Sidecar.
+  # VirtualService, DestinationRule, Gateway, ServiceEntry, WorkloadEntry, WorkloadGroup and Sidecar.
   istioNetworking: true
   # AuthorizationPolicy, PeerAuthentication and RequestAuthentication.
   istioSecurity: true

@@ -102,6 +102,20 @@ impl NodeConfig {
     }
 }
 
+impl PodConfig {
+    /// Why its HTTP connections fail.
+    pub fn waypoint_problem(&self) -> Option<String> {
+        let waypoint = self
+            .member
+            .as_ref()?
+            .waypoint
+            .as_ref()
+            .filter(|waypoint| waypoint.route.port.targets().next().is_none())?;
+        let state = if waypoint.id.is_some() { "has no ready pod" } else { "does not exist" };
+        Some(format!("the waypoint {} of {} {state}", waypoint.name, self.name))
+    }
+}
+
 impl Federation {
     /// The CAs of the local trust domain.
     pub fn own_bundle(&self) -> Option<&Bundle> {

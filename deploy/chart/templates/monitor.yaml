@@ -10,6 +10,9 @@ metadata:
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
+  {{- if dig "ambient" "enabled" false .Values.AsMap }}
+  namespaceSelector: {matchNames: [{{ .Release.Namespace }}, kube-system]}
+  {{- end }}
   selector:
     matchLabels:
       app.kubernetes.io/part-of: isthmus
@@ -19,9 +22,9 @@ spec:
       relabelings:
         - {sourceLabels: [__meta_kubernetes_pod_name], targetLabel: instance}
         {{- if .Values.cluster }}
-        # Only for agents and gateways: the metrics of servers have their own `cluster` label.
+        # Not for servers, whose metrics have their own `cluster` label.
         - sourceLabels: [__meta_kubernetes_pod_label_app_kubernetes_io_name]
-          regex: isthmus-(agent|gateway)
+          regex: isthmus-(agent|gateway|node)
           targetLabel: cluster
           replacement: {{ .Values.cluster | quote }}
         {{- end }}

@@ -84,11 +84,12 @@ impl Reconciler {
         if problem.is_none() {
             self.ready = None;
         }
+        let problem = problem.or_else(|| pods.values().find_map(|pod| pod.waypoint_problem()));
         let redirected =
             self.sandboxes.iter().filter_map(|(uid, sandbox)| Some((uid.clone(), sandbox.is_redirected()?)));
         self.node.report(|report| {
             if problem.is_some() && problem != report.problem {
-                tracing::error!(error = problem, "cannot write rules, retrying");
+                tracing::error!(error = problem, "cannot serve all pods");
             }
             (report.redirected, report.problem) = (redirected.collect(), problem);
         });

@@ -14,6 +14,7 @@ from lab import (
     LOCAL_AMBIENT,
     LOCAL_PLAIN,
     REMOTE_AMBIENT,
+    STATE,
     WAYPOINT,
     Json,
     applied,
@@ -21,6 +22,7 @@ from lab import (
     kubectl,
     pod_field,
     replace_pods,
+    run,
     stopped,
     wait_for,
     wait_ready,
@@ -67,6 +69,9 @@ def test_gateway_is_programmed() -> None:
 
 @pytest.mark.usefixtures("canary")
 def test_destination_of_a_route_applies_its_policies_to_the_real_client() -> None:
+    pod = f"{AMBIENT}/{pod_field(AMBIENT, 'client', 'metadata.name')}"
+    explained = run(STATE / "isthmus", "explain", f"{WAYPOINT}/server", "--pod", pod, "--context", "kind-west").stdout
+    assert "The node proxy of" in explained and f"through the waypoint {ENVOYS}" in explained
     assert LOCAL_AMBIENT.call("seen", SERVER, {})["pod"].startswith("server")
     with applied(deny({"from": [{"source": {"namespaces": [AMBIENT]}}]}, selector={"matchLabels": {"app": "canary"}})):
         wait_for(partial(LOCAL_AMBIENT.call, "status", SERVER, "/", CANARY), 403)
@@ -144,6 +149,7 @@ def test_no_client_reaches_a_pod_whose_waypoint_is_missing() -> None:
         wait_for(lambda: 200 in statuses(), False)
         assert LOCAL_AMBIENT.call("command", SERVER, "ping") == "ping\n"
         assert "the waypoint missing has no ready pod" in system("logs", "--tail=50", node_proxies()[0])
+        wait_for(lambda: "the waypoint missing of" in run(STATE / "isthmus", "check", check=False).stdout, True)
     finally:
         kubectl(*label, "isthmus.dev/use-waypoint-")
     wait_for(lambda: set(map(str, statuses())), {"200"})

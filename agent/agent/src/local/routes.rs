@@ -177,7 +177,7 @@ fn render_port(
             |to, _| backend(routes.backend(to)?),
         )
     };
-    json!({
+    let mut page = json!({
         "host": host,
         "port": id.port.port,
         "addresses": addresses,
@@ -185,7 +185,13 @@ fn render_port(
         "targets": backend(id).map(render_targets),
         "rules": routes.rules.0.iter().map(render_rule).collect::<Vec<_>>(),
         "request": request.map(evaluate),
-    })
+    });
+    if let Some((page, waypoint)) =
+        page.as_object_mut().zip(backend(id).and_then(|backend| ir.routing_waypoint(backend)))
+    {
+        page.insert("waypoint".to_owned(), waypoint.deployment.clone().into());
+    }
+    page
 }
 
 fn render_rule(rule: &PortRoute) -> Value {

@@ -1,6 +1,8 @@
 //! From resources to the configuration of a node proxy, and its decisions. `multi-cluster-e2e/pods/ambient` tests real pods.
 
 mod control;
+mod machines;
+mod waypoints;
 
 use std::sync::Arc;
 
@@ -23,13 +25,15 @@ struct Cluster {
     /// The label of their namespace; `None` while it is deleted.
     mode: Option<&'static str>,
     network: PodNetwork,
+    /// The labels of `web`.
+    labels: Value,
     resources: Vec<Value>,
 }
 
 impl Cluster {
     fn new(resources: impl IntoIterator<Item = Value>) -> Self {
         let network = PodNetwork { condition: Some(true), ..PodNetwork::default() };
-        Self { mode: Some("ambient"), network, resources: resources.into_iter().collect() }
+        Self { mode: Some("ambient"), network, labels: json!({}), resources: resources.into_iter().collect() }
     }
 
     fn translate(&self) -> Arc<Ir> {
@@ -40,7 +44,12 @@ impl Cluster {
             ("kube-system", "proxy-b", "isthmus-node", "b"),
         ];
         let pods = pods.into_iter().zip(1..).map(|((namespace, name, account, node), host)| {
-            let mut pod = pod(name, account, format!("10.0.0.{host}"), json!({}));
+            let mut pod = pod(
+                name,
+                account,
+                format!("10.0.0.{host}"),
+                if name == "web" { self.labels.clone() } else { json!({}) },
+            );
             (pod["metadata"]["namespace"], pod["spec"]["nodeName"]) = (namespace.into(), node.into());
             pod
         });
@@ -111,7 +120,7 @@ fn clients_use_mtls_only_while_a_pod_is_labeled_and_redirected() {
         ),
     ];
     for (name, mode, network, expected) in cases {
-        let config = Cluster { mode, network, resources: Vec::new() }.config();
+        let config = Cluster { mode, network, ..Cluster::new([]) }.config();
         assert_eq!(
             (config.pods["web"].member.is_some(), config.route(parse(WEB)).is_some()),
             expected,

@@ -2,15 +2,19 @@
 
 use std::fmt::Write as _;
 
+use agent_inject::ambient::CONDITION;
 use agent_plan::mesh::host_name;
 use federation_model::ServiceId;
+use federation_model::machine::NAME_PREFIX;
 use serde::{Deserialize, Serialize};
 
 use super::explain_request::{self, Evaluation, Rule};
 use super::proxy;
 use crate::arguments::{KubectlArgs, RequestArgs};
 use crate::failure::{Failure, Kind};
+use crate::json::Fields;
 use crate::kubectl;
+use crate::kubectl::Cluster;
 use crate::output::{Report, Table};
 
 /// How a pod reaches a service.
@@ -18,8 +22,11 @@ use crate::output::{Report, Table};
 pub struct PodExplanation {
     /// `namespace/name`.
     pub pod: String,
-    /// Whether it has a sidecar that is connected to the agent. Without one, `routes` do not apply to it.
+    /// Whether it has a sidecar that is connected to the agent.
     pub sidecar: bool,
+    /// Whether a node proxy serves it. With neither, `routes` do not apply to it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub ambient: bool,
     /// The ports of the service, in this cluster and in the clusterset.
     pub routes: Vec<Route>,
 }
@@ -40,6 +47,9 @@ pub struct Route {
     /// The HTTP routes, in the order in which they are tried. Absent if the agent has an older release.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rules: Option<Vec<Rule>>,
+    /// The Deployment of the waypoint that applies these routes for ambient clients.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub waypoint: Option<String>,
     /// What happens to the request in question.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub request: Option<Evaluation>,
@@ -67,7 +77,8 @@ pub async fn fetch(
     pod: &str,
     request: &RequestArgs,
 ) -> Result<PodExplanation, Failure> {
-    let sidecar = proxy::status(cluster).await?.proxies.iter().any(|proxy| proxy.name == pod);
+    let is_proxy = proxy::status(cluster).await?.proxies.iter().any(|proxy| proxy.name == pod);
+    let ambient = if is_proxy { pod.contains(NAME_PREFIX) } else { is_redirected(cluster, pod).await };
     let mut path = format!("routes/{}/{}", service.namespace, service.name);
     if request.is_present() {
         path = format!("{path}?{}", explain_request::query(cluster, pod, request).await?);
@@ -81,7 +92,14 @@ pub async fn fetch(
         let hint = "list them: kubectl get services,serviceentries -A";
         return Err(Failure::new(Kind::NotFound, cause).hint(hint));
     }
-    Ok(PodExplanation { pod: pod.to_owned(), sidecar, routes })
+    Ok(PodExplanation { pod: pod.to_owned(), sidecar: is_proxy && !ambient, ambient, routes })
+}
+
+/// False also without the permission to read the pod.
+async fn is_redirected(cluster: &KubectlArgs, pod: &str) -> bool {
+    let Some((namespace, name)) = pod.split_once('/') else { return false };
+    let Ok(cluster) = Cluster::open(cluster.context.as_deref(), namespace).await else { return false };
+    cluster.get(&["pod", name]).await.iter().flatten().any(|pod| pod.condition(CONDITION, "True").is_some())
 }
 
 /// Parses the page of the agent.
@@ -111,6 +129,8 @@ impl Report for PodExplanation {
     fn to_text(&self) -> String {
         let mut text = if self.sidecar {
             format!("The sidecar of {} connects to:\n", self.pod)
+        } else if self.ambient {
+            format!("The node proxy of {} connects to:\n", self.pod)
         } else {
             format!(
                 "{} has no sidecar. kube-proxy forwards its connections without mTLS, and gateways those to other \
@@ -120,8 +140,15 @@ impl Report for PodExplanation {
         };
         for route in &self.routes {
             let Route { host, port, protocol, .. } = route;
+            let remark = match &route.waypoint {
+                Some(name) if self.ambient => format!(", through the waypoint {name}"),
+                None if self.ambient && route.rules.iter().any(|rules| !rules.is_empty()) => {
+                    ", but ignores the routes: no waypoint serves all their destinations".to_owned()
+                }
+                _ => String::new(),
+            };
             // Writing to a String cannot fail.
-            let _ = write!(text, "\n{host}:{port}, {protocol}\n{}", route.to_text());
+            let _ = write!(text, "\n{host}:{port}, {protocol}{remark}\n{}", route.to_text());
         }
         text
     }

@@ -43,7 +43,7 @@ pub struct Proxies {
     pub proxies: Vec<Proxy>,
     /// Running pods (`namespace/pod`) that are labeled for a sidecar but have none.
     pub pods_without_sidecar: Vec<String>,
-    /// Ambient pods that would start before their rules after a reboot, because they joined while they were running.
+    /// Ambient pods that joined while they were running.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ambient_pods_to_replace: Vec<String>,
     /// The replicas of the agent.
@@ -171,7 +171,7 @@ impl Report for Proxies {
         let mut text = format!("{}\n{}", table.to_text(), agents.to_text());
         for pod in &self.ambient_pods_to_replace {
             text += &format!(
-                "{pod} joined ambient mode while it was running, and would start unprotected after a reboot: replace it\n"
+                "{pod} joined ambient mode while it was running, so its earlier connections have no mTLS and no policies: replace it\n"
             );
         }
         for pod in &self.pods_without_sidecar {

@@ -51,7 +51,7 @@ fn explanation_lists_rules_or_follows_a_request() {
         (request(), &evaluation, false),
     ] {
         let routes = parse(&page(&rules, evaluation), &request).unwrap();
-        let report = PodExplanation { pod: "shop/client".to_owned(), sidecar, routes };
+        let report = PodExplanation { pod: "shop/client".to_owned(), sidecar, ambient: false, routes };
         all.push_str(&format!("{}\n", report.to_text()));
         if evaluation.is_null() {
             all.push_str(&format!("{}\n\n", serde_json::to_string_pretty(&report).unwrap()));
@@ -67,7 +67,7 @@ fn agent_of_an_older_release_lists_endpoints_only() {
     port.retain(|name, _| !["rules", "request"].contains(&name.as_str()));
     let page = page.to_string();
     let routes = parse(&page, &RequestArgs::default()).unwrap();
-    let report = PodExplanation { pod: "shop/client".to_owned(), sidecar: true, routes };
+    let report = PodExplanation { pod: "shop/client".to_owned(), sidecar: true, ambient: false, routes };
     assert!(report.to_text().contains("older release"), "{}", report.to_text());
     let failure = parse(&page, &request()).unwrap_err();
     assert!(failure.to_string().contains("update the agent"), "{failure}");

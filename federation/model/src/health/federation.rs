@@ -211,7 +211,7 @@ mod tests {
             texts,
             [
                 "pods of east have no sidecar, but new ones would get one: restart shop/a, shop/b, shop/c and 2 others",
-                "Envoys of east reject their configuration: shop/f: lds: invalid",
+                "proxies of east report errors: shop/f: lds: invalid",
             ]
         );
     }

@@ -142,7 +142,7 @@ pub enum Problem {
         /// The pods (`namespace/name`).
         pods: Vec<String>,
     },
-    /// Envoys reject their configuration, and keep the previous one. After a rejected policy, they deny all clients.
+    /// Envoys reject their configuration, and keep the previous one. After a rejected policy, they deny all clients. Also the errors of node proxies.
     ConfigurationRejected {
         /// Their cluster.
         cluster: String,

@@ -104,7 +104,7 @@ impl fmt::Display for Problem {
                 )
             }
             Self::ConfigurationRejected { cluster, proxies, error } => {
-                write!(f, "Envoys of {cluster} reject their configuration: {}: {error}", some_of(proxies))
+                write!(f, "proxies of {cluster} report errors: {}: {error}", some_of(proxies))
             }
             Self::CertificateExpiring { what, seconds } => {
                 let span = format_age(seconds.unsigned_abs().saturating_mul(1_000));

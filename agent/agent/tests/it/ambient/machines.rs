@@ -1,0 +1,59 @@
+//! From the WorkloadEntry of a virtual machine to peers and EndpointSlices.
+
+use agent_plan::mesh::machines::endpoint_slice;
+use federation_model::machine::{GROUP_LABEL, READY, TOKEN_HASH};
+use federation_model::testing::parse;
+use serde_json::{Value, json};
+
+use super::Cluster;
+use crate::support::resources::Resources;
+
+fn machine(name: &str, address: &str) -> Value {
+    let metadata = json!({"name": name, "uid": name, "labels": {GROUP_LABEL: "db", "app": "db"}, "annotations": {TOKEN_HASH: "00", READY: "true"}});
+    json!({"kind": "WorkloadEntry", "metadata": metadata, "spec": {"address": address, "serviceAccount": "vm", "ports": {"sql": 5432}}})
+}
+
+#[test]
+fn clients_use_mtls_only_for_the_ports_of_a_machine_that_has_joined() {
+    let mut pending = machine("two", "192.0.2.2");
+    pending["metadata"]["annotations"] = json!({TOKEN_HASH: "00"});
+    let config = Cluster::new([machine("one", "192.0.2.1"), pending]).config();
+    assert_eq!(
+        ["192.0.2.1:5432", "192.0.2.1:22", "192.0.2.2:5432"]
+            .map(|address| config.route(parse(address)).is_some()),
+        [true, false, false]
+    );
+}
+
+#[test]
+fn machine_takes_no_address_that_is_in_use() {
+    let addresses = [("a", "10.0.0.1"), ("b", "192.0.2.1"), ("c", "192.0.2.1"), ("d", "192.0.2.2")];
+    let ir = Cluster::new(addresses.map(|(name, address)| machine(name, address))).translate();
+    assert_eq!(
+        addresses.map(|(name, _)| ir.machine(&format!("demo/machine:{name}")).is_some()),
+        [false, false, false, true]
+    );
+}
+
+#[test]
+fn service_selects_only_the_redirected_ports_of_a_machine() {
+    let entries = Resources::decode(&[machine("one", "192.0.2.1")]).objects.workload_entries;
+    let (key, entry) = entries.iter().next().unwrap();
+    let port = |selector: Value, port: Value| {
+        let service = serde_json::from_value(
+            json!({"metadata": {"name": "db"}, "spec": {"selector": selector, "ports": [port]}}),
+        )
+        .unwrap();
+        endpoint_slice(&service, key, entry, true)?.ports?[0].port
+    };
+    for listed in
+        [json!({"port": 5432}), json!({"name": "sql", "port": 1}), json!({"port": 1, "targetPort": "sql"})]
+    {
+        assert_eq!(port(json!({"app": "db"}), listed.clone()), Some(5_432));
+        assert_eq!(
+            [json!({}), json!({"app": "web"})].map(|selector| port(selector, listed.clone())),
+            [None; 2]
+        );
+    }
+    assert_eq!(port(json!({"app": "db"}), json!({"port": 22})), None);
+}

@@ -1,0 +1,75 @@
+//! What node proxies accept from waypoints, and when clients use them.
+
+use agent_ambient::{Hop, Inbound};
+use federation_model::testing::parse;
+use serde_json::{Value, json};
+
+use super::{Cluster, WEB, policy};
+use crate::support::resources::{resource, service};
+
+const ENVOY: &str = "10.0.0.9:15008";
+
+/// Only `web` uses the waypoint.
+fn cluster(resources: Vec<Value>) -> Cluster {
+    let listener = json!({"name": "mesh", "port": 15008, "protocol": "HBONE"});
+    let mut gateway =
+        resource("Gateway", "way", json!({"gatewayClassName": "isthmus-waypoint", "listeners": [listener]}));
+    gateway["apiVersion"] = "gateway.networking.k8s.io/v1".into();
+    let class = resource("GatewayClass", "isthmus-waypoint", json!({"controllerName": "isthmus.dev/gateway"}));
+    let envoys = service("way-isthmus", "10.96.0.9", ("tcp", 15_008), &[parse(ENVOY)]);
+    Cluster {
+        labels: json!({"isthmus.dev/use-waypoint": "way"}),
+        ..Cluster::new([vec![class, gateway], envoys, resources].concat())
+    }
+}
+
+fn inbound(account: &str, hop: Hop) -> Inbound {
+    let client = Some(parse(&format!("spiffe://east.lab/ns/demo/sa/{account}")));
+    Inbound {
+        client,
+        source: parse("10.0.0.9"),
+        destination: parse(WEB),
+        server_name: String::new(),
+        service: None,
+        hop,
+    }
+}
+
+#[test]
+fn only_the_waypoint_can_skip_policies_or_name_a_client() {
+    let config =
+        cluster(vec![policy("DENY", json!({"to": [{"operation": {"paths": ["/admin"]}}]}))]).config();
+    let member = config.pods["web"].member.as_ref().unwrap();
+    let allows =
+        |account, hop| member.authorize(config.federation.as_ref().unwrap(), &inbound(account, hop)).is_ok();
+    assert!(allows("way-isthmus", Hop::FromWaypoint) && allows("db", Hop::ToWaypoint));
+    assert_eq!([Hop::FromWaypoint, Hop::NotHttp, Hop::Direct].map(|hop| allows("db", hop)), [false; 3]);
+
+    let resolve = |account, named: &str| {
+        let mut inbound = inbound(account, Hop::ToWaypoint);
+        inbound
+            .resolve_client(member.waypoint.as_ref(), &[format!("isthmus-client {named}").as_bytes().into()])
+            .ok()?;
+        Some(format!("{} {}", inbound.source, inbound.client?))
+    };
+    let admin = "10.0.0.7 spiffe://east.lab/ns/demo/sa/admin";
+    assert_eq!(
+        [resolve("way-isthmus", admin), resolve("db", admin), resolve("way-isthmus", "10.0.0.7 -")],
+        [Some(admin.to_owned()), None, None]
+    );
+}
+
+#[test]
+fn clients_use_a_waypoint_only_if_it_serves_all_endpoints() {
+    let target = |protocol, endpoints: &[_]| {
+        let route = cluster(service("web", "10.96.0.1", (protocol, 80), endpoints))
+            .config()
+            .route(parse("10.96.0.1:80"))
+            .unwrap();
+        route.http.as_ref()?.port.targets().next().map(|target| target.address)
+    };
+    assert_eq!(target("grpc", &[parse(WEB)]), Some(parse(ENVOY)));
+    assert_eq!(target("grpc", &[parse(WEB), parse("10.0.0.2:8080")]), None);
+    assert_eq!(target("grpc", &[]), None);
+    assert_eq!(target("tcp", &[parse(WEB)]), None);
+}
