@@ -34,6 +34,7 @@ from lab import (
 from resources import INGRESS, TARGET, TERMINATED_TLS, resource
 from workload import GREETING, HTTP, HTTPS, TCP, UNDECLARED
 
+address = cache(lab.address)
 ADMIN_PATHS = ["/admin", "/%61dmin", "//admin"]
 
 
@@ -148,9 +149,6 @@ RULES: dict[str, tuple[str, Callable[[Cell], bool]]] = {
     "unsupported deny": (operation("DENY", f"ports: ['{TCP}'], paths: [/a/**]"), lambda cell: cell.port != TCP),
     "unsupported allow": (operation("ALLOW", "notPaths: [/a/**]"), lambda _: False),
 }
-
-
-address = cache(lab.address)
 
 
 def observe(caller: Caller) -> dict[Cell, Any]:

@@ -51,7 +51,7 @@ pub struct Route {
     /// The targets by priority.
     pub port: EgressListener,
     /// The route for HTTP connections, if a waypoint replaces the local targets.
-    pub http: Option<Arc<Route>>,
+    pub http: Option<Arc<Self>>,
     /// The east-west gateways of remote endpoints, by the placeholder address of their target.
     gateways: BTreeMap<SocketAddr, Vec<SocketAddr>>,
 }

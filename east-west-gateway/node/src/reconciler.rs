@@ -113,7 +113,8 @@ impl Reconciler {
         let found = netns::find(missing.map(|(uid, _)| uid), self.host.id);
         self.sandboxes.extend(found.into_iter().map(|(uid, network)| (uid, Sandbox::new(network))));
 
-        let mut result = self.mark_probes(pods).and(self.hold_after_reboot(pods));
+        let held = self.hold_after_reboot(pods);
+        let mut result = self.mark_probes(pods).and(held);
         for (uid, pod) in pods {
             let Some(sandbox) = self.sandboxes.get_mut(uid) else { continue };
             let written = sandbox
