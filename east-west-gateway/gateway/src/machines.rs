@@ -21,6 +21,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::{sleep, timeout};
 
 use crate::applied_config::AppliedConfig;
+use crate::listen::hello;
 use crate::listen::ingress::refusal;
 use crate::metrics::{Direction, Mode};
 use crate::proxy_state::ProxyState;
@@ -87,7 +88,7 @@ impl MachineAccess {
         let limit = Duration::from_secs(proxy.limits.handshake_seconds);
         let (mut client, caller) =
             tls::accept(inbound, applied, RequestedAccess::Session, proxy.credentials(), limit).await?;
-        let Ok(Ok((key_hash, endpoint))) = timeout(limit, read_request(&mut client)).await else {
+        let Ok(Ok((key_hash, endpoint, is_tls))) = timeout(limit, read_request(&mut client)).await else {
             return Err(RefusalReason::HandshakeFailed);
         };
         let (id, mut directory) = (caller.id.to_string(), self.directory.subscribe());
@@ -102,9 +103,19 @@ impl MachineAccess {
         let endpoint =
             endpoint.parse().ok().filter(|_| directory.borrow().endpoints.binary_search(&endpoint).is_ok());
         let mut tracked = proxy.tracker.register(ConnectionKind::Machine(caller.into())).map_err(refusal)?;
+        // A pod waits only briefly for the ClientHello of a peer, so the gateway connects when it has that.
+        let first = if is_tls {
+            timeout(limit, hello::read(&mut client)).await.map_err(|_| RefusalReason::SlowHello)??.1
+        } else {
+            Vec::new()
+        };
         let mut server = proxy.dial_endpoint(endpoint.as_slice(), FirstData::Unknown).await?;
-        // The relay notices if the machine has disconnected.
-        let _disconnected = client.write_u8(CONNECTED).await.and(client.flush().await);
+        // The relay notices if one side has disconnected.
+        let _disconnected = if is_tls {
+            server.write_all(&first).await
+        } else {
+            client.write_u8(CONNECTED).await.and(client.flush().await)
+        };
 
         let _open = proxy.metrics.connection_opened(Direction::Ingress, Mode::Terminate);
         let bytes = proxy.metrics.bytes(Direction::Ingress);
@@ -121,10 +132,12 @@ impl MachineAccess {
     }
 }
 
-/// The hash of the machine's key, and the endpoint.
-async fn read_request(client: &mut ClientTlsStream) -> io::Result<(String, String)> {
+/// The hash of the machine's key, the endpoint, and whether a ClientHello follows.
+async fn read_request(client: &mut ClientTlsStream) -> io::Result<(String, String, bool)> {
     let mut request = vec![0; client.read_u8().await?.into()];
     client.read_exact(&mut request).await?;
-    let parts = str::from_utf8(&request).ok().and_then(|request| request.split_once(' '));
-    Ok(parts.map(|(key, endpoint)| (hash(key), endpoint.to_owned())).ok_or(io::ErrorKind::InvalidData)?)
+    match Vec::from_iter(String::from_utf8_lossy(&request).split(' ')).as_slice() {
+        &[key, endpoint, is_tls] => Ok((hash(key), endpoint.to_owned(), is_tls == "true")),
+        _ => Err(io::ErrorKind::InvalidData.into()),
+    }
 }

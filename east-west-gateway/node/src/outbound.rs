@@ -118,7 +118,7 @@ impl Dialer<'_> {
         let is_local = self.proxy.pod.access.borrow().federation.cluster == target.cluster;
         let connect = |first| async move {
             match self.proxy.node.tunnels.as_ref().filter(|_| is_local) {
-                Some(tunnels) => Box::pin(tunnels.open(self.proxy, address)).await,
+                Some(tunnels) => Box::pin(tunnels.open(self.proxy, address, target.via != Via::Plain)).await,
                 None => self.proxy.connect(address, TO_PEER, first, STEP_TIMEOUT).await.map(Either::Left),
             }
         };

@@ -36,7 +36,12 @@ impl Tunnels {
         Ok(Self { gateways: config.gateways.clone(), key: credential.rsplit('/').take(1).collect() })
     }
 
-    pub(crate) async fn open(&self, proxy: &PodProxy, endpoint: SocketAddr) -> Result<Transport, DialError> {
+    pub(crate) async fn open(
+        &self,
+        proxy: &PodProxy,
+        endpoint: SocketAddr,
+        is_tls: bool,
+    ) -> Result<Transport, DialError> {
         let mut gateways = Vec::new();
         for name in &self.gateways {
             gateways.extend(lookup_host(name).await.into_iter().flatten());
@@ -66,15 +71,15 @@ impl Tunnels {
             first_error.into_inner().unwrap_or_else(|| failed("no east-west gateway has an address"))
         })?;
 
-        let request = format!("{} {endpoint}", self.key);
+        let request = format!("{} {endpoint} {is_tls}", self.key);
         let exchange = async {
             let length = u8::try_from(request.len()).map_err(io::Error::other)?;
             tunnel.write_all(&[&[length], request.as_bytes()].concat()).await?;
             tunnel.flush().await?;
-            tunnel.read_u8().await
+            if is_tls { Ok(()) } else { tunnel.read_u8().await.map(drop) }
         };
         match timeout(STEP_TIMEOUT, exchange).await {
-            Ok(Ok(_connected)) => Ok(Either::Right(tunnel.into())),
+            Ok(Ok(())) => Ok(Either::Right(tunnel.into())),
             _ => Err(failed("the east-west gateway has not connected to the endpoint")),
         }
     }

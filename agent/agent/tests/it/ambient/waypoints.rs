@@ -15,7 +15,8 @@ fn cluster(resources: Vec<Value>) -> Cluster {
     let mut gateway =
         resource("Gateway", "way", json!({"gatewayClassName": "isthmus-waypoint", "listeners": [listener]}));
     gateway["apiVersion"] = "gateway.networking.k8s.io/v1".into();
-    let class = resource("GatewayClass", "isthmus-waypoint", json!({"controllerName": "isthmus.dev/gateway"}));
+    let class =
+        resource("GatewayClass", "isthmus-waypoint", json!({"controllerName": "isthmus.dev/gateway"}));
     let envoys = service("way-isthmus", "10.96.0.9", ("tcp", 15_008), &[parse(ENVOY)]);
     Cluster {
         labels: json!({"isthmus.dev/use-waypoint": "way"}),
