@@ -22,7 +22,7 @@ def token(*options: str) -> str:
 
 
 def join(text: str) -> str:
-    return shell("cat >/root/token; /root/isthmus-node join /root/token 2>&1; echo $?", text)
+    return shell("cat >/opt/token; /opt/isthmus-node join /opt/token 2>&1; echo $?", text)
 
 
 def create() -> None:
@@ -30,7 +30,7 @@ def create() -> None:
     image = docker("inspect", "--format={{.Config.Image}}", "west-worker").strip()
     as_node = ["--privileged", "--tty", "--cgroupns=private", "--tmpfs=/run", "--tmpfs=/tmp", "--volume=/var", "--network=kind"]
     docker("create", LABEL, "--name", MACHINE_HOST, *as_node, image)
-    docker("cp", str(BINARIES / "isthmus-node"), f"{MACHINE_HOST}:/root/")
+    docker("cp", str(BINARIES / "isthmus-node"), f"{MACHINE_HOST}:/opt/")
     servers = ["--workdir=/opt", "isthmus-workload:kind", "python3", "-m", "workload.servers", "all"]
     docker("create", LABEL, "--name", MACHINE_APP, f"--network=container:{MACHINE_HOST}", *servers)
     docker("cp", str(HERE / "workload"), f"{MACHINE_APP}:/opt/")
