@@ -36,6 +36,7 @@ def create() -> None:
     docker("cp", str(HERE / "workload"), f"{MACHINE_APP}:/opt/")
     boot()
     assert (output := join(token())).endswith("has joined\n0\n"), output
+    shell("sed -i /access_log/s/false/true/ /etc/isthmus-node.toml; systemctl restart isthmus-node")
 
 
 def remove() -> None:

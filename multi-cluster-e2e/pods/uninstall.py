@@ -30,7 +30,7 @@ def test_uninstall_does_not_strand_sidecars() -> None:
 def test_uninstall_keeps_the_crds_and_objects_of_users() -> None:
     kubectl("-n", SYSTEM, "create", "configmap", "own")
     result = report("uninstall", WEST)
-    assert (len(result["kept_crds"]), result["kept_objects"]) == (16, ["ConfigMap/own"])
+    assert (len(result["kept_crds"]), result["kept_objects"]) == (17, ["ConfigMap/own"])
     assert [cluster["id"] for cluster in report("clusters")["clusters"]] == ["east"]
     assert [member["id"] for member in report("members")["members"]] == [1]
     assert report("check", "--wait=1m", "--critical-only")["healthy"]
