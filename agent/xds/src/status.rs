@@ -133,6 +133,7 @@ impl StreamStatus {
         self.record(None, applied_sequence);
         self.table.0.send_modify(|table| {
             if let Some(entry) = table.nodes.get_mut(&self.node).filter(|entry| entry.stream == self.stream) {
+                entry.status.rejecting = problem.iter().map(|problem| ("node", problem.clone())).collect();
                 entry.status.last_error = problem;
             }
         });
