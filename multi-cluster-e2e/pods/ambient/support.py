@@ -30,9 +30,11 @@ def patch_daemon_set(**pod: Any) -> None:
 
 
 def reboot(node: str) -> None:
-    """The lab's CNI has no daemon that restores the routes to the pods of other nodes."""
+    """The lab's CNI has no daemon that restores its routes and its NAT."""
     routes = [line for line in docker("exec", node, "ip", "route").splitlines() if " via " in line]
+    nat = docker("exec", node, "nft", "list table inet isthmus-nat")
     docker("restart", "--time=0", node)
+    docker("exec", node, "nft", nat)
     for route in routes:
         docker("exec", node, "ip", "route", "replace", *route.split())
 

@@ -16,6 +16,7 @@ Examples:
 
 /// Commands for virtual machines.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
+#[command(after_help = EXAMPLES)]
 pub enum MachineCommand {
     /// Create the WorkloadEntry of a machine, and print the one-time token for `isthmus-node join`.
     #[command(after_help = EXAMPLES)]
