@@ -109,7 +109,9 @@ impl MachineAccess {
         } else {
             Vec::new()
         };
-        let mut server = proxy.dial_endpoint(endpoint.as_slice(), FirstData::Unknown).await?;
+        let mut server = proxy
+            .dial_endpoint(endpoint.as_slice(), if is_tls { FirstData::Ours } else { FirstData::Unknown })
+            .await?;
         // The relay notices if one side has disconnected.
         let _disconnected = if is_tls {
             server.write_all(&first).await
