@@ -14,7 +14,7 @@ pub(super) fn compare(object: &Value, all: &[Source], installation: &mut Install
     let (labels, annotations) = (texts(pod, "labels"), texts(pod, "annotations"));
     if labels.get("istio.io/dataplane-mode").is_some_and(|mode| mode == "ambient") {
         return Some(Err(
-            "ambient mode is not supported: use sidecars, with the label isthmus.dev/inject=enabled"
+            "ambient mode is not converted: see docs/guides/ambient.md, or use sidecars with isthmus.dev/inject=enabled"
                 .to_owned(),
         ));
     }
