@@ -185,6 +185,9 @@ def test_gather_leaves_out_planted_secrets(tmp_path: Path) -> None:
     pod["metadata"]["labels"] = labels
     with applied(route, stored | {"stringData": {"password": "planted-secret"}}, pod):
         kubectl("-n", SYSTEM, "wait", "--for=condition=Ready", "pod/verbose")
+        # The log of a pod that ends meanwhile would be an error, and the gateways of the last upgrade still drain.
+        ending = ["-n", SYSTEM, "get", "pods", "-o", "jsonpath={..deletionTimestamp}"]
+        wait_for(lambda: kubectl(*ending) + kubectl(*ending, cluster="east"), "")
         assert report("gather", f"--file={tmp_path}/report.tar.gz")["errors"] == []
     with tarfile.open(tmp_path / "report.tar.gz") as archive:
         files = {member.name: file.read().decode() for member in archive if (file := archive.extractfile(member))}
