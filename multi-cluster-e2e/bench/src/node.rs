@@ -105,12 +105,18 @@ async fn cpu(ca: &Arc<DomainCa>, rounds: usize, ztunnel: Option<&Path>) -> anyho
 /// A node with 100 pods and 1,000 services, at first and after all pods were replaced ten times.
 async fn memory(ca: &Arc<DomainCa>) -> anyhow::Result<Vec<BenchResult>> {
     let ((agent, proxy), mut results) = (FakeAgent::start(ca).await?, Vec::new());
+    let mut previous = Vec::new();
     for round in 0..=10 {
         let pods = futures::future::try_join_all(
             (0..100).map(|host| FakePod::start(Ipv4Addr::new(10, 2, round, host))),
         )
         .await?;
-        agent.configure(&pods, 1_000).await?;
+        if round == 0 {
+            agent.configure(&pods, 1_000).await?;
+        } else {
+            agent.replace(&previous, &pods).await?;
+        }
+        previous = pods;
         let case = match round {
             0 => "100 pods",
             10 => "1,000 replaced",

@@ -1,4 +1,4 @@
-//! The agent of one node proxy: it sends complete configurations, and signs all requests.
+//! The agent of one node proxy: it sends one complete configuration and then changes, and signs all requests.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use futures::StreamExt;
 use futures::future::ready;
 use futures::stream::BoxStream;
 use multi_cluster_e2e_lab::binaries::Binaries;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::process::Command;
 use tokio::sync::watch;
 use tokio_stream::wrappers::WatchStream;
@@ -112,9 +112,21 @@ impl FakeAgent {
             "peers": Vec::from_iter(peers),
             "pods": Vec::from_iter(pods.iter().map(|pod| (&pod.uid, pod_config(pod)))),
         });
+        self.send(&changes, pods).await
+    }
+
+    /// Returns when the new pods are redirected.
+    pub(super) async fn replace(&self, old: &[FakePod], new: &[FakePod]) -> anyhow::Result<()> {
+        let (removed, added) =
+            (old.iter().map(|pod| (&pod.uid, None)), new.iter().map(|pod| (&pod.uid, Some(pod_config(pod)))));
+        let pods = Vec::from_iter(removed.chain(added));
+        self.send(&json!({"is_complete": false, "routes": [], "peers": [], "pods": pods}), new).await
+    }
+
+    async fn send(&self, changes: &Value, pods: &[FakePod]) -> anyhow::Result<()> {
         self.service
             .update
-            .send_replace(Some(NodeUpdate { sequence: 1, changes: serde_json::to_vec(&changes)? }));
+            .send_replace(Some(NodeUpdate { sequence: 1, changes: serde_json::to_vec(changes)? }));
         let mut reports = self.service.report.subscribe();
         let redirected =
             reports.wait_for(|report| pods.iter().all(|pod| report.redirected.contains_key(&pod.uid)));
