@@ -16,7 +16,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Sleep, sleep};
 
 /// Maximum number of bytes per read.
-const SHARED_BUFFER: usize = 64 * 1024;
+const SHARED_BUFFER: usize = 128 * 1024;
 /// How long data is still read from a side that accepts none. A server can respond and close before it has read the request.
 const LINGER: Duration = Duration::from_secs(1);
 

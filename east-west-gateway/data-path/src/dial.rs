@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 use east_west_gateway_route::ClientKey;
 use east_west_gateway_route::decide::{GATEWAY_ALPN, TUNNEL_ALPN};
 use east_west_gateway_route::health::Failure;
-use federation_model::data_plane::{ExpectedPeer, HTTP_ALPN};
+use federation_model::data_plane::{DETECTION_TIME, ExpectedPeer, HTTP_ALPN};
 use federation_model::trust_domain::TrustDomain;
 use federation_trust::tls::{ClientTls, ServerAuth, client_config};
 use federation_trust::verify::VerifiedPeer;
@@ -18,13 +18,15 @@ use rustls_pki_types::{InvalidDnsNameError, ServerName};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpSocket, TcpStream};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 pub mod race;
 
 mod authorizer;
+#[cfg(test)]
+mod tests;
 
 pub use self::authorizer::PeerRecorder;
 
@@ -32,6 +34,9 @@ pub use self::authorizer::PeerRecorder;
 const OFFERED_ALPN: [&str; 3] = [TUNNEL_ALPN, GATEWAY_ALPN, "istio"];
 /// Idle time before a TCP keepalive probe, and between two. Connection tracking forgets a half-closed connection after 60 s.
 const KEEPALIVE: Duration = Duration::from_secs(30);
+
+/// How often a slow handshake is repeated after a failure.
+const MAX_REPEATS: u32 = 2;
 
 /// Why a connection attempt failed.
 #[derive(Debug, thiserror::Error)]
@@ -162,23 +167,39 @@ pub async fn connect_workload(
     is_http: bool,
     key: Option<ClientKey>,
 ) -> Result<(TlsStream<TcpStream>, VerifiedPeer), DialError> {
-    let stream = connect_tcp(target.address, FirstData::Ours, limit);
-    handshake_with_workload(stream, target, credentials, limit, is_http, key).await
+    let connect = || connect_tcp(target.address, FirstData::Ours, limit);
+    let key = key.map(ClientKey::to_alpn);
+    handshake_with_workload(connect, target, credentials, limit, is_http, key.as_deref().as_slice()).await
 }
 
-/// The same on the connection that `stream` opens.
-pub async fn handshake_with_workload<S: AsyncRead + AsyncWrite + Unpin>(
-    stream: impl Future<Output = Result<S, DialError>>,
+/// The same on a connection that `connect` opens, with further ALPN protocols.
+///
+/// A port that allows plaintext passes a late ClientHello to its application. So a handshake that fails after that time is repeated.
+pub async fn handshake_with_workload<
+    S: AsyncRead + AsyncWrite + Unpin,
+    F: Future<Output = Result<S, DialError>>,
+>(
+    connect: impl Fn() -> F,
     target: MtlsTarget<'_>,
     credentials: Credentials<'_>,
     limit: Duration,
     is_http: bool,
-    key: Option<ClientKey>,
+    further: &[&str],
 ) -> Result<(TlsStream<S>, VerifiedPeer), DialError> {
-    let ([_tunnel, mesh @ ..], key) = (OFFERED_ALPN, key.map(ClientKey::to_alpn));
-    let alpn: Vec<&str> =
-        is_http.then_some(HTTP_ALPN).into_iter().chain(mesh).chain(key.as_deref()).collect();
-    handshake(stream, target, credentials, limit, &alpn).await
+    let [_tunnel, mesh @ ..] = OFFERED_ALPN;
+    let alpn = [is_http.then_some(HTTP_ALPN).as_slice(), &mesh, further].concat();
+    let mut repeats = 0..MAX_REPEATS;
+    loop {
+        let started = Instant::now();
+        match handshake(connect(), target, credentials, limit, &alpn).await {
+            Err(DialError::Handshake(error))
+                if started.elapsed() >= DETECTION_TIME && repeats.next().is_some() =>
+            {
+                tracing::info!(address = %target.address, %error, "repeating a slow TLS handshake");
+            }
+            result => return result,
+        }
+    }
 }
 
 /// The same, but the gateway may choose [`TUNNEL_ALPN`].

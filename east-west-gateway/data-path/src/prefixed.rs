@@ -2,23 +2,29 @@
 
 use std::io;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
+use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio_util::io::poll_read_buf;
+
+/// How much a busy stream reads at once. rustls asks for only 4 KiB.
+const READ_AHEAD: usize = 128 * 1024;
 
 /// Returns the bytes of `prefix` first, and then those of `inner`.
 #[derive(Debug)]
 pub struct PrefixedIo<S> {
-    /// Remaining bytes start at `at`. Freed after the last one.
-    prefix: Vec<u8>,
-    at: usize,
+    /// Freed after the last byte.
+    prefix: Bytes,
+    /// The last read has filled its buffer, so more data is likely.
+    is_busy: bool,
     inner: S,
 }
 
 impl<S> PrefixedIo<S> {
     /// Puts `prefix` before `inner`.
     pub fn new(prefix: Vec<u8>, inner: S) -> Self {
-        Self { prefix, at: 0, inner }
+        Self { prefix: prefix.into(), is_busy: false, inner }
     }
 
     /// Returns the inner stream and drops the rest of the prefix.
@@ -39,14 +45,19 @@ impl<S: AsyncRead + Unpin> AsyncRead for PrefixedIo<S> {
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let this = &mut *self;
-        let left = this.prefix.get(this.at..).unwrap_or_default();
-        if left.is_empty() {
-            this.prefix = Vec::new();
-            return Pin::new(&mut this.inner).poll_read(cx, buf);
+        if this.prefix.is_empty() {
+            this.prefix = Bytes::new();
+            if !this.is_busy || buf.remaining() >= READ_AHEAD {
+                ready!(Pin::new(&mut this.inner).poll_read(cx, buf))?;
+                this.is_busy = buf.remaining() == 0;
+                return Poll::Ready(Ok(()));
+            }
+            let mut read = Vec::with_capacity(READ_AHEAD);
+            this.is_busy =
+                ready!(poll_read_buf(Pin::new(&mut this.inner), cx, &mut read))? >= buf.remaining();
+            this.prefix = read.into();
         }
-        let (given, _) = left.split_at(left.len().min(buf.remaining()));
-        buf.put_slice(given);
-        this.at = this.at.saturating_add(given.len());
+        buf.put_slice(&this.prefix.split_to(this.prefix.len().min(buf.remaining())));
         Poll::Ready(Ok(()))
     }
 }

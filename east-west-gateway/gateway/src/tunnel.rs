@@ -6,13 +6,5 @@
 pub mod client;
 pub mod request;
 pub mod server;
-mod stream;
 
 pub use client::{NotOpened, Opened, Sessions};
-pub use stream::TunnelStream;
-
-/// How much a receiver buffers for one connection.
-const STREAM_WINDOW: u32 = 512 * 1024;
-/// The same for all connections of a session: the maximum of HTTP/2. Connections whose data is not read hold their part of it, so a
-/// smaller window would let them stall all others.
-const SESSION_WINDOW: u32 = i32::MAX.unsigned_abs();

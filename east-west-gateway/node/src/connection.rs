@@ -12,7 +12,6 @@ use agent_ambient::{Hop, Inbound};
 use east_west_gateway_data_path::copy::{Direction, copy, reset};
 use east_west_gateway_data_path::dial::{Credentials, DialError, FirstData, connect_socket};
 use east_west_gateway_data_path::health::HealthTracker;
-use east_west_gateway_data_path::prefixed::PrefixedIo;
 use east_west_gateway_data_path::standard_metrics::{CountedConnection, Reporter, SeriesKey};
 use east_west_gateway_route::RefusalReason;
 use federation_kit::netns::Network;
@@ -22,21 +21,15 @@ use socket2::SockRef;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
-use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 
+use crate::session::Sessions;
 use crate::state::{Access, Node, Pod};
+use crate::stream::{self, Client, Server};
 use crate::traffic::{self, TrafficKey};
 
 /// Timeout of a connection without an alternative. It exceeds that of the kernel, so the timeout of the application decides.
 pub(crate) const NO_TIMEOUT: Duration = Duration::from_secs(180);
-
-pub(crate) type Client =
-    Either<PrefixedIo<TcpStream>, Box<tokio_rustls::server::TlsStream<PrefixedIo<TcpStream>>>>;
-type MaybeTls<S> = Either<S, Box<tokio_rustls::client::TlsStream<S>>>;
-/// A TCP connection, or the tunnel of a virtual machine.
-pub(crate) type Transport = MaybeTls<TcpStream>;
-pub(crate) type Server = MaybeTls<Transport>;
 
 /// The proxy of one pod.
 #[derive(Debug)]
@@ -46,6 +39,7 @@ pub(crate) struct PodProxy {
     pub(crate) network: Arc<Network>,
     /// For each pod, because NetworkPolicies differ.
     pub(crate) health: HealthTracker,
+    pub(crate) sessions: Sessions,
     pub(crate) ended: CancellationToken,
 }
 
@@ -130,8 +124,8 @@ impl<'a> Connection<'a> {
         };
         let result = self.while_allowed(copy(client, server, moved)).await;
         if result.is_ok() {
-            close_properly(client_socket(client));
-            close_properly(below_tls(below_tls(server)));
+            stream::close_client(client);
+            stream::close_server(server);
         }
         self.log(bytes.map(AtomicUsize::into_inner), result.err().as_deref());
     }
@@ -199,27 +193,4 @@ impl<'a> Connection<'a> {
             );
         }
     }
-}
-
-pub(crate) fn plain(stream: TcpStream) -> Server {
-    Either::Left(Either::Left(stream))
-}
-
-fn below_tls<S>(stream: &MaybeTls<S>) -> &S {
-    match stream {
-        Either::Left(plain) => plain,
-        Either::Right(tls) => tls.get_ref().0,
-    }
-}
-
-pub(crate) fn client_socket(client: &Client) -> &TcpStream {
-    match client {
-        Either::Left(plain) => plain.get_ref(),
-        Either::Right(tls) => tls.get_ref().0.get_ref(),
-    }
-}
-
-/// Lets the kernel deliver the remaining data after the close, instead of a reset.
-pub(crate) fn close_properly(stream: &TcpStream) {
-    let _disconnected = SockRef::from(stream).set_linger(None);
 }

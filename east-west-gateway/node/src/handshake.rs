@@ -12,7 +12,7 @@ use east_west_gateway_data_path::prefixed::PrefixedIo;
 use east_west_gateway_route::client_hello::MAX_WIRE;
 use east_west_gateway_route::decide::{CONNECTED, GATEWAY_ALPN, UNREACHABLE};
 use east_west_gateway_route::{ClientHello, HelloParser, Progress};
-use federation_model::data_plane::HTTP_ALPN;
+use federation_model::data_plane::{DETECTION_TIME, HTTP_ALPN};
 use federation_trust::tls::{ClientAuth, ServerTls, server_config};
 use federation_trust::verify::VerifiedPeer;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
@@ -21,23 +21,41 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::either::Either;
 
-use crate::connection::{Client, PodProxy, client_socket, close_properly};
+use crate::connection::PodProxy;
+use crate::session::SESSION_ALPN;
+use crate::stream::{Client, close_client};
 
 /// The beginning of the SNI of peers. Other TLS connections belong to the application.
 const PEER_SNI: &str = "outbound_.";
 
-/// How long a port that allows plaintext waits for the next part of a ClientHello. A server that sends first is delayed by this time.
-const DETECTION: Duration = Duration::from_millis(500);
-
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// What the beginning of a connection or session says about the client.
 pub(crate) struct Handshake {
-    pub(crate) client: Client,
     pub(crate) peer: Option<VerifiedPeer>,
     pub(crate) server_name: String,
     /// The ALPN protocols that the client has offered.
     pub(crate) protocols: Vec<Box<[u8]>>,
-    pub(crate) hop: Hop,
+    content: Content,
+}
+
+enum Content {
+    Http,
+    /// The TLS of the application, which is no HTTP on any port.
+    Tls,
+    Unknown,
+}
+
+impl Handshake {
+    /// The waypoint of a pod can change during a session.
+    pub(crate) fn hop(&self, member: &Member, port: u16) -> Hop {
+        let Some(waypoint) = &member.waypoint else { return Hop::Direct };
+        match (&self.content, waypoint.is_http(port)) {
+            _ if waypoint.server_name == self.server_name => Hop::FromWaypoint,
+            (Content::Http, None | Some(true)) | (Content::Unknown, Some(true)) => Hop::ToWaypoint,
+            _ => Hop::NotHttp,
+        }
+    }
 }
 
 /// Terminates the mTLS of a peer. It recognizes HTTP as a sidecar does.
@@ -46,32 +64,31 @@ pub(crate) async fn accept(
     member: &Member,
     mut stream: TcpStream,
     port: u16,
-) -> io::Result<Handshake> {
-    let pause = if member.policy.required.contains(port) { HANDSHAKE_TIMEOUT / 2 } else { DETECTION };
+) -> io::Result<(Client, Handshake)> {
+    let pause = if member.policy.required.contains(port) { HANDSHAKE_TIMEOUT / 2 } else { DETECTION_TIME };
     let (hello, mut bytes) = read_hello(&mut stream, pause).await?;
-    let is_tls = hello.is_some();
+    let (is_tls, waypoint) = (hello.is_some(), member.waypoint.as_ref());
     let (server_name, protocols) = hello
         .map(|hello| (String::from(hello.server_name.unwrap_or_default()), hello.alpn))
         .unwrap_or_default();
-    let offers = |name: &str| protocols.iter().any(|protocol| **protocol == *name.as_bytes());
-    let is_peer = server_name.starts_with(PEER_SNI);
-    let hop = match &member.waypoint {
-        None => Hop::Direct,
-        Some(waypoint) if waypoint.server_name == server_name => Hop::FromWaypoint,
-        Some(waypoint) => {
-            let is_http = match waypoint.is_http(port) {
-                _ if is_tls && !is_peer => false,
-                Some(declared) => declared,
-                None if is_peer => ["h2", "http/1.1", HTTP_ALPN].into_iter().any(offers),
-                None => !bytes.is_empty() && detect_http(&mut stream, &mut bytes).await?,
-            };
-            if is_http { Hop::ToWaypoint } else { Hop::NotHttp }
-        }
-    };
-    let stream = PrefixedIo::new(bytes, stream);
-    if !is_peer && hop != Hop::FromWaypoint {
-        return Ok(Handshake { client: Either::Left(stream), peer: None, server_name, protocols, hop });
+    if !server_name.starts_with(PEER_SNI)
+        && waypoint.is_none_or(|waypoint| waypoint.server_name != server_name)
+    {
+        let needs_detection =
+            !bytes.is_empty() && waypoint.is_some_and(|waypoint| waypoint.is_http(port).is_none());
+        let content = if is_tls {
+            Content::Tls
+        } else if needs_detection && detect_http(&mut stream, &mut bytes).await? {
+            Content::Http
+        } else {
+            Content::Unknown
+        };
+        let client = Either::Left(PrefixedIo::new(bytes, stream));
+        return Ok((client, Handshake { peer: None, server_name, protocols, content }));
     }
+    let offers = |name: &&str| protocols.iter().any(|protocol| **protocol == *name.as_bytes());
+    let content =
+        if ["h2", "http/1.1", HTTP_ALPN].iter().any(offers) { Content::Http } else { Content::Unknown };
     let recorder = Arc::new(PeerRecorder::default());
     let config = server_config(ServerTls {
         identity: proxy.pod.identity.clone(),
@@ -79,14 +96,16 @@ pub(crate) async fn accept(
         client_auth: ClientAuth::Required,
         authorize: recorder.clone(),
         // Envoy must not select a version of HTTP by the result.
-        alpn: offers(GATEWAY_ALPN).then(|| GATEWAY_ALPN.into()).into_iter().collect(),
+        alpn: [SESSION_ALPN, GATEWAY_ALPN].into_iter().filter(offers).map(Vec::from).collect(),
     });
-    let mut stream = TlsAcceptor::from(config.map_err(io::Error::other)?).accept(stream).await?;
-    if stream.get_ref().1.alpn_protocol().is_some() {
+    let mut stream =
+        TlsAcceptor::from(config.map_err(io::Error::other)?).accept(PrefixedIo::new(bytes, stream)).await?;
+    if stream.get_ref().1.alpn_protocol() == Some(GATEWAY_ALPN.as_bytes()) {
         let _client_key = stream.read_u64().await?;
     }
     let peer = recorder.peer().cloned().ok_or(io::ErrorKind::PermissionDenied)?;
-    Ok(Handshake { client: Either::Right(stream.into()), peer: Some(peer), server_name, protocols, hop })
+    let client = Either::Right(Either::Left(stream.into()));
+    Ok((client, Handshake { peer: Some(peer), server_name, protocols, content }))
 }
 
 /// Returns the ClientHello, if the client sends one without a longer pause, and all bytes that were read.
@@ -111,12 +130,14 @@ async fn read_hello(
 
 /// Tells a node proxy or an east-west gateway whether the application has accepted, so that it can try another endpoint.
 pub(crate) async fn reply(client: &mut Client, is_connected: bool) -> io::Result<()> {
-    if !matches!(client, Either::Right(tls) if tls.get_ref().1.alpn_protocol().is_some()) {
-        return Ok(());
+    match client {
+        Either::Left(_plain) => return Ok(()),
+        Either::Right(Either::Left(envoy)) if envoy.get_ref().1.alpn_protocol().is_none() => return Ok(()),
+        Either::Right(_) => {}
     }
     client.write_u8(if is_connected { CONNECTED } else { UNREACHABLE }).await?;
     if !is_connected {
-        close_properly(client_socket(client));
+        close_client(client);
     }
     client.flush().await
 }
@@ -130,7 +151,7 @@ mod tests {
         for sent in [&b""[..], b"GET / HTTP/1.1\r\n", b"\x16\x03"] {
             let (mut client, mut server) = tokio::io::duplex(64);
             client.write_all(sent).await.unwrap();
-            assert_eq!(read_hello(&mut server, DETECTION).await.unwrap(), (None, sent.to_vec()));
+            assert_eq!(read_hello(&mut server, DETECTION_TIME).await.unwrap(), (None, sent.to_vec()));
         }
     }
 }

@@ -3,57 +3,100 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use agent_ambient::{Hop, Inbound};
+use agent_ambient::{Hop, Inbound, Member};
 use agent_inject::ambient::rules::TO_APPLICATION;
 use east_west_gateway_data_path::dial::FirstData;
 use east_west_gateway_route::{RefusalReason, sni};
 use federation_kit::exit::chain;
-use tokio::net::TcpStream;
+use tokio::sync::Semaphore;
 use tokio::time::timeout;
+use tokio_util::either::Either;
 
-use crate::connection::{Accepted, Client, Connection, NO_TIMEOUT, PodProxy, Server, plain};
+use crate::connection::{Accepted, Connection, NO_TIMEOUT, PodProxy};
 use crate::handshake::{self, HANDSHAKE_TIMEOUT, Handshake};
+use crate::session::{self, SEND_BUFFER, SESSION_ALPN};
+use crate::stream::{Client, Server, TlsClient, plain};
 use crate::waypoint;
 
+/// The beginning of a connection, or of the session that carries it.
+struct Origin {
+    proxy: Arc<PodProxy>,
+    source: SocketAddr,
+    destination: SocketAddr,
+    handshake: Handshake,
+}
+
 pub(crate) async fn serve(proxy: Arc<PodProxy>, accepted: Accepted) {
-    let Accepted { stream, source, destination, permit: _permit } = accepted;
-    let mut connection = Connection::new(&proxy, source, destination);
+    let Accepted { stream, source, destination, permit } = accepted;
+    let member = Arc::clone(&proxy.pod.access.borrow().member);
     // Boxed, so that an open connection does not keep the memory of its handshake.
-    let connected = Box::pin(connect(&proxy, &mut connection, stream, (source, destination))).await;
-    if let Some((mut client, mut server)) = connected {
+    let accepted =
+        Box::pin(timeout(HANDSHAKE_TIMEOUT, handshake::accept(&proxy, &member, stream, destination.port())))
+            .await;
+    let accepted = accepted.unwrap_or_else(|elapsed| Err(elapsed.into())).inspect_err(|error| {
+        proxy.node.rejected.inc();
+        tracing::debug!(pod = proxy.pod.name, %source, %error, "handshake failed");
+    });
+    let Ok((client, handshake)) = accepted else { return };
+    let origin = Origin { proxy, source, destination, handshake };
+    match client {
+        Either::Right(Either::Left(client))
+            if client.get_ref().1.alpn_protocol() == Some(SESSION_ALPN.as_bytes()) =>
+        {
+            Box::pin(serve_session(&origin.into(), client, permit.semaphore())).await;
+        }
+        client => serve_connection(&origin, member, client).await,
+    }
+}
+
+async fn serve_session(origin: &Arc<Origin>, mut client: TlsClient, permits: &Arc<Semaphore>) {
+    let Origin { proxy, source, .. } = &**origin;
+    let accept = |stream, permit| {
+        let (origin, member) = (Arc::clone(origin), Arc::clone(&proxy.pod.access.borrow().member));
+        proxy.node.connections.spawn("connection", async move {
+            serve_connection(&origin, member, Either::Right(Either::Right(stream))).await;
+            drop(permit);
+        });
+    };
+    client.get_mut().1.set_buffer_limit(SEND_BUFFER);
+    if let Some(Err(error)) =
+        proxy.ended.run_until_cancelled(Box::pin(session::serve(client, permits, accept))).await
+    {
+        tracing::debug!(pod = proxy.pod.name, %source, %error, "session failed");
+    }
+}
+
+async fn serve_connection(origin: &Origin, member: Arc<Member>, mut client: Client) {
+    let mut connection = Connection::new(&origin.proxy, origin.source, origin.destination);
+    let server = Box::pin(connect(origin, member, &mut connection, &mut client)).await;
+    if let Some(mut server) = server {
         connection.relay(&mut client, &mut server).await;
     }
 }
 
 /// Authorizes the client, and connects to the application or the waypoint. Reports its failures.
 async fn connect(
-    proxy: &PodProxy,
+    &Origin { ref proxy, source, destination, ref handshake }: &Origin,
+    member: Arc<Member>,
     connection: &mut Connection<'_>,
-    stream: TcpStream,
-    (source, destination): (SocketAddr, SocketAddr),
-) -> Option<(Client, Server)> {
-    let member = Arc::clone(&proxy.pod.access.borrow().member);
-    let accepted =
-        timeout(HANDSHAKE_TIMEOUT, handshake::accept(proxy, &member, stream, destination.port())).await;
-    let accepted = accepted.unwrap_or_else(|elapsed| Err(elapsed.into())).inspect_err(|error| {
-        proxy.node.rejected.inc();
-        tracing::debug!(pod = proxy.pod.name, %source, %error, "handshake failed");
-    });
-    let Handshake { mut client, peer, server_name, protocols, hop } = accepted.ok()?;
+    client: &mut Client,
+) -> Option<Server> {
+    let (Handshake { peer, server_name, protocols, .. }, hop) =
+        (handshake, handshake.hop(&member, destination.port()));
     let mut inbound = Inbound {
         client: peer.as_ref().map(|peer| peer.id.clone()),
         source: source.ip(),
         destination,
-        service: sni::parse(&server_name)
+        service: sni::parse(server_name)
             .ok()
             .map(|(port, _)| port)
             .filter(|port| member.services.contains(port)),
-        server_name,
+        server_name: server_name.clone(),
         hop,
     };
-    let resolved = inbound.resolve_client(member.waypoint.as_ref(), &protocols).map_err(String::from);
+    let resolved = inbound.resolve_client(member.waypoint.as_ref(), protocols).map_err(String::from);
     connection.service = member.port_services.get(&destination.port()).cloned();
-    (connection.inbound, connection.peer) = (Some(inbound), peer);
+    (connection.inbound, connection.peer) = (Some(inbound), peer.clone());
     let authorized = resolved.and_then(|()| connection.authorize());
     authorized.inspect_err(|reason| connection.fail(RefusalReason::PolicyDenied, reason)).ok()?;
 
@@ -67,6 +110,6 @@ async fn connect(
         }
     };
     // The relay notices if the client has disconnected.
-    let _disconnected = handshake::reply(&mut client, server.is_ok()).await;
-    Some((client, server.inspect_err(|error| connection.fail(RefusalReason::Unreachable, error)).ok()?))
+    let _disconnected = handshake::reply(client, server.is_ok()).await;
+    server.inspect_err(|error| connection.fail(RefusalReason::Unreachable, error)).ok()
 }

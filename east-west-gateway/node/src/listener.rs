@@ -20,6 +20,7 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use crate::connection::{Accepted, PodProxy};
+use crate::session::Sessions;
 use crate::state::{Node, Pod};
 use crate::{inbound, outbound};
 
@@ -48,8 +49,14 @@ impl Listeners {
         let (outbound_port, outbound) =
             network.enter(|| bind(Ipv4Addr::LOCALHOST, Ipv6Addr::LOCALHOST, OUTBOUND_PORTS))?;
         let (health, ended) = (HealthTracker::default(), CancellationToken::new());
-        let proxy =
-            Arc::new(PodProxy { node: Arc::clone(node), pod, network: Arc::clone(network), health, ended });
+        let proxy = Arc::new(PodProxy {
+            node: Arc::clone(node),
+            pod,
+            network: Arc::clone(network),
+            health,
+            sessions: Sessions::default(),
+            ended,
+        });
         let tasks = Tasks::new();
         spawn(&tasks, inbound, &proxy, inbound::serve);
         spawn(&tasks, outbound, &proxy, outbound::serve);

@@ -1,7 +1,7 @@
 //! `isthmus-node`: the proxy for the ambient pods of one node. It has listeners and a certificate for each of them.
 //!
 //! Reading order: `app` → `agent` (configuration and certificates) → `reconciler` → `sandbox` (rules and listeners of a pod) → `outbound` →
-//! `inbound` → `connection` → `traffic`. `ownership` coordinates two processes during an upgrade.
+//! `session` → `inbound` → `connection` → `traffic`. `ownership` coordinates two processes during an upgrade.
 //! On a virtual machine, `machine` replaces the reconciler. The tests with pods are in
 //! `multi-cluster-e2e/pods/ambient`.
 
@@ -18,7 +18,9 @@ mod outbound;
 mod ownership;
 mod reconciler;
 mod sandbox;
+mod session;
 mod state;
+mod stream;
 mod traffic;
 mod wait;
 mod waypoint;

@@ -1,5 +1,6 @@
 //! Connections of an ambient pod. The proxy sends data only after an endpoint has accepted, so it can try several.
 
+use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -11,7 +12,7 @@ use east_west_gateway_data_path::dial::race::{DialOutcome, race};
 use east_west_gateway_data_path::dial::{DialError, FirstData, MtlsTarget, handshake_with_workload};
 use east_west_gateway_data_path::health::HealthKey;
 use east_west_gateway_data_path::prefixed::PrefixedIo;
-use east_west_gateway_route::decide::{GATEWAY_ALPN, UNREACHABLE};
+use east_west_gateway_route::decide::{CONNECTED, GATEWAY_ALPN, UNREACHABLE};
 use east_west_gateway_route::health::{Failure, TargetHealth};
 use east_west_gateway_route::pick::{self, Choice};
 use east_west_gateway_route::{ClientKey, RefusalReason};
@@ -22,7 +23,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 use tokio_util::either::Either;
 
-use crate::connection::{Accepted, Connection, NO_TIMEOUT, PodProxy, Server, plain};
+use crate::connection::{Accepted, Connection, NO_TIMEOUT, PodProxy};
+use crate::session;
+use crate::stream::{Mtls, Server, TlsServer, plain, socket};
 
 /// Timeout of each step of an attempt. The next target is tried long before.
 pub(crate) const STEP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -119,35 +122,59 @@ impl Dialer<'_> {
         let connect = |first| async move {
             match self.proxy.node.tunnels.as_ref().filter(|_| is_local) {
                 Some(tunnels) => Box::pin(tunnels.open(self.proxy, address, target.via != Via::Plain)).await,
-                None => self.proxy.connect(address, TO_PEER, first, STEP_TIMEOUT).await.map(Either::Left),
+                None => self
+                    .proxy
+                    .connect(address, TO_PEER, first, STEP_TIMEOUT)
+                    .await
+                    .map(socket)
+                    .map(Either::Left),
             }
         };
         let Via::Mtls { sni, trust_domain, expect } = &target.via else {
             return Ok((Either::Left(connect(FirstData::Unknown).await?), None));
         };
         let target = MtlsTarget { address, sni, trust_domain, expect };
-        let (mut server, peer) = handshake_with_workload(
-            connect(FirstData::Ours),
-            target,
-            self.proxy.credentials(),
-            STEP_TIMEOUT,
-            self.is_http,
-            self.key,
-        )
-        .await?;
-        if server.get_ref().1.alpn_protocol() == Some(GATEWAY_ALPN.as_bytes()) {
-            let reply = async {
-                server.write_all(&ClientKey::to_bytes(self.key)).await?;
-                server.flush().await?;
-                server.read_u8().await
-            };
-            // A denied connection ends without a reply. It must not fail over, so the relay passes the error on.
-            if let Ok(UNREACHABLE) =
-                timeout(STEP_TIMEOUT, reply).await.map_err(|_| DialError::TimedOut(STEP_TIMEOUT))?
-            {
-                return Err(DialError::Connect(std::io::ErrorKind::ConnectionRefused.into()));
-            }
+        let handshake = |session: Option<&'static str>| {
+            Box::pin(async move {
+                let key = self.key.map(ClientKey::to_alpn);
+                let (further, credentials) =
+                    (Vec::from_iter(key.as_deref().into_iter().chain(session)), self.proxy.credentials());
+                let connect = || connect(FirstData::Ours);
+                let (server, peer) = handshake_with_workload(
+                    connect,
+                    target,
+                    credentials,
+                    STEP_TIMEOUT,
+                    self.is_http,
+                    &further,
+                )
+                .await?;
+                Ok((Box::new(server), peer))
+            })
+        };
+        // The east-west gateway of another cluster chooses an endpoint for each handshake.
+        let (mut server, peer) = if is_local {
+            session::connect(self.proxy, target, self.is_http, handshake).await?
+        } else {
+            handshake(None).await.map(|(server, peer)| (Either::Left(server), peer))?
+        };
+        // A denied connection ends without a reply. It must not fail over, so the relay passes the error on.
+        match timeout(STEP_TIMEOUT, self.read_reply(&mut server)).await {
+            Err(_elapsed) => Err(DialError::TimedOut(STEP_TIMEOUT)),
+            Ok(Ok(UNREACHABLE)) => Err(DialError::Connect(io::ErrorKind::ConnectionRefused.into())),
+            Ok(_) => Ok((Either::Right(server), Some(peer))),
         }
-        Ok((Either::Right(server.into()), Some(peer)))
+    }
+
+    /// Whether the application has accepted. An Envoy does not tell.
+    async fn read_reply(&self, server: &mut Mtls<TlsServer>) -> io::Result<u8> {
+        if let Either::Left(single) = server {
+            if single.get_ref().1.alpn_protocol() != Some(GATEWAY_ALPN.as_bytes()) {
+                return Ok(CONNECTED);
+            }
+            single.write_all(&ClientKey::to_bytes(self.key)).await?;
+            single.flush().await?;
+        }
+        server.read_u8().await
     }
 }

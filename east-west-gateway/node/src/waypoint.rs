@@ -11,9 +11,10 @@ use ppp::v2::{Builder, Command, Protocol, Version};
 use tokio::io::AsyncWriteExt;
 use tokio::time::{Instant, sleep};
 
-use crate::connection::{Connection, PodProxy, Server};
+use crate::connection::{Connection, PodProxy};
 use crate::outbound::Dialer;
 use crate::state::Access;
+use crate::stream::Server;
 
 /// How long failed handshakes are repeated. The waypoint can learn of a pod later than the node proxy.
 const RETRY_TIME: Duration = Duration::from_secs(3);

@@ -95,6 +95,9 @@ pub const UNREACHED_HEADER: &str = "isthmus-unreached";
 /// The first ALPN protocol of a proxy that has detected HTTP, of any version, on a port without a declared protocol. It is never
 /// negotiated.
 pub const HTTP_ALPN: &str = "istio-http/1.1";
+
+/// How long a port that allows plaintext waits for the first bytes, to detect TLS and HTTP. A server that sends first is delayed by this time.
+pub const DETECTION_TIME: Duration = Duration::from_millis(500);
 /// How long a proxy waits for the first bytes of its client to detect HTTP. After that, it forwards the connection as TCP.
 pub const HTTP_DETECTION: Duration = Duration::from_millis(100);
 

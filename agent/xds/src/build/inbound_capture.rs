@@ -10,7 +10,6 @@ mod selection;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use agent_envoy_api::envoy::config::accesslog::v3::{
     AccessLogFilter, ResponseFlagFilter, access_log_filter::FilterSpecifier,
@@ -22,7 +21,7 @@ use agent_envoy_api::envoy::extensions::filters::listener::http_inspector::v3::H
 use agent_envoy_api::envoy::extensions::filters::listener::original_dst::v3::OriginalDst;
 use agent_envoy_api::envoy::extensions::filters::listener::tls_inspector::v3::TlsInspector;
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3 as hcm;
-use federation_model::data_plane::{AppProtocol, UNREACHED_HEADER};
+use federation_model::data_plane::{AppProtocol, DETECTION_TIME, UNREACHED_HEADER};
 use federation_model::sidecars::PortSet;
 use hcm::http_connection_manager::{ForwardClientCertDetails, RouteSpecifier, SetCurrentClientCertDetails};
 use rds::route_action::ClusterSpecifier;
@@ -40,10 +39,6 @@ use super::{access, filter_state, http, route, tls};
 pub(crate) const LISTENER: &str = "inbound";
 /// The port to which connections are redirected.
 const INBOUND_PORT: u16 = 15_006;
-
-/// How long the first bytes of a client decide whether it uses TLS or HTTP. A client without a sidecar that waits for the
-/// server's first bytes gets them after this time.
-const DETECTION: Duration = Duration::from_millis(500);
 
 /// The ports that require mTLS, the declared protocols, the ports that lead to other addresses, and whether the pod has IPv6.
 type ListenerInput = (PortSet, BTreeMap<u16, AppProtocol>, BTreeMap<u16, SocketAddr>, bool);
@@ -64,7 +59,7 @@ fn listener((required, protocols, forwards, ipv6): &ListenerInput) -> lds::Liste
             listener_filter("tls_inspector", &TlsInspector {}),
             listener_filter("http_inspector", &HttpInspector {}),
         ],
-        listener_filters_timeout: Some(duration(DETECTION)),
+        listener_filters_timeout: Some(duration(DETECTION_TIME)),
         continue_on_listener_filters_timeout: true,
         filter_chain_matcher: Some(selection::matcher(required, protocols)),
         filter_chains,

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use east_west_gateway_data_path::tunnel::TunnelStream;
 use east_west_gateway_route::health::TargetHealth;
 use east_west_gateway_route::{ClientKey, RefusalReason, authorize_datagrams};
 use federation_trust::verify::VerifiedPeer;
@@ -14,7 +15,6 @@ use crate::listen::ingress::{order, refusal};
 use crate::metrics::Direction;
 use crate::proxy_state::ProxyState;
 use crate::tracker::{ConnectionKind, DatagramSession, TrackedConnection};
-use crate::tunnel::TunnelStream;
 use crate::tunnel::request::ConnectRequest;
 
 /// A session with an endpoint.

@@ -6,6 +6,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use east_west_gateway_data_path::tunnel::TunnelStream;
 use federation_kit::udp::{Client, DatagramSocket};
 use futures::StreamExt;
 use socket2::SockRef;
@@ -15,7 +16,6 @@ use tokio::sync::mpsc;
 use tokio_util::codec::FramedRead;
 
 use super::capsule::{Capsules, encode};
-use crate::tunnel::TunnelStream;
 
 thread_local! {
     /// Shared, so that a session needs no buffer. Has room for the largest datagram.

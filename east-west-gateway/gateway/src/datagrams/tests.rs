@@ -3,6 +3,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
+use east_west_gateway_data_path::tunnel::TunnelStream;
 use futures::FutureExt;
 use h2::{client, server};
 use http::{Response, StatusCode};
@@ -13,7 +14,6 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use super::capsule::encode;
 use super::link::Link;
 use crate::transport::Transport;
-use crate::tunnel::TunnelStream;
 use crate::tunnel::request::ConnectRequest;
 
 /// A connection whose client has sent these bytes, and reads nothing.

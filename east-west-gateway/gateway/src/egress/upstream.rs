@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use east_west_gateway_data_path::dial::race::{DialOutcome, race};
 use east_west_gateway_data_path::dial::{self, DialError, FirstData, MtlsTarget};
 use east_west_gateway_data_path::health::HealthKey;
+use east_west_gateway_data_path::tunnel::TunnelStream;
 use east_west_gateway_route::ClientKey;
 use east_west_gateway_route::health::Failure;
 use federation_kit::exit::chain;
@@ -17,7 +18,7 @@ use crate::probe::{ATTEMPT_DELAY, Peer};
 use crate::proxy_state::ProxyState;
 use crate::transport::Transport;
 use crate::tunnel::request::ConnectRequest;
-use crate::tunnel::{NotOpened, Opened, TunnelStream};
+use crate::tunnel::{NotOpened, Opened};
 
 /// A connected upstream.
 #[derive(Debug)]

@@ -8,17 +8,17 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use east_west_gateway_data_path::dial::{self, DialError, MtlsTarget};
+use east_west_gateway_data_path::tunnel::{TunnelStream, client_options};
 use east_west_gateway_route::decide::TUNNEL_ALPN;
 use federation_trust::Identity;
 use federation_trust::verify::VerifiedPeer;
-use h2::client::{Builder, SendRequest};
+use h2::client::SendRequest;
 use http::StatusCode;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::client::TlsStream;
 
 use super::request::ConnectRequest;
-use super::{SESSION_WINDOW, STREAM_WINDOW, TunnelStream};
 use crate::tls::Credentials;
 
 /// How long a gateway of an older release is remembered.
@@ -141,10 +141,7 @@ impl Sessions {
             slot.is_old_until = Some(Instant::now() + OLD_GATEWAY_TIME);
             return Ok(Gateway::Old(Box::new(stream), server));
         }
-        let mut options = Builder::new();
-        options.initial_window_size(STREAM_WINDOW).initial_connection_window_size(SESSION_WINDOW);
-        options.enable_push(false);
-        let handshake = timeout(limit, options.handshake(stream)).await;
+        let handshake = timeout(limit, client_options().handshake(stream)).await;
         let handshake = handshake.map_err(|_elapsed| DialError::TimedOut(limit))?;
         let (requests, connection) =
             handshake.map_err(|error| DialError::Connect(io::Error::other(error)))?;

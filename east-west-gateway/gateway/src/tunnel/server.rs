@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use east_west_gateway_data_path::tunnel::{TunnelStream, server_options};
 use east_west_gateway_route::{ClientKey, RefusalReason};
 use federation_trust::verify::VerifiedPeer;
-use h2::server::{Builder, SendResponse};
+use h2::server::SendResponse;
 use h2::{RecvStream, SendStream};
 use http::{Request, Response};
 use tokio::net::TcpStream;
@@ -15,7 +16,6 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
 use super::request::{ConnectRequest, status};
-use super::{SESSION_WINDOW, STREAM_WINDOW, TunnelStream};
 use crate::datagrams;
 use crate::listen::ingress;
 use crate::proxy_state::ProxyState;
@@ -29,10 +29,8 @@ pub async fn serve(
     caller: VerifiedPeer,
     from: SocketAddr,
 ) -> Result<(), RefusalReason> {
-    let mut options = Builder::new();
-    options.initial_window_size(STREAM_WINDOW).initial_connection_window_size(SESSION_WINDOW);
+    let mut options = server_options(u32::try_from(proxy.limits.max_connections).unwrap_or(u32::MAX));
     options.enable_connect_protocol();
-    options.max_concurrent_streams(u32::try_from(proxy.limits.max_connections).unwrap_or(u32::MAX));
     let limit = Duration::from_secs(proxy.limits.handshake_seconds);
     let handshake = timeout(limit, options.handshake::<_, Bytes>(client)).await;
     let mut session =

@@ -18,8 +18,9 @@ use tokio::time::timeout;
 use tokio_util::either::Either;
 
 use super::{CREDENTIAL, MachineConfig};
-use crate::connection::{PodProxy, Transport};
+use crate::connection::PodProxy;
 use crate::outbound::STEP_TIMEOUT;
+use crate::stream::{Transport, socket};
 
 /// Time after which the next gateway is tried too.
 const ATTEMPT_DELAY: Duration = Duration::from_millis(500);
@@ -51,7 +52,9 @@ impl Tunnels {
         let (expect, first_error) =
             (&ExpectedPeer::OneOf([gateway_id(trust_domain)].into()), OnceLock::new());
         let dial = |address| {
-            let stream = proxy.connect(address, TO_PEER, FirstData::Ours, STEP_TIMEOUT);
+            let stream = async move {
+                proxy.connect(address, TO_PEER, FirstData::Ours, STEP_TIMEOUT).await.map(socket)
+            };
             handshake(
                 stream,
                 MtlsTarget { address, sni: TUNNEL_NAME, trust_domain, expect },

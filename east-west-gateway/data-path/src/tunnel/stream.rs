@@ -7,19 +7,40 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 use h2::{RecvStream, SendStream};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::runtime::Handle;
+use tokio::sync::watch;
 
-/// One connection. Dropping it before both sides have closed resets it.
+/// Unused bytes before a [`Chunk`]. Without them, rustls copies it to an address just 14 bytes further into a page, which is several times
+/// slower on AMD Zen 3.
+const PADDING: usize = 128;
+
+/// One connection. Dropping it before both sides have closed resets it, after the data that it has accepted.
 #[derive(Debug)]
 pub struct TunnelStream {
     to: SendStream<Bytes>,
     from: RecvStream,
     unread: Bytes,
     is_shut_down: bool,
+    /// Has a receiver for each [`Chunk`].
+    unsent: watch::Sender<()>,
+}
+
+/// Data that the session has not written yet.
+struct Chunk {
+    padded: Vec<u8>,
+    _unsent: watch::Receiver<()>,
+}
+
+impl AsRef<[u8]> for Chunk {
+    fn as_ref(&self) -> &[u8] {
+        self.padded.get(PADDING..).unwrap_or_default()
+    }
 }
 
 impl TunnelStream {
-    pub(crate) fn new(to: SendStream<Bytes>, from: RecvStream) -> Self {
-        Self { to, from, unread: Bytes::new(), is_shut_down: false }
+    /// Joins the two halves of a stream.
+    pub fn new(to: SendStream<Bytes>, from: RecvStream) -> Self {
+        Self { to, from, unread: Bytes::new(), is_shut_down: false, unsent: watch::Sender::default() }
     }
 
     /// Sends all of `data`, or nothing and returns `false` if the receiver cannot accept it now.
@@ -30,6 +51,21 @@ impl TunnelStream {
             self.to.send_data(data, false).map_err(failed)?;
         }
         Ok(is_accepted)
+    }
+}
+
+impl Drop for TunnelStream {
+    /// With the last handle, h2 would discard the queued data. That is often the error message of a server.
+    fn drop(&mut self) {
+        if !self.unsent.is_closed()
+            && let Ok(runtime) = Handle::try_current()
+        {
+            let (unsent, handle) = (self.unsent.clone(), self.from.flow_control().clone());
+            runtime.spawn(async move {
+                unsent.closed().await;
+                drop(handle);
+            });
+        }
     }
 }
 
@@ -65,7 +101,8 @@ impl AsyncWrite for TunnelStream {
             }
         }
         let (accepted, _) = data.split_at(data.len().min(self.to.capacity()));
-        self.to.send_data(Bytes::copy_from_slice(accepted), false).map_err(failed)?;
+        let chunk = Chunk { padded: [&[0; PADDING], accepted].concat(), _unsent: self.unsent.subscribe() };
+        self.to.send_data(Bytes::from_owner(chunk), false).map_err(failed)?;
         Poll::Ready(Ok(accepted.len()))
     }
 
