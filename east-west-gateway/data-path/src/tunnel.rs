@@ -17,14 +17,11 @@ const STREAM_WINDOW: u32 = 512 * 1024;
 /// smaller window would let them stall all others.
 const SESSION_WINDOW: u32 = i32::MAX.unsigned_abs();
 
-/// One read from a connection fits in one frame.
-const MAX_FRAME: u32 = 256 * 1024;
-
 /// The settings of the side that opens connections.
 pub fn client_options() -> h2::client::Builder {
     let mut options = h2::client::Builder::new();
     options.initial_window_size(STREAM_WINDOW).initial_connection_window_size(SESSION_WINDOW);
-    options.max_frame_size(MAX_FRAME).max_local_error_reset_streams(None).enable_push(false);
+    options.max_local_error_reset_streams(None).enable_push(false);
     options
 }
 
@@ -32,7 +29,7 @@ pub fn client_options() -> h2::client::Builder {
 pub fn server_options(max_connections: u32) -> h2::server::Builder {
     let mut options = h2::server::Builder::new();
     options.initial_window_size(STREAM_WINDOW).initial_connection_window_size(SESSION_WINDOW);
-    options.max_frame_size(MAX_FRAME).max_local_error_reset_streams(None);
+    options.max_local_error_reset_streams(None);
     options
         .max_concurrent_streams(max_connections)
         .max_pending_accept_reset_streams(max_connections as usize);

@@ -39,6 +39,9 @@ const MAX_CONNECTIONS: u32 = 1_000;
 /// How much a receiver buffers for one connection. Less costs CPU time for bulk data.
 const STREAM_WINDOW: u32 = 2 * 1024 * 1024;
 
+/// One read from a connection fits in one frame.
+const MAX_FRAME: u32 = 256 * 1024;
+
 /// How much encrypted data one system call sends.
 pub(crate) const SEND_BUFFER: Option<usize> = Some(512 * 1024);
 
@@ -111,8 +114,11 @@ pub(crate) async fn connect<F: Future<Output = Result<(TlsServer, VerifiedPeer),
 /// The session ends with its slot and its last connection.
 async fn start(proxy: &PodProxy, mut server: TlsServer) -> Result<SendRequest<Bytes>, h2::Error> {
     server.get_mut().1.set_buffer_limit(SEND_BUFFER);
-    let (requests, session) =
-        client_options().initial_window_size(STREAM_WINDOW).handshake(BatchedIo::new(server)).await?;
+    let (requests, session) = client_options()
+        .initial_window_size(STREAM_WINDOW)
+        .max_frame_size(MAX_FRAME)
+        .handshake(BatchedIo::new(server))
+        .await?;
     let session = Box::pin(proxy.ended.clone().run_until_cancelled_owned(session));
     // Its connections report the error.
     proxy.node.connections.spawn("session", async move { drop(session.await) });
@@ -133,6 +139,7 @@ pub(crate) async fn serve(
 ) -> io::Result<()> {
     let handshake = server_options(MAX_CONNECTIONS)
         .initial_window_size(STREAM_WINDOW)
+        .max_frame_size(MAX_FRAME)
         .max_header_list_size(1_024)
         .handshake(BatchedIo::new(client));
     let mut session = timeout(HANDSHAKE_TIMEOUT, handshake).await?.map_err(io::Error::other)?;
@@ -161,6 +168,7 @@ pub(crate) async fn serve(
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::sync::mpsc;
     use tokio::time::advance;
 
@@ -186,17 +194,25 @@ mod tests {
         let ((near, far), (streams, mut accepted)) = (tokio::io::duplex(4_096), mpsc::unbounded_channel());
         let accept = move |stream, permit| streams.send((stream, permit)).unwrap();
         let server = tokio::spawn(async { serve(far, &Arc::new(Semaphore::new(1)), accept).await });
-        let (requests, session) = client_options().handshake(near).await.unwrap();
+        let (requests, session) =
+            client_options().initial_window_size(STREAM_WINDOW).handshake(near).await.unwrap();
         tokio::spawn(session);
 
-        let first = open(requests.clone(), ADDRESS).await.unwrap();
+        let mut first = open(requests.clone(), ADDRESS).await.unwrap();
         assert!(open(requests.clone(), ADDRESS).await.is_none());
-        let (_stream, permit) = accepted.recv().await.unwrap();
+        let (mut stream, permit) = accepted.recv().await.unwrap();
         drop(permit);
         advance(ACCEPT_TIME * 5).await;
         assert!(open(requests.clone(), ADDRESS).await.is_none());
         assert!(!server.is_finished());
-        drop(first);
+        first.shutdown().await.unwrap();
+        stream.write_all(&vec![7; 1_000_000]).await.unwrap();
+        stream.shutdown().await.unwrap();
         assert!(server.await.unwrap().unwrap_err().to_string().contains("unused"));
+        assert_eq!(
+            first.read_to_end(&mut Vec::new()).await.unwrap(),
+            1_000_000,
+            "a slow reader gets all data"
+        );
     }
 }

@@ -38,6 +38,11 @@ impl DelayedFlush {
         let _pending = pin!(yield_now()).poll(&mut Context::from_waker(&Arc::clone(&flush).into()));
         flush
     }
+
+    /// False when it is due, or when the session has moved to another task.
+    fn will_wake(&self, task: &Waker) -> bool {
+        !self.is_due.load(Ordering::Acquire) && self.task.will_wake(task)
+    }
 }
 
 impl Wake for DelayedFlush {
@@ -83,11 +88,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for BatchedIo<S> {
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.inner.buffer().is_empty()
-            || self
-                .flush
-                .get_or_insert_with(|| DelayedFlush::start(cx.waker()))
-                .is_due
-                .load(Ordering::Acquire)
+            || !self.flush.get_or_insert_with(|| DelayedFlush::start(cx.waker())).will_wake(cx.waker())
         {
             ready!(Pin::new(&mut self.inner).poll_flush(cx))?;
             self.flush = None;

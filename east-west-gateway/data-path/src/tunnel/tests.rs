@@ -50,11 +50,9 @@ async fn data_arrives_before_the_reset() {
 
 #[tokio::test]
 async fn resets_do_not_end_the_session() {
-    let (mut session, mut connections) = (Session::start().await, Vec::new());
+    let mut session = Session::start().await;
     for _ in 0..3_000 {
-        connections.push(session.connect().await);
-    }
-    for (client, mut server) in connections {
+        let (client, mut server) = session.connect().await;
         server.write_all(b"late").await.unwrap();
         drop(client);
     }
