@@ -9,8 +9,9 @@ pub(crate) mod setup;
 mod tunnel;
 
 use std::error::Error;
-use std::io;
+use std::io::{self, Write};
 use std::path::Path;
+use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -63,6 +64,8 @@ struct Machine {
     network: Arc<Network>,
     listeners: Option<Listeners>,
     rules: String,
+    /// Owns a copy of the rules, which survives the `flush ruleset` of a firewall. It ends when its input closes.
+    owner: Option<Child>,
 }
 
 fn own_network() -> io::Result<Network> {
@@ -76,7 +79,8 @@ pub(crate) async fn run(
     mut configured: watch::Receiver<bool>,
     ready: ReadinessGate,
 ) -> io::Result<()> {
-    let mut machine = Machine { node, network: own_network()?.into(), listeners: None, rules: String::new() };
+    let mut machine =
+        Machine { node, network: own_network()?.into(), listeners: None, rules: String::new(), owner: None };
     let (failure, mut ready) =
         (watch::Sender::new(Some("the probe has not passed yet".to_owned())), Some(ready));
     let passes = async {
@@ -117,15 +121,14 @@ impl Machine {
             include_outbound_ips: Some(config.routes.keys().map(|address| address.ip().into()).collect()),
             ..PodOptions::default()
         };
-        let rules = rules::redirect(&Redirection {
-            options,
-            inbound_port,
-            outbound_port,
-            kubelet: &[],
-            probe_ports: &[].into(),
-        });
+        let redirection =
+            &Redirection { options, inbound_port, outbound_port, kubelet: &[], probe_ports: &[].into() };
+        let rules = rules::redirect(redirection);
         if rules != self.rules || !has_rules() {
             self.network.nft(&rules)?;
+        }
+        if rules != self.rules {
+            self.replace_owner(&rules::owned_copy(redirection))?;
             self.rules = rules;
         }
         update(Path::new(RULES), &self.rules, 0o600)?;
@@ -139,5 +142,20 @@ impl Machine {
             .filter_map(|(address, route)| Some((&*route.service.as_ref()?.1, address.ip())));
         hosts::update(&names.collect()).map_err(|error| format!("{}: {error}", hosts::FILE))?;
         Ok(entry.uid.clone())
+    }
+
+    /// Starts a new process, because `nft` keeps a history of its input. It also writes that to `HOME`.
+    fn replace_owner(&mut self, rules: &str) -> io::Result<()> {
+        if let Some(mut last) = self.owner.take() {
+            last.wait()?;
+        }
+        let mut nft = Command::new("nft");
+        nft.arg("--interactive").env("HOME", "/dev/null").stdin(Stdio::piped()).stdout(Stdio::null());
+        if let Some(input) = &mut self.owner.insert(nft.spawn()?).stdin
+            && let Err(error) = input.write_all(rules.as_bytes())
+        {
+            tracing::warn!(%error, "nft has ended, so a firewall can remove the rules for a moment");
+        }
+        Ok(())
     }
 }

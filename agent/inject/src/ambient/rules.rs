@@ -38,7 +38,19 @@ pub struct Redirection<'a> {
 
 /// Redirects the connections of a pod. The filters drop a SYN that has avoided the translation of its address, and packets outside of the
 /// window, which would cause a reset.
-pub fn redirect(
+pub fn redirect(redirection: &Redirection<'_>) -> String {
+    pod_table(&chains(redirection))
+}
+
+/// A copy of [`redirect`] as one line for `nft --interactive`. It ends with that process, and no other one can remove it.
+pub fn owned_copy(redirection: &Redirection<'_>) -> String {
+    format!(
+        "table inet isthmus-ambient-owned {{ flags owner; {} }}\n",
+        chains(redirection).replace('\n', ";")
+    )
+}
+
+fn chains(
     Redirection { options, inbound_port, outbound_port, kubelet, probe_ports }: &Redirection<'_>,
 ) -> String {
     let probes = kubelet.iter().map(|address| {
@@ -50,7 +62,7 @@ pub fn redirect(
         "{ONLY_SYN}    meta skuid 0 meta mark {TO_PEER} return\n    oifname \"lo\" return\n{}",
         outbound_exceptions(options)
     );
-    pod_table(&format!(
+    format!(
         "  chain inbound {{
     type nat hook prerouting priority -100
     fib daddr type != local return
@@ -74,7 +86,7 @@ pub fn redirect(
 {outbound}    drop
   }}
 "
-    ))
+    )
 }
 
 /// Delays all connections of a pod: their clients repeat the dropped SYN.
