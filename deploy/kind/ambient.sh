@@ -1,5 +1,5 @@
 #!/bin/sh
-# Tests ambient mode, waypoints and virtual machines in a kind lab with two clusters, where west has two nodes.
+# Tests ambient mode, waypoints and virtual machines in a dual-stack kind lab with two clusters, where west has two nodes.
 #
 #   deploy/kind/ambient.sh [--from DIR] [--keep] [PYTEST_ARGUMENT...]
 #
@@ -12,8 +12,8 @@ here=$(cd "$(dirname "$0")" && pwd)
 from_and_keep "$@"
 [ ! -f "$state/clusters" ] || fail "a kind lab is already running; remove it first: deploy/kind/down.sh"
 remove_at_end
-"$here/up.sh" --clusters east,west --workers west=1 --no-samples ${from:+--from "$from"} \
-    --set ambient.enabled=true,ambient.machines=true,ambient.accessLog=true,ambient.drainSeconds=60,telemetry.enabled=true >/dev/null
+"$here/up.sh" --clusters east,west --workers west=1 --dual-stack --no-samples ${from:+--from "$from"} \
+    --set ambient.enabled=true,ambient.machines=true,ambient.istioLabel=true,ambient.accessLog=true,ambient.drainSeconds=60,telemetry.enabled=true >/dev/null
 ISTHMUS_BIN=$(cd "${from:-${CARGO_TARGET_DIR:-$root/target}/debug}" && pwd)
 export ISTHMUS_BIN
 

@@ -132,7 +132,7 @@ def test_pods_fail_closed_without_the_node_proxy() -> None:
 
 def test_pod_that_joined_while_running_fails_closed_after_a_reboot() -> None:
     label, target = ["-n", PLAIN, "label", "pods", "-l", "app=server"], host("server", PLAIN)
-    kubectl(*label, f"{MODE}=ambient")
+    kubectl(*label, "istio.io/dataplane-mode=ambient")
     wait_for(lambda: condition(PLAIN, "server"), "True")
     with applied(strict(PLAIN)):
         wait_for(lambda: reaches(LOCAL_PLAIN, target), False)
@@ -147,5 +147,5 @@ def test_pod_that_joined_while_running_fails_closed_after_a_reboot() -> None:
                 patch_daemon_set(nodeSelector={"missing": None})
             wait_for(lambda: reaches(LOCAL, target) and reaches(LOCAL_AMBIENT, SERVER), True, seconds=180)
     assert plaintext.result() and "200" not in plaintext.result()
-    kubectl(*label, f"{MODE}-")
+    kubectl(*label, "istio.io/dataplane-mode-")
     wait_for(lambda: "isthmus.conflist" in docker("exec", WORKER, "ls", "/etc/cni/net.d"), False)

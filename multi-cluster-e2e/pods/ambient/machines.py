@@ -1,12 +1,15 @@
 """What virtual machines do beside the two tables."""
 
 import json
+import re
 import time
+from contextlib import ExitStack
 from functools import partial
 
 import machine
 from ambient.support import reaches, strict
 from lab import (
+    AMBIENT,
     LOCAL,
     LOCAL_AMBIENT,
     LOCAL_MACHINE,
@@ -17,6 +20,7 @@ from lab import (
     MESHED,
     PLAIN,
     REMOTE,
+    REMOTE_AMBIENT,
     STATE,
     SYSTEM,
     address,
@@ -31,6 +35,7 @@ from lab import (
 )
 from observability import edges
 from resources import policy, resource, server, waypoint
+from workload import TCP
 
 SERVER, IMPORT = host("server", MACHINE), host("server", MACHINE, "clusterset")
 
@@ -90,6 +95,16 @@ def test_agents_are_replaced_without_a_failed_connection() -> None:
     assert [list(outbound.result()), list(inbound.result())] == [["200"]] * 2, (outbound.result(), inbound.result())
 
 
+def test_ca_rotation_fails_no_connection_of_machines_and_ambient_pods() -> None:
+    routes = [(LOCAL_MACHINE, host("server", AMBIENT)), (LOCAL_AMBIENT, SERVER), (REMOTE_AMBIENT, IMPORT)]
+    with ExitStack() as stack:
+        loads = [stack.enter_context(caller.during("load", target, False)) for caller, target in routes]
+        held = [stack.enter_context(caller.during("hold", target)) for caller, target in routes]
+        run(STATE / "isthmus", "trust", "rotate", "west")
+    assert [list(load.result()) for load in loads] == [["200"]] * len(routes), [load.result() for load in loads]
+    assert [connection.result() for connection in held] == ["open"] * len(routes)
+
+
 def test_machine_survives_a_reboot_and_accepts_no_plaintext_meanwhile() -> None:
     target = address(MACHINE, "server")
     with applied(strict(MACHINE)):
@@ -106,9 +121,17 @@ def test_machine_survives_a_reboot_and_accepts_no_plaintext_meanwhile() -> None:
     assert plaintext.result() and "200" not in plaintext.result()
 
 
-def test_rules_return_after_a_firewall_has_removed_them() -> None:
-    machine.shell("nft delete table inet isthmus-ambient")
-    wait_connected()
+def test_firewall_that_removes_all_rules_opens_no_port() -> None:
+    target = address(MACHINE, "server")
+    with applied(strict(MACHINE)):
+        wait_for(partial(reaches, LOCAL_PLAIN, target), False)
+        with LOCAL_PLAIN.during("load", target, False) as plaintext, LOCAL.during("load", SERVER, False) as mtls:
+            for _ in range(5):
+                machine.shell("nft flush ruleset")
+                wait_for(lambda: "isthmus-ambient" in machine.shell("nft list tables").split(), True)
+    assert plaintext.result() and "200" not in plaintext.result()
+    assert list(mtls.result()) == ["200"], mtls.result()
+    assert "Error" not in machine.shell("journalctl --unit isthmus-node --lines 20")
 
 
 def test_changed_entry_gives_no_other_identity() -> None:
@@ -123,8 +146,19 @@ def test_changed_entry_gives_no_other_identity() -> None:
 
 
 def test_deleted_entry_ends_all_access() -> None:
+    def has_connection() -> bool:
+        sockets = kubectl("-n", PLAIN, "exec", "deployment/server", "--", "cat", "/proc/net/tcp", "/proc/net/tcp6")
+        return re.search(rf":{TCP:04X} \S+ 01 ", sockets) is not None
+
     with LOCAL_MACHINE.during("hold", host("server", PLAIN)) as outbound, LOCAL.during("hold", SERVER) as inbound:
-        kubectl("-n", MACHINE, "delete", "workloadentry", "one")
+        # The gateway must not rely on the proxy of the machine.
+        machine.shell("systemctl kill --signal STOP isthmus-node")
+        try:
+            assert has_connection()
+            kubectl("-n", MACHINE, "delete", "workloadentry", "one")
+            wait_for(has_connection, False)
+        finally:
+            machine.shell("systemctl kill --signal CONT isthmus-node")
         assert (outbound.result(30), inbound.result(30)) == ("closed", "closed")
     assert not reaches(LOCAL_MACHINE, host("server", PLAIN)) and not reaches(LOCAL_PLAIN, address(MACHINE, "server"))
     wait_for(lambda: ready() + kubectl("-n", MACHINE, "get", "secret", "isthmus-machine-one", "--ignore-not-found"), "")

@@ -1,9 +1,11 @@
 """What ambient mode guarantees beside the policy matrix."""
 
 import json
+import re
 import uuid
+from functools import partial
 
-from ambient.support import IMPORT, SERVER, condition, node_proxies, page, reaches, strict, system
+from ambient.support import IMPORT, SERVER, WORKER, condition, node_proxies, page, reaches, strict, system
 from lab import (
     AMBIENT,
     BINARIES,
@@ -14,8 +16,11 @@ from lab import (
     PLAIN,
     POOL,
     REMOTE_AMBIENT,
+    REMOTE_PLAIN,
     STATE,
+    Caller,
     applied,
+    docker,
     host,
     kubectl,
     pod_field,
@@ -44,6 +49,22 @@ def test_packets_between_nodes_have_no_plaintext() -> None:
             assert caller.call("command", target, secret) == f"{secret}\n"
         LOCAL_PLAIN.call("command", SERVER, control)
         assert seen.result(30).split() == [control]
+
+
+def test_ipv6_is_redirected_too() -> None:
+    address, spec = (
+        pod_field(AMBIENT, "server", "status.podIPs[1].ip"),
+        {"selector": {"app": "server"}, "ports": [{"port": HTTP}]},
+    )
+    assert ":" in address
+
+    def reached() -> list[bool]:
+        return [reaches(caller, target) for caller in (LOCAL_AMBIENT, LOCAL_PLAIN) for target in (address, host("six", AMBIENT))]
+
+    with applied(resource("Service", "six", AMBIENT, ipFamilies=["IPv6"], **spec)):
+        wait_for(reached, [True] * 4)
+        with applied(strict()):
+            wait_for(reached, [True, True, False, False])
 
 
 def test_policy_closes_only_the_connections_that_it_forbids() -> None:
@@ -120,3 +141,42 @@ def test_service_graph_names_ambient_workloads() -> None:
 def test_reset_arrives_as_a_reset() -> None:
     for caller, target in [(LOCAL_PLAIN, host("server", PLAIN)), (LOCAL_AMBIENT, SERVER), (REMOTE_AMBIENT, IMPORT)]:
         assert "ConnectionResetError" in caller.call("command", target, "reset")["error"]
+
+
+def test_data_arrives_before_the_reset() -> None:
+    between_gateways = REMOTE_PLAIN, host("server", PLAIN, "clusterset")
+    for caller, target in [(LOCAL_PLAIN, host("server", PLAIN)), (LOCAL_AMBIENT, SERVER), between_gateways]:
+        assert caller.call_all([("calls.command", target, "reset full")] * 50, 0.01) == ["full\n"] * 50, str(caller)
+
+
+def test_connections_of_two_pods_share_sessions() -> None:
+    def sources() -> list[str]:
+        lines = [line for line in system("logs", node_proxies()[0]).splitlines() if re.search(r"bytes_received\W+778\b", line)]
+        return re.findall(r"source\W+([\d.]+:\d+)", "".join(lines))
+
+    before = len(sources())
+    LOCAL_AMBIENT.call_all([("calls.command", SERVER, "x" * 777)] * 50, 0)
+    wait_for(lambda: len(sources()), before + 50)
+    assert len(set(sources()[before:])) < 10
+
+
+def test_fake_network_policy_keeps_its_meaning() -> None:
+    """The lab's CNI enforces no NetworkPolicies. As with one, the node lets only one client open connections to one port."""
+
+    def allow(caller: Caller) -> None:
+        server, client = pod_field(AMBIENT, "server", "status.podIP"), pod_field(caller.namespace, "client", "status.podIP")
+        rules = f"ct state established accept; ip saddr {client} tcp dport {HTTP} accept; ip daddr {server} reject"
+        chain = f"chain ingress {{ type filter hook forward priority 0; {rules}; }}"
+        docker("exec", WORKER, "nft", f"add table fake; delete table fake; table fake {{ {chain}; }}")
+
+    try:
+        with LOCAL_AMBIENT.during("load", SERVER, True) as established:
+            for allowed, denied in [(LOCAL_AMBIENT, LOCAL_PLAIN), (LOCAL_PLAIN, LOCAL_AMBIENT)]:
+                allow(allowed)
+                # The open connection keeps its session, which must not carry new ones.
+                wait_for(partial(reaches, denied, SERVER), False)
+                assert reaches(allowed, SERVER)
+                assert "error" in allowed.call("command", SERVER, "ping")
+        assert list(established.result()) == ["200"]
+    finally:
+        docker("exec", WORKER, "nft", "delete table fake")

@@ -31,7 +31,7 @@ def patch_daemon_set(**pod: Any) -> None:
 
 def reboot(node: str) -> None:
     """The lab's CNI has no daemon that restores its routes and its NAT."""
-    routes = [line for line in docker("exec", node, "ip", "route").splitlines() if " via " in line]
+    routes = [line for line in docker("exec", node, "sh", "-c", "ip route; ip -6 route").splitlines() if " via " in line]
     nat = docker("exec", node, "nft", "list table inet isthmus-nat")
     docker("restart", "--time=0", node)
     docker("exec", node, "nft", nat)

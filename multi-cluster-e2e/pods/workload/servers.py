@@ -110,7 +110,8 @@ class Tcp(socketserver.StreamRequestHandler):
                 case ["download", size]:
                     self.wfile.write(bytes(int(size)))
                     return
-                case ["reset"]:
+                case ["reset", *lines]:
+                    self.wfile.write("".join(f"{line}\n" for line in lines).encode())
                     self.connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
                     os.close(self.connection.detach())
                     return
