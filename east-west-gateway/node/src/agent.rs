@@ -14,7 +14,8 @@ use federation_api::node::node_control_client::NodeControlClient;
 use federation_kit::backoff::Backoff;
 use federation_kit::exit::chain;
 use federation_trust::{BundleSet, PeerError};
-use tokio::sync::watch;
+use futures::StreamExt;
+use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 use tokio_stream::wrappers::WatchStream;
 
@@ -87,7 +88,10 @@ impl Session<'_> {
         let connection = agent.open(own).await?;
         let mut ca_replaced = pin!(connection.ca_replaced());
         let mut client = Client::new(connection.channel).max_decoding_message_size(MAX_LOCAL_MESSAGE_BYTES);
-        let mut updates = client.watch(WatchStream::new(self.node.report.subscribe())).await?.into_inner();
+        // The call stays open as long as its requests do, even without a receiver for the updates.
+        let (_following, ended) = oneshot::channel::<Infallible>();
+        let reports = WatchStream::new(self.node.report.subscribe()).take_until(ended);
+        let mut updates = client.watch(reports).await?.into_inner();
         let mut reporting = pin!(traffic::report(&self.node.traffic, client.clone()));
         let (mut sequence, mut renew_at) = (None, None);
         loop {

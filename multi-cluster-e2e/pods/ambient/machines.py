@@ -103,6 +103,9 @@ def test_ca_rotation_fails_no_connection_of_machines_and_ambient_pods() -> None:
         run(STATE / "isthmus", "trust", "rotate", "west")
     assert [list(load.result()) for load in loads] == [["200"]] * len(routes), [load.result() for load in loads]
     assert [connection.result() for connection in held] == ["open"] * len(routes)
+    status = partial(run, STATE / "isthmus", "proxy", "status", "--context", "kind-west", "-o", "json", check=False)
+    # Each one has closed its previous stream.
+    wait_for(lambda: [status().stdout.count(name) for name in ("kube-system/isthmus-node-", "machine:one")], [2, 1])
 
 
 def test_machine_survives_a_reboot_and_accepts_no_plaintext_meanwhile() -> None:
