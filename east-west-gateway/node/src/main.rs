@@ -2,7 +2,7 @@
 //!
 //! Reading order: `app` → `agent` (configuration and certificates) → `reconciler` → `sandbox` (rules and listeners of a pod) → `outbound` →
 //! `session` → `inbound` → `connection` → `traffic`. `ownership` coordinates two processes during an upgrade.
-//! On a virtual machine, `machine` replaces the reconciler. The tests with pods are in
+//! On a virtual machine, `machine` replaces the reconciler. The tests are in `agent/agent/tests/it/ambient` and
 //! `multi-cluster-e2e/pods/ambient`.
 
 mod agent;

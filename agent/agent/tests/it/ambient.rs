@@ -2,6 +2,7 @@
 
 mod control;
 mod machines;
+mod processes;
 mod waypoints;
 
 use std::sync::Arc;
@@ -12,6 +13,7 @@ use agent_ir::Ir;
 use agent_plan::mesh::{AmbientSettings, MeshPod};
 use agent_plan::translate::Translator;
 use federation_model::ExportScope;
+use federation_model::data_plane::GatewayConfig;
 use federation_model::testing::{gateway_config, parse};
 use serde_json::{Value, json};
 
@@ -37,6 +39,10 @@ impl Cluster {
     }
 
     fn translate(&self) -> Arc<Ir> {
+        self.translate_with(gateway_config("east"))
+    }
+
+    fn translate_with(&self, federation: GatewayConfig) -> Arc<Ir> {
         let pods = [
             ("demo", "web", "web", "a"),
             ("demo", "db", "db", "b"),
@@ -66,7 +72,7 @@ impl Cluster {
         all.mesh =
             AmbientSettings { system: parse("isthmus-system"), reads_istio_label: false, has_machines: true }
                 .enroll(&all.mesh, &all.objects.workload_entries);
-        all.translate(&mut Translator::new(settings()), gateway_config("east")).ir
+        all.translate(&mut Translator::new(settings()), federation).ir
     }
 
     fn config(&self) -> NodeConfig {

@@ -18,7 +18,7 @@ use crate::support::tls_api::{ANY, start_with_nodes};
 async fn node_gets_certificates_only_for_its_ambient_pods() {
     let (ca, api, directory) = (Ca::new("east"), FakeApi::start().await, tempfile::tempdir().unwrap());
     let options = ClientOptions { kubeconfig: Some(api.kubeconfig(directory.path())), context: None };
-    let agent = start_with_nodes(&ca, ANY, Some(PodConditions(connect(&options).await.unwrap()))).await;
+    let agent = start_with_nodes(&ca, ANY, Some(PodConditions(connect(&options).await.unwrap())), None).await;
     agent.mesh.set(Cluster::new([]).translate(), 1, Instant::now());
     let issue = async |token: &str, pod: &str| {
         let key = PrivateKey::generate().unwrap();

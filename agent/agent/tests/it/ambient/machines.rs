@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::Cluster;
 use crate::support::resources::Resources;
 
-fn machine(name: &str, address: &str) -> Value {
+pub(super) fn machine(name: &str, address: &str) -> Value {
     let metadata = json!({"name": name, "uid": name, "labels": {GROUP_LABEL: "db", "app": "db"}, "annotations": {TOKEN_HASH: "00", READY: "true"}});
     json!({"kind": "WorkloadEntry", "metadata": metadata, "spec": {"address": address, "serviceAccount": "vm", "ports": {"sql": 5432}}})
 }

@@ -71,13 +71,14 @@ fn agent_identity(ca: &Ca) -> Identity {
 }
 
 pub async fn start(ca: &Ca, listen: SocketAddr) -> TlsServer {
-    start_with_nodes(ca, listen, None).await
+    start_with_nodes(ca, listen, None, None).await
 }
 
 pub async fn start_with_nodes(
     ca: &Ca,
     listen: SocketAddr,
     pod_conditions: Option<PodConditions>,
+    machines: Option<SocketAddr>,
 ) -> TlsServer {
     let dir = tempfile::tempdir().unwrap();
     let (config, receiver) = agent_xds::config::channel();
@@ -93,7 +94,7 @@ pub async fn start_with_nodes(
     let mesh_seen = mesh.subscribe();
     let limits = request_limits(&mesh_seen, &mut registry);
     let tls = TlsListener {
-        machines: None,
+        machines,
         listen,
         identity: SharedIdentity::new(agent_identity(ca)),
         reviewer: Arc::clone(&reviewer) as Arc<dyn ReviewToken>,

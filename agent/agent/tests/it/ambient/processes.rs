@@ -1,0 +1,150 @@
+//! From resources to connections, with real node proxies, nftables and an east-west gateway in network namespaces. Requires root, and
+//! the binaries of `make programs`. The API server and its token review are fakes, and the pods are bare processes.
+
+mod host;
+mod machine;
+mod node_proxy;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
+use std::time::Instant;
+
+use agent_agent::control::nodes::PodConditions;
+use agent_kubernetes::connect::{ClientOptions, connect};
+use federation_model::data_plane::GatewayConfig;
+use federation_model::testing::parse;
+use federation_trust::bundle_set::bundle_to_pem;
+use serde_json::{Value, json};
+
+use self::host::{Host, NODE, shell};
+use super::{Cluster, WEB, policy};
+use crate::fake_api::FakeApi;
+use crate::support::resources::{resource, service};
+use crate::support::tls_api::{TlsServer, start_with_nodes};
+use crate::support::{Ca, config};
+
+const AGENT: &str = "127.0.0.1:15012";
+const AGENT_FOR_MACHINES: &str = "127.0.0.1:15016";
+/// The Service of `web`. Without kube-proxy, only a node proxy can resolve this address.
+const WEB_SERVICE: &str = "10.96.0.1:80";
+
+/// Runs the current test again as the first process of new namespaces, so that none of its rules, mounts and processes outlast it.
+fn isolated(test: impl AsyncFnOnce(Mesh)) {
+    if std::process::id() == 1 {
+        shell(&format!(
+            "ip link set lo up; ip link add pods up type bridge; ip address add {NODE}/24 dev pods"
+        ));
+        // Otherwise, a connection to a Service that no proxy has redirected would wait for its timeout.
+        shell("ip route add local 10.96.0.0/16 dev lo");
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        return runtime.block_on(async { test(Mesh::start().await).await });
+    }
+    let unshare = || {
+        let mut command = Command::new("unshare");
+        command.args(["--net", "--pid", "--kill-child", "--mount-proc"]);
+        command
+    };
+    if !unshare().args(["nft", "list tables"]).output().is_ok_and(|output| output.status.success()) {
+        let reason = "node proxies need root and nft";
+        assert!(std::env::var_os("ISTHMUS_REQUIRE").is_none_or(|what| what != "all"), "{reason}");
+        return eprintln!("skipped: {reason}");
+    }
+    let (binary, thread) = (std::env::current_exe().unwrap(), std::thread::current());
+    let output = unshare().arg(binary).args(["--exact", thread.name().unwrap()]).output().unwrap();
+    let output = String::from_utf8_lossy(&[output.stderr, output.stdout].concat()).into_owned();
+    assert!(output.contains("test result: ok. 1 passed"), "{output}");
+}
+
+/// The pods of [`Cluster`] with their two node proxies, and a host outside of the mesh.
+struct Mesh {
+    web: Host,
+    db: Host,
+    outsider: Host,
+    /// The node proxies of `web` and of `db`.
+    proxies: Vec<Child>,
+    cluster: Cluster,
+    federation: GatewayConfig,
+    agent: TlsServer,
+    api: FakeApi,
+    directory: tempfile::TempDir,
+}
+
+impl Mesh {
+    async fn start() -> Self {
+        let (ca, api, directory) = (Ca::new("east"), FakeApi::start().await, tempfile::tempdir().unwrap());
+        let options = ClientOptions { kubeconfig: Some(api.kubeconfig(directory.path())), context: None };
+        let conditions = PodConditions(connect(&options).await.unwrap());
+        let mut mesh = Self {
+            web: Host::start("web", "10.0.0.1").await,
+            db: Host::start("db", "10.0.0.2").await,
+            outsider: Host::start("outsider", "10.0.0.9").await,
+            proxies: Vec::new(),
+            cluster: Cluster::new(service("web", "10.96.0.1", ("tcp", 80), &[parse(WEB)])),
+            federation: config([("east", &ca)]),
+            agent: start_with_nodes(&ca, parse(AGENT), Some(conditions), Some(parse(AGENT_FOR_MACHINES)))
+                .await,
+            api,
+            directory,
+        };
+        mesh.write("ca.pem", &bundle_to_pem(&ca.bundle()));
+        mesh.apply([]);
+        mesh.proxies = vec![mesh.start_proxy("a"), mesh.start_proxy("b")];
+        mesh.db.wait_until_it_reaches(WEB_SERVICE).await;
+        mesh
+    }
+
+    /// Publishes the cluster, with these resources added.
+    fn apply(&mut self, resources: impl IntoIterator<Item = Value>) {
+        self.cluster.resources.extend(resources);
+        let sequence = self.agent.api.config.set(self.federation.clone());
+        self.agent.mesh.set(self.cluster.translate_with(self.federation.clone()), sequence, Instant::now());
+    }
+
+    fn write(&self, name: &str, text: &str) -> PathBuf {
+        let path = self.directory.path().join(name);
+        fs::write(&path, text).unwrap();
+        path
+    }
+
+    /// The keys with which a node proxy or a gateway finds the agent.
+    fn agent_keys(&self, token: &str) -> String {
+        let (ca, token) = (self.directory.path().join("ca.pem"), self.write(token, token));
+        format!(
+            "agent = 'https://{AGENT}'\nagent_ca = '{}'\nagent_token_file = '{}'",
+            ca.display(),
+            token.display()
+        )
+    }
+
+    /// The command for a binary of this build, with `config` in the file `name`.
+    fn command(&self, binary: &str, name: &str, config: &str) -> Command {
+        let binary = Path::new(env!("CARGO_BIN_EXE_isthmus-agent")).with_file_name(binary);
+        assert!(binary.exists(), "{} does not exist; run `make programs`", binary.display());
+        let mut command = Command::new(binary);
+        command.arg("--config").arg(self.write(name, &format!("http_listen = '127.0.0.1:0'\n{config}")));
+        command
+    }
+
+    fn start_proxy(&self, node: &str) -> Child {
+        let (locks, agent) =
+            (self.directory.path().join(node), self.agent_keys(&format!("node@proxy-{node}")));
+        fs::create_dir_all(&locks).unwrap();
+        let config =
+            format!("max_connections = 100\n[host.kubernetes]\n{agent}\nlock_dir = '{}'", locks.display());
+        self.command("isthmus-node", &format!("{node}.toml"), &config).spawn().unwrap()
+    }
+}
+
+fn kill(process: &mut Child) {
+    process.kill().unwrap();
+    process.wait().unwrap();
+}
+
+fn strict() -> Value {
+    resource("PeerAuthentication", "all", json!({"mtls": {"mode": "STRICT"}}))
+}
+
+fn policy_for_account(action: &str, account: &str) -> Value {
+    policy(action, json!({"from": [{"source": {"principals": [format!("east.lab/ns/demo/sa/{account}")]}}]}))
+}

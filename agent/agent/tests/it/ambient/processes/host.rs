@@ -1,0 +1,117 @@
+//! What a node proxy needs of a pod or a machine: a process with its own network namespace, in a control group with the pod's UID.
+
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
+use std::{fs, io};
+
+use federation_kit::netns::Network;
+use federation_kit::testing::eventually;
+use federation_model::testing::parse;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpSocket, TcpStream};
+
+use super::kill;
+use crate::support::{DEADLINE, within_deadline};
+
+/// The address of the bridge that connects all hosts.
+pub const NODE: &str = "10.0.0.254";
+/// Each host has a server on these ports.
+const PORTS: [u16; 3] = [22, 5_432, 8_080];
+/// Makes a server reset the connection.
+pub const RESET: &[u8] = b"reset";
+/// A server sends it after its client has closed its side.
+pub const LAST_WORD: &[u8] = b"bye";
+
+pub fn shell(script: &str) -> String {
+    let output = Command::new("sh").args(["-ec", script]).output().unwrap();
+    assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap()
+}
+
+pub struct Host {
+    pub network: Network,
+    process: Child,
+    group: PathBuf,
+}
+
+impl Host {
+    pub async fn start(uid: &str, address: &str) -> Self {
+        let process = Command::new("unshare").args(["--net", "sleep", "infinity"]).spawn().unwrap();
+        let pid = process.id();
+        let has_namespace = async || fs::read_to_string(format!("/proc/{pid}/comm")).unwrap() == "sleep\n";
+        eventually(DEADLINE, has_namespace).await.unwrap();
+        // Version 2 has one hierarchy, and version 1 has one for each controller.
+        let roots = ["/sys/fs/cgroup", "/sys/fs/cgroup/pids"].map(Path::new);
+        let root = roots.into_iter().find(|root| root.join("cgroup.procs").exists()).unwrap();
+        let group =
+            tempfile::TempDir::with_prefix_in(format!("isthmus-test-pod{uid}-"), root).unwrap().keep();
+        fs::write(group.join("cgroup.procs"), pid.to_string()).unwrap();
+
+        let host =
+            Self { network: Network::at(format!("/proc/{pid}/ns/net").into()).unwrap(), process, group };
+        shell(&format!("ip link add name to-{pid} up master pods type veth peer eth0 netns {pid}"));
+        host.shell(&format!("ip link set lo up; ip link set eth0 up; ip address add {address}/24 dev eth0"));
+        host.shell(&format!("ip route add default via {NODE}"));
+        for port in PORTS {
+            let socket = host.network.enter(TcpSocket::new_v4).unwrap();
+            socket.bind(parse(&format!("{address}:{port}"))).unwrap();
+            let listener = socket.listen(128).unwrap();
+            tokio::spawn(async move {
+                while let Ok((stream, _)) = listener.accept().await {
+                    tokio::spawn(echo(stream));
+                }
+            });
+        }
+        host
+    }
+
+    pub fn shell(&self, script: &str) -> String {
+        self.network.enter(|| Ok(shell(script))).unwrap()
+    }
+
+    /// A connection on which the server has answered.
+    pub async fn connect(&self, address: &str) -> Option<TcpStream> {
+        let socket = self.network.enter(TcpSocket::new_v4).unwrap();
+        let mut stream = within_deadline(socket.connect(parse(address))).await.ok()?;
+        is_open(&mut stream).await.then_some(stream)
+    }
+
+    pub async fn reaches(&self, address: &str) -> bool {
+        self.connect(address).await.is_some()
+    }
+
+    pub async fn wait_until_it_reaches(&self, address: &str) -> TcpStream {
+        eventually(DEADLINE, async || self.connect(address).await).await.expect(address)
+    }
+
+    pub async fn wait_until_refused(&self, address: &str) {
+        eventually(DEADLINE, async || !self.reaches(address).await).await.expect(address);
+    }
+}
+
+impl Drop for Host {
+    fn drop(&mut self) {
+        kill(&mut self.process);
+        let _removed = fs::remove_dir(&self.group);
+    }
+}
+
+async fn echo(mut stream: TcpStream) -> io::Result<()> {
+    let mut buffer = vec![0; 16_384];
+    loop {
+        let length = stream.read(&mut buffer).await?;
+        match &buffer[..length] {
+            [] => return stream.write_all(LAST_WORD).await,
+            RESET => return stream.set_zero_linger(),
+            data => stream.write_all(data).await?,
+        }
+    }
+}
+
+pub async fn is_open(stream: &mut TcpStream) -> bool {
+    stream.write_u8(b'?').await.is_ok() && within_deadline(stream.read_u8()).await.ok() == Some(b'?')
+}
+
+pub async fn wait_until_closed(stream: &mut TcpStream) {
+    eventually(DEADLINE, async || !is_open(stream).await).await.unwrap();
+}

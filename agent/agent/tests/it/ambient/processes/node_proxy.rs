@@ -1,0 +1,164 @@
+//! Connections of ambient pods.
+
+use std::io::ErrorKind;
+
+use federation_kit::testing::eventually;
+use federation_model::revocation::Revoked;
+use federation_model::testing::parse;
+use serde_json::json;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+use super::host::{Host, LAST_WORD, RESET, is_open, wait_until_closed};
+use super::{WEB, WEB_SERVICE, isolated, kill, policy, policy_for_account, service, strict};
+use crate::support::{DEADLINE, trust_domain, within_deadline};
+
+const OUTSIDER: &str = "10.0.0.9:8080";
+
+#[test]
+fn strict_pod_accepts_only_mtls() {
+    isolated(async |mut mesh| {
+        let mut plaintext = mesh.outsider.wait_until_it_reaches(WEB).await;
+        mesh.apply([strict()]);
+        wait_until_closed(&mut plaintext).await;
+        assert!(!mesh.outsider.reaches(WEB).await);
+        for address in [WEB, WEB_SERVICE, OUTSIDER] {
+            assert!(mesh.db.reaches(address).await, "{address}");
+        }
+    });
+}
+
+#[test]
+fn policy_decides_by_the_service_account_of_the_client() {
+    isolated(async |mut mesh| {
+        mesh.apply([policy_for_account("ALLOW", "other")]);
+        mesh.db.wait_until_refused(WEB_SERVICE).await;
+        mesh.apply([policy_for_account("ALLOW", "db")]);
+        mesh.db.wait_until_it_reaches(WEB_SERVICE).await;
+        assert!(!mesh.outsider.reaches(WEB).await);
+    });
+}
+
+#[test]
+fn policy_closes_only_the_connections_that_it_denies() {
+    isolated(async |mut mesh| {
+        let mut denied = mesh.db.connect(WEB).await.unwrap();
+        let mut allowed = mesh.db.connect("10.0.0.1:5432").await.unwrap();
+        mesh.apply([policy("DENY", json!({"to": [{"operation": {"ports": ["8080"]}}]}))]);
+        wait_until_closed(&mut denied).await;
+        assert!(is_open(&mut allowed).await);
+    });
+}
+
+#[test]
+fn revocation_closes_and_refuses_the_connections_of_an_identity() {
+    isolated(async |mut mesh| {
+        let mut connection = mesh.db.connect(WEB).await.unwrap();
+        let bundle = mesh.federation.bundles.get_mut(&trust_domain("east")).unwrap();
+        bundle.revoked.insert(Revoked::Identity(parse("spiffe://east.lab/ns/demo/sa/db")));
+        mesh.apply([]);
+        wait_until_closed(&mut connection).await;
+        mesh.db.wait_until_refused(WEB).await;
+        assert!(mesh.outsider.reaches(WEB).await);
+    });
+}
+
+#[test]
+fn bulk_data_half_close_and_reset_arrive_as_without_a_proxy() {
+    isolated(async |mesh| {
+        let sent: Vec<u8> = (0..=250).cycle().take(3_000_000).collect();
+        for (client, server) in [(&mesh.outsider, OUTSIDER), (&mesh.outsider, WEB), (&mesh.db, WEB_SERVICE)] {
+            let (mut reader, mut writer) = client.connect(server).await.unwrap().into_split();
+            let mut received = Vec::new();
+            let write = async {
+                writer.write_all(&sent).await?;
+                writer.shutdown().await
+            };
+            within_deadline(async { tokio::try_join!(write, reader.read_to_end(&mut received)) })
+                .await
+                .unwrap();
+            assert!(received.strip_suffix(LAST_WORD) == Some(&sent), "{server}");
+
+            let mut connection = client.connect(server).await.unwrap();
+            connection.write_all(RESET).await.unwrap();
+            let error = within_deadline(connection.read_u8()).await.unwrap_err();
+            assert_eq!(error.kind(), ErrorKind::ConnectionReset, "{server}");
+        }
+    });
+}
+
+#[test]
+fn connection_fails_over_from_an_endpoint_that_refuses_it() {
+    isolated(async |mut mesh| {
+        mesh.apply(service("both", "10.96.0.2", ("tcp", 80), &[parse("10.0.0.1:1"), parse(OUTSIDER)]));
+        mesh.db.wait_until_it_reaches("10.96.0.2:80").await;
+        for _ in 0..30 {
+            assert!(mesh.db.reaches("10.96.0.2:80").await);
+        }
+    });
+}
+
+#[test]
+fn pod_fails_closed_until_its_crashed_node_proxy_is_back() {
+    isolated(async |mut mesh| {
+        kill(&mut mesh.proxies[0]);
+        assert!(!mesh.outsider.reaches(WEB).await && !mesh.web.reaches(OUTSIDER).await);
+        mesh.proxies[0] = mesh.start_proxy("a");
+        mesh.db.wait_until_it_reaches(WEB_SERVICE).await;
+        assert!(mesh.web.reaches(OUTSIDER).await);
+    });
+}
+
+#[test]
+fn new_node_proxy_takes_over_without_a_failed_connection() {
+    isolated(async |mut mesh| {
+        let mut before = mesh.db.connect(WEB).await.unwrap();
+        let rules = |host: &Host| host.shell("nft --stateless list ruleset");
+        let old_rules = rules(&mesh.web);
+        mesh.proxies.push(mesh.start_proxy("a"));
+        let has_taken_over = async || {
+            assert!(mesh.db.reaches(WEB).await && mesh.outsider.reaches(WEB).await);
+            rules(&mesh.web) != old_rules
+        };
+        eventually(DEADLINE, has_taken_over).await.unwrap();
+        let mut after = mesh.outsider.connect(WEB).await.unwrap();
+        assert!(is_open(&mut before).await);
+        kill(&mut mesh.proxies[0]);
+        assert!(is_open(&mut after).await && !is_open(&mut before).await);
+    });
+}
+
+#[test]
+fn node_proxy_keeps_routes_and_policies_without_the_agent() {
+    isolated(async |mut mesh| {
+        mesh.apply([strict()]);
+        mesh.outsider.wait_until_refused(WEB).await;
+        mesh.agent.api.stop.cancel();
+        within_deadline(mesh.agent.api.task).await.unwrap();
+        assert!(mesh.db.reaches(WEB_SERVICE).await && !mesh.outsider.reaches(WEB).await);
+    });
+}
+
+#[test]
+fn pod_with_a_new_network_namespace_is_redirected_again() {
+    isolated(async |mut mesh| {
+        mesh.web.shell("ip link delete eth0");
+        drop(mesh.web);
+        mesh.web = Host::start("web", "10.0.0.1").await;
+        mesh.db.shell("ip neighbor flush all");
+        mesh.db.wait_until_it_reaches(WEB_SERVICE).await;
+    });
+}
+
+#[test]
+fn pod_that_leaves_the_mesh_keeps_its_connections_and_then_needs_no_proxy() {
+    isolated(async |mut mesh| {
+        let mut connection = mesh.db.connect(WEB).await.unwrap();
+        mesh.cluster.mode = Some("none");
+        mesh.apply([]);
+        let is_released = async || !mesh.web.reaches(WEB_SERVICE).await;
+        eventually(DEADLINE, is_released).await.unwrap();
+        assert!(is_open(&mut connection).await);
+        kill(&mut mesh.proxies[0]);
+        assert!(mesh.outsider.reaches(WEB).await);
+    });
+}
