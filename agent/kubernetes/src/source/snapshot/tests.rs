@@ -52,3 +52,18 @@ async fn last_change_before_the_drain_is_written() {
     keeping.await.unwrap();
     assert_eq!(read(&path).unwrap().unwrap().objects, objects());
 }
+
+/// The paused clock stands still while a write is in progress.
+#[tokio::test(start_paused = true)]
+async fn each_change_is_written_within_a_second() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("snapshot");
+    let (live, states) = watch::channel(None);
+    let (_trigger, watcher) = federation_kit::drain::channel();
+    let mut keeping = std::pin::pin!(keep(path.clone(), states, watcher));
+    for (objects, millis) in [(LocalObjects::default(), 10), (objects(), 1_000)] {
+        live.send_replace(Some(Arc::new(SourceState { objects: objects.clone(), ..SourceState::default() })));
+        tokio::time::timeout(Duration::from_millis(millis), &mut keeping).await.unwrap_err();
+        assert_eq!(read(&path).unwrap().unwrap().objects, objects);
+    }
+}

@@ -23,6 +23,16 @@ async fn agent_resumes_watches_after_api_server_restart() -> anyhow::Result<()> 
     west.export("second").await?;
     east.wait_import("second").await?;
     east.wait_import("first").await?;
+    let mut actions = Vec::new();
+    federation
+        .operator()?
+        .audit(0, |record| {
+            actions.push(record.action);
+            Ok::<_, std::convert::Infallible>(())
+        })
+        .await?;
+    let count = |wanted| actions.iter().filter(|action| *action == wanted).count();
+    assert_eq!((count("export_added"), count("export_removed")), (2, 0), "{actions:?}");
     federation.stop().await
 }
 
