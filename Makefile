@@ -6,36 +6,54 @@ TARGET := $(or $(CARGO_TARGET_DIR),target)
 ARGS ?=
 # Number of seeds for `make sim`.
 SEEDS ?= 1000
-# The release from which `make kind-upgrade` starts.
-RELEASE ?= db25686
+# The parts of `make soak`. Those in POD_PARTS are the files of multi-cluster-e2e/pods/soak.
+POD_PARTS := $(subst _,-,$(patsubst multi-cluster-e2e/pods/soak/test_%.py,%,$(wildcard multi-cluster-e2e/pods/soak/test_*.py)))
+PARTS ?= default-failover with-telemetry wan $(POD_PARTS) conformance gateway-conformance
+# The test binaries of the two conformance suites.
+MCS_SUITE ?= $(SUITE)
+GATEWAY_SUITE ?= $(SUITE)
+PYTEST := multi-cluster-e2e/pods/run.sh
 # The binaries that a lab runs.
 LAB := $(addprefix -p ,federation-server federation-cli agent-agent east-west-gateway-gateway multi-cluster-e2e-lab)
 
 .DEFAULT_GOAL := help
-.PHONY: help lab test e2e programs docs docs-check chart-check dist rust-tests lab-check default-failover wan network-tools kind-check kind-e2e availability telemetry kind-istio kind-ambient kind-install kind-upgrade check torture bench sim setup envoy kubernetes prometheus chromium build fmt lint deny clean kind kind-down images conformance gateway-conformance interop upgrade
+.PHONY: help lab test e2e soak programs optimized docs docs-check chart-check dist rust-tests lint-and-rust-tests lab-check pod-tests default-failover \
+	with-telemetry wan $(POD_PARTS) network-tools check torture bench sim setup envoy kubernetes prometheus chromium build fmt lint \
+	deny clean kind kind-down images conformance gateway-conformance interop upgrade
 
 help: ## List the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-19s %s\n", $$1, $$2 }' Makefile
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-19s %s\n", $$1, $$2 }' Makefile
 
 lab: envoy ## Build and run three clusters and three federation servers as local processes, until Ctrl-C
 	$(CARGO) build --locked $(LAB)
 	exec $(TARGET)/debug/isthmus-lab up --envoy $(ARGS)
 
 test: ## Run formatting checks, lints, all Rust tests, and end-to-end checks in the lab and on kind clusters
-	@deploy/setup/stages.sh setup lint programs docs-check chart-check rust-tests lab-check kind-check
+	@deploy/setup/stages.sh setup programs docs-check chart-check lint-and-rust-tests lab-check pod-tests
 
-e2e: ## Run the longer suites: failover with the default policy; long links; failures, transparency, policies, availability, telemetry, Istio's resources, ambient mode, installation and upgrades on kind
-	@deploy/setup/stages.sh programs default-failover wan kind-e2e availability telemetry kind-istio kind-ambient kind-install kind-upgrade
+e2e: programs optimized ## Test the whole product in one kind lab; or one phase, and keep the lab: make e2e ARGS="-m policy --keep"
+	@ISTHMUS_REQUIRE=all $(PYTEST) --binaries=$(abspath $(TARGET))/optimized --other-binaries=$(abspath $(TARGET))/debug $(ARGS)
 
-# The stages of `test` and `e2e`. The later ones start the binaries in $(TARGET)/debug.
+soak: ## Run the tests that need real time or outside suites; or some of them: make soak PARTS="churn flagger"
+	@deploy/setup/stages.sh --keep-going $(PARTS)
+
+# The stages of `test`, `e2e` and `soak`.
 programs:
 	$(CARGO) build --locked --workspace --bins
+
+optimized:
+	$(CARGO) build --locked --profile optimized --workspace --exclude multi-cluster-e2e-sim \
+		$(addprefix --bin ,isthmus isthmus-agent isthmus-gateway isthmus-lab isthmus-node isthmus-server)
 
 # Many tests wait for timeouts, so more of them run than there are cores. Clippy checks the examples, which take long to link.
 # The only documentation tests are those of agent-objects.
 rust-tests:
 	RUST_TEST_THREADS=$$((2 * $$(nproc))) $(CARGO) test --locked --workspace --tests
-	$(CARGO) test --locked --doc -p agent-objects
+	$(CARGO) test --locked --doc -p multi-cluster-e2e-features -p agent-objects
+
+# The lints get the CPU while the tests wait for timeouts.
+lint-and-rust-tests:
+	@nice -n 19 $(MAKE) lint & $(MAKE) rust-tests; status=$$?; wait $$! || { echo "make lint has failed" >&2; exit 1; }; exit $$status
 
 docs-check:
 	@"$$(deploy/setup/python.sh)/python" multi-cluster-e2e/reference/generate.py --check $(TARGET)/debug
@@ -47,7 +65,7 @@ lab-check:
 	$(TARGET)/debug/isthmus-lab check --require-envoy $(ARGS)
 
 # The default FailoverPolicy follows measured latency, which parallel tests distort.
-default-failover:
+default-failover: envoy programs
 	ISTHMUS_DEFAULT_FAILOVER=1 $(CARGO) test --locked -p multi-cluster-e2e-features -p multi-cluster-e2e-scenarios --test it -- --test-threads 1 \
 		$(addprefix scenarios::,dead_link drain flapping_link killed_targets no_reachable_exporter packet_loss_to_servers partial_partition)
 
@@ -55,31 +73,17 @@ wan: network-tools programs ## Test connections, leases and the leader for ten m
 	ISTHMUS_REQUIRE=all ISTHMUS_WAN_LONG=1 $(CARGO) test --locked -p multi-cluster-e2e-features -p multi-cluster-e2e-scenarios --test it -- \
 		--test-threads 3 wan::endurance
 
-kind-check:
-	@deploy/kind/test.sh --from $(TARGET)/debug
+pod-tests:
+	@$(PYTEST) --binaries=$(abspath $(TARGET))/debug -m smoke $(ARGS)
 
-kind-e2e:
-	@ISTHMUS_REQUIRE=all deploy/kind/test.sh --from $(TARGET)/debug --long
-
-availability:
-	@deploy/kind/availability.sh --from $(TARGET)/debug $(ARGS)
+$(POD_PARTS): optimized
+	@ISTHMUS_REQUIRE=all $(PYTEST) --binaries=$(abspath $(TARGET))/optimized --junitxml=$(abspath $(TARGET))/soak/$@/junit.xml \
+		$(if $(BOOKINFO),--bookinfo=$(abspath $(BOOKINFO))) $(if $(CERT_MANAGER),--cert-manager=$(abspath $(CERT_MANAGER))) \
+		-m $(subst -,_,$@) $(ARGS)
 
 # Telemetry changes all filter chains, so the tests of routes and policies run with it too.
-telemetry:
+with-telemetry: envoy
 	ISTHMUS_TELEMETRY=1 $(CARGO) test --locked -p multi-cluster-e2e-features -p agent-agent --test it -- access:: ingress:: routing::
-	@deploy/kind/telemetry.sh --from $(TARGET)/debug $(ARGS)
-
-kind-istio:
-	@deploy/kind/istio.sh --from $(TARGET)/debug $(ARGS)
-
-kind-ambient:
-	@deploy/kind/ambient.sh --from $(TARGET)/debug $(ARGS)
-
-kind-install:
-	@deploy/kind/install.sh --from $(TARGET)/debug $(ARGS)
-
-kind-upgrade:
-	@deploy/kind/upgrade.sh $(RELEASE) --from $(TARGET)/debug $(ARGS)
 
 # With the package `features`, cargo reuses the dependencies that other targets built.
 check: ## Lint a crate and the crates that use it, and run its tests: make check CRATE=federation-model
@@ -97,8 +101,8 @@ bench: envoy ## Run a benchmark with release builds: make bench ARGS=failover
 	$(TARGET)/release/isthmus-bench $(or $(ARGS),propagation)
 
 sim: ## Simulate the federation with many seeds: make sim SEEDS=10000; or with one: make sim ARGS="--seed 17 --verbose"
-	$(CARGO) build --locked --profile sim -p multi-cluster-e2e-sim
-	$(TARGET)/sim/isthmus-sim $(or $(ARGS),--seeds $(SEEDS))
+	$(CARGO) build --locked --profile optimized -p multi-cluster-e2e-sim
+	$(TARGET)/optimized/isthmus-sim $(or $(ARGS),--seeds $(SEEDS))
 
 setup: envoy prometheus kubernetes chromium network-tools ## Check the installed tools, and install what the tests need: Envoy, Prometheus, Kubernetes, a browser, HAProxy
 
@@ -134,10 +138,10 @@ kind-down: ## Remove the kind clusters
 	@deploy/kind/down.sh
 
 conformance: ## Run the MCS-API conformance suite on two kind clusters, and save the report: make conformance SUITE=PATH
-	@deploy/kind/conformance.sh "$(SUITE)" $(ARGS)
+	@deploy/kind/conformance.sh "$(MCS_SUITE)" $(ARGS)
 
 gateway-conformance: ## Run the Gateway API conformance suite on a kind cluster, and save the report: make gateway-conformance SUITE=PATH
-	@deploy/kind/gateway-conformance.sh "$(SUITE)" $(ARGS)
+	@deploy/kind/gateway-conformance.sh "$(GATEWAY_SUITE)" $(ARGS)
 
 interop: ## Test SPIFFE federation with a SPIRE server in both directions: make interop SPIRE=PATH
 	$(CARGO) build --locked --workspace --example spire

@@ -4,9 +4,7 @@ set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/lib.sh"
 
-[ -f "$state/env" ] || fail "there is no kind lab; start one: make kind ARGS=--telemetry"
-export "$(grep ^DOCKER_HOST "$state/env")"
-kubectl=$(sed -n 's/^KUBECTL=//p' "$state/env")
+use_lab
 flagger=$("$root/deploy/setup/kubernetes.sh" flagger)/flagger
 image=$(static_image flagger:kind "$flagger")
 load_images west "$image"

@@ -31,8 +31,6 @@ case " $clusters " in *" east "*) ;; *) fail "the running lab has no cluster eas
 # With the default requests, the pods of parallel tests do not fit on a node with two cores.
 lab_for_suite "$(printf %s "$clusters" | tr ' ' ,)" agent.resources.requests.cpu=30m,gateway.resources.requests.cpu=10m
 
-DOCKER_HOST=$(sed -n 's/^DOCKER_HOST=//p' "$state/env")
-export DOCKER_HOST
 for image in $(docker image ls --format '{{.Repository}}:{{.Tag}}' | grep "^$IMAGES"); do
     load_images east "$image"
 done

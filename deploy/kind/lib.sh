@@ -29,6 +29,13 @@ at_once() {
     [ "$failed" = false ] || exit 1
 }
 
+# Sets `clusters`, `kubectl` and DOCKER_HOST for the running lab.
+use_lab() {
+    [ -f "$state/env" ] || fail "there is no kind lab; start one: make kind"
+    clusters=$(cat "$state/clusters") kubectl=$state/bin/kubectl
+    export "$(grep '^DOCKER_HOST=' "$state/env")"
+}
+
 # from_and_keep ARGUMENT...: parses --from DIR into `from` and --keep into `keep`. Other arguments go to `rest`.
 from_and_keep() {
     from='' keep=false rest=''
@@ -73,7 +80,7 @@ lab_for_suite() {
     [ ! -f "$state/clusters" ] || keep=true
     remove_at_end
     "$here/up.sh" --clusters "$1" --no-samples ${2:+--set "$2"} ${from:+--from "$from"} >/dev/null
-    kubectl=$(sed -n 's/^KUBECTL=//p' "$state/env")
+    use_lab
     version=$(sed -n 's/^version = "\(.*\)"/\1/p' "$root/Cargo.toml" | head -n1)
 }
 # save_report REPOSITORY CLUSTERS FROM TO FILE...: copies the files of the report from the directory FROM to TO, and writes
@@ -117,16 +124,21 @@ in_cluster() {
     "$kubectl" --kubeconfig "$kubeconfig" --context "kind-$cluster" "$@"
 }
 
-# load_images CLUSTER IMAGE...: `kind load` rejects a containerd that is newer than kind.
-load_images() {
+# load_images CLUSTER IMAGE...: skips the images that a node has. `kind load` rejects a containerd that is newer than kind.
+load_images() (
     nodes=$(nodes_of "$1")
     shift
-    for node in $nodes; do
-        docker save "$@" | docker exec --interactive --env CONTAINERD_SUPPRESS_DEPRECATION_WARNINGS=1 "$node" \
-            ctr --namespace k8s.io images import --local - >/dev/null ||
-            fail "could not load $* into the nodes"
+    for image in "$@"; do
+        id=$(docker image inspect --format '{{.Id}}' "$image")
+        record=/kind/loaded-$(printf %s "$image" | tr / _)
+        for node in $nodes; do
+            [ "$(docker exec "$node" cat "$record" 2>/dev/null)" != "$id" ] || continue
+            docker save "$image" | docker exec --interactive --env CONTAINERD_SUPPRESS_DEPRECATION_WARNINGS=1 "$node" \
+                sh -ec "ctr --namespace k8s.io images import --local - >/dev/null; echo $id >$record" ||
+                fail "could not load $image into the nodes"
+        done
     done
-}
+)
 
 # static_image NAME BINARY...: builds an image with only these static binaries, and prints its name.
 static_image() (
@@ -142,7 +154,9 @@ static_image() (
 
 # tool NAME: path of the installed program; provides it if it is missing.
 tool() {
-    command -v "$1" 2>/dev/null || printf '%s/%s\n' "$("$root/deploy/setup/kubernetes.sh" "$1")" "$1"
+    # .kind/bin has links to the results.
+    PATH=$(printf %s "$PATH" | tr : '\n' | grep -vxF "$state/bin" | paste -sd:) command -v "$1" 2>/dev/null ||
+        printf '%s/%s\n' "$("$root/deploy/setup/kubernetes.sh" "$1")" "$1"
 }
 
 # Selects the node image: ISTHMUS_NODE_IMAGE, an image built earlier, the public one, or a new build.

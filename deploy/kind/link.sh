@@ -12,10 +12,9 @@ here=$(cd "$(dirname "$0")" && pwd)
 . "$here/lib.sh"
 . "$here/wan.sh"
 
-[ -f "$state/clusters" ] || fail "no kind lab is running; start one: deploy/kind/up.sh --wan east-west=80ms"
-export "$(grep '^DOCKER_HOST=' "$state/env")"
+use_lab
 replies='' error='the lab has no running node'
-for cluster in $(cat "$state/clusters"); do
+for cluster in $clusters; do
     for node in $(nodes_of "$cluster"); do
         docker exec "$node" test -S "$LINKS_SOCKET" || fail "a node of $cluster simulates no links; run deploy/kind/up.sh with --wan"
         if reply=$(docker exec "$node" "$LINKS_HOME/isthmus-lab" link --socket "$LINKS_SOCKET" "$@" 2>&1); then

@@ -6,7 +6,7 @@ metadata:
   labels:
     pod-security.kubernetes.io/enforce: restricted
 ---
-# For the pods of Istio Gateways.
+# For the pods of Istio Gateways, with Istio's semantics.
 apiVersion: v1
 kind: Namespace
 metadata:

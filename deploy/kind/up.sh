@@ -3,20 +3,23 @@
 #
 #   deploy/kind/up.sh [--clusters east,west,south] [--profile dev|release] [--from DIR] [--no-samples] [--set KEY=VALUE]
 #                     [--workers CLUSTER=N] [--dual-stack] [--shared-root] [--telemetry] [--empty] [--release DIR]
-#                     [--wan A-B=DELAY,LOSS%]
+#                     [--wan A-B=DELAY,LOSS%] [--nftables CLUSTER] [--semantics isthmus|istio] [--values FILE]
 #
 #   --clusters     names of the clusters; each one also runs a federation server
 #   --profile      build profile (default: dev, which builds faster)
 #   --from         use the programs in DIR instead of building them
 #   --no-samples   do not deploy the sample application
 #   --set          chart values for the agents and gateways, separated by commas
+#   --values       a file with more chart values
+#   --semantics    istio gives resources the meaning that they have in Istio (default: isthmus, as in the chart)
+#   --nftables     run kube-proxy of one cluster with nftables, and without a cluster CIDR as on EKS
 #   --workers      give one cluster N more nodes
 #   --dual-stack   give pods and Services IPv4 and IPv6 addresses
 #   --shared-root  issue the CAs of all clusters from one root
 #   --telemetry    add Prometheus, Jaeger and a sample with sidecars; requires micromamba, mamba or conda
 #   --wan          round trip, jitter, loss and bandwidth between clusters, as in east-west=80ms,+5ms,0.1%,100mbit; repeat it
 #                  for more links, and change them with deploy/kind/link.sh
-#   --empty        only create the clusters and load the images
+#   --empty        only create the clusters, with the images and the CRDs of the Gateway API
 #   --release      install the chart and the debug build of another checkout with helm, for example of an earlier release
 #
 # Requires a container engine; root on Debian starts one if none runs. kind, kubectl and helm are provided if they are not
@@ -27,21 +30,24 @@ here=$(cd "$(dirname "$0")" && pwd)
 . "$here/lib.sh"
 
 clusters='east west south' profile=dev from='' samples=true values='' workers='' dual_stack=false checkout='' shared_root='' empty=false
-telemetry='' wan=''
+telemetry='' wan='' nftables='' values_file='' semantics=''
 while [ $# -gt 0 ]; do
     case $1 in
     --no-samples) samples=false ;;
     --shared-root) shared_root=$1 ;;
-    --empty) empty=true samples=false ;;
+    --empty) empty=true ;;
     --telemetry) telemetry=$here/telemetry ;;
     --dual-stack) dual_stack=true ;;
-    --clusters | --profile | --from | --set | --workers | --release | --wan)
+    --clusters | --profile | --from | --set | --workers | --release | --wan | --nftables | --semantics | --values)
         [ $# -ge 2 ] || fail "$1 requires a value" 64
         case $1 in
         --clusters) clusters=$(printf %s "$2" | tr ',' ' ') ;;
         --profile) profile=$2 ;;
         --from) from=$2 ;;
         --set) values=$2 ;;
+        --values) values_file=$2 ;;
+        --semantics) semantics=$2 ;;
+        --nftables) nftables=$2 ;;
         --workers) workers=$2 ;;
         --wan) wan=${wan:+$wan,}$2 ;;
         --release) checkout=$2 from=$2/target/debug ;;
@@ -55,7 +61,12 @@ done
 for name in $clusters; do
     case $name in *[!a-z0-9-]* | -* | *-) fail "$name is not a valid cluster name" 64 ;; esac
 done
-[ -z "$telemetry" ] || . "$telemetry/steps.sh"
+case $semantics in '' | isthmus | istio) ;; *) fail "--semantics must be isthmus or istio, not $semantics" 64 ;; esac
+for name in $nftables ${telemetry:+east west}; do
+    case " $clusters " in *" $name "*) ;; *) fail "these options require the cluster $name; add it to --clusters" 64 ;; esac
+done
+[ -z "$telemetry" ] || find_conda >/dev/null ||
+    fail "--telemetry downloads Prometheus and Jaeger from conda-forge; install micromamba on Linux x86-64" 69
 begin=$(now)
 mkdir -p "$state"
 one_at_a_time "$state/.lock"
@@ -88,13 +99,15 @@ done_in "$began" "container engine, node image, kind, kubectl and helm are ready
 began=$(now)
 new_cluster() {
     case $workers in "$1="*) count=${workers#*=} ;; *) count=0 ;; esac
-    ISTHMUS_WORKERS=$count ISTHMUS_DUAL_STACK=$dual_stack "$root/deploy/setup/kind-cluster.sh" up "$1" "$(index_of "$1")" "$kubeconfig" 9>&-
+    if [ "$1" = "$nftables" ]; then proxy_mode=nftables; else proxy_mode=iptables; fi
+    ISTHMUS_WORKERS=$count ISTHMUS_DUAL_STACK=$dual_stack ISTHMUS_KUBE_PROXY=$proxy_mode \
+        "$root/deploy/setup/kind-cluster.sh" up "$1" "$(index_of "$1")" "$kubeconfig" 9>&-
+    install_gateway_api "$1"
 }
 new_images() {
     set -- --profile "$profile" --tag kind --envoy "$envoy" ${from:+--from "$from"}
     [ "$samples$telemetry$wan" = false ] || set -- "$@" --sample
     "$root/deploy/images/build.sh" "$@" >"$state/images.new"
-    [ -z "$telemetry" ] || build_telemetry_image >>"$state/images.new"
     mv "$state/images.new" "$state/images"
     done_in "$began" "images are built: $(tr '\n' ' ' <"$state/images")"
 }
@@ -117,12 +130,14 @@ done_in "$began" "images are loaded into the nodes"
 # 4. The CLI and the links. The directory of the CLI is .kind, so .kind/ca has the CA of the clusterset.
 [ "$profile" = release ] && built=release || built=debug
 binaries=$(cd "${from:-${CARGO_TARGET_DIR:-$root/target}/$built}" && pwd)
+mkdir -p "$state/bin"
+ln -sf "$kubectl" "$helm" "$binaries/isthmus" "$state/bin/"
 cat >"$state/isthmus" <<WRAPPER
 #!/bin/sh
 # Runs the CLI for the kind lab. Written by deploy/kind/up.sh.
-export ISTHMUS_HOME='$state' KUBECONFIG='$kubeconfig' PATH="${kubectl%/*}:${helm%/*}:\$PATH"
+export ISTHMUS_HOME='$state' KUBECONFIG='$kubeconfig' PATH="$state/bin:\$PATH"
 unset ISTHMUS_SERVERS ISTHMUS_IDENTITY
-exec '$binaries/isthmus' "\$@"
+exec '$state/bin/isthmus' "\$@"
 WRAPPER
 chmod 755 "$state/isthmus"
 if [ -n "$wan" ]; then
@@ -135,24 +150,22 @@ fi
 
 # 5. A federation server, agents and gateways in each cluster.
 began=$(now)
-prepare() {
-    install_gateway_api "$1"
-    in_cluster "$1" apply --server-side --force-conflicts -f "$here/namespace.yaml" >/dev/null
-}
+prepare() { in_cluster "$1" apply --server-side --force-conflicts -f "$here/namespace.yaml" >/dev/null; }
 # The tag does not change between builds, so the image id in an annotation triggers the rollout.
 image_id=$(docker image inspect --format '{{.Id}}' isthmus:kind)
 # values_of CLUSTER: its chart values for --set.
 values_of() {
     # So that the lab has both kinds.
     if [ "$1" = west ]; then capture=node; else capture=pod; fi
-    printf '%s\n' "region=$1,sidecars.capture=$capture,podAnnotations.image=$image_id${values:+,$values}"
+    printf '%s\n' "region=$1,sidecars.capture=$capture,podAnnotations.image=$image_id${semantics:+,semantics=$semantics}${values:+,$values}"
 }
 # add CLUSTER VERB FLAG...: the name of the node stays when the machine restarts, unlike its address.
 add() {
     cluster=$1
     shift
     "$state/isthmus" "$@" --context "kind-$cluster" --server-address "$(node_of "$cluster")" --values "$here/values.yaml" \
-        ${telemetry:+--values "$telemetry/values.yaml"} --set "$(values_of "$cluster")" >"$state/$cluster.log" 2>&1 ||
+        ${telemetry:+--values "$telemetry/values.yaml"} ${values_file:+--values "$values_file"} \
+        --set "$(values_of "$cluster")" >"$state/$cluster.log" 2>&1 ||
         fail "isthmus $1 failed in $cluster: $(cat "$state/$cluster.log")"
 }
 join() { add "$1" join --with-server; }
@@ -196,7 +209,7 @@ if [ "$samples" = true ]; then
         ;;
     esac
 fi
-[ -z "$telemetry" ] || deploy_telemetry
+[ -z "$telemetry" ] || "$telemetry/deploy.sh"
 done_in "$begin" "total"
 
 cat <<TEXT
@@ -211,4 +224,10 @@ Try:
   cargo run -p multi-cluster-e2e-lab -- kind-check      (all checks)
   deploy/kind/down.sh                                   (remove the lab)
 TEXT
-[ -z "$telemetry" ] || print_telemetry_commands
+[ -z "$telemetry" ] || cat <<TEXT
+
+Telemetry (docs/guides/telemetry.md):
+  .kind/isthmus top -n store --edges
+  kubectl --context kind-east -n observability port-forward service/prometheus 9090
+  kubectl --context kind-east -n observability port-forward service/jaeger-ui 16686
+TEXT

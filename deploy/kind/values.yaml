@@ -5,7 +5,6 @@ image:
   # up.sh loads the images into the nodes.
   pullPolicy: Never
 logFormat: text
-semantics: istio
 # The pods of different clusters cannot reach each other.
 podVips: true
 gateway:

@@ -13,13 +13,15 @@
 #
 # ISTHMUS_KIND: path of another kind. ISTHMUS_WORKERS: number of nodes beside the control plane, which also runs pods (0 to 8).
 # ISTHMUS_DUAL_STACK=true: pods and services also have IPv6 addresses, in fd00:10:(240+INDEX)::/56 and fd00:10:(90+INDEX)::/112.
+# ISTHMUS_KUBE_PROXY=nftables: kube-proxy uses nftables instead of iptables, and has no cluster CIDR.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/common.sh"
 
 COREDNS_TAG=v1.12.4
 ETCD_TAG=3.6.8
-# Each cluster needs about 27. The usual limit of 128 causes "too many open files".
+# All nodes share the kernel's limit of 128 for each user. It stays, so that the lab fails where a real node does, except with cgroup v2:
+# there, containerd needs an instance for each container.
 INOTIFY_INSTANCES=1024
 
 usage() {
@@ -35,7 +37,7 @@ case $index in
 *) usage "INDEX must be 1 to 15, not $index" ;;
 esac
 
-workers=${ISTHMUS_WORKERS:-0} dual_stack=${ISTHMUS_DUAL_STACK:-false}
+workers=${ISTHMUS_WORKERS:-0} dual_stack=${ISTHMUS_DUAL_STACK:-false} proxy_mode=${ISTHMUS_KUBE_PROXY:-iptables}
 case $workers in
 [0-8]) ;;
 *) usage "ISTHMUS_WORKERS must be 0 to 8, not $workers" ;;
@@ -125,16 +127,16 @@ fi
 image=$("$here/node-image.sh")
 
 instances=$(cat /proc/sys/fs/inotify/max_user_instances 2>/dev/null) || instances=$INOTIFY_INSTANCES
-if [ "$instances" -lt "$INOTIFY_INSTANCES" ] &&
+if [ "$instances" -lt "$INOTIFY_INSTANCES" ] && [ "$(docker info --format '{{.CgroupVersion}}')" != 1 ] &&
     ! sysctl -q -w "fs.inotify.max_user_instances=$INOTIFY_INSTANCES" 2>/dev/null; then
-    say "fs.inotify.max_user_instances is only $instances, so a fourth cluster may fail; run: sudo sysctl -w fs.inotify.max_user_instances=$INOTIFY_INSTANCES"
+    say "fs.inotify.max_user_instances is only $instances, so pods may fail; run: sudo sysctl -w fs.inotify.max_user_instances=$INOTIFY_INSTANCES"
 fi
 
 services=$((90 + index))
 networking="podSubnet: $pods.0.0/16, serviceSubnet: 10.$services.0.0/16"
 [ "$dual_stack" = false ] ||
     networking="ipFamily: dual, podSubnet: '$pods.0.0/16,$pods6::/56', serviceSubnet: '10.$services.0.0/16,fd00:10:$services::/112'"
-[ -n "${ISTHMUS_NODE_IMAGE:-}" ] || networking="$networking, disableDefaultCNI: true, kubeProxyMode: iptables"
+[ -n "${ISTHMUS_NODE_IMAGE:-}" ] || networking="$networking, disableDefaultCNI: true"
 # Prints the entry of node $1, and writes the configuration of its bridge.
 describe_node() {
     if [ "$1" = 0 ]; then echo '- role: control-plane'; else echo '- role: worker'; fi
@@ -158,7 +160,7 @@ cat >"$config" <<YAML
 kind: Cluster
 apiVersion: kind.x-k8s.io/v1alpha4
 name: $name
-networking: {$networking}
+networking: {$networking, kubeProxyMode: $proxy_mode}
 nodes:
 $(for node in $(seq 0 "$workers"); do describe_node "$node"; done)
 YAML
@@ -201,9 +203,16 @@ connect_nodes
 in_node() {
     docker exec "$name-control-plane" kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=0 "$@" >/dev/null
 }
-[ "$workers" = 0 ] || in_node taint node "$name-control-plane" node-role.kubernetes.io/control-plane-
+if [ "$workers" != 0 ]; then
+    in_node taint node "$name-control-plane" node-role.kubernetes.io/control-plane-
+    # With this label, the agent does not publish the node's address for the east-west gateways.
+    in_node label node "$name-control-plane" node.kubernetes.io/exclude-from-external-load-balancers-
+fi
+# kubeadm always sets the cluster CIDR. The next command restarts kube-proxy.
+[ "$proxy_mode" = iptables ] || docker exec --env KUBECONFIG=/etc/kubernetes/admin.conf "$name-control-plane" sh -ec \
+    'kubectl -n kube-system get configmap kube-proxy -o yaml | sed "/^ *clusterCIDR:/d" | kubectl replace -f - >/dev/null'
 # Without a request, kube-proxy can take more than 10 s for an update on a busy machine.
-in_node -n kube-system set resources daemonset/kube-proxy --requests=cpu=50m
+in_node -n kube-system set resources daemonset/kube-proxy --requests=cpu=200m
 in_node wait --for=create serviceaccount/default --timeout=120s &&
     in_node -n kube-system rollout status deployment/coredns --timeout=120s ||
     fail "the cluster $name was created, but CoreDNS does not become ready; run: kubectl -n kube-system describe pods"

@@ -1,19 +1,59 @@
-"""Tests on real pods in the kind lab. See README.md."""
+"""Options and the order of the tests. Each test has the marker of its directory, and in `soak` also the marker of its file."""
 
-from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
+import yaml
 
-import resources
+pytest_plugins = ["support.fixtures", "support.report"]
+
+HERE = Path(__file__).parent
+# In the order in which they run. Tests that replace components come last.
+PHASES = {
+    "install": "`isthmus install` and `join` in empty clusters",
+    "sample": "imports and the guides, with the sample application",
+    "transparency": "applications on each path, compared with no mesh",
+    "telemetry": "metrics, logs and traces",
+    "policy": "the policy matrix, and policies that fail closed",
+    "endpoints": "probes, load balancing and pods that end",
+    "ambient": "node proxies, waypoints and machines",
+    "istio": "both semantics, and Istio's gateways and extensions",
+    "disruption": "crashes, rollouts, failed nodes and a CA rotation",
+    "upgrade": "an upgrade to another build, and its rollback",
+    "uninstall": "`isthmus uninstall`",
+    "soak": "tests that need real time, another lab or outside software",
+    "cost": "measurements of CPU time and memory",
+}
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--keep", action="store_true", help="keep the pods for the next run")
+    group = parser.getgroup("isthmus")
+    group.addoption("--binaries", type=Path, metavar="DIR", help="the build to test (default: what a running lab has)")
+    group.addoption("--other-binaries", type=Path, metavar="DIR", help="another build, for the upgrade")
+    group.addoption("--keep", action="store_true", help="do not remove a lab that this run creates")
+    group.addoption("--bookinfo", type=Path, metavar="DIR", help="the directory samples/bookinfo of Istio's repository")
+    group.addoption("--cert-manager", type=Path, metavar="DIR", help="see soak/test_cert_manager.py")
 
 
-@pytest.fixture(scope="session", autouse=True)
-def shared_pods(pytestconfig: pytest.Config) -> Iterator[None]:
-    resources.set_up()
-    yield
-    if not pytestconfig.getoption("keep"):
-        resources.tear_down()
+def soak_marker(file: Path) -> str:
+    return file.stem.removeprefix("test_")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    parts = {soak_marker(file): "a part of `make soak`" for file in HERE.glob("soak/test_*.py")}
+    for name, meaning in (PHASES | parts | {"smoke": "the tests of `make test`"}).items():
+        config.addinivalue_line("markers", f"{name}: {meaning}")
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    faults = yaml.safe_load((HERE / "expected_failures.yaml").read_text()) or {}
+    items.sort(key=lambda item: list(PHASES).index(item.path.parent.name))
+    for item in items:
+        item.add_marker(item.path.parent.name)
+        if item.path.parent.name == "soak":
+            item.add_marker(soak_marker(item.path))
+        if item.nodeid in faults:
+            item.add_marker(pytest.mark.xfail(reason=faults.pop(item.nodeid), raises=AssertionError, strict=True))
+    if faults and config.args_source != pytest.Config.ArgsSource.ARGS:
+        raise pytest.UsageError(f"expected_failures.yaml names tests that do not exist: {list(faults)}")

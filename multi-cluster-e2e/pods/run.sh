@@ -1,7 +1,6 @@
 #!/bin/sh
-# Runs the tests in the kind lab. The arguments go to pytest. ISTHMUS_BIN is the directory of the CLI.
+# Runs pytest with these arguments, without a build. See CONTRIBUTING.md.
 set -eu
 cd "$(dirname "$0")"
 tools=$(../../deploy/setup/python.sh)
-image/build.sh
 exec "$tools/pytest" "$@"

@@ -90,6 +90,8 @@ def unlisted(text: str) -> set[str]:
         for pod in json.loads(get("pods", f"--selector=app.kubernetes.io/name={component}", "-o", "json"))["items"]:
             if "deletionTimestamp" not in pod["metadata"]:
                 served += get("--raw", f"/api/v1/namespaces/isthmus-system/pods/{pod['metadata']['name']}:{port}/proxy/metrics")
-    rows = {f"| `{name}{suffix(kind)}` | {kind} |" for name, kind in re.findall(r"^# TYPE (\S+) (\w+)", served, re.MULTILINE)}
+    # The reference of telemetry has Istio's standard metrics.
+    families = re.findall(r"^# TYPE (?!istio_)(\S+) (\w+)", served, re.MULTILINE)
+    rows = {f"| `{name}{suffix(kind)}` | {kind} |" for name, kind in families}
     assert rows, "the lab serves no metrics"
     return {row for row in rows if row not in text}

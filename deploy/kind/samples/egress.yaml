@@ -26,13 +26,13 @@ spec:
   gateways: [mesh, egress]
   http:
     - match: [{gateways: [mesh]}]
-      route: [{destination: {host: istio-egressgateway.istio-system.svc.cluster.local, port: {number: 8080}}}]
+      route: [{destination: {host: istio-egressgateway.isthmus-system.svc.cluster.local, port: {number: 8080}}}]
     - match: [{gateways: [egress]}]
       route: [{destination: {host: api.example.com, port: {number: 80}}}]
 ---
 apiVersion: security.istio.io/v1
 kind: AuthorizationPolicy
-metadata: {name: egress, namespace: istio-system}
+metadata: {name: egress, namespace: isthmus-system}
 spec:
   selector: {matchLabels: {istio: egressgateway}}
   rules:

@@ -38,24 +38,23 @@ pub async fn run(
         started.elapsed().as_millis()
     ));
     let context = CheckContext::new(lab, options.clone());
-    let passed = run_steps(&steps::ALL, &context, on_result).await;
+    let passed = run_steps(&context, on_result).await;
     context.lab.down().await?;
     passed
 }
 
-/// A check step, which works on a context `C` and returns what it observed.
-pub(crate) struct Step<C: 'static> {
-    pub(crate) name: &'static str,
-    pub(crate) run: for<'a> fn(&'a C) -> BoxFuture<'a, anyhow::Result<String>>,
+/// A check step, which returns what it observed.
+struct Step {
+    name: &'static str,
+    run: for<'a> fn(&'a CheckContext) -> BoxFuture<'a, anyhow::Result<String>>,
 }
 
 /// Runs steps until one fails. Calls `on_result` after each step. Returns whether all steps passed.
-pub(crate) async fn run_steps<C: 'static>(
-    steps: impl IntoIterator<Item = &'static Step<C>>,
-    context: &C,
+async fn run_steps(
+    context: &CheckContext,
     on_result: impl Fn(&StepResult) -> anyhow::Result<()>,
 ) -> anyhow::Result<bool> {
-    for step in steps {
+    for step in &steps::ALL {
         let result = StepResult::new(step.name, (step.run)(context).await);
         on_result(&result)?;
         if !result.ok {

@@ -10,7 +10,6 @@ mod kind_check;
 mod link;
 mod logs;
 mod node_links;
-mod packets;
 mod process;
 mod reaper;
 mod status;
@@ -107,9 +106,6 @@ enum Command {
     /// Simulate the links of a kind lab on one of its nodes.
     #[command(hide = true)]
     NodeLinks(node_links::NodeLinks),
-    /// Show which texts are in the packets of this machine.
-    #[command(hide = true)]
-    Packets(packets::Packets),
     /// Run the background process of `up --detach`.
     #[command(hide = true)]
     Supervise(up::LabOptions),
@@ -147,7 +143,6 @@ async fn dispatch(command: Command) -> anyhow::Result<ExitCode> {
         Command::Completions(completions) => completions::run(&completions),
         Command::Backend(backend) => backend::run(backend).await,
         Command::NodeLinks(links) => node_links::run(&links).await,
-        Command::Packets(packets) => packets::run(&packets),
         Command::Supervise(options) => supervise::run(options).await,
         Command::Reaper => Ok(ExitCode::SUCCESS),
     }

@@ -12,6 +12,15 @@ from typing import Any
 
 from workload import GREETING, HTTP, TCP
 
+CONNECT_SECONDS = 10
+
+
+def connect(host: str, port: int) -> socket.socket:
+    """The kernel would repeat a dropped SYN for two minutes."""
+    connection = socket.create_connection((host, port), CONNECT_SECONDS)
+    connection.settimeout(None)
+    return connection
+
 
 def request(
     host: str,
@@ -22,6 +31,7 @@ def request(
     port: int = HTTP,
 ) -> HTTPResponse:
     connection = HTTPConnection(host, port)
+    connection.sock = connect(host, port)
     connection.request(method, path, body, headers or {})
     return connection.getresponse()
 
@@ -34,7 +44,7 @@ def received(response: HTTPResponse) -> Any:
 
 
 def send(host: str, port: int, data: str) -> socket.socket:
-    connection = socket.create_connection((host, port))
+    connection = connect(host, port)
     connection.sendall(data.encode())
     return connection
 
@@ -50,8 +60,8 @@ def status(host: str, path: str = "/", headers: dict[str, str] | None = None) ->
     return request(host, path, headers=headers).status
 
 
-def seen(host: str, headers: dict[str, str]) -> Any:
-    return received(request(host, headers=headers))
+def seen(host: str, headers: dict[str, str], path: str = "/") -> Any:
+    return received(request(host, path, headers=headers))
 
 
 def addresses(host: str) -> list[str]:
@@ -164,7 +174,7 @@ def text(host: str, port: int, path: str) -> str:
 
 
 def greeting(host: str) -> str:
-    with socket.create_connection((host, GREETING)) as connection:
+    with connect(host, GREETING) as connection:
         return read_until(connection, "\n")
 
 

@@ -33,6 +33,7 @@ class Http(BaseHTTPRequestHandler):
     """The first segment of the path selects the behavior. By default, the response describes the request."""
 
     protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
 
     def log_message(self, format: str, *args: Any) -> None:
         pass
@@ -92,7 +93,8 @@ class Http(BaseHTTPRequestHandler):
             case _:
                 time.sleep(int(argument) if verb == "pause" else 0)
                 size = len(self.rfile.read(int(self.headers.get("Content-Length", 0))))
-                seen = {"pod": socket.gethostname(), "method": self.command, "path": self.path, "size": size}
+                # `self.path` lacks repeated slashes at its start.
+                seen = {"pod": socket.gethostname(), "method": self.command, "path": self.requestline.split()[1], "size": size}
                 self.reply(200, {}, json.dumps({**seen, "headers": dict(self.headers)}).encode())
 
     do_POST = do_REINDEX = do_GET

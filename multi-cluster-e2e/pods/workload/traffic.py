@@ -3,7 +3,6 @@
 It ends when /tmp/FLAG.end exists, and writes its counts and failures to /tmp/FLAG.json."""
 
 import json
-import socket
 import sys
 import threading
 import time
@@ -29,7 +28,7 @@ def is_running() -> bool:
     return not Path(f"/tmp/{FLAG}.end").exists()
 
 
-def attempt(kind: str, host: str, action: Callable[[], None]) -> None:
+def attempt(kind: str, host: str, action: Callable[[], object]) -> None:
     """A failure has the time at which its attempt began, or at which its long connection ended."""
     started = time.time()
     COUNTS[kind] += 1
@@ -47,10 +46,6 @@ def request(address: str) -> None:
             raise HTTPException(response.status, response.read())
 
 
-def look_up(host: str) -> None:
-    socket.getaddrinfo(f"{host}.", HTTP)
-
-
 def hold(address: str) -> None:
     with send(address, TCP, "") as connection:
         connection.settimeout(4 * TIMEOUT_SECONDS)
@@ -60,7 +55,7 @@ def hold(address: str) -> None:
                 raise ConnectionError("closed")
 
 
-def repeat(kind: str, host: str, action: Callable[[], None]) -> None:
+def repeat(kind: str, host: str, action: Callable[[], object]) -> None:
     """Attempts start on time, also while earlier ones wait."""
     threads: list[threading.Thread] = []
     while is_running():
@@ -75,7 +70,7 @@ def repeat(kind: str, host: str, action: Callable[[], None]) -> None:
 def main() -> None:
     threads = []
     for host in HOSTS:
-        work = [("lookup", host, partial(look_up, host))]
+        work: list[tuple[str, str, Callable[[], object]]] = [("lookup", host, partial(addresses, host))]
         for address in addresses(host):
             path = f"{host} ({address})"
             work += [("request", path, partial(request, address)), ("connection", path, partial(hold, address))]

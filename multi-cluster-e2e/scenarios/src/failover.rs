@@ -48,7 +48,7 @@ pub async fn start_two_exporters(wan: &str, envoy: bool) -> anyhow::Result<Arc<L
     let wan = if wan.is_empty() { Default::default() } else { wan.parse()? };
     let lab = start_lab(&["east", "west", "south"], LabSpec { envoy, wan, ..LabSpec::default() }).await?;
     add_exporter(&lab, "south", SERVICE)?;
-    // `make e2e` runs these tests again with the default policy, one at a time.
+    // `make soak` runs these tests again with the default policy, one at a time.
     if std::env::var_os("ISTHMUS_DEFAULT_FAILOVER").is_none() {
         lab.save_manifest_text("east", "policy.yaml", POLICY)?;
     }

@@ -12,11 +12,10 @@ mod servers_gone;
 mod strangers;
 mod unexport;
 
-use super::context::CheckContext;
 use crate::check::Step;
 
 /// All steps.
-pub(super) const ALL: [Step<CheckContext>; 11] = [
+pub(super) const ALL: [Step; 11] = [
     Step { name: "dns", run: |context| Box::pin(dns::run(context)) },
     Step { name: "cross-cluster", run: |context| Box::pin(cross_cluster::run(context)) },
     Step { name: "envoy", run: |context| Box::pin(envoy::run(context)) },

@@ -1,7 +1,7 @@
 //! Agents on Kubernetes, with real API servers and controllers, but without nodes and pods.
 //!
 //! Each test starts a [`federation::KubeFederation`] of its own. `agent/kubernetes` tests errors that a real API server
-//! does not return on demand (429, 500, closed streams), and `isthmus-lab kind-check` tests pods.
+//! does not return on demand (429, 500, closed streams), and `multi-cluster-e2e/pods` tests pods.
 
 mod api_server_down;
 mod cluster;

@@ -4,16 +4,18 @@ use crate::Problem;
 use crate::repository::TextFile;
 
 /// Extensions of the paths in backticks that are checked.
-const CHECKED: [&str; 7] = [".rs", ".proto", ".toml", ".sh", ".md", ".yaml", ".yml"];
+const CHECKED: [&str; 8] = [".rs", ".py", ".proto", ".toml", ".sh", ".md", ".yaml", ".yml"];
 
-/// Dead relative links and dead paths in backticks, in `README.md` and below `docs/`.
+/// Dead relative links and dead paths in backticks, in `README.md`, `CONTRIBUTING.md` and below `docs/`.
 ///
 /// `exists` checks a path from the root. Code blocks are skipped: their commands may create the files that they name.
 #[must_use]
 pub fn problems(files: &[TextFile], exists: impl Fn(&str) -> bool) -> Vec<Problem> {
     let mut problems = Vec::new();
-    let is_document =
-        |path: &str| path == "README.md" || (path.starts_with("docs/") && path.ends_with(".md"));
+    let is_document = |path: &str| {
+        ["README.md", "CONTRIBUTING.md"].contains(&path)
+            || (path.starts_with("docs/") && path.ends_with(".md"))
+    };
     for file in files.iter().filter(|file| is_document(&file.path)) {
         let directory = file.path.rsplit_once('/').map_or("", |(directory, _)| directory);
         let exists_beside = |path: &str| resolve(directory, path).is_some_and(|path| exists(&path));

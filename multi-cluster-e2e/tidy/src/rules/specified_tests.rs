@@ -11,7 +11,7 @@ const SPECIFICATION: &str = "docs/SPECIFICATION.md";
 /// Files that define the steps, by prefix.
 const STEPS: [(&str, &str); 2] = [
     ("check: ", "multi-cluster-e2e/lab/src/check/steps.rs"),
-    ("kind-check: ", "multi-cluster-e2e/lab/src/kind/steps.rs"),
+    ("kind-check: ", "multi-cluster-e2e/lab/src/kind.rs"),
 ];
 
 /// Tests and steps named in the specification that their file does not define.
@@ -33,7 +33,7 @@ pub fn problems(files: &[TextFile]) -> Vec<Problem> {
             for (prefix, path) in STEPS {
                 let steps = spans.iter().filter_map(|span| span.strip_prefix(prefix));
                 steps
-                    .filter(|step| !defines(path, &format!("name: \"{step}\"")))
+                    .filter(|step| !defines(path, &format!("\"{step}\"")))
                     .for_each(|step| missing(step, path));
             }
             let path = spans.iter().copied().find(|span| span.ends_with(".rs")).unwrap_or("(no path)");

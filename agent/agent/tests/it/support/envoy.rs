@@ -45,7 +45,7 @@ impl Envoy {
         meta: NodeMeta,
         types: &[&str],
     ) -> Self {
-        // `make e2e` repeats the tests of sidecars and ingress gateways with telemetry.
+        // `make soak` repeats the tests of sidecars and ingress gateways with telemetry.
         let has_telemetry = meta.pod_ips.is_some() && std::env::var_os("ISTHMUS_TELEMETRY").is_some();
         let edit = |bootstrap: &mut Value| {
             if has_telemetry {

@@ -32,7 +32,7 @@ async fn healthy_lab_fills_all_panels_and_fires_no_alert() -> anyhow::Result<()>
 
     let end = Instant::now() + DATA_TIMEOUT;
     let (mut panels, mut empty) = (0, Vec::new());
-    // This lab has no sidecars. `multi-cluster-e2e/pods/monitoring.py` tests the dashboards and rules of the mesh.
+    // This lab has no sidecars. `multi-cluster-e2e/pods/soak/test_alerts.py` tests the dashboards and rules of the mesh.
     for dashboard in dashboards()?.into_iter().filter(|dashboard| !dashboard.name.starts_with("mesh-")) {
         for query in dashboard.queries()? {
             // The timeout is for all queries together, because they wait for the same data.

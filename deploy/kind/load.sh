@@ -1,0 +1,12 @@
+#!/bin/sh
+# Copies images of the container engine into all nodes of the kind lab: deploy/kind/load.sh IMAGE...
+set -eu
+here=$(cd "$(dirname "$0")" && pwd)
+. "$here/lib.sh"
+use_lab
+
+images=$*
+# shellcheck disable=SC2086 # names
+load() { load_images "$1" $images; }
+# shellcheck disable=SC2086 # names
+at_once load $clusters

@@ -1,0 +1,166 @@
+"""Rollouts, and failures of the control plane and of nodes, under load."""
+
+import time
+import uuid
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+
+import pytest
+import yaml
+
+from support import resources
+from support.callers import LOCAL
+from support.certificates import create_root, issuer_of_ca
+from support.cli import WEST, isthmus
+from support.components import (
+    AGENT,
+    GATEWAY,
+    delete_leader,
+    leader,
+    pods_of,
+    status,
+    wait_rolled_out,
+    without_api_servers,
+    without_servers,
+)
+from support.lab import (
+    DEPLOY,
+    MESHED,
+    PLAIN,
+    POOL,
+    SYSTEM,
+    WORKER,
+    applied,
+    docker,
+    host,
+    kubectl,
+    nodes,
+    replace_pods,
+    run,
+    wait_for,
+    wait_ready,
+)
+from support.load import BETWEEN_CLUSTERS, EACH_PROXY, load
+from workload import HTTP
+
+# A gateway stops after 10 s, and then drains for the 5 s of the lab.
+DRAIN_SECONDS = 15
+# Longer than the Lease of the leader. `soak/test_outages.py` has five minutes.
+OUTAGE_SECONDS = 30
+CUT_OFF = """add table inet cut-off
+add chain inet cut-off in { type filter hook prerouting priority -500; policy drop; }
+add chain inet cut-off out { type filter hook postrouting priority -500; policy drop; }"""
+
+
+@pytest.fixture(autouse=True)
+def healthy_lab(load_pods: None) -> Iterator[None]:
+    yield
+    kubectl("uncordon", *nodes())
+    wait_rolled_out()
+
+
+def test_all_paths_have_both_ip_families() -> None:
+    for caller, targets in BETWEEN_CLUSTERS.items():
+        for target in targets:
+            wait_for(partial(caller.call, "status", target), 200)
+            assert [":" in address for address in caller.call("addresses", target)] == [False, True], (caller, target)
+
+
+def test_replaced_agents_and_servers_cost_nothing() -> None:
+    with load(EACH_PROXY) as results:
+        replace_pods(SYSTEM, AGENT)
+        delete_leader()
+        for cluster in ("east", "west"):
+            kubectl("-n", SYSTEM, "rollout", "restart", "statefulset/isthmus-server", cluster=cluster)
+            kubectl("-n", SYSTEM, "rollout", "status", "statefulset/isthmus-server", "--timeout=120s", cluster=cluster)
+    assert not results.failures
+
+
+def test_cacerts_of_istio_replaces_the_ca_without_a_failure(tmp_path: Path) -> None:
+    root = uuid.uuid4().hex
+    create_root(tmp_path, root)
+    isthmus("ca", "issue", f"--ca={tmp_path}", "--clusterset=lab", "--cluster=west", f"--out={tmp_path}/west", "--secret=default")
+    with applied(yaml.safe_load((tmp_path / "west/secret.yaml").read_text())), load(EACH_PROXY) as results:
+        isthmus("join", WEST, "--ca-secret=default/cacerts")
+        wait_for(lambda: (root in issuer_of_ca("west"), status(leader())["trust"]["rotation"]), (True, None), 400)
+    assert not results.failures
+    proxies = partial(run, "isthmus", "proxy", "status", WEST, "-o", "json", check=False)
+    # Each one has closed its previous stream.
+    wait_for(lambda: [proxies().stdout.count(name) for name in ("kube-system/isthmus-node-", "machine:one")], [2, 1])
+
+
+def test_new_agents_need_neither_servers_nor_the_issuer_of_tokens() -> None:
+    samples = DEPLOY / "kind/samples"
+    jwks = next(line for line in (samples / "tokens.yaml").read_text().splitlines() if '"keys"' in line)
+    token = {"Authorization": f"Bearer {(samples / 'token.jwt').read_text().strip()}"}
+    serve = ["sh", "-c", f'echo "$0" >/tmp/jwks; exec python3 -m http.server --bind :: --directory /tmp {HTTP}', jwks]
+    guarded = partial(resources.resource, name="guarded", selector={"matchLabels": {"app": "guarded"}})
+    rule = {"issuer": "sample-issuer", "jwksUri": f"http://{host('issuer', PLAIN)}:{HTTP}/jwks"}
+    policies = [
+        guarded("RequestAuthentication", jwtRules=[rule]),
+        guarded("AuthorizationPolicy", rules=[{"from": [{"source": {"requestPrincipals": ["*"]}}]}]),
+    ]
+
+    def statuses() -> list[int]:
+        return [LOCAL.call("status", host("guarded"), "/", headers) for headers in (token, {})]
+
+    with applied(*resources.server("issuer", PLAIN, command=serve), *resources.server("guarded"), *policies):
+        wait_ready(MESHED, "guarded")
+        wait_for(statuses, [200, 403], 120)
+        kubectl("-n", PLAIN, "delete", "deployment/issuer")
+        with without_servers():
+            # The leader stores its state at most 6 s after a change.
+            time.sleep(6)
+            kubectl("-n", SYSTEM, "delete", "pod", *pods_of(AGENT))
+            wait_ready(SYSTEM, AGENT)
+            replace_pods(MESHED, "guarded")
+            replace_pods(MESHED, "client")
+            assert statuses() == [200, 403]
+            assert LOCAL.call("status", host("east", MESHED, "clusterset")) == 200
+
+
+def test_drained_node_and_replaced_gateways_fail_no_request() -> None:
+    with load() as results:
+        kubectl("drain", WORKER, f"--pod-selector=app.kubernetes.io/name in ({AGENT},{GATEWAY})", "--delete-emptydir-data")
+        kubectl("uncordon", WORKER)
+        wait_rolled_out()
+        # This also spreads the replicas over the nodes again.
+        restarts = [(GATEWAY, "east"), (GATEWAY, "west"), (AGENT, "west")]
+        list(POOL.map(lambda restart: replace_pods(SYSTEM, *restart), restarts))
+    assert not results.failed("request", "lookup", "pod")
+    assert all(failure.seconds >= DRAIN_SECONDS for failure in results.failed("connection"))
+
+
+def on_worker(name: str) -> list[str]:
+    pods = kubectl("-n", SYSTEM, "get", "pods", f"--field-selector=spec.nodeName={WORKER}")
+    return [pod for pod in pods_of(name) if pod in pods]
+
+
+def test_frozen_node_with_the_leader_and_a_gateway() -> None:
+    if leader() not in on_worker(AGENT):
+        delete_leader()
+    old = leader()
+    assert on_worker(AGENT) == [old] and len(on_worker(GATEWAY)) == 1
+    try:
+        with load() as results:
+            # The kernel of a paused container still forwards packets and accepts connections.
+            docker("exec", WORKER, "nft", CUT_OFF)
+            docker("pause", WORKER)
+            frozen_at = time.time() - results.started
+            wait_for(lambda: leader() not in ("", old), True)
+            elected_after = time.time() - results.started - frozen_at
+            kubectl("wait", "--for=condition=Ready=Unknown", f"node/{WORKER}", "--timeout=120s")
+    finally:
+        docker("unpause", WORKER)
+        docker("exec", WORKER, "nft", "delete table inet cut-off")
+    kubectl("wait", "--for=condition=Ready", f"node/{WORKER}", "--timeout=120s")
+    last = {kind: round(max((it.seconds - frozen_at for it in results.failed(kind)), default=0), 1) for kind in results.counts}
+    print(f"new leader after {elected_after:.1f} s; last failures after {last}")
+    assert not [failure for failure in results.failed("request", "lookup", "pod") if failure.seconds > frozen_at + 15]
+
+
+def test_api_server_outage_fails_no_request() -> None:
+    with load(creates_pods=False) as results, without_api_servers("west"):
+        time.sleep(OUTAGE_SECONDS)
+    assert not results.failures

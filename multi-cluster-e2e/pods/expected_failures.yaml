@@ -1,0 +1,5 @@
+# Tests that fail because of a known fault of Isthmus, with that fault. A test of this list fails the run when it passes.
+endpoints/test_remote_pods.py::test_session_affinity_keeps_a_client_on_one_pod[east/e2e-plain]:
+  kube-proxy without a cluster CIDR drops connections to the VIP of an import with session affinity
+endpoints/test_lifecycle.py::test_sixty_sidecars_fit_into_the_default_inotify_limit:
+  each sidecar has four inotify instances, so the 33rd of a node crashes

@@ -1,0 +1,67 @@
+"""Faults that `isthmus install` must name with their next step. The clusters are empty, and stay so."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from support.cli import EAST, WEST, fails, isthmus
+from support.lab import ENVIRONMENT, STATE, SYSTEM, applied, kubectl
+from support.resources import resource
+
+INSTALL = ("install", EAST, "--set=image.tag=kind")
+
+
+@pytest.mark.parametrize(
+    ("argument", "cause", "next_step"),
+    [
+        ("--set=server.vips.v4=10.241.0.0/16", "overlaps with the addresses of pods in east", "server.vips.v4"),
+        ("--set=server.storage.className=fast", "east has no StorageClass fast", "kubectl get storageclass"),
+        ("--set=gatway.replicas=3", "gatway", "chart-values.md"),
+        ("--set=image.pullSecrets={registry}", "pull secret isthmus-system/registry does not exist", "docker-registry"),
+        ("--set=agent.ca.issuerRef.name=vault", "east has no cert-manager", "install it"),
+        ("--ca-secret=istio-system/cacerts", "istio-system/cacerts with the CA does not exist", "isthmus ca issue"),
+        ("--root-ca=/etc", "no CA found in /etc", "--root-ca"),
+    ],
+)
+def test_invalid_option(argument: str, cause: str, next_step: str) -> None:
+    fails(*INSTALL, argument, cause=cause, next_step=next_step)
+
+
+def test_unknown_context() -> None:
+    fails("install", "--context=north", cause="north", next_step="kubectl config get-contexts")
+
+
+def test_join_without_a_clusterset() -> None:
+    fails("join", WEST, cause="no federation servers", next_step="isthmus install")
+
+
+def test_missing_helm(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    for name in ("kubectl", "isthmus"):
+        (tmp_path / name).symlink_to(STATE / "bin" / name)
+    monkeypatch.setitem(ENVIRONMENT, "PATH", str(tmp_path))
+    fails(*INSTALL, cause="cannot run helm", next_step="install helm")
+
+
+def test_missing_permissions(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    config = json.loads(kubectl("config", "view", "--raw", "--minify", "-o", "json", cluster="east"))
+    config["users"][0]["user"] = {"token": kubectl("create", "token", "default", cluster="east").strip()}
+    (tmp_path / "config").write_text(json.dumps(config))
+    monkeypatch.setitem(ENVIRONMENT, "KUBECONFIG", str(tmp_path / "config"))
+    fails(*INSTALL, cause="lacks permissions: list nodes", next_step="cluster-admin")
+
+
+def test_node_port_in_use() -> None:
+    with applied(resource("Service", "web", "default", type="NodePort", ports=[{"port": 80, "nodePort": 30400}]), cluster="east"):
+        fails(*INSTALL, cause="default/web in east already uses the node port 30400", next_step="server.service.apiNodePort")
+
+
+def test_dry_run_prints_the_manifests() -> None:
+    manifests = isthmus(*INSTALL, "--shared-root", "--dry-run")
+    assert all(part in manifests for part in ("kind: StatefulSet", "kind: CustomResourceDefinition", "isthmus-cluster-ca"))
+    assert "PRIVATE KEY" not in manifests
+
+
+def test_nothing_was_changed() -> None:
+    assert not (STATE / "ca").exists()
+    assert SYSTEM not in kubectl("get", "namespaces", cluster="east")

@@ -1,0 +1,92 @@
+"""Istio's gateways, labels and extensions on real pods."""
+
+import json
+from collections.abc import Iterator
+
+import pytest
+
+from support.callers import Caller
+from support.istio import EAST, INGRESS, OUTSIDER, applied_file, east, get, start_client, start_server, status
+from support.lab import PLAIN, pod_field, replace_pods, run, wait_for, wait_ready
+
+ORCHARD = "orchard"
+CLIENT = Caller(EAST, ORCHARD)
+
+
+@pytest.fixture(scope="module", autouse=True)
+def orchard(istio_semantics: None) -> Iterator[None]:
+    start_client(CLIENT, {"istio.io/rev": "autumn"})
+    start_server("ledger", ORCHARD)
+    start_server("doorman", PLAIN)
+    yield
+    east("delete", f"namespace/{ORCHARD}", "deployment/doorman", "service/doorman", "-n", PLAIN, "--wait=false")
+
+
+def field(name: str, path: str, namespace: str = ORCHARD) -> str:
+    return east("-n", namespace, "get", name, "-o", f"jsonpath={{{path}}}")
+
+
+def test_revision_label_adds_sidecars() -> None:
+    wait_for(lambda: status(CLIENT, "ledger:9080"), 200)
+    assert "/ns/orchard/sa/default" in get(CLIENT, "ledger:9080")["headers"]["x-forwarded-client-cert"]
+
+
+def test_ingress_gateway_has_the_names_and_settings_of_the_operator() -> None:
+    with applied_file("ingress.yaml"):
+        wait_for(lambda: status(OUTSIDER, INGRESS), 200, 120)
+        assert status(CLIENT, "ledger:9080") == 403
+        assert status(OUTSIDER, f"{INGRESS}/staff") == 403
+        assert status(OUTSIDER, f"{INGRESS}/staff", "-H", "x-forwarded-for: 192.0.2.1") == 200
+        assert status(OUTSIDER, INGRESS, "-H", "end-user: guest") == 403
+        assert field("service/istio-ingressgateway", ".spec.ports[*].port", "istio-system") == "80 443"
+        assert status(OUTSIDER, "istio-ingressgateway-unpublished.istio-system:8085") == 200
+        wait_for(lambda: "GET /staff" in east("-n", "istio-system", "logs", "deployment/istio-ingressgateway"), True)
+
+
+def test_gateways_of_users_and_of_the_class_istio_serve() -> None:
+    with applied_file("own-gateway.yaml"):
+        wait_ready(ORCHARD, "door", EAST)
+        replace_pods(ORCHARD, "door", EAST)
+        wait_for(lambda: [status(OUTSIDER, f"door.orchard{path}") for path in ("/", "/staff")], [200, 403])
+        assert '"--concurrency","1"' in east("-n", ORCHARD, "get", "pods", "-l", "istio=door", "-o", "jsonpath={..args}")
+
+        wait_for(lambda: status(OUTSIDER, "gate-istio.orchard"), 200)
+        assert [field("deployment/gate-istio", path) for path in (".spec.replicas", "..limits.cpu")] == ["2", "1"]
+        patch = {"data": {"deployment": "spec: {template: {spec: {hostPID: true}}}"}}
+        east("-n", ORCHARD, "patch", "configmap", "sizes", "-p", json.dumps(patch))
+        wait_for(lambda: "hostPID" in field("gateways.gateway.networking.k8s.io/gate", ".status.conditions"), True)
+        assert (status(OUTSIDER, "gate-istio.orchard"), field("deployment/gate-istio", "..hostPID")) == (200, "")
+
+
+def test_egress_gateway_authorizes_identities() -> None:
+    with applied_file("egress.yaml"):
+        wait_for(lambda: [status(CLIENT, f"api.vendor.test/{path}") for path in ("theirs", "ours")], [403, 200], 120)
+        assert get(CLIENT, "api.vendor.test/ours")["tls"]
+        assert status(CLIENT, "https://api.vendor.test") == 200
+        east("-n", "istio-system", "patch", "authorizationpolicy", "exit", "--type=merge", "-p", '{"spec": {"rules": []}}')
+        wait_for(lambda: status(CLIENT, "https://api.vendor.test"), 0)
+
+
+def test_sidecars_follow_rules_for_pods_ports_and_unknown_hosts() -> None:
+    start_server("peers", ORCHARD, replicas=2, clusterIP="None")
+    with applied_file("sidecars.yaml"):
+        wait_for(lambda: status(CLIENT, "ledger:9081"), 429)
+        assert all("x-forwarded-client-cert" in get(CLIENT, "ledger:9080")["headers"] for _ in range(3))
+        assert get(CLIENT, "api.vendor.test", "-H", "host: books.vendor.test")["pod"].startswith("ledger")
+        names, addresses = (pod_field(ORCHARD, "peers", path, EAST).split() for path in ("metadata.name", "status.podIP"))
+        for name, address in list(zip(names, addresses, strict=True)) * 2:
+            by_name, by_address = (get(CLIENT, f"{address}:9080", "-H", f"host: {host}") for host in ("peers", address))
+            assert (by_name["pod"], by_name["headers"].get("x-route")) == (name, "peers")
+            assert (by_address["pod"], by_address["headers"].get("x-route")) == (name, None)
+
+
+def test_unsupported_kind_is_reported_everywhere() -> None:
+    plugin = {"apiVersion": "extensions.istio.io/v1alpha1", "kind": "WasmPlugin", "metadata": {"name": "stamp"}, "spec": {}}
+    with applied_file("wasm-crd.yaml"):
+        east("wait", "--for=condition=Established", "crd/wasmplugins.extensions.istio.io")
+        warning = run("kubectl", "--context=kind-east", "-n", ORCHARD, "apply", "-f-", stdin=json.dumps(plugin)).stderr
+        assert "WasmPlugin is not supported" in warning
+        wait_for(lambda: "is not supported" in east("-n", ORCHARD, "describe", "wasmplugin/stamp"), True, 120)
+        migration = run("isthmus", "migrate", "--context=kind-east", "-o", "json", check=False)
+        results = {(found["kind"], found["name"]): found["result"] for found in json.loads(migration.stdout)["resources"]}
+        assert (migration.returncode, results["WasmPlugin", "stamp"], results["Namespace", ORCHARD]) == (1, "unsupported", "same")

@@ -1,0 +1,59 @@
+"""The commands of the guides to installation, from empty clusters. Blocks with the language `sh` need a registry or release 0.1."""
+
+import subprocess
+from collections.abc import Iterable
+from pathlib import Path
+
+import pytest
+
+from support import kind
+from support.guides import commands
+from support.lab import ENVIRONMENT, ROOT, kubectl, node_address
+
+
+@pytest.fixture(scope="module", autouse=True)
+def empty_clusters(lab: kind.Lab) -> None:
+    lab.create("--clusters", "east,west", "--empty")
+
+
+def follow(lines: Iterable[str], directory: Path) -> None:
+    """The contexts have the names of their clusters."""
+    (directory / "config").write_text(kubectl("config", "view", "--raw").replace(": kind-", ": "))
+    environment = ENVIRONMENT | {"KUBECONFIG": f"{directory}/config", "ISTHMUS_HOME": f"{directory}/home"}
+    for line in lines:
+        print(f"$ {line}", flush=True)
+        subprocess.run(["bash", "-o", "pipefail", "-c", line], cwd=directory, env=environment, check=True, timeout=600)
+
+
+def test_guides_for_the_cli(tmp_path: Path) -> None:
+    # The lab has two clusters.
+    replacements = {"image.repository=registry.example/isthmus": "image.tag=kind", ".*--context south.*\n": ""}
+    lines = commands("kubernetes.md", tmp_path, replacements)
+    others = [line for guide in ("availability.md", "monitoring.md") for line in commands(guide, tmp_path, {})]
+    # The lines for Prometheus need the other lab, or its operator.
+    running = lines.index("isthmus upgrade")
+    follow([*lines[:running], *(line for line in others if line.startswith("isthmus ")), *lines[running:]], tmp_path)
+
+
+def test_guide_for_helm(tmp_path: Path) -> None:
+    (tmp_path / "deploy").symlink_to(ROOT / "deploy")
+    node = node_address("east")
+    replacements = {
+        r".*id: [23].*\n|,fed-[23].example:30400": "",
+        "fed-1.example": node,
+        "server.id=1": "server.id=1 --wait",
+        "image.repository=registry.example/isthmus": "image.tag=kind,gateway.service.type=NodePort",
+        "repository: registry.example/isthmus": "tag: kind",
+    }
+    follow(commands("helm.md", tmp_path, replacements), tmp_path)
+
+
+def test_guide_for_analyze(tmp_path: Path) -> None:
+    (tmp_path / "deploy").mkdir()
+    (tmp_path / "deploy/web.yaml").write_text(
+        "{apiVersion: v1, kind: Service, metadata: {name: web}, spec: {ports: [{port: 80}]}}"
+    )
+    (tmp_path / "kustomization.yaml").write_text(
+        "{apiVersion: kustomize.config.k8s.io/v1beta1, kind: Kustomization, resources: [deploy/web.yaml]}"
+    )
+    follow(commands("analyze.md", tmp_path, {"kustomize build": "kubectl kustomize"}), tmp_path)

@@ -1,0 +1,76 @@
+"""`isthmus upgrade` from earlier releases, and its rollback. Each test continues with the state of the previous one."""
+
+import time
+from functools import partial
+
+import pytest
+
+from support import kind, resources
+from support.cli import EAST, WEST, isthmus
+from support.components import AGENT, GATEWAY, helm, images, pods_of, wait_rolled_out
+from support.lab import DEPLOY, MESHED, STATE, SYSTEM, kubectl, node_address, replace_pods, run, wait_ready
+from support.load import load, set_up
+
+CLUSTERS = ("east", "west")
+# The share of the requests that an upgrade may fail. db25686 has a single agent.
+RELEASES = {"ba4e20ca": 0.0, "db25686": 0.02}
+
+
+@pytest.fixture(scope="module", autouse=True, params=RELEASES)
+def release(request: pytest.FixtureRequest, lab: kind.Lab) -> str:
+    checkout = run(DEPLOY / "setup/release.sh", request.param, seconds=kind.CREATE_SECONDS).stdout.strip()
+    lab.create(*"--clusters east,west --workers west=1 --set gateway.drainSeconds=30 --release".split(), checkout)
+    run("ln", "-sf", lab.binaries / "isthmus", STATE / "bin")
+    kind.load_build(lab.binaries, "next")
+    resources.prepare_nodes()
+    set_up()
+    return str(request.param)
+
+
+def roll_back(cluster: str) -> None:
+    """The gateways wait, because only a running leader publishes their addresses."""
+    rollout = partial(kubectl, "-n", SYSTEM, "rollout", cluster=cluster)
+    old = [f"pod/{pod}" for pod in pods_of(AGENT, cluster)]
+    rollout("pause", f"deployment/{GATEWAY}")
+    helm("rollback", "isthmus", cluster=cluster)
+    wait_ready(SYSTEM, AGENT, cluster)
+    kubectl("-n", SYSTEM, "wait", "--for=delete", "--timeout=60s", *old, cluster=cluster)
+    rollout("resume", f"deployment/{GATEWAY}")
+    wait_rolled_out(cluster)
+
+
+def upgrade() -> str:
+    """To the image with the current build."""
+    server = node_address("east")
+    output = isthmus("upgrade", EAST, WEST, "--set=image.tag=next", f"--servers={server}:30400", f"--identity={STATE}/ca/admin")
+    for cluster in CLUSTERS:
+        wait_rolled_out(cluster)
+    return output
+
+
+def test_requests_continue_during_the_upgrade(release: str) -> None:
+    with load() as results:
+        assert f"kind-west: {MESHED}/client" in upgrade()
+    assert "routes" in kubectl("explain", "virtualservices.spec.hosts")
+    assert images() == {"isthmus:next"}
+    assert not results.failed("lookup")
+    assert len(results.failed("request")) <= RELEASES[release] * results.counts["request"]
+
+
+def test_all_paths_work_after_a_rollback() -> None:
+    with load():
+        for cluster in CLUSTERS:
+            roll_back(cluster)
+    with load() as results:
+        time.sleep(10)
+    assert not results.failures
+
+
+def test_new_sidecars_work_after_a_second_upgrade() -> None:
+    upgrade()
+    # Only the clients, so that new sidecars call old ones.
+    for cluster in CLUSTERS:
+        replace_pods(MESHED, "client", cluster)
+    with load() as results:
+        replace_pods(SYSTEM, AGENT)
+    assert not results.failures

@@ -1,0 +1,45 @@
+"""Runs the CLI as an operator does, outside of the checkout."""
+
+import json
+import subprocess
+from typing import Any
+
+from support.lab import ENVIRONMENT, STATE, kubectl
+
+EAST, WEST = "--context=kind-east", "--context=kind-west"
+# The objects of each cluster before the installation.
+INVENTORY = STATE / "inventory.json"
+# Kubernetes creates and removes these by itself.
+TRANSIENT = {"events", "events.events.k8s.io", "componentstatuses", "certificatesigningrequests.certificates.k8s.io"}
+
+
+def start(*arguments: str) -> subprocess.Popen[str]:
+    pipe = subprocess.PIPE
+    return subprocess.Popen(["isthmus", *arguments], env=ENVIRONMENT, cwd="/", stdout=pipe, stderr=pipe, text=True)
+
+
+def isthmus(*arguments: str) -> str:
+    process = start(*arguments)
+    output, progress = process.communicate(timeout=600)
+    assert process.returncode == 0, progress + output
+    return output
+
+
+def report(*arguments: str) -> Any:
+    return json.loads(isthmus(*arguments, "--output=json"))
+
+
+def fails(*arguments: str, cause: str, next_step: str) -> None:
+    process = start(*arguments)
+    output = "".join(reversed(process.communicate(timeout=600)))
+    assert process.returncode not in (0, 101), output
+    after_cause = output.partition(cause)[2]
+    assert next_step in after_cause, output
+    print("\n" + output[output.rfind("\n", 0, output.find(cause)) + 1 :])
+
+
+def inventory(cluster: str) -> set[str]:
+    """All objects of a cluster."""
+    kinds = set(kubectl("api-resources", "--verbs=list", "-o", "name", cluster=cluster).split()) - TRANSIENT
+    objects = json.loads(kubectl("get", ",".join(kinds), "--all-namespaces", "-o", "json", cluster=cluster))["items"]
+    return {f"{item['kind']} {item['metadata'].get('namespace', '')}/{item['metadata']['name']}" for item in objects}

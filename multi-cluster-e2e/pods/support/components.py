@@ -1,0 +1,100 @@
+"""The agents, gateways and Helm releases of Isthmus, by default those in west."""
+
+import json
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from functools import partial
+
+from support.lab import DEPLOY, SYSTEM, clusters, docker, kubectl, nodes, run, stopped, wait_for, wait_ready
+
+AGENT, GATEWAY, SERVER = "isthmus-agent", "isthmus-gateway", "isthmus-server"
+API_SERVER = "/etc/kubernetes/manifests/kube-apiserver.yaml"
+CHART = str(DEPLOY / "chart")
+
+
+def leader() -> str:
+    return kubectl("-n", SYSTEM, "get", "lease", AGENT, "-o", "jsonpath={.spec.holderIdentity}")
+
+
+def pods_of(name: str, cluster: str = "west") -> list[str]:
+    selector = f"app.kubernetes.io/name={name}"
+    return kubectl("-n", SYSTEM, "get", "pods", "-l", selector, "-o", "jsonpath={..metadata.name}", cluster=cluster).split()
+
+
+def status(pod: str) -> dict[str, dict[str, object]]:
+    return dict(json.loads(kubectl("get", "--raw", f"/api/v1/namespaces/{SYSTEM}/pods/{pod}:15014/proxy/status")))
+
+
+def delete_leader() -> None:
+    kubectl("-n", SYSTEM, "delete", "pod", leader())
+    wait_ready(SYSTEM, AGENT)
+    wait_for(lambda: bool(leader()), True)
+
+
+def helm(*arguments: str, cluster: str = "west") -> None:
+    run("helm", f"--kube-context=kind-{cluster}", f"--namespace={SYSTEM}", *arguments)
+
+
+def wait_rolled_out(cluster: str = "west") -> None:
+    """Returns when the old agents and gateways have ended."""
+    for name in (AGENT, GATEWAY):
+        wait_ready(SYSTEM, name, cluster)
+    wait_for(lambda: [len(pods_of(name, cluster)) for name in (AGENT, GATEWAY)], [2, 2], 120)
+
+
+def images() -> set[str]:
+    """Of the servers, agents and gateways of all clusters."""
+    get = (
+        "-n",
+        SYSTEM,
+        "get",
+        f"statefulset/{SERVER}",
+        f"deployment/{AGENT}",
+        f"deployment/{GATEWAY}",
+        "-o",
+        "jsonpath={..image}",
+    )
+    return {image for cluster in clusters() for image in kubectl(*get, cluster=cluster).split()}
+
+
+@contextmanager
+def without_agents() -> Iterator[None]:
+    kubectl("-n", SYSTEM, "scale", f"deployment/{AGENT}", "--replicas=0")
+    try:
+        wait_for(partial(pods_of, AGENT), [])
+        yield
+    finally:
+        kubectl("-n", SYSTEM, "scale", f"deployment/{AGENT}", "--replicas=2")
+        wait_ready(SYSTEM, AGENT)
+
+
+@contextmanager
+def without_servers() -> Iterator[None]:
+    with ExitStack() as stack:
+        for cluster in clusters():
+            stack.enter_context(stopped(SYSTEM, f"statefulset/{SERVER}", cluster))
+        for cluster in clusters():
+            wait_for(partial(pods_of, SERVER, cluster), [])
+        yield
+    for cluster in clusters():
+        kubectl("-n", SYSTEM, "rollout", "status", f"statefulset/{SERVER}", "--timeout=180s", cluster=cluster)
+
+
+@contextmanager
+def without_api_servers(*names: str) -> Iterator[None]:
+    def on_control_planes(script: str) -> str:
+        return "".join(docker("exec", f"{name}-control-plane", "sh", "-c", script) for name in names)
+
+    def are_ready() -> bool:
+        """Agents use the Service `kubernetes`, which kube-proxy can restore a minute after the API server is back."""
+        curl = "curl -sk --max-time 2 https://$0/readyz; true"
+        return all(docker("exec", node, "sh", "-c", curl, services[name]) == "ok" for name in names for node in nodes(name))
+
+    services = {name: kubectl("get", "service/kubernetes", "-o", "jsonpath={.spec.clusterIP}", cluster=name) for name in names}
+    on_control_planes(f"mv {API_SERVER} /tmp/")
+    try:
+        wait_for(partial(on_control_planes, "pkill -KILL --echo -x kube-apiserver; sleep 2; pgrep -x kube-apiserver; true"), "")
+        yield
+    finally:
+        on_control_planes(f"mv /tmp/kube-apiserver.yaml {API_SERVER}")
+        wait_for(are_ready, True, 180)

@@ -1,0 +1,85 @@
+"""Creates the kind lab of the tests, rolls out changed binaries, and removes the lab."""
+
+import hashlib
+import os
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from support.components import wait_rolled_out
+from support.lab import DEPLOY, HERE, STATE, clusters, docker, docker_host, run
+
+# West has two nodes. Nothing here is more forgiving than real clusters are.
+OPTIONS = "--clusters east,west --workers west=1 --dual-stack --nftables east --wan east-west=40ms".split()
+VALUES = HERE / "values.yaml"
+# Exists in a lab of the tests. It has the fingerprint of the installed build, and is empty while the lab is of no use to other tests.
+INSTALLED = STATE / "tested-build"
+# On a new machine, this includes the build of a node image.
+CREATE_SECONDS = 3600
+
+
+def fingerprint(*files: Path) -> str:
+    return hashlib.sha256(str([(file, file.stat().st_mtime_ns) for file in files]).encode()).hexdigest()[:16]
+
+
+def is_running() -> bool:
+    return (STATE / "clusters").exists()
+
+
+def remove() -> None:
+    run(DEPLOY / "kind/down.sh")
+
+
+def require_engine() -> None:
+    engine = run(DEPLOY / "setup/engine.sh", check=False)
+    if engine.returncode != 0:
+        (pytest.fail if os.environ.get("ISTHMUS_REQUIRE") == "all" else pytest.skip)(engine.stderr)
+
+
+def load_build(binaries: Path, tag: str) -> None:
+    """Gives the nodes a second image `isthmus`."""
+    run("env", f"DOCKER_HOST={docker_host()}", DEPLOY / "images/build.sh", "--tag", tag, "--from", binaries)
+    layers = docker("image", "inspect", "--format={{.RootFS.Layers}}", "isthmus:kind", f"isthmus:{tag}").splitlines()
+    assert len(set(layers)) == 2, f"the lab already runs the build in {binaries}"
+    run(DEPLOY / "kind/load.sh", f"isthmus:{tag}")
+
+
+@dataclass
+class Lab:
+    binaries: Path
+
+    def build(self) -> str:
+        return fingerprint(VALUES, *sorted(file for file in self.binaries.glob("isthmus*") if not file.suffix))
+
+    def up(self, *options: str | Path) -> None:
+        print(run(DEPLOY / "kind/up.sh", "--from", self.binaries, "--no-samples", *options, seconds=CREATE_SECONDS).stderr)
+
+    def create(self, *options: str | Path) -> None:
+        """Replaces an earlier lab of the tests, but never the lab of `make kind`."""
+        if is_running() and not INSTALLED.exists():
+            pytest.exit("these tests need a lab of their own; remove the running one: make kind-down", 1)
+        remove()
+        STATE.mkdir(exist_ok=True)
+        INSTALLED.touch()
+        self.up(*options)
+
+    def mark_installed(self) -> None:
+        INSTALLED.write_text(self.build())
+
+    def install(self) -> None:
+        """Does only what is missing."""
+        installed = INSTALLED.read_text() if INSTALLED.exists() else ""
+        if not installed:
+            self.create(*OPTIONS, "--values", VALUES)
+        elif installed != self.build():
+            self.up(*OPTIONS, "--empty")
+            run("isthmus", "upgrade", "--values", VALUES, f"--set=image.tag=kind,podAnnotations.image=build-{self.build()}")
+            for cluster in clusters():
+                wait_rolled_out(cluster)
+        self.mark_installed()
+
+    def reboot(self, node: str) -> None:
+        """No daemon restores the routes, the packet filter and the simulated link of a node."""
+        docker("restart", "--time=0", node)
+        self.up(*OPTIONS, "--empty")

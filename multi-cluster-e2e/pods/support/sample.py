@@ -1,0 +1,56 @@
+"""The sample application of `make kind`. Its pod `caller` has no proxy."""
+
+import json
+import re
+from functools import partial
+
+from support.lab import DEPLOY, applied, clusters, docker, host, kubectl, wait_for
+from support.resources import resource
+
+DEMO = "demo"
+SAMPLES = DEPLOY / "kind/samples"
+FAILED = "failed"
+
+
+def imported(service: str) -> str:
+    return host(service, DEMO, "clusterset")
+
+
+ECHO = imported("echo")
+
+
+def shell(script: str, cluster: str = "east") -> str:
+    """Enters the pod `caller` from its node, which also works without an API server."""
+    enter = 'nsenter --target "$(pgrep -o -f -- "--service [c]aller ")" --mount --net --uts --ipc --pid -- sh -c "$0"'
+    return docker("exec", f"{cluster}-control-plane", "sh", "-c", enter, script)
+
+
+def dig(name: str, record: str = "A", cluster: str = "east") -> list[str]:
+    """The data of the records, or else the status."""
+    command = ["dig", "+noall", "+comments", "+answer", name, record]
+    output = kubectl("-n", DEMO, "exec", "deployment/caller", "--", *command, cluster=cluster)
+    return sorted(re.findall(rf"\sIN\s+{record}\s+(.+)", output)) or re.findall(r"status: (\w+)", output)
+
+
+def answers(target: str, count: int = 10, field: str = "cluster", attempts: int = 1, seconds: int = 8) -> set[str]:
+    """Sends requests from east. Returns a field of each response, or FAILED. CoreDNS waits about 4 s for an agent that restarts."""
+    request = f"for _ in $(seq {attempts}); do curl -sf --max-time {seconds} http://{target}/ && break; done"
+    lines = shell(f'for _ in $(seq {count}); do echo "$({request})"; done').splitlines()
+    return {json.loads(line)[field] if line else FAILED for line in lines}
+
+
+def wait_for_new_export() -> None:
+    with applied(resource("ServiceExport", "private", DEMO)):
+        wait_for(partial(answers, imported("private"), 1), {"west"})
+    wait_for(partial(dig, imported("private")), ["NXDOMAIN"])
+
+
+def set_up() -> None:
+    """Without the cluster south, west also runs its headless Service."""
+    files = [*((cluster, "common") for cluster in clusters()), ("west", "west"), (clusters()[-1], "south")]
+    for cluster, name in files:
+        kubectl("apply", "-f-", cluster=cluster, stdin=(SAMPLES / f"{name}.yaml").read_text().replace("@CLUSTER@", cluster))
+    for cluster in clusters():
+        kubectl("-n", DEMO, "wait", "--for=condition=Available", "deployment", "--all", "--timeout=120s", cluster=cluster)
+    kubectl("-n", DEMO, "rollout", "status", "statefulset/nodes", "--timeout=120s", cluster=clusters()[-1])
+    wait_for(partial(answers, ECHO), {"west"})

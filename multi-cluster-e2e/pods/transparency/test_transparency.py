@@ -1,0 +1,105 @@
+"""The differential test: each behavior has the same result on every path through the mesh as through a plain Service."""
+
+import re
+from typing import Any, NamedTuple
+
+import pytest
+
+from support.callers import (
+    CALLERS,
+    LOCAL,
+    LOCAL_AMBIENT,
+    LOCAL_MACHINE,
+    LOCAL_PLAIN,
+    REMOTE,
+    REMOTE_AMBIENT,
+    REMOTE_PLAIN,
+    Caller,
+)
+from support.lab import AMBIENT, HERE, MACHINE, MESHED, NAMESPACES, PLAIN, POOL, WAYPOINT, address, host
+from support.resources import INGRESS
+
+# The source of each behavior. Only the image has the libraries that an import would need.
+SOURCES = dict(re.findall(r"^def ([a-z]\w+)(.*?)(?=^def |\Z)", (HERE / "workload/behaviors.py").read_text(), re.M | re.S))
+BULK = [name for name in SOURCES if re.search("slow|unread|copy|early_response", name)]
+QUICK = [name for name, source in SOURCES.items() if name not in BULK and "_SECONDS" not in source]
+# All clusters share the cores of one machine. So the starts of a long behavior are spread over this time, and each client runs only
+# a few quick behaviors at once.
+ROW_SECONDS, QUICK_CONCURRENCY = 4, 2
+
+
+class Path(NamedTuple):
+    caller: Caller
+    via: str
+    namespace: str
+
+    def __str__(self) -> str:
+        return f"{self.caller} via {self.via} to {self.namespace}"
+
+    def host(self) -> str:
+        if self.via == "pod":
+            return address(self.namespace, "server")
+        return host(INGRESS, self.namespace) if self.via == "ingress" else host("server", self.namespace, self.via)
+
+
+ROUTES = [
+    (LOCAL_PLAIN, "cluster"),
+    (LOCAL_PLAIN, "clusterset"),
+    (LOCAL_PLAIN, "ingress"),
+    (LOCAL, "cluster"),
+    (LOCAL, "clusterset"),
+    (LOCAL, "pod"),
+    (REMOTE_PLAIN, "clusterset"),
+    (REMOTE, "clusterset"),
+    (LOCAL_AMBIENT, "cluster"),
+    (LOCAL_AMBIENT, "clusterset"),
+    (LOCAL_AMBIENT, "pod"),
+    (REMOTE_AMBIENT, "clusterset"),
+    (LOCAL_MACHINE, "cluster"),
+    (LOCAL_MACHINE, "clusterset"),
+]
+PATHS = [Path(caller, via, namespace) for caller, via in ROUTES for namespace in NAMESPACES]
+WITHOUT_MESH = Path(LOCAL_PLAIN, "cluster", PLAIN)
+# With bulk data, each kind of proxy is a client and a server at least once.
+BULK_PATHS = [
+    WITHOUT_MESH,
+    Path(LOCAL_PLAIN, "ingress", MESHED),
+    Path(LOCAL, "cluster", MESHED),
+    Path(LOCAL, "cluster", MACHINE),
+    Path(LOCAL_AMBIENT, "cluster", AMBIENT),
+    Path(LOCAL_AMBIENT, "cluster", WAYPOINT),
+    Path(LOCAL_MACHINE, "cluster", PLAIN),
+    *(Path(caller, "clusterset", caller.namespace) for caller in (REMOTE_PLAIN, REMOTE, REMOTE_AMBIENT)),
+]
+
+Results = dict[tuple[str, Path], Any]
+
+
+@pytest.fixture(scope="module")
+def results(request: pytest.FixtureRequest, shared_pods: None) -> Results:
+    """Runs all selected behaviors side by side, so that they share their quiet period."""
+    selected = [name for name in SOURCES if any(f"[{name}]" in item.name for item in request.session.items)]
+    hosts, long = {path: path.host() for path in PATHS}, [name for name in selected if name not in QUICK]
+    long_starts: dict[tuple[str, Path], float] = {}
+    for row, name in enumerate(long):
+        paths = BULK_PATHS if name in BULK else PATHS
+        long_starts |= {(name, path): (row + index / len(paths)) * ROW_SECONDS for index, path in enumerate(paths)}
+    quick_starts = {(name, path): float(len(long) * ROW_SECONDS) for name in selected if name in QUICK for path in PATHS}
+
+    def call(caller: Caller, starts: dict[tuple[str, Path], float], concurrency: int) -> Results:
+        cells = [(name, path) for name, path in starts if path.caller == caller]
+        seen = caller.call_at([(starts[name, path], f"behaviors.{name}", hosts[path]) for name, path in cells], concurrency)
+        return dict(zip(cells, seen, strict=True))
+
+    groups = [(long_starts, len(long_starts)), (quick_starts, QUICK_CONCURRENCY)]
+    runs = [POOL.submit(call, caller, starts, concurrency) for starts, concurrency in groups if starts for caller in CALLERS]
+    return {cell: seen for run in runs for cell, seen in run.result().items()}
+
+
+@pytest.mark.parametrize("behavior", [pytest.param(name, marks=pytest.mark.smoke) if name in QUICK else name for name in SOURCES])
+def test_same_result_as_without_mesh(behavior: str, results: Results) -> None:
+    expected = results[behavior, WITHOUT_MESH]
+    assert expected not in ("", None) and not isinstance(expected, dict), f"fails without the mesh: {expected}"
+    different = [f"{path}: {seen!r}" for (name, path), seen in results.items() if name == behavior and seen != expected]
+    if different:
+        pytest.fail("\n".join([f"without the mesh: {expected!r}", *different]), pytrace=False)
