@@ -10,7 +10,7 @@ from support.callers import LOCAL, LOCAL_AMBIENT, LOCAL_PLAIN, REMOTE_AMBIENT, R
 from support.lab import AMBIENT, PLAIN, WORKER, applied, docker, host, kubectl, pod_field, run, wait_for, wait_ready
 from support.resources import container, deployment, server
 
-pytestmark = pytest.mark.usefixtures("shared_pods")
+pytestmark = pytest.mark.usefixtures("all_pods")
 
 
 def test_running_pods_join_and_leave_without_a_failed_connection() -> None:

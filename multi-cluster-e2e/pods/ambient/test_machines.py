@@ -29,7 +29,7 @@ from support.observability import edges
 from support.resources import policy, resource, server, waypoint
 from workload import TCP
 
-pytestmark = pytest.mark.usefixtures("shared_pods")
+pytestmark = pytest.mark.usefixtures("all_pods")
 SERVER, IMPORT = host("server", MACHINE), host("server", MACHINE, "clusterset")
 
 

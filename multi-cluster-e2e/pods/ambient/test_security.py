@@ -14,11 +14,10 @@ from support.observability import edges
 from support.resources import container, deployment, resource
 from workload import HTTP
 
-pytestmark = pytest.mark.usefixtures("shared_pods")
+pytestmark = pytest.mark.usefixtures("all_pods")
 IDLE = ["sleep", "infinity"]
 
 
-@pytest.mark.smoke
 def test_packets_between_nodes_have_no_plaintext() -> None:
     sniffer = deployment("sniffer", PLAIN, container(command=IDLE, securityContext={"runAsUser": 0}))
     sniffer["spec"]["template"]["spec"]["hostNetwork"] = True

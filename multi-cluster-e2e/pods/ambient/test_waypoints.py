@@ -25,7 +25,7 @@ from support.lab import (
 from support.resources import INGRESS, resource, server, waypoint
 from workload import HTTP
 
-pytestmark = pytest.mark.usefixtures("shared_pods")
+pytestmark = pytest.mark.usefixtures("all_pods")
 SERVER, IMPORT = host("server", WAYPOINT), host("server", WAYPOINT, "clusterset")
 ENVOYS = "waypoint-isthmus"
 CANARY = {"version": "canary"}

@@ -7,7 +7,7 @@ import pytest
 from support.callers import LOCAL, LOCAL_AMBIENT, Caller
 from support.lab import docker, host, nodes
 
-pytestmark = pytest.mark.usefixtures("shared_pods")
+pytestmark = pytest.mark.usefixtures("all_pods")
 ROUNDS = 3
 TICK_MICROSECONDS = 10_000
 # The number of operations, and further arguments of redis-benchmark.

@@ -15,7 +15,7 @@ from support.lab import DEPLOY, MESHED, WORKER, applied, docker, kubectl, pod_fi
 from support.observability import SERVER, counts, scrape, send
 from support.resources import resource
 
-pytestmark = pytest.mark.usefixtures("shared_pods")
+pytestmark = pytest.mark.usefixtures("sidecar_pods")
 APPS, REQUESTS = ("client", "server"), 1000
 # Virtual machines rarely have hardware counters, so Callgrind counts the instructions. Only /dev/shm is writable.
 DOCKERFILE = """FROM isthmus-workload:kind

@@ -11,7 +11,7 @@ from support.lab import MESHED, PLAIN, Json, applied, apply, host, kubectl, pod_
 from support.resources import INGRESS, container, deployment, resource, server, wait_reachable
 from workload import GRPC_GO, HTTP, HTTPS, PAUSE_SECONDS, TCP
 
-pytestmark = pytest.mark.usefixtures("shared_pods")
+pytestmark = pytest.mark.usefixtures("sidecar_pods")
 IMPORTED_PLAIN = host("server", PLAIN, "clusterset")
 # For each user, and all sidecars have the same one.
 DEFAULT_INOTIFY_INSTANCES = 128

@@ -12,7 +12,7 @@ from support.lab import MESHED, applied, host, kubectl, pod_field, replace_pods,
 from support.resources import container, deployment, resource, server, wait_reachable
 from workload import HTTP
 
-pytestmark = pytest.mark.usefixtures("shared_pods")
+pytestmark = pytest.mark.usefixtures("sidecar_pods")
 WEB = host("web", domain="clusterset")
 
 
@@ -73,23 +73,34 @@ def test_failing_pod_is_ejected(pods: list[str]) -> None:
     wait_answered_by(pods)
 
 
-@pytest.mark.usefixtures("pods")
+@pytest.fixture(scope="module")
+def sticky(pods: list[str]) -> Iterator[str]:
+    """Another Service for the pods of `web`, with session affinity."""
+    ports, name = [{"name": "http", "port": HTTP}], host("sticky", domain="clusterset")
+    service = resource("Service", "sticky", selector={"app": "web"}, ports=ports, sessionAffinity="ClientIP")
+    with applied(service, resource("ServiceExport", "sticky")):
+        for caller in (LOCAL, REMOTE):
+            wait_for(partial(caller.call, "status", name), 200)
+        yield name
+
+
 @pytest.mark.parametrize("caller", PLAIN_AND_SIDECAR, ids=str)
-def test_session_affinity_keeps_a_client_on_one_pod(caller: Caller) -> None:
+def test_session_affinity_keeps_a_client_on_one_pod(caller: Caller, sticky: str) -> None:
     def count_pods() -> object:
-        seen = caller.call("pods", WEB)
+        seen = caller.call("pods", sticky)
         return len(seen) if isinstance(seen, list) else seen
 
-    wait_for(count_pods, 3)
-    set_affinity = partial(kubectl, "-n", MESHED, "patch", "service", "web", "-p")
-    set_affinity('{"spec": {"sessionAffinity": "ClientIP"}}')
-    try:
-        derived = ("services", "-l", "multicluster.kubernetes.io/service-name=web", "-o", "jsonpath={..spec.sessionAffinity}")
-        wait_for(partial(kubectl, "-n", MESHED, "get", *derived, cluster=caller.cluster), "ClientIP")
-        # The gateways have the change before kube-proxy, so one round can pass with its old rules.
-        wait_for(lambda: [count_pods() for _ in range(3)], [1] * 3, seconds=15)
-    finally:
-        set_affinity('{"spec": {"sessionAffinity": "None"}}')
+    wait_for(count_pods, 1, seconds=15)
+
+
+@pytest.mark.usefixtures("sticky")
+def test_changed_session_affinity_reaches_kube_proxy() -> None:
+    def affinity(*what: str) -> str:
+        return kubectl("-n", MESHED, "get", *what, "-o", "jsonpath={..spec.sessionAffinity}", cluster="east")
+
+    kubectl("-n", MESHED, "patch", "service/sticky", "-p", '{"spec": {"sessionAffinity": "None"}}')
+    wait_for(partial(affinity, "serviceimport/sticky"), "None")
+    wait_for(partial(affinity, "services", "-l", "multicluster.kubernetes.io/service-name=sticky"), "None", seconds=10)
 
 
 def test_subset_needs_a_rule_only_in_the_cluster_of_the_caller(pods: list[str]) -> None:

@@ -6,6 +6,6 @@ from support.istio import EAST, configured_as_istio
 
 
 @pytest.fixture(scope="package")
-def istio_semantics(shared_pods: None) -> Iterator[None]:
+def istio_semantics(sidecar_pods: None) -> Iterator[None]:
     with configured_as_istio(EAST):
         yield

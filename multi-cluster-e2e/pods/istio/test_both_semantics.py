@@ -26,7 +26,7 @@ def route(service: str, namespace: str = MESHED, **rule: object) -> Json:
 
 
 @pytest.fixture(scope="module", autouse=True)
-def pods(shared_pods: None) -> Iterator[None]:
+def pods(sidecar_pods: None) -> Iterator[None]:
     service = partial(resource, "Service", selector={"app": "meaning"}, ports=[{"name": "http", "port": HTTP}])
     deny = [{"to": [{"operation": {"paths": ["/denied"], "ports": [str(HTTP)]}}]}]
     objects = [

@@ -13,7 +13,7 @@ from support.lab import MESHED, PLAIN, SYSTEM, Json, applied, apply, host, kubec
 from support.resources import INGRESS, container, policy, resource
 from workload import GREETING, HTTP
 
-pytestmark = pytest.mark.usefixtures("shared_pods")
+pytestmark = pytest.mark.usefixtures("sidecar_pods")
 SERVER, IMPORTED = host("server"), host("server", domain="clusterset")
 # The agent checks open connections for this long after a change, and Envoy then drains.
 CLOSING_SECONDS = 20

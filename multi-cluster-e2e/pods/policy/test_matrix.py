@@ -4,7 +4,7 @@ import json
 import random
 import uuid
 from collections.abc import Callable
-from functools import cache
+from functools import cache, partial
 from typing import Any, NamedTuple
 from urllib.parse import urlencode
 
@@ -24,6 +24,7 @@ from support.lab import (
     POOL,
     SYSTEM,
     WAYPOINT,
+    WITHOUT_NODE_PROXY,
     Json,
     applied,
     host,
@@ -34,7 +35,6 @@ from support.lab import (
 from support.resources import INGRESS, TARGET, TERMINATED_TLS, resource
 from workload import GREETING, HTTP, HTTPS, TCP, UNDECLARED
 
-pytestmark = pytest.mark.usefixtures("shared_pods")
 address = cache(lab.address)
 ADMIN_PATHS = ["/admin", "/%61dmin", "//admin"]
 
@@ -150,10 +150,9 @@ RULES: dict[str, tuple[str, Callable[[Cell], bool]]] = {
     "unsupported allow": (operation("ALLOW", "notPaths: [/a/**]"), lambda _: False),
 }
 CLI_CELLS = 5
-SMOKE = ("strict", "allow remote workload", "deny port")
 
 
-def observe(caller: Caller) -> dict[Cell, Any]:
+def observe(caller: Caller, selected: list[Cell]) -> dict[Cell, Any]:
     def call(cell: Cell) -> tuple[object, ...]:
         target = address(cell.service[1], "server") if cell.name == "pod" else host(*cell.service, cell.name)
         if cell.path or cell.port == HTTPS:
@@ -163,7 +162,7 @@ def observe(caller: Caller) -> dict[Cell, Any]:
             data, expected = ("ping\n", "ping") if cell.port == TCP else ("", "hello")
         return "calls.is_answered", target, cell.port, data, expected, cell.port in (HTTPS, TERMINATED_TLS)
 
-    cells = [cell for cell in CELLS if cell.caller == caller]
+    cells = [cell for cell in selected if cell.caller == caller]
     return dict(zip(cells, caller.call_all([call(cell) for cell in cells]), strict=True))
 
 
@@ -179,37 +178,50 @@ def ask_cli(cell: Cell) -> str:
     return run("isthmus", "authz", "check", WEST, "-o", "json", *client, "--to", ".".join(cell.service), check=False).stdout
 
 
-def ask_agent() -> list[tuple[Cell, str]]:
+def ask_agent(cells: list[Cell]) -> list[tuple[Cell, str]]:
     """The pages that the CLI prints. Starting it for each cell would take most of the time."""
     agent = kubectl("-n", SYSTEM, "get", "pod", leader(), "-o", "jsonpath={.status.podIP}")
-    paths = {cell: f"/access/{cell.service[1]}/{cell.service[0]}?{urlencode(question(cell))}" for cell in CELLS}
+    paths = {cell: f"/access/{cell.service[1]}/{cell.service[0]}?{urlencode(question(cell))}" for cell in cells}
     distinct = list(set(paths.values()))
     pages = LOCAL_PLAIN.call_at([(0, "calls.text", agent, 15014, path) for path in distinct], concurrency=2)
     return [(cell, pages[distinct.index(path)]) for cell, path in paths.items()]
 
 
-def check_verdicts(text: str, allows: Callable[[Cell], bool]) -> None:
+def check_verdicts(text: str, allows: Callable[[Cell], bool], cells: list[Cell] = CELLS) -> None:
     """The rule is the seed for the cells that the CLI is asked about."""
-    sample = random.Random(text).sample(CELLS, CLI_CELLS)
-    for cell, answer in [*ask_agent(), *zip(sample, POOL.map(ask_cli, sample), strict=True)]:
+    sample = random.Random(text).sample(cells, CLI_CELLS)
+    for cell, answer in [*ask_agent(cells), *zip(sample, POOL.map(ask_cli, sample), strict=True)]:
         [port] = (port for port in json.loads(answer)["ports"] if port["port"] == cell.port)
         assert [decision["verdict"] for decision in port["decisions"]] == ["allowed" if allows(cell) else "refused"], cell
 
 
-def policies(text: str) -> list[Json]:
+def policies(text: str, namespaces: list[str] = NAMESPACES) -> list[Json]:
     spec = yaml.safe_load(text.replace("ADDRESS", address(PLAIN, "client")))
     kind = "PeerAuthentication" if "mtls" in spec else "AuthorizationPolicy"
-    return [resource(kind, "matrix", name, selector={"matchLabels": TARGET}, **spec) for name in NAMESPACES]
+    return [resource(kind, "matrix", name, selector={"matchLabels": TARGET}, **spec) for name in namespaces]
 
 
-def wait_enforced(allows: Callable[[Cell], bool]) -> None:
+def wait_enforced(allows: Callable[[Cell], bool], cells: list[Cell] = CELLS) -> None:
     def wrong() -> dict[Cell, Any]:
-        return {cell: seen for cells in POOL.map(observe, CALLERS) for cell, seen in cells.items() if seen != allows(cell)}
+        results = POOL.map(partial(observe, selected=cells), {cell.caller for cell in cells})
+        return {cell: seen for of_caller in results for cell, seen in of_caller.items() if seen != allows(cell)}
 
     wait_for(wrong, {}, seconds=15)
 
 
-@pytest.mark.parametrize("rule", [pytest.param(name, marks=pytest.mark.smoke) if name in SMOKE else name for name in RULES])
+@pytest.mark.smoke
+@pytest.mark.usefixtures("sidecar_pods")
+@pytest.mark.parametrize("rule", ["strict", "allow remote workload", "deny path"])
+def test_policy_decides_alike_at_sidecars_and_gateways(rule: str) -> None:
+    text, allows = RULES[rule]
+    cells = [cell for cell in CELLS if {cell.caller.namespace, cell.service[1]} <= set(WITHOUT_NODE_PROXY)]
+    with applied(*policies(text, WITHOUT_NODE_PROXY)):
+        wait_enforced(allows, cells)
+        check_verdicts(text, allows, cells)
+
+
+@pytest.mark.usefixtures("all_pods")
+@pytest.mark.parametrize("rule", RULES)
 def test_policy_decides_alike_everywhere(rule: str) -> None:
     text, allows = RULES[rule]
     with applied(*policies(text)):
@@ -217,6 +229,7 @@ def test_policy_decides_alike_everywhere(rule: str) -> None:
         check_verdicts(text, allows)
 
 
+@pytest.mark.usefixtures("all_pods")
 def test_audit_policy_logs_requests_and_denies_nothing() -> None:
     gateway = "gateway.networking.k8s.io/gateway-name"
     envoys = [("server", MESHED, "app=server"), ("server", WAYPOINT, f"{gateway}=waypoint"), (INGRESS, PLAIN, f"{gateway}=edge")]

@@ -4,8 +4,22 @@ from collections.abc import Iterator
 
 import pytest
 
-from support import kind, load, resources, sample
-from support.lab import DEPLOY, HERE, ROOT, STATE, clusters, kubectl, nodes, run
+from support import kind, load, machine, resources, sample
+from support.callers import CALLERS, PLAIN_AND_SIDECAR
+from support.lab import (
+    DEPLOY,
+    HERE,
+    NAMESPACES,
+    ROOT,
+    STATE,
+    WITH_NODE_PROXY,
+    WITHOUT_NODE_PROXY,
+    apply,
+    clusters,
+    kubectl,
+    nodes,
+    run,
+)
 from support.observability import STORE
 
 
@@ -39,18 +53,29 @@ def workload_image(mesh: None) -> None:
 
 
 @pytest.fixture(scope="session")
-def shared_pods(lab: kind.Lab, workload_image: None) -> None:
-    """Clients and servers with each kind of proxy."""
+def sidecar_pods(lab: kind.Lab, workload_image: None) -> None:
+    """Clients and servers with and without a sidecar."""
     assert len(nodes()) > 1, "these tests need a lab of their own; remove the running one: make kind-down"
     deployed, current = STATE / "shared-pods", lab.build() + kind.fingerprint(*sorted(HERE.glob("workload/*.py")))
     if deployed.exists() and deployed.read_text() != current:
         resources.tear_down()
-    resources.set_up(lab.binaries)
+    resources.deploy(WITHOUT_NODE_PROXY)
     deployed.write_text(current)
+    resources.wait_deployed(WITHOUT_NODE_PROXY, PLAIN_AND_SIDECAR)
 
 
 @pytest.fixture(scope="session")
-def load_pods(shared_pods: None) -> None:
+def all_pods(lab: kind.Lab, sidecar_pods: None) -> None:
+    """Also ambient pods, a waypoint and a machine."""
+    resources.deploy(WITH_NODE_PROXY)
+    apply(*resources.waypoint())
+    if not machine.has_joined():
+        machine.create(lab.binaries)
+    resources.wait_deployed(NAMESPACES, CALLERS)
+
+
+@pytest.fixture(scope="session")
+def load_pods(all_pods: None) -> None:
     load.set_up()
 
 

@@ -23,7 +23,8 @@ CONTROL_PLANE, WORKER = "west-control-plane", "west-worker"
 # Pods in MESHED have a sidecar. Servers run in west.
 PLAIN, MESHED, SYSTEM = "e2e-plain", "e2e-meshed", "isthmus-system"
 AMBIENT, WAYPOINT, MACHINE = "e2e-ambient", "e2e-waypoint", "e2e-machine"
-NAMESPACES = [PLAIN, MESHED, AMBIENT, WAYPOINT, MACHINE]
+WITHOUT_NODE_PROXY, WITH_NODE_PROXY = [PLAIN, MESHED], [AMBIENT, WAYPOINT, MACHINE]
+NAMESPACES = WITHOUT_NODE_PROXY + WITH_NODE_PROXY
 # The containers of the virtual machine: one with systemd, and one with the workload in the same network namespace.
 MACHINE_HOST, MACHINE_APP = "west-machine", "west-machine-app"
 POOL = ThreadPoolExecutor(32)

@@ -1,11 +1,10 @@
 """The resources of the tests, and the pods that all of them share."""
 
 from functools import partial
-from pathlib import Path
 from typing import Any
 
 from support import machine
-from support.callers import CALLERS, LOCAL_PLAIN, POD_CALLERS, Caller
+from support.callers import LOCAL_PLAIN, PLAIN_AND_SIDECAR, POD_CALLERS, Caller
 from support.lab import (
     AMBIENT,
     HERE,
@@ -122,11 +121,11 @@ def ingress(namespace: str) -> list[Json]:
     ]
 
 
-def wait_reachable(service: str, namespace: str = MESHED) -> None:
+def wait_reachable(service: str, namespace: str = MESHED, callers: list[Caller] = PLAIN_AND_SIDECAR) -> None:
     if namespace != MACHINE:
         wait_ready(namespace, service)
     name = host(service, namespace, "clusterset")
-    list(POOL.map(lambda caller: wait_for(partial(caller.call, "status", name), 200), CALLERS))
+    list(POOL.map(lambda caller: wait_for(partial(caller.call, "status", name), 200), callers))
 
 
 def client(caller: Caller) -> list[Json]:
@@ -166,19 +165,21 @@ def prepare_nodes() -> None:
         kubectl("label", "node", nodes(cluster)[-1], f"{SERVERS_LABEL}=true", cluster=cluster)
 
 
-def set_up(binaries: Path) -> None:
-    for caller in (Caller(cluster, namespace) for cluster in ("west", "east") for namespace in NAMESPACES):
+def deploy(namespaces: list[str]) -> None:
+    """Each namespace gets its clients, a server and an ingress gateway."""
+    callers = [Caller(cluster, namespace) for cluster in ("west", "east") for namespace in namespaces]
+    for caller in callers:
         *namespace_and_files, pod = client(caller)
         apply(*namespace_and_files, *([pod] if caller in POD_CALLERS else []), cluster=caller.cluster)
-    for caller in POD_CALLERS:
+    for caller in set(callers) & set(POD_CALLERS):
         wait_ready(caller.namespace, "client", caller.cluster)
-    for namespace in NAMESPACES:
+    for namespace in namespaces:
         apply(*(machines() if namespace == MACHINE else server("server", namespace, args=["all"])), *ingress(namespace))
-    apply(*waypoint())
-    if not machine.has_joined():
-        machine.create(binaries)
-    for namespace in NAMESPACES:
-        wait_reachable("server", namespace)
+
+
+def wait_deployed(namespaces: list[str], callers: list[Caller]) -> None:
+    for namespace in namespaces:
+        wait_reachable("server", namespace, callers)
         wait_ready(namespace, INGRESS)
         wait_for(partial(LOCAL_PLAIN.call, "status", host(INGRESS, namespace)), 200)
 

@@ -12,7 +12,7 @@ from support.lab import DEPLOY, MESHED, applied, host, kubectl, pod_field, run, 
 from support.observability import IMPORTED, SERVER, counts, scrape, send
 from support.resources import INGRESS, policy
 
-pytestmark = pytest.mark.usefixtures("shared_pods")
+pytestmark = pytest.mark.usefixtures("sidecar_pods")
 PEERS = ("source_workload", "source_cluster", "destination_workload", "destination_cluster", "destination_service")
 
 

@@ -5,18 +5,8 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from support.callers import (
-    CALLERS,
-    LOCAL,
-    LOCAL_AMBIENT,
-    LOCAL_MACHINE,
-    LOCAL_PLAIN,
-    REMOTE,
-    REMOTE_AMBIENT,
-    REMOTE_PLAIN,
-    Caller,
-)
-from support.lab import AMBIENT, HERE, MACHINE, MESHED, NAMESPACES, PLAIN, POOL, WAYPOINT, address, host
+from support.callers import LOCAL, LOCAL_AMBIENT, LOCAL_MACHINE, LOCAL_PLAIN, REMOTE, REMOTE_AMBIENT, REMOTE_PLAIN, Caller
+from support.lab import AMBIENT, HERE, MACHINE, MESHED, NAMESPACES, PLAIN, POOL, WAYPOINT, WITH_NODE_PROXY, address, host
 from support.resources import INGRESS
 
 # The source of each behavior. Only the image has the libraries that an import would need.
@@ -35,6 +25,10 @@ class Path(NamedTuple):
 
     def __str__(self) -> str:
         return f"{self.caller} via {self.via} to {self.namespace}"
+
+    @property
+    def proxies(self) -> str:
+        return "ambient" if {self.caller.namespace, self.namespace} & set(WITH_NODE_PROXY) else "sidecars"
 
     def host(self) -> str:
         if self.via == "pod":
@@ -76,15 +70,19 @@ Results = dict[tuple[str, Path], Any]
 
 
 @pytest.fixture(scope="module")
-def results(request: pytest.FixtureRequest, shared_pods: None) -> Results:
+def results(request: pytest.FixtureRequest, sidecar_pods: None) -> Results:
     """Runs all selected behaviors side by side, so that they share their quiet period."""
-    selected = [name for name in SOURCES if any(f"[{name}]" in item.name for item in request.session.items)]
-    hosts, long = {path: path.host() for path in PATHS}, [name for name in selected if name not in QUICK]
+    tests = [item for item in request.session.items if isinstance(item, pytest.Function) and item.module is request.module]
+    names, proxies = ({test.callspec.params[parameter] for test in tests} for parameter in ("behavior", "proxies"))
+    if "ambient" in proxies:
+        request.getfixturevalue("all_pods")
+    hosts = {path: path.host() for path in PATHS if path.proxies in proxies or path == WITHOUT_MESH}
+    long = [name for name in SOURCES if name in names and name not in QUICK]
     long_starts: dict[tuple[str, Path], float] = {}
     for row, name in enumerate(long):
-        paths = BULK_PATHS if name in BULK else PATHS
+        paths = [path for path in hosts if name not in BULK or path in BULK_PATHS]
         long_starts |= {(name, path): (row + index / len(paths)) * ROW_SECONDS for index, path in enumerate(paths)}
-    quick_starts = {(name, path): float(len(long) * ROW_SECONDS) for name in selected if name in QUICK for path in PATHS}
+    quick_starts = {(name, path): float(len(long) * ROW_SECONDS) for name in QUICK if name in names for path in hosts}
 
     def call(caller: Caller, starts: dict[tuple[str, Path], float], concurrency: int) -> Results:
         cells = [(name, path) for name, path in starts if path.caller == caller]
@@ -92,14 +90,26 @@ def results(request: pytest.FixtureRequest, shared_pods: None) -> Results:
         return dict(zip(cells, seen, strict=True))
 
     groups = [(long_starts, len(long_starts)), (quick_starts, QUICK_CONCURRENCY)]
-    runs = [POOL.submit(call, caller, starts, concurrency) for starts, concurrency in groups if starts for caller in CALLERS]
+    runs = [
+        POOL.submit(call, caller, starts, concurrency)
+        for starts, concurrency in groups
+        for caller in {path.caller for _, path in starts}
+    ]
     return {cell: seen for run in runs for cell, seen in run.result().items()}
 
 
-@pytest.mark.parametrize("behavior", [pytest.param(name, marks=pytest.mark.smoke) if name in QUICK else name for name in SOURCES])
-def test_same_result_as_without_mesh(behavior: str, results: Results) -> None:
+CASES = [
+    pytest.param(name, proxies, marks=[pytest.mark.smoke] if name in QUICK and proxies == "sidecars" else [])
+    for name in SOURCES
+    for proxies in ("sidecars", "ambient")
+]
+
+
+@pytest.mark.parametrize(("behavior", "proxies"), CASES)
+def test_same_result_as_without_mesh(behavior: str, proxies: str, results: Results) -> None:
     expected = results[behavior, WITHOUT_MESH]
     assert expected not in ("", None) and not isinstance(expected, dict), f"fails without the mesh: {expected}"
-    different = [f"{path}: {seen!r}" for (name, path), seen in results.items() if name == behavior and seen != expected]
+    by_path = {path: seen for (name, path), seen in results.items() if (name, path.proxies) == (behavior, proxies)}
+    different = [f"{path}: {seen!r}" for path, seen in by_path.items() if seen != expected]
     if different:
         pytest.fail("\n".join([f"without the mesh: {expected!r}", *different]), pytrace=False)
