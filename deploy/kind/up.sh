@@ -106,6 +106,7 @@ new_cluster() {
 }
 new_images() {
     set -- --profile "$profile" --tag kind --envoy "$envoy" ${from:+--from "$from"}
+    # The links need isthmus-lab, which is built with the sample.
     [ "$samples$telemetry$wan" = false ] || set -- "$@" --sample
     "$root/deploy/images/build.sh" "$@" >"$state/images.new"
     mv "$state/images.new" "$state/images"
