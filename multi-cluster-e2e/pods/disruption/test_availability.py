@@ -138,6 +138,9 @@ def on_worker(name: str) -> list[str]:
 
 
 def test_frozen_node_with_the_leader_and_a_gateway() -> None:
+    for name in (AGENT, GATEWAY):
+        if len(on_worker(name)) != 1:
+            replace_pods(SYSTEM, name)
     if leader() not in on_worker(AGENT):
         delete_leader()
     old = leader()

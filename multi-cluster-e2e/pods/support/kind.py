@@ -10,7 +10,7 @@ import pytest
 from support.components import wait_rolled_out
 from support.lab import DEPLOY, HERE, STATE, clusters, docker, docker_host, run
 
-# West has two nodes. Nothing here is more forgiving than real clusters are.
+# README.md describes this lab.
 OPTIONS = "--clusters east,west --workers west=1 --dual-stack --nftables east --wan east-west=40ms".split()
 VALUES = HERE / "values.yaml"
 # Exists in a lab of the tests. It has the fingerprint of the installed build, and is empty while the lab is of no use to other tests.
@@ -34,7 +34,8 @@ def remove() -> None:
 def require_engine() -> None:
     engine = run(DEPLOY / "setup/engine.sh", check=False)
     if engine.returncode != 0:
-        (pytest.fail if os.environ.get("ISTHMUS_REQUIRE") == "all" else pytest.skip)(engine.stderr)
+        assert not is_running() and os.environ.get("ISTHMUS_REQUIRE") != "all", engine.stderr
+        pytest.skip(engine.stderr)
 
 
 def load_build(binaries: Path, tag: str) -> None:

@@ -1,4 +1,4 @@
-"""The table at the end of a run, and the archives of `isthmus gather` for failed tests. Both are saved beside the JUnit file."""
+"""The table at the end of a run, and the error and `isthmus gather` archive of each failure. They are saved beside the JUnit file."""
 
 import subprocess
 from collections import Counter, defaultdict
