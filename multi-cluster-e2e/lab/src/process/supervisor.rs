@@ -14,6 +14,8 @@ use super::reaper::Reaper;
 
 /// Time between SIGTERM and SIGKILL.
 const GRACE_PERIOD: Duration = Duration::from_secs(8);
+/// A thread that waits for the disk stops only afterwards.
+const PAUSE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Starts and stops the lab's processes. The reaper knows each of them too, and kills those that are left if the
 /// lab's own process dies.
@@ -87,9 +89,16 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Freezes a process with SIGSTOP. Does nothing if it does not run.
+    /// Freezes a process with SIGSTOP, and returns when all its threads have stopped. Does nothing if it does not run.
     pub async fn pause(&self, name: &str) -> anyhow::Result<()> {
-        self.signal(name, Signal::SIGSTOP).await
+        let pid = self.lock().managed(name)?.running.as_ref().map(|running| running.pid);
+        self.signal(name, Signal::SIGSTOP).await?;
+        let stopped = async {
+            while pid.is_some_and(has_active_thread) {
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
+        };
+        tokio::time::timeout(PAUSE_TIMEOUT, stopped).await.with_context(|| format!("{name} does not freeze"))
     }
 
     /// Continues a frozen process with SIGCONT.
@@ -162,4 +171,12 @@ impl Managed {
     fn status(&self) -> Status {
         self.running.as_ref().map_or(Status::Stopped, |running| running.status.borrow().clone())
     }
+}
+
+/// Whether a thread has neither stopped nor ended. False without `/proc`.
+fn has_active_thread(pid: u32) -> bool {
+    let threads = std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
+    threads
+        .filter_map(|thread| std::fs::read_to_string(thread.path().join("stat")).ok())
+        .any(|stat| stat.rsplit_once(") ").is_some_and(|(_, state)| state.starts_with(['R', 'S', 'D'])))
 }
