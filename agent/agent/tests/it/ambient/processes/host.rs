@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::{fs, io};
 
 use federation_kit::netns::Network;
@@ -30,6 +32,8 @@ pub fn shell(script: &str) -> String {
 
 pub struct Host {
     pub network: Network,
+    /// The number of connections that have reached its servers.
+    pub accepted: Arc<AtomicUsize>,
     process: Child,
     group: PathBuf,
 }
@@ -47,17 +51,22 @@ impl Host {
             tempfile::TempDir::with_prefix_in(format!("isthmus-test-pod{uid}-"), root).unwrap().keep();
         fs::write(group.join("cgroup.procs"), pid.to_string()).unwrap();
 
-        let host =
-            Self { network: Network::at(format!("/proc/{pid}/ns/net").into()).unwrap(), process, group };
+        let host = Self {
+            network: Network::at(format!("/proc/{pid}/ns/net").into()).unwrap(),
+            accepted: Arc::default(),
+            process,
+            group,
+        };
         shell(&format!("ip link add name to-{pid} up master pods type veth peer eth0 netns {pid}"));
         host.shell(&format!("ip link set lo up; ip link set eth0 up; ip address add {address}/24 dev eth0"));
         host.shell(&format!("ip route add default via {NODE}"));
         for port in PORTS {
             let socket = host.network.enter(TcpSocket::new_v4).unwrap();
             socket.bind(parse(&format!("{address}:{port}"))).unwrap();
-            let listener = socket.listen(128).unwrap();
+            let (listener, accepted) = (socket.listen(128).unwrap(), Arc::clone(&host.accepted));
             tokio::spawn(async move {
                 while let Ok((stream, _)) = listener.accept().await {
+                    accepted.fetch_add(1, Ordering::SeqCst);
                     tokio::spawn(echo(stream));
                 }
             });

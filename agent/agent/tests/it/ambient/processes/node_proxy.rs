@@ -1,6 +1,7 @@
 //! Connections of ambient pods.
 
 use std::io::ErrorKind;
+use std::sync::atomic::Ordering;
 
 use federation_kit::testing::eventually;
 use federation_model::revocation::Revoked;
@@ -34,7 +35,10 @@ fn policy_decides_by_the_service_account_of_the_client() {
         mesh.db.wait_until_refused(WEB_SERVICE).await;
         mesh.apply([policy_for_account("ALLOW", "db")]);
         mesh.db.wait_until_it_reaches(WEB_SERVICE).await;
-        assert!(!mesh.outsider.reaches(WEB).await);
+        let before = mesh.web.accepted.load(Ordering::SeqCst);
+        assert!(!mesh.outsider.reaches(WEB).await && mesh.db.reaches(WEB).await);
+        let accepted = mesh.web.accepted.load(Ordering::SeqCst) - before;
+        assert_eq!(accepted, 1, "the denied connection has reached the application");
     });
 }
 
