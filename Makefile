@@ -85,8 +85,8 @@ $(POD_PARTS): optimized
 with-telemetry: envoy
 	ISTHMUS_TELEMETRY=1 $(CARGO) test --locked -p multi-cluster-e2e-features -p agent-agent --test it -- access:: ingress:: routing::
 
-# With the package `features`, cargo reuses the dependencies that other targets built.
-check: ## Lint a crate and the crates that use it, and run its tests: make check CRATE=federation-model
+# With the package `features`, cargo reuses the dependencies that other targets built. The agent's tests start other binaries.
+check: $(if $(filter agent-agent,$(CRATE)),programs) ## Lint a crate and the crates that use it, and run its tests: make check CRATE=federation-model
 	$(if $(CRATE),,$(error name a crate: make check CRATE=federation-model))
 	$(CARGO) clippy --locked --all-targets -p multi-cluster-e2e-features \
 		$$($(CARGO) tree --locked --workspace --invert $(CRATE) --depth 1 --prefix none | awk 'NF { print "-p", $$1 }' | sort -u) -- -D warnings

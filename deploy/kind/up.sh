@@ -35,7 +35,7 @@ while [ $# -gt 0 ]; do
     case $1 in
     --no-samples) samples=false ;;
     --shared-root) shared_root=$1 ;;
-    --empty) empty=true ;;
+    --empty) empty=true samples=false ;;
     --telemetry) telemetry=$here/telemetry ;;
     --dual-stack) dual_stack=true ;;
     --clusters | --profile | --from | --set | --workers | --release | --wan | --nftables | --semantics | --values)

@@ -1,4 +1,4 @@
-# The Prometheus of one cluster. steps.sh fills in the cluster and its role.
+# The Prometheus of one cluster. deploy.sh fills in the cluster and its role.
 apiVersion: v1
 kind: Namespace
 metadata: {name: observability}

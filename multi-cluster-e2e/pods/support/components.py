@@ -39,7 +39,8 @@ def wait_rolled_out(cluster: str = "west") -> None:
     """Returns when the old agents and gateways have ended."""
     for name in (AGENT, GATEWAY):
         wait_ready(SYSTEM, name, cluster)
-    wait_for(lambda: [len(pods_of(name, cluster)) for name in (AGENT, GATEWAY)], [2, 2], 120)
+    terminating = ("-l", f"app.kubernetes.io/name in ({AGENT},{GATEWAY})", "-o", "jsonpath={..deletionTimestamp}")
+    wait_for(partial(kubectl, "-n", SYSTEM, "get", "pods", *terminating, cluster=cluster), "", 120)
 
 
 def images() -> set[str]:
@@ -86,13 +87,14 @@ def without_api_servers(*names: str) -> Iterator[None]:
         return "".join(docker("exec", f"{name}-control-plane", "sh", "-c", script) for name in names)
 
     def are_ready() -> bool:
-        """Agents use the Service `kubernetes`, which kube-proxy can restore a minute after the API server is back."""
+        """Agents use the Service `kubernetes`, so the API server must answer there."""
         curl = "curl -sk --max-time 2 https://$0/readyz; true"
         return all(docker("exec", node, "sh", "-c", curl, services[name]) == "ok" for name in names for node in nodes(name))
 
     services = {name: kubectl("get", "service/kubernetes", "-o", "jsonpath={.spec.clusterIP}", cluster=name) for name in names}
     on_control_planes(f"mv {API_SERVER} /tmp/")
     try:
+        # Until the kubelet has noticed the missing manifest, it restarts the process.
         wait_for(partial(on_control_planes, "pkill -KILL --echo -x kube-apiserver; sleep 2; pgrep -x kube-apiserver; true"), "")
         yield
     finally:
