@@ -7,7 +7,7 @@ here=$(cd "$(dirname "$0")" && pwd)
 use_lab
 flagger=$("$root/deploy/setup/kubernetes.sh" flagger)/flagger
 image=$(static_image flagger:kind "$flagger")
-load_images west "$image"
+load_images "$image"
 
 module=$(go version -m "$flagger" | awk '$1 == "mod" { print $2 "@" $3 }')
 go mod download "$module"

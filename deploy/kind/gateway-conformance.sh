@@ -33,7 +33,7 @@ lab_for_suite "$(printf %s "$clusters" | tr ' ' ,)" agent.resources.requests.cpu
 in_cluster east -n kube-system set resources daemonset/kube-proxy --requests=cpu=50m >/dev/null
 
 for image in $(docker image ls --format '{{.Repository}}:{{.Tag}}' | grep "^$IMAGES"); do
-    load_images east "$image"
+    load_images "$image"
 done
 # The suite connects to Gateways from this machine, through the node.
 services=$(in_cluster east -n kube-system get pods -l component=kube-apiserver -o yaml | sed -n 's/.*--service-cluster-ip-range=//p')

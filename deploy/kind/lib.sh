@@ -124,19 +124,24 @@ in_cluster() {
     "$kubectl" --kubeconfig "$kubeconfig" --context "kind-$cluster" "$@"
 }
 
-# load_images CLUSTER IMAGE...: skips the images that a node has. `kind load` rejects a containerd that is newer than kind.
+# load_images IMAGE...: copies the images into all nodes that lack them. `kind load` rejects a containerd that is newer than kind.
 load_images() (
-    nodes=$(nodes_of "$1")
-    shift
+    archive=$(mktemp)
+    trap 'rm -f "$archive"' EXIT
+    import_into() {
+        docker exec --interactive --env CONTAINERD_SUPPRESS_DEPRECATION_WARNINGS=1 "$1" \
+            sh -ec "ctr --namespace k8s.io images import --local - >/dev/null; echo $id >$record" <"$archive" ||
+            fail "could not load $image into the nodes"
+    }
+    nodes=$(for cluster in $clusters; do nodes_of "$cluster"; done)
     for image in "$@"; do
         id=$(docker image inspect --format '{{.Id}}' "$image")
         record=/kind/loaded-$(printf %s "$image" | tr / _)
-        for node in $nodes; do
-            [ "$(docker exec "$node" cat "$record" 2>/dev/null)" != "$id" ] || continue
-            docker save "$image" | docker exec --interactive --env CONTAINERD_SUPPRESS_DEPRECATION_WARNINGS=1 "$node" \
-                sh -ec "ctr --namespace k8s.io images import --local - >/dev/null; echo $id >$record" ||
-                fail "could not load $image into the nodes"
-        done
+        lacking=$(for node in $nodes; do [ "$(docker exec "$node" cat "$record" 2>/dev/null)" = "$id" ] || echo "$node"; done)
+        [ -n "$lacking" ] || continue
+        docker save "$image" >"$archive"
+        # shellcheck disable=SC2086 # ids
+        at_once import_into $lacking
     done
 )
 

@@ -4,9 +4,4 @@ set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/lib.sh"
 use_lab
-
-images=$*
-# shellcheck disable=SC2086 # names
-load() { load_images "$1" $images; }
-# shellcheck disable=SC2086 # names
-at_once load $clusters
+load_images "$@"

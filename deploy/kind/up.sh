@@ -123,9 +123,7 @@ at_once both all_clusters new_images
 # 3. Load the images into the nodes.
 began=$(now)
 # shellcheck disable=SC2046 # names
-load() { load_images "$1" $(cat "$state/images"); }
-# shellcheck disable=SC2086 # names
-at_once load $clusters
+load_images $(cat "$state/images")
 done_in "$began" "images are loaded into the nodes"
 
 # 4. The CLI and the links. The directory of the CLI is .kind, so .kind/ca has the CA of the clusterset.

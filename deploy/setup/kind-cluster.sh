@@ -183,6 +183,15 @@ kubeadmConfigPatches:
   kind: ClusterConfiguration
   controllerManager: {extraArgs: [{name: leader-elect, value: "false"}]}
   scheduler: {extraArgs: [{name: leader-elect, value: "false"}]}
+# By default, the kubelet reads the statistics of all containers every 10 s. In v1beta4, these patches would replace kind's arguments.
+- |
+  apiVersion: kubeadm.k8s.io/v1beta3
+  kind: InitConfiguration
+  nodeRegistration: {kubeletExtraArgs: {housekeeping-interval: 1m}}
+- |
+  apiVersion: kubeadm.k8s.io/v1beta3
+  kind: JoinConfiguration
+  nodeRegistration: {kubeletExtraArgs: {housekeeping-interval: 1m}}
 - |
   kind: ClusterConfiguration
   imageRepository: isthmus.local/k8s

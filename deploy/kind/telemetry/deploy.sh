@@ -17,7 +17,6 @@ build_telemetry_image() (
 
 # Pods cannot reach those of other clusters. So each cluster has a Prometheus, and the others write to the one in east.
 deploy_telemetry_to() {
-    load_images "$1" "$image"
     if [ "$1" = east ]; then
         role='rule_files: [/etc/rules/*.yaml]'
     else
@@ -40,6 +39,7 @@ deploy_telemetry_to() {
 
 began=$(now)
 image=$(build_telemetry_image)
+load_images "$image"
 # shellcheck disable=SC2086 # names
 at_once deploy_telemetry_to $clusters
 done_in "$began" "Prometheus, Jaeger and the sample in the namespace store are ready"
