@@ -8,13 +8,14 @@ import pytest
 from support.callers import LOCAL, LOCAL_AMBIENT, LOCAL_MACHINE, LOCAL_PLAIN, REMOTE, REMOTE_AMBIENT, REMOTE_PLAIN, Caller
 from support.lab import AMBIENT, HERE, MACHINE, MESHED, NAMESPACES, PLAIN, POOL, WAYPOINT, WITH_NODE_PROXY, address, host
 from support.resources import INGRESS
+from workload import PAUSE_SECONDS
 
 # The source of each behavior. Only the image has the libraries that an import would need.
 SOURCES = dict(re.findall(r"^def ([a-z]\w+)(.*?)(?=^def |\Z)", (HERE / "workload/behaviors.py").read_text(), re.M | re.S))
 BULK = [name for name in SOURCES if re.search("slow|unread|copy|early_response", name)]
 QUICK = [name for name, source in SOURCES.items() if name not in BULK and "_SECONDS" not in source]
 # All clusters share the cores of one machine. So the starts of a long behavior are spread over this time, and each client runs only
-# a few quick behaviors at once.
+# a few quick behaviors at once, after the bulk data. A sidecar without CPU time loses connections that close at once.
 ROW_SECONDS, QUICK_CONCURRENCY = 4, 2
 
 
@@ -82,7 +83,8 @@ def results(request: pytest.FixtureRequest, sidecar_pods: None) -> Results:
     for row, name in enumerate(long):
         paths = [path for path in hosts if name not in BULK or path in BULK_PATHS]
         long_starts |= {(name, path): (row + index / len(paths)) * ROW_SECONDS for index, path in enumerate(paths)}
-    quick_starts = {(name, path): float(len(long) * ROW_SECONDS) for name in QUICK if name in names for path in hosts}
+    after_bulk = max((start + PAUSE_SECONDS for (name, _), start in long_starts.items() if name in BULK), default=0)
+    quick_starts = {(name, path): after_bulk + ROW_SECONDS for name in QUICK if name in names for path in hosts}
 
     def call(caller: Caller, starts: dict[tuple[str, Path], float], concurrency: int) -> Results:
         cells = [(name, path) for name, path in starts if path.caller == caller]

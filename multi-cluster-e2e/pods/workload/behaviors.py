@@ -1,4 +1,7 @@
-"""What applications do. Each public function is a row of the differential test: it calls a host, and returns what it observed."""
+"""What applications do. Each public function is a row of the differential test: it calls a host, and returns what it observed.
+
+Long rows start in the order of this file. Those that close at once come first, while the proxies are idle.
+"""
 
 import asyncio
 import io
@@ -55,6 +58,19 @@ def _database(host: str) -> Any:
     return connection.cursor()
 
 
+def tcp_send_and_close(host: str) -> object:
+    note = uuid.uuid4().hex
+    send(host, TCP, f"note {note}\n").close()
+    time.sleep(PAUSE_SECONDS)
+    return read_until(send(host, TCP, f"noted {note}\n"), "\n")
+
+
+def tcp_half_closed(host: str) -> object:
+    connection = send(host, TCP, f"count {QUIET_SECONDS}\nabc")
+    connection.shutdown(socket.SHUT_WR)
+    return int(read_until(connection, "\n"))
+
+
 def grpc_quiet_call(host: str) -> object:
     return int(_channel(host).unary_unary("/test/Delay")(b"%d" % QUIET_SECONDS))
 
@@ -106,12 +122,6 @@ def redis_subscription(host: str) -> object:
     subscription.subscribe(channel)
     time.sleep(QUIET_SECONDS)
     return redis.Redis(host).publish(channel, "news"), next(subscription.listen())["data"].decode()
-
-
-def tcp_half_closed(host: str) -> object:
-    connection = send(host, TCP, f"count {QUIET_SECONDS}\nabc")
-    connection.shutdown(socket.SHUT_WR)
-    return int(read_until(connection, "\n"))
 
 
 def http_idle_connection(host: str) -> object:
@@ -268,10 +278,3 @@ def tcp_half_close_without_data(host: str) -> object:
     connection = send(host, GREETING, "")
     connection.shutdown(socket.SHUT_WR)
     return connection.makefile().read()
-
-
-def tcp_send_and_close(host: str) -> object:
-    note = uuid.uuid4().hex
-    send(host, TCP, f"note {note}\n").close()
-    time.sleep(PAUSE_SECONDS)
-    return read_until(send(host, TCP, f"noted {note}\n"), "\n")
