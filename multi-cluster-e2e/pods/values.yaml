@@ -1,5 +1,8 @@
 # Chart values for the tests, beside those of deploy/kind/values.yaml.
 ambient: {enabled: true, machines: true, istioLabel: true, accessLog: true, drainSeconds: 30}
+# With the default requests, a rollout preempts the pods of the tests on a node with two cores.
+agent: {resources: {requests: {cpu: 50m}}}
+gateway: {resources: {requests: {cpu: 50m}}}
 telemetry:
   enabled: true
   providers:

@@ -16,6 +16,7 @@ from support.cli import WEST, isthmus
 from support.components import (
     AGENT,
     GATEWAY,
+    SERVER,
     delete_leader,
     leader,
     pods_of,
@@ -67,22 +68,19 @@ def test_all_paths_have_both_ip_families() -> None:
             assert [":" in address for address in caller.call("addresses", target)] == [False, True], (caller, target)
 
 
-def test_replaced_agents_and_servers_cost_nothing() -> None:
-    with load(EACH_PROXY) as results:
-        replace_pods(SYSTEM, AGENT)
-        delete_leader()
-        for cluster in ("east", "west"):
-            kubectl("-n", SYSTEM, "rollout", "restart", "statefulset/isthmus-server", cluster=cluster)
-            kubectl("-n", SYSTEM, "rollout", "status", "statefulset/isthmus-server", "--timeout=120s", cluster=cluster)
-    assert not results.failures
-
-
-def test_cacerts_of_istio_replaces_the_ca_without_a_failure(tmp_path: Path) -> None:
+def test_replaced_agents_servers_and_ca_cost_nothing(tmp_path: Path) -> None:
+    """The new CA comes from a Secret in Istio's format."""
     root = uuid.uuid4().hex
     create_root(tmp_path, root)
     isthmus("ca", "issue", f"--ca={tmp_path}", "--clusterset=lab", "--cluster=west", f"--out={tmp_path}/west", "--secret=default")
     with applied(yaml.safe_load((tmp_path / "west/secret.yaml").read_text())), load(EACH_PROXY) as results:
+        replace_pods(SYSTEM, AGENT)
+        delete_leader()
         isthmus("join", WEST, "--ca-secret=default/cacerts")
+        # Meanwhile, the rotation waits 100 s for the kubelets to update the CA files of pods.
+        for cluster in ("east", "west"):
+            kubectl("-n", SYSTEM, "rollout", "restart", f"statefulset/{SERVER}", cluster=cluster)
+            kubectl("-n", SYSTEM, "rollout", "status", f"statefulset/{SERVER}", "--timeout=120s", cluster=cluster)
         wait_for(lambda: (root in issuer_of_ca("west"), status(leader())["trust"]["rotation"]), (True, None), 400)
     assert not results.failures
     proxies = partial(run, "isthmus", "proxy", "status", WEST, "-o", "json", check=False)
@@ -141,9 +139,14 @@ def test_frozen_node_with_the_leader_and_a_gateway() -> None:
     for name in (AGENT, GATEWAY):
         if len(on_worker(name)) != 1:
             replace_pods(SYSTEM, name)
-    if leader() not in on_worker(AGENT):
-        delete_leader()
-    old = leader()
+    [old] = on_worker(AGENT)
+    if leader() != old:
+        # Otherwise, the replacement of the leader could win the election.
+        kubectl("cordon", *nodes())
+        kubectl("-n", SYSTEM, "delete", "pod", leader())
+        wait_for(leader, old)
+        kubectl("uncordon", *nodes())
+        wait_ready(SYSTEM, AGENT)
     assert on_worker(AGENT) == [old] and len(on_worker(GATEWAY)) == 1
     try:
         with load() as results:

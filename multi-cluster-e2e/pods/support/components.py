@@ -53,7 +53,7 @@ def images() -> set[str]:
         f"deployment/{AGENT}",
         f"deployment/{GATEWAY}",
         "-o",
-        "jsonpath={..image}",
+        "jsonpath={..containers[*].image}",
     )
     return {image for cluster in clusters() for image in kubectl(*get, cluster=cluster).split()}
 
@@ -98,5 +98,6 @@ def without_api_servers(*names: str) -> Iterator[None]:
         wait_for(partial(on_control_planes, "pkill -KILL --echo -x kube-apiserver; sleep 2; pgrep -x kube-apiserver; true"), "")
         yield
     finally:
-        on_control_planes(f"mv /tmp/kube-apiserver.yaml {API_SERVER}")
+        # The controller manager of a real cluster exits without its Lease. That of the lab has none, and would take all nodes for failed.
+        on_control_planes(f"pkill -KILL -x kube-controller; mv /tmp/kube-apiserver.yaml {API_SERVER}")
         wait_for(are_ready, True, 180)

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from support import resources
 from support.callers import LOCAL, LOCAL_AMBIENT, LOCAL_MACHINE, LOCAL_PLAIN, REMOTE, REMOTE_AMBIENT, REMOTE_PLAIN, Caller
@@ -83,10 +83,10 @@ def wait_for_all(paths: Paths) -> None:
     list(POOL.map(wait, paths))
 
 
-def read(caller: Caller, file: str) -> str:
-    return caller.exec(
-        "sh", "-c", f"for i in $(seq 600); do cat /tmp/{file} 2>/dev/null && exit; sleep 0.1; done; cat /tmp/log; false"
-    )
+def run_until(caller: Caller, command: str, file: str) -> str:
+    """Runs a command, and returns the content of the file as soon as it exists."""
+    wait = f"for i in $(seq 600); do cat /tmp/{file} 2>/dev/null && exit; sleep 0.1; done; cat /tmp/log >&2; false"
+    return caller.exec("sh", "-c", f"{command}\n{wait}")
 
 
 def create_pods(results: Results, stop: threading.Event) -> None:
@@ -103,10 +103,15 @@ def create_pods(results: Results, stop: threading.Event) -> None:
 @contextmanager
 def load(paths: Paths = BETWEEN_CLUSTERS, creates_pods: bool = True) -> Iterator[Results]:
     flag, stop = uuid.uuid4().hex, threading.Event()
+
+    def start(caller: Caller) -> None:
+        run_until(caller, f"python3 -m workload.traffic {flag} {' '.join(paths[caller])} >/tmp/log 2>&1 &", f"{flag}.begun")
+
+    def finish(caller: Caller) -> Any:
+        return json.loads(run_until(caller, f"touch /tmp/{flag}.end", f"{flag}.json"))
+
     wait_for_all(paths)
-    for caller in paths:
-        caller.exec("sh", "-c", f"python3 -m workload.traffic {flag} {' '.join(paths[caller])} >/tmp/log 2>&1 &")
-        read(caller, f"{flag}.begun")
+    list(POOL.map(start, paths))
     results = Results()
     pods = POOL.submit(create_pods, results, stop) if creates_pods else None
     try:
@@ -117,10 +122,7 @@ def load(paths: Paths = BETWEEN_CLUSTERS, creates_pods: bool = True) -> Iterator
         stop.set()
         if pods:
             pods.result()
-        for caller in paths:
-            caller.exec("touch", f"/tmp/{flag}.end")
-        for caller in paths:
-            counts, failures = json.loads(read(caller, f"{flag}.json"))
+        for caller, (counts, failures) in zip(paths, POOL.map(finish, paths), strict=True):
             results.counts.update(counts)
             results.failures += [Failure(kind, at - results.started, f"{caller} {to}", error) for kind, at, to, error in failures]
         print(results, *results.failed(*results.counts)[:20], sep="\n")

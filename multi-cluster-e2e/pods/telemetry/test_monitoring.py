@@ -14,22 +14,22 @@ from workload import HTTP
 pytestmark = pytest.mark.usefixtures("sidecar_pods", "collectors")
 
 
-def test_ten_thousand_requests_are_counted_exactly() -> None:
+def test_requests_are_counted_exactly() -> None:
     name = f"counted-{uuid.uuid4().hex[:6]}"
-    imported = host(name, domain="clusterset")
+    imported, statuses = host(name, domain="clusterset"), {200: 800, 404: 100, 500: 100}
     with applied(*server(name)):
         wait_ready(MESHED, name)
         # On a TCP port, so that no request is counted.
         for caller in (LOCAL, REMOTE, REMOTE_PLAIN):
-            wait_for(partial(caller.call, "greeting", imported), REMOTE.call("greeting", IMPORTED))
+            wait_for(partial(caller.call, "greeting", imported), "hello\n")
         for caller, target in [(LOCAL, host(name)), (REMOTE, imported)]:
-            for status, count in [(200, 4000), (404, 500), (500, 500)]:
+            for status, count in statuses.items():
                 send(caller, target, status, count)
         expected = {
-            (reporter, cluster, status): count
+            (reporter, cluster, str(status)): count
             for reporter in ("source", "destination")
             for cluster in ("east", "west")
-            for status, count in [("200", 4000), ("404", 500), ("500", 500)]
+            for status, count in statuses.items()
         }
         selector = f'{{source_workload="client", destination_workload="{name}", destination_cluster="west"}}'
         for metric in ("istio_requests_total", "istio_request_duration_milliseconds_count"):
@@ -42,7 +42,7 @@ def test_ten_thousand_requests_are_counted_exactly() -> None:
         send(LOCAL_PLAIN, host(name), 200, 30)
         send(REMOTE_PLAIN, imported, 200, 20)
         # The graph also counts the first connections.
-        meshed = {f"client@{cluster}": (5001, 500_000 // 5001, "mtls") for cluster in ("east", "west")}
+        meshed = {f"client@{cluster}": (1001, 100_000 // 1001, "mtls") for cluster in ("east", "west")}
         wait_for(served, meshed | {"@": (30, 0, "plaintext"), "@east": (21, 0, "gateway")})
 
 

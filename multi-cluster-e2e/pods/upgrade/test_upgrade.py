@@ -29,5 +29,5 @@ def test_upgrade_and_rollback_fail_no_request(pytestconfig: pytest.Config) -> No
     assert not results.failed("request", "lookup", "pod")
     assert report("snapshot", "inspect", upgraded["backup"])["clusterset"] == "lab"
     deployments = {re.sub(r"(-\w+){2}$", "", pod) for pod in upgraded["old_sidecars"]}
-    with_sidecar = {"east": ["client", "east"], "west": ["client", "west", "server"]}
-    assert deployments == {f"kind-{cluster}: {MESHED}/{name}" for cluster, names in with_sidecar.items() for name in names}
+    # Envoy's image is the same, and the pods in west have no init container with the image of Isthmus.
+    assert deployments == {f"kind-east: {MESHED}/{name}" for name in ("client", "east")}

@@ -151,8 +151,12 @@ def repeat(calls: list[list[Any]], flag: str) -> None:
 
 
 def stall(host: str, count: int, flag: str) -> int:
-    """Opens downloads and does not read them."""
-    connections = [send(host, TCP, "download 16000000\n") for _ in range(count)]
+    """Opens downloads and does not read them. The small buffers keep the kernel from taking megabytes of each one."""
+    connections = [socket.socket() for _ in range(count)]
+    for connection in connections:
+        connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+        connection.connect((host, TCP))
+        connection.sendall(b"download 16000000\n")
     while is_running(flag):
         pass
     return len(connections)
