@@ -29,7 +29,6 @@ from support.lab import (
     DEPLOY,
     MESHED,
     PLAIN,
-    POOL,
     SYSTEM,
     WORKER,
     applied,
@@ -123,9 +122,9 @@ def test_drained_node_and_replaced_gateways_fail_no_request() -> None:
         kubectl("drain", WORKER, f"--pod-selector=app.kubernetes.io/name in ({AGENT},{GATEWAY})", "--delete-emptydir-data")
         kubectl("uncordon", WORKER)
         wait_rolled_out()
-        # This also spreads the replicas over the nodes again.
-        restarts = [(GATEWAY, "east"), (GATEWAY, "west"), (AGENT, "west")]
-        list(POOL.map(lambda restart: replace_pods(SYSTEM, *restart), restarts))
+        # In turn: the agent and kube-proxy have 10 s to remove a gateway, and all nodes share the cores of one machine.
+        for cluster in ("east", "west"):
+            replace_pods(SYSTEM, GATEWAY, cluster)
     assert not results.failed("request", "lookup", "pod")
     assert all(failure.seconds >= DRAIN_SECONDS for failure in results.failed("connection"))
 

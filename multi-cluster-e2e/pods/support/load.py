@@ -125,4 +125,4 @@ def load(paths: Paths = BETWEEN_CLUSTERS, creates_pods: bool = True) -> Iterator
         for caller, (counts, failures) in zip(paths, POOL.map(finish, paths), strict=True):
             results.counts.update(counts)
             results.failures += [Failure(kind, at - results.started, f"{caller} {to}", error) for kind, at, to, error in failures]
-        print(results, *results.failed(*results.counts)[:20], sep="\n")
+        print(results, *results.failed("request", "lookup", "pod")[:100], *results.failed("connection")[:20], sep="\n")
