@@ -2,7 +2,10 @@
 ambient: {enabled: true, machines: true, istioLabel: true, accessLog: true, drainSeconds: 30}
 # With the default requests, a rollout preempts the pods of the tests on a node with two cores.
 agent: {resources: {requests: {cpu: 50m}}}
-gateway: {resources: {requests: {cpu: 50m}}}
+gateway:
+  resources: {requests: {cpu: 50m}}
+  # The least with which no request of a sidecar fails.
+  drainSeconds: 20
 telemetry:
   enabled: true
   providers:

@@ -37,6 +37,7 @@ from support.lab import (
     kubectl,
     nodes,
     replace_pods,
+    restart,
     run,
     wait_for,
     wait_ready,
@@ -44,8 +45,8 @@ from support.lab import (
 from support.load import BETWEEN_CLUSTERS, EACH_PROXY, load
 from workload import HTTP
 
-# A gateway stops after 10 s, and then drains for the 5 s of the lab.
-DRAIN_SECONDS = 15
+# A gateway stops after 10 s, and then drains for the 20 s of `values.yaml`.
+DRAIN_SECONDS = 30
 # Longer than the Lease of the leader. `soak/test_outages.py` has five minutes.
 OUTAGE_SECONDS = 30
 CUT_OFF = """add table inet cut-off
@@ -87,6 +88,7 @@ def test_replaced_agents_servers_and_ca_cost_nothing(tmp_path: Path) -> None:
     wait_for(lambda: [proxies().stdout.count(name) for name in ("kube-system/isthmus-node-", "machine:one")], [2, 1])
 
 
+@pytest.mark.usefixtures("few_pods")
 def test_new_agents_need_neither_servers_nor_the_issuer_of_tokens() -> None:
     samples = DEPLOY / "kind/samples"
     jwks = next(line for line in (samples / "tokens.yaml").read_text().splitlines() if '"keys"' in line)
@@ -117,14 +119,16 @@ def test_new_agents_need_neither_servers_nor_the_issuer_of_tokens() -> None:
             assert LOCAL.call("status", host("east", MESHED, "clusterset")) == 200
 
 
+@pytest.mark.usefixtures("few_pods")
 def test_drained_node_and_replaced_gateways_fail_no_request() -> None:
     with load() as results:
         kubectl("drain", WORKER, f"--pod-selector=app.kubernetes.io/name in ({AGENT},{GATEWAY})", "--delete-emptydir-data")
         kubectl("uncordon", WORKER)
-        wait_rolled_out()
         # In turn: the agent and kube-proxy have 10 s to remove a gateway, and all nodes share the cores of one machine.
         for cluster in ("east", "west"):
-            replace_pods(SYSTEM, GATEWAY, cluster)
+            restart(SYSTEM, GATEWAY, cluster)
+        for cluster in ("east", "west"):
+            wait_rolled_out(cluster)
     assert not results.failed("request", "lookup", "pod")
     assert all(failure.seconds >= DRAIN_SECONDS for failure in results.failed("connection"))
 
@@ -134,6 +138,7 @@ def on_worker(name: str) -> list[str]:
     return [pod for pod in pods_of(name) if pod in pods]
 
 
+@pytest.mark.usefixtures("few_pods")
 def test_frozen_node_with_the_leader_and_a_gateway() -> None:
     for name in (AGENT, GATEWAY):
         if len(on_worker(name)) != 1:
@@ -165,6 +170,7 @@ def test_frozen_node_with_the_leader_and_a_gateway() -> None:
     assert not [failure for failure in results.failed("request", "lookup", "pod") if failure.seconds > frozen_at + 15]
 
 
+@pytest.mark.usefixtures("few_pods")
 def test_api_server_outage_fails_no_request() -> None:
     with load(creates_pods=False) as results, without_api_servers("west"):
         time.sleep(OUTAGE_SECONDS)

@@ -8,7 +8,7 @@ from support.callers import LOCAL, LOCAL_AMBIENT, LOCAL_PLAIN
 from support.lab import PLAIN, WORKER, applied, docker, host, kubectl, wait_for
 
 
-@pytest.mark.usefixtures("all_pods")
+@pytest.mark.usefixtures("few_pods")
 def test_pod_that_joined_while_running_fails_closed_after_a_reboot(lab: kind.Lab) -> None:
     label, target = ["-n", PLAIN, "label", "pods", "-l", "app=server"], host("server", PLAIN)
     kubectl(*label, "istio.io/dataplane-mode=ambient")

@@ -43,19 +43,11 @@ def wait_rolled_out(cluster: str = "west") -> None:
     wait_for(partial(kubectl, "-n", SYSTEM, "get", "pods", *terminating, cluster=cluster), "", 120)
 
 
-def images() -> set[str]:
-    """Of the servers, agents and gateways of all clusters."""
-    get = (
-        "-n",
-        SYSTEM,
-        "get",
-        f"statefulset/{SERVER}",
-        f"deployment/{AGENT}",
-        f"deployment/{GATEWAY}",
-        "-o",
-        "jsonpath={..containers[*].image}",
-    )
-    return {image for cluster in clusters() for image in kubectl(*get, cluster=cluster).split()}
+def images(*names: str) -> set[str]:
+    """Of the servers, agents and gateways, by default of all clusters."""
+    workloads = (f"statefulset/{SERVER}", f"deployment/{AGENT}", f"deployment/{GATEWAY}")
+    get = ("-n", SYSTEM, "get", *workloads, "-o", "jsonpath={..containers[*].image}")
+    return {image for cluster in names or clusters() for image in kubectl(*get, cluster=cluster).split()}
 
 
 @contextmanager

@@ -79,6 +79,12 @@ def load_pods(all_pods: None) -> None:
     load.set_up()
 
 
+@pytest.fixture(scope="session")
+def few_pods(all_pods: None) -> None:
+    """Without ingress gateways, the waypoint and the machine, which slow down each rollout. No later test may need them."""
+    resources.remove_gateways_and_machine()
+
+
 @pytest.fixture(scope="module")
 def collectors(mesh: None) -> Iterator[None]:
     """Prometheus, Jaeger and a sample with constant traffic. They would slow down all later tests."""

@@ -18,6 +18,8 @@ ENVIRONMENT = {name: value for name, value in os.environ.items() if name not in 
     "KUBECONFIG": str(STATE / "config"),
     "ISTHMUS_HOME": str(STATE),
     "PATH": f"{STATE}/bin:{os.environ['PATH']}",
+    # The tests start kubectl thousands of times, and garbage collection is a fifth of its CPU time.
+    "GOGC": "400",
 }
 CONTROL_PLANE, WORKER = "west-control-plane", "west-worker"
 # Pods in MESHED have a sidecar. Servers run in west.
@@ -92,11 +94,16 @@ def wait_ready(namespace: str, deployment: str, cluster: str = "west") -> None:
     kubectl("-n", namespace, "rollout", "status", f"deployment/{deployment}", "--timeout=240s", cluster=cluster)
 
 
+def restart(namespace: str, deployment: str, cluster: str = "west") -> None:
+    """Returns when the new pods are ready."""
+    kubectl("-n", namespace, "rollout", "restart", f"deployment/{deployment}", cluster=cluster)
+    wait_ready(namespace, deployment, cluster)
+
+
 def replace_pods(namespace: str, deployment: str, cluster: str = "west") -> None:
     """Returns when the old pods have ended."""
     pods = kubectl("-n", namespace, "get", "pods", "-o", "name", cluster=cluster).split()
-    kubectl("-n", namespace, "rollout", "restart", f"deployment/{deployment}", cluster=cluster)
-    wait_ready(namespace, deployment, cluster)
+    restart(namespace, deployment, cluster)
     old = [pod for pod in pods if pod.startswith(f"pod/{deployment}-")]
     kubectl("-n", namespace, "wait", "--for=delete", "--timeout=120s", *old, cluster=cluster)
 

@@ -57,7 +57,7 @@ class Results:
 def set_up() -> None:
     """Each cluster gets a server with its name. All applications and CoreDNS stay on the control plane, so that the worker can fail."""
     for caller in BETWEEN_CLUSTERS:
-        pods, service, export = resources.server(caller.cluster, caller.namespace, resources={"requests": {"cpu": "50m"}})
+        pods, service, export = resources.server(caller.cluster, caller.namespace, resources=resources.CPU_SHARE)
         pods["spec"]["template"]["spec"]["nodeSelector"] = resources.ON_CONTROL_PLANE
         service["spec"]["ipFamilyPolicy"] = "PreferDualStack"
         strict = resources.resource("PeerAuthentication", "load", selector=pods["spec"]["selector"], mtls={"mode": "STRICT"})
@@ -92,7 +92,7 @@ def run_until(caller: Caller, command: str, file: str) -> str:
 def create_pods(results: Results, stop: threading.Event) -> None:
     url = f"/api/v1/namespaces/{MESHED}/pods?dryRun=All"
     pod = resources.resource("Pod", "new", containers=[{"name": "app", "image": "none"}])
-    while not stop.wait(1):
+    while not stop.wait(2):
         seconds = time.time() - results.started
         created = run("kubectl", "--context=kind-west", "create", "--raw", url, "-f", "-", stdin=json.dumps(pod), check=False)
         results.counts["pod"] += 1

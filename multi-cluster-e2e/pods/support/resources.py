@@ -11,6 +11,7 @@ from support.lab import (
     MACHINE,
     MESHED,
     NAMESPACES,
+    PLAIN,
     POOL,
     WAYPOINT,
     Json,
@@ -47,6 +48,8 @@ ON_CONTROL_PLANE, SERVERS_LABEL = {"node-role.kubernetes.io/control-plane": ""},
 INGRESS = "edge-isthmus"
 # The ingress gateways terminate TLS here, and forward to GREETING.
 TERMINATED_TLS = 7443
+# Without it, a pod gets no CPU time for seconds while a rollout keeps all cores busy.
+CPU_SHARE = {"requests": {"cpu": "50m"}}
 
 
 def resource(kind: str, name: str, namespace: str = MESHED, **spec: Any) -> Json:
@@ -135,7 +138,7 @@ def client(caller: Caller) -> list[Json]:
     return [
         {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": caller.namespace, "labels": labels}},
         resource("ConfigMap", "workload", caller.namespace) | {"data": files},
-        deployment("client", caller.namespace, container(command=["sleep", "infinity"])),
+        deployment("client", caller.namespace, container(command=["sleep", "infinity"], resources=CPU_SHARE)),
     ]
 
 
@@ -159,8 +162,12 @@ def machines() -> list[Json]:
     return [group, *server("server", MACHINE)[1:]]
 
 
-def prepare_nodes() -> None:
+def load_image() -> None:
     run(HERE / "image/build.sh")
+
+
+def prepare_nodes() -> None:
+    load_image()
     for cluster in clusters():
         kubectl("label", "node", nodes(cluster)[-1], f"{SERVERS_LABEL}=true", cluster=cluster)
 
@@ -182,6 +189,14 @@ def wait_deployed(namespaces: list[str], callers: list[Caller]) -> None:
         wait_reachable("server", namespace, callers)
         wait_ready(namespace, INGRESS)
         wait_for(partial(LOCAL_PLAIN.call, "status", host(INGRESS, namespace)), 200)
+
+
+def remove_gateways_and_machine() -> None:
+    machine.remove()
+    kubectl("delete", "namespace", WAYPOINT, MACHINE, "--wait=false")
+    kinds = ",".join(f"{kind}.gateway.networking.k8s.io" for kind in VERSIONS["gateway.networking.k8s.io/v1"])
+    for namespace in (PLAIN, MESHED, AMBIENT):
+        kubectl("-n", namespace, "delete", kinds, "--all", "--wait=false")
 
 
 def tear_down(*more_namespaces: str) -> None:

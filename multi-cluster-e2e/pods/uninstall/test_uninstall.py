@@ -9,7 +9,7 @@ from support.cli import EAST, INVENTORY, WEST, fails, inventory, report
 from support.lab import SYSTEM, kubectl, wait_for
 from support.sample import DEMO
 
-pytestmark = pytest.mark.usefixtures("all_pods")
+pytestmark = pytest.mark.usefixtures("few_pods")
 # The restarts of CoreDNS rename these.
 RESTARTED = ("Pod kube-system/coredns", "ReplicaSet kube-system/coredns")
 

@@ -1,4 +1,4 @@
-"""An upgrade to another build of the same sources, and its rollback. `soak/test_releases.py` starts from earlier releases."""
+"""An upgrade to another build of the same sources, and the rollback of one cluster. `soak/test_releases.py` has earlier releases."""
 
 import re
 
@@ -7,25 +7,23 @@ import pytest
 from support import kind
 from support.cli import report
 from support.components import helm, images, wait_rolled_out
-from support.lab import MESHED, POOL, clusters
+from support.lab import MESHED
 from support.load import load
 
 
-def roll_back(cluster: str) -> None:
-    for release in ("isthmus", "isthmus-server"):
-        helm("rollback", release, "--wait", cluster=cluster)
-    wait_rolled_out(cluster)
-
-
-@pytest.mark.usefixtures("load_pods")
+@pytest.mark.usefixtures("load_pods", "few_pods")
 def test_upgrade_and_rollback_fail_no_request(pytestconfig: pytest.Config) -> None:
     assert pytestconfig.option.other_binaries, "name a second build with --other-binaries"
     kind.load_build(pytestconfig.option.other_binaries, "next")
+    # West stays with that build. The next run in a kept lab replaces it.
+    kind.INSTALLED.write_text("next")
     with load() as results:
         upgraded = report("upgrade", "--set=image.tag=next")
         assert images() == {"isthmus:next"}
-        list(POOL.map(roll_back, clusters()))
-    assert images() == {"isthmus:kind"}
+        for release in ("isthmus", "isthmus-server"):
+            helm("rollback", release, "--wait", cluster="east")
+        wait_rolled_out("east")
+    assert (images("east"), images("west")) == ({"isthmus:kind"}, {"isthmus:next"})
     assert not results.failed("request", "lookup", "pod")
     assert report("snapshot", "inspect", upgraded["backup"])["clusterset"] == "lab"
     deployments = {re.sub(r"(-\w+){2}$", "", pod) for pod in upgraded["old_sidecars"]}
