@@ -15,10 +15,12 @@ CLIENT = Caller(EAST, ORCHARD)
 
 @pytest.fixture(scope="module", autouse=True)
 def orchard(istio_semantics: None) -> Iterator[None]:
-    start_client(CLIENT, {"istio.io/rev": "autumn"})
-    start_server("ledger", ORCHARD)
-    start_server("doorman", PLAIN)
-    yield
+    # The agent looks for new CRDs once a minute.
+    with applied_file("wasm-crd.yaml"):
+        start_client(CLIENT, {"istio.io/rev": "autumn"})
+        start_server("ledger", ORCHARD)
+        start_server("doorman", PLAIN)
+        yield
     east("delete", f"namespace/{ORCHARD}", "deployment/doorman", "service/doorman", "-n", PLAIN, "--wait=false")
 
 
@@ -82,11 +84,9 @@ def test_sidecars_follow_rules_for_pods_ports_and_unknown_hosts() -> None:
 
 def test_unsupported_kind_is_reported_everywhere() -> None:
     plugin = {"apiVersion": "extensions.istio.io/v1alpha1", "kind": "WasmPlugin", "metadata": {"name": "stamp"}, "spec": {}}
-    with applied_file("wasm-crd.yaml"):
-        east("wait", "--for=condition=Established", "crd/wasmplugins.extensions.istio.io")
-        warning = run("kubectl", "--context=kind-east", "-n", ORCHARD, "apply", "-f-", stdin=json.dumps(plugin)).stderr
-        assert "WasmPlugin is not supported" in warning
-        wait_for(lambda: "is not supported" in east("-n", ORCHARD, "describe", "wasmplugin/stamp"), True, 120)
-        migration = run("isthmus", "migrate", "--context=kind-east", "-o", "json", check=False)
-        results = {(found["kind"], found["name"]): found["result"] for found in json.loads(migration.stdout)["resources"]}
-        assert (migration.returncode, results["WasmPlugin", "stamp"], results["Namespace", ORCHARD]) == (1, "unsupported", "same")
+    warning = run("kubectl", "--context=kind-east", "-n", ORCHARD, "apply", "-f-", stdin=json.dumps(plugin)).stderr
+    assert "WasmPlugin is not supported" in warning
+    wait_for(lambda: "is not supported" in east("-n", ORCHARD, "describe", "wasmplugin/stamp"), True, 120)
+    migration = run("isthmus", "migrate", "--context=kind-east", "-o", "json", check=False)
+    results = {(found["kind"], found["name"]): found["result"] for found in json.loads(migration.stdout)["resources"]}
+    assert (migration.returncode, results["WasmPlugin", "stamp"], results["Namespace", ORCHARD]) == (1, "unsupported", "same")

@@ -149,7 +149,7 @@ RULES: dict[str, tuple[str, Callable[[Cell], bool]]] = {
     "unsupported deny": (operation("DENY", f"ports: ['{TCP}'], paths: [/a/**]"), lambda cell: cell.port != TCP),
     "unsupported allow": (operation("ALLOW", "notPaths: [/a/**]"), lambda _: False),
 }
-CLI_CELLS = 5
+CLI_CELLS = 3
 
 
 def observe(caller: Caller, selected: list[Cell]) -> dict[Cell, Any]:

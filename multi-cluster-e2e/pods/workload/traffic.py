@@ -16,7 +16,7 @@ from pathlib import Path
 from workload import HTTP, TCP
 from workload.calls import addresses, read_until, send
 
-INTERVAL_SECONDS = 0.5
+INTERVAL_SECONDS = 1
 TIMEOUT_SECONDS = 5
 FLAG, *HOSTS = sys.argv[1:]
 COUNTS: Counter[str] = Counter()
