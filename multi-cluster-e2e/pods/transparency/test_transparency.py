@@ -17,6 +17,9 @@ QUICK = [name for name, source in SOURCES.items() if name not in BULK and "_SECO
 # All clusters share the cores of one machine. So the starts of a long behavior are spread over this time, and each client runs only
 # a few quick behaviors at once, after the bulk data. A sidecar without CPU time loses connections that close at once.
 ROW_SECONDS, QUICK_CONCURRENCY = 4, 2
+# With more data per second, handshakes time out, and the kernel reorders packets. Linux can ignore a keepalive probe that
+# was overtaken (`TcpExtPAWSOldAck`), and grpc-go closes its connection after one unanswered probe.
+BULK_ROW_SECONDS = 8
 
 
 class Path(NamedTuple):
@@ -80,9 +83,12 @@ def results(request: pytest.FixtureRequest, sidecar_pods: None) -> Results:
     hosts = {path: path.host() for path in PATHS if path.proxies in proxies or path == WITHOUT_MESH}
     long = [name for name in SOURCES if name in names and name not in QUICK]
     long_starts: dict[tuple[str, Path], float] = {}
-    for row, name in enumerate(long):
+    row_start = 0
+    for name in long:
         paths = [path for path in hosts if name not in BULK or path in BULK_PATHS]
-        long_starts |= {(name, path): (row + index / len(paths)) * ROW_SECONDS for index, path in enumerate(paths)}
+        seconds = BULK_ROW_SECONDS if name in BULK else ROW_SECONDS
+        long_starts |= {(name, path): row_start + seconds * index / len(paths) for index, path in enumerate(paths)}
+        row_start += seconds
     after_bulk = max((start + PAUSE_SECONDS for (name, _), start in long_starts.items() if name in BULK), default=0)
     quick_starts = {(name, path): after_bulk + ROW_SECONDS for name in QUICK if name in names for path in hosts}
 
