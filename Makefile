@@ -17,7 +17,7 @@ PYTEST := multi-cluster-e2e/pods/run.sh
 LAB := $(addprefix -p ,federation-server federation-cli agent-agent east-west-gateway-gateway multi-cluster-e2e-lab)
 
 .DEFAULT_GOAL := help
-.PHONY: help lab test e2e soak programs optimized docs docs-check chart-check dist rust-tests lint-and-rust-tests lab-check pod-tests default-failover \
+.PHONY: help lab test e2e soak programs optimized next docs docs-check chart-check dist rust-tests lint-and-rust-tests lab-check pod-tests default-failover \
 	with-telemetry wan $(POD_PARTS) network-tools check torture bench sim setup envoy kubernetes prometheus chromium build fmt lint \
 	deny clean kind kind-down images conformance gateway-conformance interop upgrade
 
@@ -31,8 +31,8 @@ lab: envoy ## Build and run three clusters and three federation servers as local
 test: ## Run formatting checks, lints, all Rust tests, and end-to-end checks in the lab and on kind clusters
 	@deploy/setup/stages.sh setup programs docs-check chart-check lint-and-rust-tests lab-check pod-tests
 
-e2e: programs optimized ## Test the whole product in one kind lab; or one phase, and keep the lab: make e2e ARGS="-m policy --keep"
-	@ISTHMUS_REQUIRE=all $(PYTEST) --binaries=$(abspath $(TARGET))/optimized --other-binaries=$(abspath $(TARGET))/debug $(ARGS)
+e2e: next ## Test the whole product in one kind lab; or one phase, and keep the lab: make e2e ARGS="-m policy --keep"
+	@ISTHMUS_REQUIRE=all $(PYTEST) --binaries=$(abspath $(TARGET))/optimized --other-binaries=$(abspath $(TARGET))/next $(ARGS)
 
 soak: ## Run the tests that need real time or outside suites; or some of them: make soak PARTS="churn flagger"
 	@deploy/setup/stages.sh --keep-going $(PARTS)
@@ -41,9 +41,17 @@ soak: ## Run the tests that need real time or outside suites; or some of them: m
 programs:
 	$(CARGO) build --locked --workspace --bins
 
+OPTIMIZED = $(CARGO) build --locked --profile optimized --workspace --exclude multi-cluster-e2e-sim
 optimized:
-	$(CARGO) build --locked --profile optimized --workspace --exclude multi-cluster-e2e-sim \
-		$(addprefix --bin ,isthmus isthmus-agent isthmus-gateway isthmus-lab isthmus-node isthmus-server)
+	$(OPTIMIZED) $(addprefix --bin ,isthmus isthmus-agent isthmus-gateway isthmus-lab isthmus-node isthmus-server)
+
+# The second build for the upgrade test: the agent, the gateway and the server without debug assertions. A debug build overloads two cores.
+# Cargo writes both builds to the same files, so the first one is restored at the end.
+next: optimized
+	$(OPTIMIZED) $(addprefix --bin isthmus-,agent gateway server) \
+		$(patsubst %,--config profile.optimized.package.%.debug-assertions=false,agent-agent east-west-gateway-gateway federation-server)
+	mkdir -p $(TARGET)/next && cp $(addprefix $(TARGET)/optimized/,isthmus isthmus-agent isthmus-gateway isthmus-node isthmus-server) $(TARGET)/next
+	$(MAKE) optimized
 
 # Many tests wait for timeouts, so more of them run than there are cores. Clippy checks the examples, which take long to link.
 # The only documentation tests are those of agent-objects.
