@@ -1,5 +1,6 @@
 """The resources of the tests, and the pods that all of them share."""
 
+import json
 from functools import partial
 from typing import Any
 
@@ -91,6 +92,16 @@ def server(name: str, namespace: str = MESHED, replicas: int = 1, grace_seconds:
     return [pods, service, resource("ServiceExport", name, namespace)]
 
 
+def gateway(name: str, namespace: str, class_name: str, listeners: list[Json], **infrastructure: Any) -> list[Json]:
+    """Its Envoy gets CPU_SHARE. The default request is too small on a node with a control plane."""
+    patch = {"spec": {"template": {"spec": {"containers": [{"name": "istio-proxy", "resources": CPU_SHARE}]}}}}
+    infrastructure["parametersRef"] = {"group": "", "kind": "ConfigMap", "name": name}
+    return [
+        resource("ConfigMap", name, namespace) | {"data": {"deployment": json.dumps(patch)}},
+        resource("Gateway", name, namespace, gatewayClassName=class_name, listeners=listeners, infrastructure=infrastructure),
+    ]
+
+
 def ingress(namespace: str) -> list[Json]:
     """A Gateway with the ports of the server."""
     listeners, routes = [], []
@@ -115,13 +126,7 @@ def ingress(namespace: str) -> list[Json]:
         routes.append(route)
     files = {"tls.crt": LOCAL_PLAIN.exec("cat", CERTIFICATE), "tls.key": LOCAL_PLAIN.exec("cat", KEY)}
     secret = resource("Secret", "edge", namespace) | {"type": "kubernetes.io/tls", "stringData": files}
-    return [
-        secret,
-        resource(
-            "Gateway", "edge", namespace, gatewayClassName="isthmus", listeners=listeners, infrastructure={"labels": TARGET}
-        ),
-        *routes,
-    ]
+    return [secret, *gateway("edge", namespace, "isthmus", listeners, labels=TARGET), *routes]
 
 
 def wait_reachable(service: str, namespace: str = MESHED, callers: list[Caller] = PLAIN_AND_SIDECAR) -> None:
@@ -147,7 +152,7 @@ def waypoint(namespace: str = WAYPOINT) -> list[Json]:
     listener = {"name": "mesh", "port": 15008, "protocol": "isthmus.dev/mesh"}
     by_client = {"loadBalancer": {"consistentHash": {"useSourceIp": True}}}
     return [
-        resource("Gateway", "waypoint", namespace, gatewayClassName="isthmus-waypoint", listeners=[listener]),
+        *gateway("waypoint", namespace, "isthmus-waypoint", [listener]),
         resource("DestinationRule", "server", namespace, host=host("server", namespace), trafficPolicy=by_client),
     ]
 
