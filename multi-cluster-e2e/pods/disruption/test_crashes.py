@@ -63,6 +63,9 @@ def test_imports_outlast_crashes_without_servers() -> None:
     wait_for_new_export()
 
 
+# Kubernetes needs a minute to recover from this outage.
+@pytest.mark.soak
+@pytest.mark.outages
 def test_imports_outlast_crashes_without_any_control_plane() -> None:
     with without_servers(), without_api_servers(*CLUSTERS):
         assert answers(ECHO) == {"west"}
