@@ -150,5 +150,25 @@ impl Encoder {
     }
 }
 
+/// The resources of an Envoy in the mesh that has just connected, with its telemetry and EnvoyFilters.
+pub fn first_snapshot(ir: &Arc<Ir>, node: &NodeInfo) -> Snapshot {
+    let mut snapshot = Encoder::default().encode(ir, node, &mut PodDestinations::default());
+    let (role, plain) = (Role::new(ir, node), snapshot.resources(ResourceType::Listener).clone());
+    if node.has_telemetry {
+        crate::telemetry::ProxyTelemetry::default().apply(
+            ir,
+            node,
+            &role,
+            &Default::default(),
+            &mut snapshot,
+        );
+    }
+    let mut patches = crate::patches::ProxyPatches::default();
+    patches.apply(ir, node, &role, &plain, &mut snapshot.clone());
+    patches.accept();
+    patches.apply(ir, node, &role, &plain, &mut snapshot);
+    snapshot
+}
+
 #[cfg(test)]
 mod tests;

@@ -1,72 +1,77 @@
-//! Golden files: each YAML file in `tests/golden` is added to `cluster.yaml`, and its snapshot has the statuses, diagnostics and xDS
-//! resources that it changes. `INSTA_UPDATE=always` records them again.
+//! Golden files: from the resources of two clusters to everything that the agent of one derives from them.
+//!
+//! Each YAML file in `tests/golden` is added to the `base.yaml` files above it. Its snapshot has the outputs that it changes, and then
+//! those that differ with Istio's semantics. `INSTA_UPDATE=always` records the snapshots again.
 
+mod acceptance;
+mod agent;
 mod diagnostics;
+mod difference;
 mod incremental;
 mod outputs;
 mod render;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
+use std::path::Path;
+use std::sync::LazyLock;
 
+use agent_policy::Semantics;
 use serde_json::Value;
 
+use self::difference::print_changes;
 use self::outputs::{Outputs, outputs};
 use crate::support::resources::parse;
 
 const DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden");
 
-/// The resources of each file.
-fn cases() -> BTreeMap<String, Vec<Value>> {
-    let files = fs::read_dir(DIRECTORY).unwrap().map(|file| file.unwrap().path());
-    let case = |path: std::path::PathBuf| {
-        let name = path.file_name()?.to_str()?.strip_suffix(".yaml")?;
-        Some((name.to_owned(), parse(&fs::read_to_string(&path).unwrap())))
-    };
-    files.filter_map(case).collect()
-}
+/// The resources of each file, by a name such as `sidecar/canary`.
+static CASES: LazyLock<BTreeMap<String, Vec<Value>>> = LazyLock::new(|| read_cases(Path::new(DIRECTORY)));
 
-/// `after` without what is the same in `before`.
-fn difference(before: &Value, after: &Value) -> Value {
-    let children = |value: &Value| -> BTreeMap<String, Value> {
-        match value {
-            Value::Object(fields) => fields.clone().into_iter().collect(),
-            Value::Array(items) => {
-                items.iter().enumerate().map(|(index, item)| (index.to_string(), item.clone())).collect()
-            }
-            _ => BTreeMap::new(),
+fn read_cases(directory: &Path) -> BTreeMap<String, Vec<Value>> {
+    let mut cases = BTreeMap::new();
+    for path in fs::read_dir(directory).unwrap().map(|file| file.unwrap().path()) {
+        if path.is_dir() {
+            cases.extend(read_cases(&path));
+        } else if let Some(name) =
+            path.strip_prefix(DIRECTORY).unwrap().to_str().unwrap().strip_suffix(".yaml")
+        {
+            cases.insert(name.to_owned(), parse(&fs::read_to_string(&path).unwrap()));
         }
-    };
-    let (old, new) = (children(before), children(after));
-    if old.is_empty() || new.is_empty() {
-        return after.clone();
     }
-    let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
-    let changed = names.into_iter().filter(|name| old.get(*name) != new.get(*name));
-    changed
-        .map(|name| {
-            (name.clone(), difference(old.get(name).unwrap_or_default(), new.get(name).unwrap_or_default()))
-        })
-        .collect()
+    cases
 }
 
-fn print_changes(before: &Outputs, after: &Outputs) -> String {
-    let changes = difference(&serde_json::json!(before), &serde_json::json!(after));
-    changes.as_object().unwrap().iter().map(|(name, value)| render::print(name, value, 0)).collect()
+/// The case that another one is added to.
+fn base_of(case: &str) -> Option<String> {
+    let (directory, _) = case.split_once('/')?;
+    let base = format!("{directory}/base");
+    Some(if base != case && CASES.contains_key(&base) { base } else { "base".to_owned() })
+}
+
+/// The resources of a case and of its bases.
+fn resources(case: &str) -> Vec<Value> {
+    let inherited = base_of(case).map(|base| resources(&base)).unwrap_or_default();
+    [inherited, CASES[case].clone()].concat()
 }
 
 #[tokio::test]
 async fn translation_matches_golden_files() {
-    let mut cases = cases();
-    let cluster = cases.remove("cluster").unwrap();
-    let base = outputs(&cluster).await;
-    let mut snapshots = vec![("cluster".to_owned(), print_changes(&Outputs::new(), &base))];
-    for (name, resources) in cases {
-        snapshots.push((name, print_changes(&base, &outputs(&[cluster.clone(), resources].concat()).await)));
+    let mut all = BTreeMap::new();
+    for case in CASES.keys() {
+        all.insert(case, outputs(case, Semantics::Isthmus).await);
     }
-    insta::with_settings!({ snapshot_path => DIRECTORY, prepend_module_to_snapshot => false, omit_expression => true }, {
-        for (name, text) in snapshots {
-            insta::assert_snapshot!(name, text);
+    for (case, own) in &all {
+        let base = base_of(case).map_or_else(Outputs::new, |base| all[&base].clone());
+        let mut text = print_changes(&base, own);
+        let istio = print_changes(own, &outputs(case, Semantics::Istio).await);
+        if !istio.is_empty() {
+            text = format!("{text}\n# With Istio's semantics\n{istio}");
         }
-    });
+        let (directory, name) = case.split_once('/').unwrap_or(("", case));
+        let directory = Path::new(DIRECTORY).join(directory);
+        insta::with_settings!({ snapshot_path => directory, prepend_module_to_snapshot => false, omit_expression => true }, {
+            insta::assert_snapshot!(name, text);
+        });
+    }
 }

@@ -6,6 +6,7 @@ pub mod certificates;
 pub mod envoy;
 pub mod ingress;
 pub mod mesh;
+pub mod network;
 pub mod peers;
 pub mod resources;
 pub mod routes_page;

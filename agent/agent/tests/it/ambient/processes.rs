@@ -17,9 +17,10 @@ use federation_model::testing::parse;
 use federation_trust::bundle_set::bundle_to_pem;
 use serde_json::{Value, json};
 
-use self::host::{Host, NODE, shell};
+use self::host::{Host, NODE};
 use super::{Cluster, WEB, policy};
 use crate::fake_api::FakeApi;
+use crate::support::network::{in_network_namespace, shell};
 use crate::support::resources::{resource, service};
 use crate::support::tls_api::{TlsServer, start_with_nodes};
 use crate::support::{Ca, config};
@@ -29,31 +30,13 @@ const AGENT_FOR_MACHINES: &str = "127.0.0.1:15016";
 /// The Service of `web`. Without kube-proxy, only a node proxy can resolve this address.
 const WEB_SERVICE: &str = "10.96.0.1:80";
 
-/// Runs the current test again as the first process of new namespaces, so that none of its rules, mounts and processes outlast it.
 fn isolated(test: impl AsyncFnOnce(Mesh)) {
-    if std::process::id() == 1 {
-        shell(&format!(
-            "ip link set lo up; ip link add pods up type bridge; ip address add {NODE}/24 dev pods"
-        ));
+    in_network_namespace(async {
+        shell(&format!("ip link add pods up type bridge; ip address add {NODE}/24 dev pods"));
         // Otherwise, a connection to a Service that no proxy has redirected would wait for its timeout.
         shell("ip route add local 10.96.0.0/16 dev lo");
-        let runtime = tokio::runtime::Runtime::new().unwrap();
-        return runtime.block_on(async { test(Mesh::start().await).await });
-    }
-    let unshare = || {
-        let mut command = Command::new("unshare");
-        command.args(["--net", "--pid", "--kill-child", "--mount-proc"]);
-        command
-    };
-    if !unshare().args(["nft", "list tables"]).output().is_ok_and(|output| output.status.success()) {
-        let reason = "node proxies need root and nft";
-        assert!(std::env::var_os("ISTHMUS_REQUIRE").is_none_or(|what| what != "all"), "{reason}");
-        return eprintln!("skipped: {reason}");
-    }
-    let (binary, thread) = (std::env::current_exe().unwrap(), std::thread::current());
-    let output = unshare().arg(binary).args(["--exact", thread.name().unwrap()]).output().unwrap();
-    let output = String::from_utf8_lossy(&[output.stderr, output.stdout].concat()).into_owned();
-    assert!(output.contains("test result: ok. 1 passed"), "{output}");
+        test(Mesh::start().await).await;
+    });
 }
 
 /// The pods of [`Cluster`] with their two node proxies, and a host outside of the mesh.

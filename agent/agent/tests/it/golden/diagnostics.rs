@@ -1,18 +1,18 @@
 //! `explain`, `analyze` and `authz` agree with the resources of Envoy.
 
-use super::cases;
+use agent_policy::Semantics;
+
 use super::outputs::{Outputs, outputs};
 
 async fn translate(case: &str) -> Outputs {
-    let cases = cases();
-    outputs(&[cases["cluster"].clone(), cases[case].clone()].concat()).await
+    outputs(case, Semantics::Isthmus).await
 }
 
 #[tokio::test]
 async fn explain_finds_external_and_udp_backends_of_an_ingress_gateway() {
     for (case, port, endpoint, resource) in [
-        ("ingress_external", 80, "api.example.com:443", "istio ingress cds api.example.com:80"),
-        ("ingress_udp", 53, "10.1.0.4:53", "ingress eds ingress_udp_53"),
+        ("istio_gateway/external", 80, "api.example.com:443", "istio-ingress cds api.example.com:80"),
+        ("ingress/udp", 53, "10.1.0.4:53", "ingress eds ingress_udp_53"),
     ] {
         let outputs = translate(case).await;
         let explained = &outputs[&format!("explain www.example.com:{port}")][0];
@@ -26,7 +26,8 @@ async fn explain_finds_external_and_udp_backends_of_an_ingress_gateway() {
 
 #[tokio::test]
 async fn unresolved_destination_fails_in_envoy_and_in_diagnostics() {
-    for (case, field) in [("undefined_subset", "destination.subset"), ("ambiguous_port", "destination.port")]
+    for (case, field) in
+        [("sidecar/undefined_subset", "destination.subset"), ("sidecar/ambiguous_port", "destination.port")]
     {
         let outputs = translate(case).await;
         assert_eq!(
@@ -41,8 +42,8 @@ async fn unresolved_destination_fails_in_envoy_and_in_diagnostics() {
 
 #[tokio::test]
 async fn unknown_provider_denies_in_envoy_and_in_diagnostics() {
-    let outputs = translate("unknown_provider").await;
+    let outputs = translate("security/unknown_provider").await;
     assert!(outputs["sidecar ecds access_deny"].to_string().contains("policy[custom]"));
-    assert_eq!(outputs["authz"][0]["decisions"][0]["verdict"], "refused");
-    assert!(outputs["analyze"][0].as_str().unwrap().contains("spec.provider.name"));
+    assert_eq!(outputs["authz demo/web from shop/cart"][0]["decisions"][0]["verdict"], "refused");
+    assert!(outputs["analyze"].to_string().contains("spec.provider.name"));
 }

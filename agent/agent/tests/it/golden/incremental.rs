@@ -2,31 +2,31 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use agent_plan::translate::{Translation, Translator};
+use agent_policy::Semantics;
 use agent_xds::build::{Encoder, PodDestinations};
 use agent_xds::{ResourceType, Snapshot};
-use federation_model::data_plane::GatewayConfig;
 use proptest::prelude::*;
+use proptest::sample::{Index, select, subsequence};
 use proptest::test_runner::RngSeed;
 use serde_json::{Value, json};
 
-use super::cases;
-use super::outputs::{federation, nodes};
-use crate::support::resources::{Resources, settings};
+use super::agent::{Agent, Results};
+use super::outputs::nodes;
+use super::{CASES, resources};
 
-struct Agent(Translator, Encoder, PodDestinations);
+struct Pipeline(Agent, Encoder, PodDestinations);
 
-impl Agent {
-    fn new() -> Self {
+impl Pipeline {
+    fn new(semantics: Semantics) -> Self {
         let mut pods = PodDestinations::default();
         pods.add(&["10.1.0.2:8080".to_owned()]);
-        Self(Translator::new(settings()), Encoder::default(), pods)
+        Self(Agent::new(&[], semantics), Encoder::default(), pods)
     }
 
-    fn apply(&mut self, resources: &[&Value], federation: GatewayConfig) -> (Translation, [Snapshot; 4]) {
-        let translation = Resources::decode(resources.iter().copied()).translate(&mut self.0, federation);
-        let snapshots = nodes().map(|(_, node)| self.1.encode(&translation.ir, &node, &mut self.2));
-        (translation, snapshots)
+    fn apply(&mut self, resources: &[Value]) -> (Results, [Snapshot; 7]) {
+        let results = self.0.apply(resources);
+        let snapshots = nodes().map(|(_, node)| self.1.encode(&results.translation.ir, &node, &mut self.2));
+        (results, snapshots)
     }
 }
 
@@ -42,31 +42,22 @@ fn changes(snapshots: [&Snapshot; 2], kind: ResourceType) -> BTreeSet<&String> {
     before.keys().chain(after.keys()).copied().filter(|name| before.get(name) != after.get(name)).collect()
 }
 
-/// Each step adds or removes one resource, or changes the federation.
-fn check_steps(start: &[bool], steps: &[usize]) {
+/// Each step adds or removes one resource of some cases.
+fn check_steps(semantics: Semantics, cases: &[&String], steps: &[Index]) {
     let mut all: Vec<(Value, bool)> = Vec::new();
-    for ((name, resources), exists) in cases().into_iter().zip(start.iter().cycle()) {
-        all.extend(resources.into_iter().map(|resource| (resource, *exists || name == "cluster")));
-    }
-    let (mut agent, mut config, mut last) = (Agent::new(), federation(), <[Snapshot; 4]>::default());
-    for step in steps {
-        match (step % (all.len() + 12)).checked_sub(12) {
-            Some(index) => all[index].1 ^= true,
-            None => match step % 4 {
-                0 => config.egress.clear(),
-                1 => config.ingress.clear(),
-                2 => config
-                    .egress
-                    .values_mut()
-                    .for_each(|port| port.demote(|target| target.address.port() == 8080)),
-                _ => config = federation(),
-            },
+    for resource in cases.iter().flat_map(|case| resources(case)) {
+        if all.iter().all(|(known, _)| *known != resource) {
+            all.push((resource, true));
         }
+    }
+    let (mut agent, mut last) = (Pipeline::new(semantics), <[Snapshot; 7]>::default());
+    for step in steps {
+        step.get_mut(&mut all).1 ^= true;
         let resources: Vec<_> =
-            all.iter().filter(|(_, exists)| *exists).map(|(resource, _)| resource).collect();
-        let (translation, snapshots) = agent.apply(&resources, config.clone());
-        let (fresh_translation, fresh) = Agent::new().apply(&resources, config.clone());
-        assert_eq!(translation, fresh_translation);
+            all.iter().filter(|(_, exists)| *exists).map(|(resource, _)| resource.clone()).collect();
+        let (results, snapshots) = agent.apply(&resources);
+        let (fresh_results, fresh) = Pipeline::new(semantics).apply(&resources);
+        assert_eq!(results, fresh_results);
         for ((snapshot, fresh), last) in snapshots.iter().zip(&fresh).zip(&last) {
             for kind in ResourceType::ALL {
                 assert_eq!(changes([snapshot, fresh], kind), BTreeSet::new(), "{kind:?}");
@@ -88,45 +79,60 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 16, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
     #[test]
-    fn incremental_output_equals_a_fresh_build(start: [bool; 32], steps in prop::collection::vec(0..10_000_usize, 2..40)) {
-        check_steps(&start, &steps);
+    fn incremental_output_equals_a_fresh_build(
+        semantics in select(vec![Semantics::Isthmus, Semantics::Istio]),
+        cases in subsequence(Vec::from_iter(CASES.keys()), 12),
+        steps in prop::collection::vec(any::<Index>(), 2..30),
+    ) {
+        check_steps(semantics, &cases, &steps);
     }
 }
 
 /// Envoy closes connections when their listener or cluster changes.
 #[test]
 fn change_affects_one_type_of_resource() {
-    let (cases, weight) = (cases(), "/spec/rules/0/backendRefs/0/weight");
+    let weight = "/spec/rules/0/backendRefs/0/weight";
     for (case, kind, field, value, expected) in [
-        ("ingress_streams", "TCPRoute", weight, json!(9), &[ResourceType::Extension][..]),
-        ("ingress_https", "Secret", "/stringData/tls.key", json!("new"), &[ResourceType::Secret]),
+        ("ingress/streams", "TCPRoute", weight, json!(9), &[ResourceType::Extension][..]),
+        ("ingress/https", "Secret", "/stringData/tls.key", json!("new"), &[ResourceType::Secret]),
         (
-            "ingress_udp",
+            "ingress/udp",
             "EndpointSlice",
             "/endpoints/0/addresses/0",
             json!("10.1.0.8"),
             &[ResourceType::Endpoint],
         ),
-        ("tcp_split", "VirtualService", "/spec/tcp/0/route/0/weight", json!(9), &[ResourceType::Endpoint]),
         (
-            "canary",
+            "sidecar/tcp_split",
+            "VirtualService",
+            "/spec/tcp/0/route/0/weight",
+            json!(9),
+            &[ResourceType::Endpoint],
+        ),
+        (
+            "sidecar/canary",
             "VirtualService",
             "/spec/http/1/route/0/weight",
             json!(9),
             &[ResourceType::Route, ResourceType::VirtualHost],
         ),
-        ("authorization", "AuthorizationPolicy", "/spec/action", json!("ALLOW"), &[ResourceType::Extension]),
+        (
+            "security/authorization",
+            "AuthorizationPolicy",
+            "/spec/action",
+            json!("ALLOW"),
+            &[ResourceType::Extension],
+        ),
     ] {
-        let (mut agent, mut resources) =
-            (Agent::new(), [cases["cluster"].clone(), cases[case].clone()].concat());
-        let (_, before) = agent.apply(&Vec::from_iter(&resources), federation());
+        let (mut agent, mut resources) = (Pipeline::new(Semantics::Isthmus), resources(case));
+        let (_, before) = agent.apply(&resources);
         *resources
             .iter_mut()
-            .rfind(|resource| resource["kind"] == kind)
+            .rfind(|resource| resource["kind"] == kind && resource["cluster"].is_null())
             .unwrap()
             .pointer_mut(field)
             .unwrap() = value;
-        let (_, after) = agent.apply(&Vec::from_iter(&resources), federation());
+        let (_, after) = agent.apply(&resources);
         let is_changed = |kind: &ResourceType| {
             before.iter().zip(&after).any(|pair| !changes(pair.into(), *kind).is_empty())
         };

@@ -1,117 +1,175 @@
-//! Everything that the agent derives from some resources.
+//! Everything that the agent derives from the resources of a case.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Instant;
 
+use agent_ambient::Changes;
 use agent_plan::mesh::{Inventory, RouteStatuses, route_checks};
 use agent_plan::source_state::Problem;
 use agent_plan::translate::Translation;
-use agent_xds::build::{Encoder, PodDestinations};
-use agent_xds::{MeshSender, NodeInfo, ResourceType};
-use federation_model::data_plane::{AppProtocol, GatewayConfig};
-use federation_model::testing;
+use agent_policy::Semantics;
+use agent_xds::build::Encoder;
+use agent_xds::{MeshSender, NodeInfo, ResourceType, Snapshot};
 use serde_json::{Value, json};
 
-use super::render::unpack;
-use crate::support::resources::{Resources, publish, settings};
+use super::agent::{Agent, Results, decode};
+use super::render::resource;
 use crate::support::routes_page::RoutesPage;
-use crate::support::{egress, gateway_target, plain_target, port, trust_domain};
 
-pub(super) type Outputs = BTreeMap<String, Value>;
+pub(super) type Outputs = BTreeMap<String, Arc<Value>>;
+type Output = (String, Value);
 
-/// The clusters `east` and `west` export `demo/web`.
-pub(super) fn federation() -> GatewayConfig {
-    let id = port("demo/web", 80);
-    let local = ["10.1.0.1:8080", "10.1.0.2:8080"].map(|address| plain_target(address.parse().unwrap()));
-    let west = gateway_target("192.0.2.2:15443".parse().unwrap(), "west", &id);
-    GatewayConfig {
-        egress: [(id.clone(), egress("240.0.0.1", AppProtocol::Http, [local.into(), vec![west]]))].into(),
-        ingress: [(id, crate::routes_page::exported())].into(),
-        cluster_domains: ["east", "west"].map(|name| (trust_domain(name), name.parse().unwrap())).into(),
-        ..testing::gateway_config("east")
-    }
-}
-
-/// One Envoy of each kind.
-pub(super) fn nodes() -> [(&'static str, NodeInfo); 4] {
-    let node = |namespace, account, mut meta: Value| {
-        (meta["namespace"], meta["service_account"]) = (json!(namespace), json!(account));
-        NodeInfo {
-            id: "demo/web-1".to_owned(),
-            version: None,
-            has_telemetry: false,
-            meta: serde_json::from_value(meta).unwrap(),
-        }
+/// One Envoy of each kind. Only `client` has telemetry, and `imports` is outside of the mesh.
+pub(super) fn nodes() -> [(&'static str, NodeInfo); 7] {
+    let node = |pod: &str, account, mut meta: Value| {
+        (meta["namespace"], meta["service_account"]) = (json!(pod.split('/').next()), json!(account));
+        let meta = serde_json::from_value(meta).unwrap();
+        NodeInfo { id: pod.to_owned(), version: None, has_telemetry: account == "cart", meta }
     };
-    let inbound = json!({"service": "web", "namespace": "demo", "port": 80, "listen": "10.1.0.1:8080", "backend": "127.0.0.1:80"});
+    let inbound = json!({"service": "web", "namespace": "demo", "port": 80, "listen": "127.0.0.1:8443", "backend": "127.0.0.1:80"});
+    let standalone = json!({"outbound": "127.0.0.1:15001", "inbound": [inbound], "labels": {"app": "web"}});
     let gateway = json!({"pod_ips": "10.1.0.9", "gateway": true});
     [
-        ("sidecar", node("demo", "web", json!({"pod_ips": "10.1.0.1"}))),
-        ("ingress", node("demo", "edge-isthmus", gateway.clone())),
-        ("istio ingress", node("isthmus-system", "istio-ingressgateway", gateway)),
-        (
-            "standalone",
-            node(
-                "demo",
-                "web",
-                json!({"outbound": "127.0.0.1:15001", "inbound": [inbound], "labels": {"app": "web"}}),
-            ),
-        ),
+        ("sidecar", node("demo/web-1", "web", json!({"pod_ips": "10.1.0.1"}))),
+        ("client", node("shop/cart", "cart", json!({"pod_ips": "10.1.0.5"}))),
+        ("ingress", node("demo/edge", "edge-isthmus", gateway.clone())),
+        ("istio-ingress", node("isthmus-system/edge", "istio-ingressgateway", gateway.clone())),
+        ("waypoint", node("demo/way", "way-isthmus", gateway)),
+        ("standalone", node("demo/vm", "web", standalone.clone())),
+        ("imports", node("demo/vm", "web", standalone)),
     ]
 }
 
-/// What `isthmus explain` and `isthmus authz check` show.
-async fn explain(page: RoutesPage, outputs: &mut Outputs) {
-    for path in ["routes/demo/web", "gateways/demo/edge", "gateways/isthmus-system/istio-ingressgateway"] {
-        let (status, text) =
-            page.send_to(path, &[("header", "host: www.example.com"), ("pod", "10.1.0.1")]).await;
-        let ports: Vec<Value> = if status == 200 { serde_json::from_str(&text).unwrap() } else { Vec::new() };
-        for port in ports {
-            outputs.insert(
-                format!("explain {}:{}", port["host"].as_str().unwrap(), port["port"]),
-                port["request"]["destinations"].clone(),
-            );
-        }
+/// The resources of an Envoy that has just connected.
+pub(super) fn encode(results: &Results, name: &str, node: &NodeInfo) -> Snapshot {
+    let ir = &results.translation.ir;
+    if name == "imports" {
+        return Encoder::default().encode_imports(&ir.federation, node);
     }
-    let (_, text) = page.send_to("access/demo/web", &[("client", "shop/cart"), ("path", "/")]).await;
-    outputs.insert("authz".to_owned(), serde_json::from_str::<Value>(&text).unwrap()["ports"].clone());
+    agent_xds::build::first_snapshot(ir, node)
 }
 
-pub(super) async fn outputs(resources: &[Value]) -> Outputs {
-    let sender = MeshSender::default();
-    let translation = publish(&sender, resources, federation());
-    let Translation { ir, mesh, ingresses: planned, .. } = &translation;
+pub(super) async fn outputs(case: &str, semantics: Semantics) -> Outputs {
+    let resources = super::resources(case);
+    let mut agent = Agent::new(&resources, semantics);
+    let results = agent.apply(&resources);
+    let translation = &results.translation;
+    let findings = route_checks::check(
+        &decode(&resources, "east").objects,
+        &Inventory::new(translation),
+        &agent.settings,
+    );
+    let findings = findings
+        .into_iter()
+        .map(|finding| format!("{:?}: {}", finding.severity, Problem::from(finding.clone())));
+    let others = [
+        vec![("analyze".to_owned(), findings.collect())],
+        clusterset(&results),
+        node_proxies(translation),
+        statuses(translation),
+        explain(translation).await,
+    ];
+    others.into_iter().flatten().map(|(name, value)| (name, value.into())).chain(envoys(&results)).collect()
+}
+
+/// Gateways that do not exist in a case have no listeners, and are left out.
+fn envoys(results: &Results) -> Outputs {
     let mut outputs = Outputs::new();
     for (proxy, node) in nodes() {
-        let snapshot = Encoder::default().encode(ir, &node, &mut PodDestinations::default());
+        let snapshot = encode(results, proxy, &node);
+        if snapshot.resources(ResourceType::Listener).iter().next().is_none() {
+            continue;
+        }
         for kind in ResourceType::ALL {
-            for (name, resource) in snapshot.resources(kind).iter() {
-                outputs.insert(
-                    format!("{proxy} {} {name}", kind.short_name()),
-                    unpack(&resource.body.type_url, &resource.body.value),
-                );
+            for (name, encoded) in snapshot.resources(kind).iter() {
+                outputs.insert(format!("{proxy} {} {name}", kind.short_name()), resource(encoded));
             }
         }
     }
-    let statuses = RouteStatuses::new(&translation);
+    outputs
+}
+
+/// The exports, DNS records and the configuration of east-west gateways.
+fn clusterset(Results { exports, desired, .. }: &Results) -> Vec<Output> {
+    let mut outputs = vec![("east-west gateway".to_owned(), json!(desired.gateway))];
+    outputs.extend(
+        exports.exports.iter().map(|(id, own)| (format!("published export {id}"), json!(own.export))),
+    );
+    outputs.extend(
+        exports.invalid.iter().map(|(id, error)| (format!("invalid export {id}"), json!(error.to_string()))),
+    );
+    outputs.extend(
+        exports.warnings.iter().map(|(id, warning)| (format!("export warning {id}"), json!(warning))),
+    );
+    for (id, service) in &desired.dns.services {
+        let ports = service.ports.iter().map(|port| json!([port.name, port.protocol, port.port]));
+        let addresses = format!("{:?}", service.kind).replace('"', "").replace(", ", ",");
+        outputs.push((
+            format!("dns {}", id.host()),
+            json!({"addresses": addresses, "ports": Value::from_iter(ports)}),
+        ));
+    }
+    outputs
+}
+
+/// The entries of the first message to each node proxy.
+fn node_proxies(Translation { ir, .. }: &Translation) -> Vec<Output> {
+    let mut outputs = Vec::new();
+    for proxy in ["node-a", "demo/machine:vm"] {
+        let Value::Object(message) = json!(Changes::between(None, ir, proxy)) else { continue };
+        for (field, value) in message {
+            let Value::Array(entries) = value else {
+                outputs.push((format!("{proxy} {field}"), value));
+                continue;
+            };
+            let name = |key: &Value| format!("{proxy} {field} {}", key.to_string().replace('"', ""));
+            outputs.extend(entries.iter().map(|entry| (name(&entry[0]), entry[1].clone())));
+        }
+    }
+    outputs
+}
+
+fn statuses(translation: &Translation) -> Vec<Output> {
+    let Translation { mesh, ingresses: planned, .. } = translation;
+    let statuses = RouteStatuses::new(translation);
     let now = serde_json::from_value(json!("2026-01-01T00:00:00Z")).unwrap();
     let routes = mesh.routes.iter().map(|(key, route)| (key, statuses.entries(key, route, &[], &now).into()));
     let others =
         planned.statuses.iter().chain(&planned.policies).map(|(key, planned)| (key, planned.status.clone()));
-    outputs.extend(
-        routes.chain(others).map(|((kind, key), status)| (format!("status {} {key}", kind.kind), status)),
-    );
-    let findings = route_checks::check(
-        &Resources::decode(resources).objects,
-        &Inventory::new(&translation),
-        &settings(),
-    );
-    outputs.insert(
-        "analyze".to_owned(),
-        findings
-            .into_iter()
-            .map(|finding| format!("{:?}: {}", finding.severity, Problem::from(finding.clone())))
-            .collect(),
-    );
-    explain(RoutesPage::start(sender.subscribe()).await, &mut outputs).await;
+    routes
+        .chain(others)
+        .map(|((kind, key), status)| (format!("status {} {key}", kind.kind), status))
+        .collect()
+}
+
+pub(super) async fn pages(translation: &Translation) -> RoutesPage {
+    let sender = MeshSender::default();
+    sender.set(Arc::clone(&translation.ir), 1, Instant::now());
+    RoutesPage::start(sender.subscribe()).await
+}
+
+/// What `isthmus explain` and `isthmus authz check` show.
+async fn explain(translation: &Translation) -> Vec<Output> {
+    let (page, mut outputs) = (pages(translation).await, Vec::new());
+    for path in ["routes/demo/web", "gateways/demo/edge", "gateways/isthmus-system/istio-ingressgateway"] {
+        let (status, text) =
+            page.send_to(path, &[("header", "host: www.example.com"), ("pod", "10.1.0.5")]).await;
+        let ports: Vec<Value> = if status == 200 { serde_json::from_str(&text).unwrap() } else { Vec::new() };
+        for port in ports {
+            let name = format!("explain {}:{}", port["host"].as_str().unwrap(), port["port"]);
+            outputs.push((name, port["request"]["destinations"].clone()));
+        }
+    }
+    for service in ["demo/web", "demo/db"] {
+        for client in ["shop/cart", "west/shop/cart", "none"] {
+            let (_, text) =
+                page.send_to(&format!("access/{service}"), &[("client", client), ("path", "/")]).await;
+            outputs.push((
+                format!("authz {service} from {client}"),
+                text.parse::<Value>().unwrap()["ports"].take(),
+            ));
+        }
+    }
     outputs
 }

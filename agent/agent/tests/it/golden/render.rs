@@ -1,7 +1,9 @@
 //! Prints xDS resources in a form that resembles YAML.
 
-use std::sync::LazyLock;
+use std::collections::BTreeMap;
+use std::sync::{Arc, LazyLock, Mutex};
 
+use agent_xds::resource::Resource;
 use protox::prost_reflect::{DescriptorPool, DynamicMessage, Kind, ReflectMessage, Value as Field};
 use serde_json::{Map, Value, json};
 
@@ -14,8 +16,17 @@ static ENVOY_API: LazyLock<DescriptorPool> = LazyLock::new(|| {
     protox::Compiler::new([directory]).unwrap().open_files(files).unwrap().descriptor_pool()
 });
 
+/// Decodes a resource. Most are the same in all cases.
+pub(super) fn resource(Resource { version, body }: &Resource) -> Arc<Value> {
+    static DECODED: Mutex<BTreeMap<Arc<str>, Arc<Value>>> = Mutex::new(BTreeMap::new());
+    let mut decoded = DECODED.lock().unwrap();
+    Arc::clone(
+        decoded.entry(Arc::clone(version)).or_insert_with(|| unpack(&body.type_url, &body.value).into()),
+    )
+}
+
 /// Decodes a packed message, and those in it.
-pub(super) fn unpack(type_url: &str, bytes: &[u8]) -> Value {
+fn unpack(type_url: &str, bytes: &[u8]) -> Value {
     let descriptor = ENVOY_API.get_message_by_name(type_url.rsplit('/').next().unwrap()).unwrap();
     message(&DynamicMessage::decode(descriptor, bytes).unwrap())
 }

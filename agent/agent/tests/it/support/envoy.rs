@@ -9,10 +9,11 @@ use agent_xds::node::TELEMETRY_KEY;
 use agent_xds::{NodeMeta, NodeStatus};
 use federation_kit::testing::eventually;
 use serde_json::Value;
+use tempfile::TempDir;
 use tokio::process::{Child, Command};
 
 use super::peers::http_get;
-use super::{DEADLINE, LocalApiServer, within_deadline};
+use super::{DEADLINE, LocalApiServer, socket, within_deadline};
 
 /// The path in `ISTHMUS_ENVOY`, or the one where `make setup` installs Envoy.
 fn binary() -> PathBuf {
@@ -31,7 +32,7 @@ pub struct Envoy {
     pub node: String,
     admin: std::net::SocketAddr,
     log: PathBuf,
-    _child: Child,
+    child: Child,
 }
 
 impl Envoy {
@@ -79,13 +80,30 @@ impl Envoy {
         meta: NodeMeta,
         types: &[&str],
     ) -> Self {
-        let file = |name: &str| agent.dir.path().join(format!("{node}.{name}").replace('/', "-"));
+        let envoy = Self::spawn(edit, &agent.dir, node, protocol, meta).await;
+        let is_done = |status: &NodeStatus| {
+            status.rejected > 0 || types.iter().all(|kind| status.acked.contains_key(kind))
+        };
+        let nodes = agent.status.wait_for(|nodes| nodes.get(node).is_some_and(is_done));
+        assert_eq!(within_deadline(nodes).await[node].last_error, None);
+        envoy
+    }
+
+    /// Starts an Envoy for the xDS server at the [`socket`] in `dir`.
+    pub async fn spawn(
+        edit: impl FnOnce(&mut Value),
+        dir: &TempDir,
+        node: &str,
+        protocol: Protocol,
+        meta: NodeMeta,
+    ) -> Self {
+        let file = |name: &str| dir.path().join(format!("{node}.{name}").replace('/', "-"));
         let bootstrap = Bootstrap {
             node_id: node.to_owned(),
             node_cluster: "east".to_owned(),
             meta,
             admin: "127.0.0.1:0".parse().unwrap(),
-            agent: agent.address.clone(),
+            agent: socket(dir),
             protocol,
         };
         let mut bootstrap: Value = render(&bootstrap).parse().unwrap();
@@ -114,13 +132,12 @@ impl Envoy {
         let admin =
             eventually(DEADLINE, async || std::fs::read_to_string(file("admin")).ok()?.trim().parse().ok());
         let admin = admin.await.expect("Envoy writes its admin address");
-        let envoy = Self { node: node.to_owned(), admin, log: file("log"), _child: child };
-        let is_done = |status: &NodeStatus| {
-            status.rejected > 0 || types.iter().all(|kind| status.acked.contains_key(kind))
-        };
-        let nodes = agent.status.wait_for(|nodes| nodes.get(node).is_some_and(is_done));
-        assert_eq!(within_deadline(nodes).await[node].last_error, None);
-        envoy
+        Self { node: node.to_owned(), admin, log: file("log"), child }
+    }
+
+    /// Returns when its ports are free.
+    pub async fn stop(mut self) {
+        self.child.kill().await.unwrap();
     }
 
     /// What it has logged about requests, as lines of JSON.

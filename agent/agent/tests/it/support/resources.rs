@@ -1,6 +1,5 @@
 //! Kubernetes resources in YAML, as the input of a translation.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
@@ -11,6 +10,7 @@ use agent_objects::{Document, KINDS, LocalObjects, ObjectKey, RouteObject};
 use agent_plan::ingress::contents::{Certificate, Contents, Reference};
 use agent_plan::mesh::{MeshObjects, MeshPod};
 use agent_plan::translate::{Input, MeshSettings, Translation, Translator};
+use agent_policy::{AuthorizationPolicy, ByNamespace};
 use agent_xds::MeshSender;
 use federation_model::data_plane::GatewayConfig;
 use federation_model::sidecars::PortSet;
@@ -74,6 +74,7 @@ pub struct Resources {
     pub objects: LocalObjects,
     pub mesh: MeshObjects,
     pub contents: Contents,
+    pub shared_policies: ByNamespace<AuthorizationPolicy>,
 }
 
 impl Resources {
@@ -99,7 +100,7 @@ impl Resources {
                 objects: &self.objects,
                 mesh,
                 federation,
-                shared_policies: &BTreeMap::new(),
+                shared_policies: &self.shared_policies,
                 jwks: &Arc::default(),
                 contents: &contents.clone().into(),
                 envoys: &Arc::default(),

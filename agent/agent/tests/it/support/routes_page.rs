@@ -26,7 +26,7 @@ impl RoutesPage {
         let address = listener.local_addr().unwrap();
         let pages = routes::pages(mesh, PlainTextClients::default());
         tokio::spawn(async move { axum::serve(listener, pages).await.unwrap() });
-        Self { address, client: reqwest::Client::builder().no_proxy().build().unwrap() }
+        Self { address, client: reqwest::Client::builder().no_proxy().tls_certs_only([]).build().unwrap() }
     }
 
     pub async fn send(&self, service: &str, parameters: &[(&str, &str)]) -> (u16, String) {

@@ -13,6 +13,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 
 use super::kill;
+use crate::support::network::shell;
 use crate::support::{DEADLINE, within_deadline};
 
 /// The address of the bridge that connects all hosts.
@@ -23,12 +24,6 @@ const PORTS: [u16; 3] = [22, 5_432, 8_080];
 pub const RESET: &[u8] = b"reset";
 /// A server sends it after its client has closed its side.
 pub const LAST_WORD: &[u8] = b"bye";
-
-pub fn shell(script: &str) -> String {
-    let output = Command::new("sh").args(["-ec", script]).output().unwrap();
-    assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).unwrap()
-}
 
 pub struct Host {
     pub network: Network,

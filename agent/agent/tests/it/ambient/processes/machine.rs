@@ -8,10 +8,11 @@ use federation_kit::testing::eventually;
 use federation_model::machine::{GRANT_KEY, KEY_HASH, TOKEN_HASH, hash, secret_name};
 use serde_json::json;
 
-use super::host::{Host, NODE, shell, wait_until_closed};
+use super::host::{Host, NODE, wait_until_closed};
 use super::{AGENT_FOR_MACHINES, Mesh, WEB_SERVICE, isolated, kill, policy, policy_for_account, strict};
 use crate::ambient::machines::machine as workload_entry;
 use crate::support::DEADLINE;
+use crate::support::network::shell;
 
 const ADDRESS: &str = "10.0.0.20";
 /// The port of the WorkloadEntry, and another one.

@@ -1,0 +1,3 @@
+# The local name also has the endpoints of west.
+kind: Settings
+cluster_local_failover: true

@@ -1,0 +1,19 @@
+# An exported headless Service, whose pod gets a VIP.
+apiVersion: v1
+kind: Service
+metadata: {name: pods, namespace: demo}
+spec:
+  clusterIP: None
+  ports: [{name: http, port: 8080}]
+---
+apiVersion: discovery.k8s.io/v1
+kind: EndpointSlice
+metadata: {name: pods, namespace: demo, labels: {kubernetes.io/service-name: pods}}
+addressType: IPv4
+ports: [{name: http, port: 8080}]
+endpoints:
+- {addresses: [10.1.0.1], hostname: web-1}
+---
+apiVersion: multicluster.x-k8s.io/v1alpha1
+kind: ServiceExport
+metadata: {name: pods, namespace: demo}

@@ -1,0 +1,4 @@
+# An export for another cluster than west.
+apiVersion: multicluster.x-k8s.io/v1alpha1
+kind: ServiceExport
+metadata: {name: web, namespace: demo, annotations: {isthmus.dev/scope: south}}

@@ -1,0 +1,3 @@
+# The mesh denies unknown destinations.
+kind: Settings
+outbound: REGISTRY_ONLY

@@ -1,0 +1,7 @@
+# A workload of another cluster is allowed.
+apiVersion: security.istio.io/v1
+kind: AuthorizationPolicy
+metadata: {name: web, namespace: demo}
+spec:
+  selector: {matchLabels: {app: web}}
+  rules: [{from: [{source: {principals: [west.lab/ns/shop/*]}}]}]

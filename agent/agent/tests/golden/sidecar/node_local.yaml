@@ -1,0 +1,9 @@
+# A Service whose clients stay on their node.
+apiVersion: v1
+kind: Service
+metadata: {name: web, namespace: demo}
+spec:
+  clusterIP: 10.96.0.1
+  ports: [{name: http, port: 80}]
+  selector: {app: web}
+  internalTrafficPolicy: Local

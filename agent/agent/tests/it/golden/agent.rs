@@ -1,0 +1,194 @@
+//! The pure steps of the agent in `east`, with a federation that has accepted the exports of `east` and `west`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use agent_inject::ambient::MODE_LABEL;
+use agent_plan::listing::{EndpointLister, EndpointPod};
+use agent_plan::mesh::{self, AmbientSettings, PeerPolicies, Peers, PodNetwork};
+use agent_plan::policy::effective_policies;
+use agent_plan::translate::{MeshSettings, Translation, Translator};
+use agent_plan::{
+    ClusterFacts, DesiredState, FailoverContext, LocalView, PlanConfig, Planner, VipView, derive_local_view,
+};
+use agent_policy::telemetry::Provider;
+use agent_policy::{Authorizer, AuthorizerProtocol, SecurityPolicies, Semantics};
+use federation_model::bundle::CaCertificate;
+use federation_model::data_plane::ServicePortId;
+use federation_model::sidecars::OutboundTrafficPolicy;
+use federation_model::testing::{self, parse};
+use federation_model::{
+    Bundle, Cluster, FailoverInputs, FederationView, IpFamily, Revision, Revoked, SpiffeId, VipRanges,
+};
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::support::resources::{Resources, settings};
+use crate::support::trust_domain;
+
+/// The document `kind: Settings` of a case: inputs that are not Kubernetes resources.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Settings {
+    kind: String,
+    outbound: OutboundTrafficPolicy,
+    cluster_local_failover: bool,
+    /// The Service of the provider `authorizer`.
+    authorizer: Option<ServicePortId>,
+    revoked: Vec<SpiffeId>,
+    omits_endpoint_lists: bool,
+}
+
+impl Settings {
+    fn find(resources: &[Value]) -> Self {
+        let found = resources.iter().rfind(|resource| resource["kind"] == "Settings");
+        found.map(|settings| Self::deserialize(settings).unwrap()).unwrap_or_default()
+    }
+}
+
+pub(super) struct Agent {
+    pub(super) settings: MeshSettings,
+    /// The CA certificates of each trust domain. Snapshots have none, because keys are random.
+    pub(super) authorities: Vec<CaCertificate>,
+    planner: Planner,
+    translator: Translator,
+}
+
+#[derive(Debug, PartialEq)]
+pub(super) struct Results {
+    pub(super) exports: LocalView,
+    pub(super) desired: DesiredState,
+    pub(super) translation: Translation,
+}
+
+impl Agent {
+    pub(super) fn new(resources: &[Value], semantics: Semantics) -> Self {
+        let Settings { outbound, cluster_local_failover, authorizer, .. } = Settings::find(resources);
+        let mut settings = MeshSettings { semantics, outbound, cluster_local_failover, ..settings() };
+        settings.envoy_filter_namespaces.insert("demo".to_owned());
+        Arc::make_mut(&mut settings.telemetry)
+            .by_name
+            .insert("zipkin".to_owned(), Provider::Zipkin(parse("demo/db:9187")));
+        if let Some(service) = authorizer {
+            let (protocol, timeout) = (AuthorizerProtocol::Grpc, Duration::from_secs(1));
+            let authorizer = Authorizer { service, protocol, timeout, allows_on_failure: false };
+            settings.authorizers = Arc::new([("authorizer".to_owned(), authorizer)].into());
+        }
+        let translator = Translator::new(settings.clone());
+        Self { settings, authorities: Vec::new(), planner: Planner::default(), translator }
+    }
+
+    pub(super) fn apply(&mut self, resources: &[Value]) -> Results {
+        let settings = Settings::find(resources);
+        let mut view = self.empty_federation(&settings);
+        let west = Self::new(&[], Semantics::Isthmus).exports("west", &decode(resources, "west"));
+        accept(&mut view, &west, &settings);
+
+        let mut east = decode(resources, "east");
+        east.shared_policies = mesh::shared_policies(&view, &parse("east"), &east.objects);
+        let exports = self.exports("east", &east);
+        accept(&mut view, &exports, &settings);
+
+        let config = PlanConfig {
+            cluster: parse("east"),
+            trust_domain: trust_domain("east"),
+            bundle: None,
+            vip_view: VipView::new(&[IpFamily::IPv4], &[]).unwrap(),
+            listen_ports: None,
+            namespaces: None,
+        };
+        let inputs =
+            FailoverInputs { policies: effective_policies(&east.objects.policies), ..Default::default() };
+        let failover = FailoverContext { inputs: inputs.into(), ..FailoverContext::default() };
+        let desired = self.planner.plan(&view, &exports, &config, &failover);
+        let translation = east.translate(&mut self.translator, desired.gateway.clone());
+        Results { exports, desired, translation }
+    }
+
+    fn exports(&mut self, cluster: &str, resources: &Resources) -> LocalView {
+        let facts = ClusterFacts {
+            cluster: parse(cluster),
+            trust_domain: trust_domain(cluster),
+            zone: None,
+            pod_vips: true,
+        };
+        let mut local = derive_local_view(&resources.objects, &facts);
+        let source = &resources.objects;
+        let policies = PeerPolicies::new(&source.peer_authentications, &self.settings.root);
+        let (peers, labels) =
+            (Peers::new(&resources.mesh, &policies, &facts.trust_domain), resources.mesh.pod_labels());
+        EndpointLister::default().apply(&mut local, &facts.trust_domain, |backend| EndpointPod {
+            identity: peers.identity(&backend.address).cloned(),
+            is_ambient: peers.0.get(&backend.address.ip()).is_some_and(|peer| peer.is_ambient),
+            labels: labels.get(&backend.address.ip()).cloned(),
+        });
+        mesh::add_subsets(
+            &mut local,
+            &mesh::destination_rules(&source.destination_rules, &self.settings),
+            &labels,
+        );
+        mesh::share_policies(&mut local, source);
+        let policies = SecurityPolicies {
+            shared: resources.shared_policies.clone(),
+            ..self.settings.security_policies(source, &facts.trust_domain)
+        };
+        mesh::add_gateway_access(&mut local, source, &policies);
+        local
+    }
+
+    fn empty_federation(&self, settings: &Settings) -> FederationView {
+        let mut view = FederationView { revision: Revision(1), ..FederationView::default() };
+        for (name, region, gateway) in
+            [("east", "europe", "192.0.2.1:15443"), ("west", "america", "192.0.2.2:15443")]
+        {
+            let (region, gateways) = (Some(parse(region)), vec![testing::gateway(gateway)]);
+            view.clusters.insert(parse(name), Cluster { region, gateways, ..testing::cluster(name) });
+            let mut bundle = Bundle::new(trust_domain(name), self.authorities.clone(), 1, 60);
+            let revoked = settings.revoked.iter().filter(|id| *id.trust_domain() == trust_domain(name));
+            bundle.revoked = revoked.cloned().map(Revoked::Identity).collect();
+            view.bundles.insert(trust_domain(name), bundle);
+        }
+        view
+    }
+}
+
+/// Adds exports to the federation. `demo/web` comes first, so that it has the same VIP in all cases.
+fn accept(view: &mut FederationView, exports: &LocalView, settings: &Settings) {
+    for id in [&parse("demo/web")].into_iter().chain(exports.exports.keys()) {
+        let next = VipRanges::DEFAULT.nth(view.vips.len().try_into().unwrap()).unwrap();
+        view.vips.get_or_insert_with(id, || next);
+    }
+    for (id, own) in &exports.exports {
+        let mut export = own.export.as_ref().clone();
+        if settings.omits_endpoint_lists {
+            export.endpoint_list = None;
+        }
+        Arc::make_mut(view.exports.get_or_insert_with(id, Arc::default))
+            .insert(export.cluster.clone(), export.into());
+    }
+}
+
+/// The resources of one cluster. The connections of its ambient pods are redirected, and their UID is their name.
+pub(super) fn decode(resources: &[Value], cluster: &str) -> Resources {
+    let mut resources = resources.to_vec();
+    resources.retain_mut(|resource| {
+        let named = resource.as_object_mut().unwrap().remove("cluster");
+        resource["kind"] != "Settings" && named.unwrap_or_else(|| "east".into()) == cluster
+    });
+    let mut all = Resources::decode(&resources);
+    all.objects.namespaces.extend(["demo", "shop"].map(parse));
+    all.mesh.zones = ["a", "b"].map(|node| (node.into(), Arc::new(parse(&format!("zone-{node}"))))).into();
+    let without_sidecar = all.mesh.pods.extract_if(.., |_, pod| {
+        pod.labels.contains_key(MODE_LABEL) || pod.service_account == "isthmus-node"
+    });
+    for (key, mut pod) in without_sidecar {
+        let network =
+            PodNetwork { uid: key.name.to_string(), condition: Some(true), ..PodNetwork::default() };
+        Arc::make_mut(&mut pod).network = Some(network.into());
+        all.mesh.pods_without_sidecar.insert(key, pod);
+    }
+    let ambient =
+        AmbientSettings { system: parse("isthmus-system"), reads_istio_label: false, has_machines: true };
+    all.mesh = ambient.enroll(&all.mesh, &all.objects.workload_entries);
+    all
+}
