@@ -31,7 +31,7 @@ CONFIGURATIONS = [
     ("isthmus-node", "Config", ["east-west-gateway/node/src/config.rs"]),
 ]
 ANNOTATIONS = [
-    ("Annotations of a ServiceExport", ["agent/plan/src/derive/annotations.rs"]),
+    ("Annotations of a ServiceExport", ["agent/exports/src/derive/annotations.rs"]),
     ("Annotations of a pod", ["agent/inject/src/options.rs"]),
     (
         "Labels",

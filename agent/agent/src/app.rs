@@ -4,6 +4,7 @@
 //! Reading order: `agent` (start) → `source` → `planner` → `federation` (join, publish, watch) → `kubernetes` → `leadership` and `replicas`.
 
 mod agent;
+pub(crate) mod analysis;
 mod api_server;
 mod ca_files;
 mod cluster_dns;
@@ -19,7 +20,6 @@ mod peer_health;
 mod planner;
 mod publish_states;
 mod replicas;
-mod route_checks;
 mod sidecars;
 mod source;
 mod token_reviewer;
@@ -28,9 +28,9 @@ mod trust_rollout;
 use federation_kit::daemon::Process;
 use federation_kit::exit::Failure;
 
-pub use agent::{Addresses, Agent};
-
 use crate::config::Config;
+
+pub use agent::{Addresses, Agent};
 
 /// The examples in `--help`.
 pub const EXAMPLES: &str = r#"Examples:

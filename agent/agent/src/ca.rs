@@ -6,11 +6,13 @@
 //! Reading order: [`source`] (how a CA is created) → [`store`] (its files) → [`rotation`] (which CA signs, and what to
 //! do next) → [`manager`] (the task). `docs/design/trust.md` describes a whole rotation.
 
+pub mod agent_certificate;
 pub mod manager;
 pub mod rotation;
 mod shared_key;
 pub mod source;
 pub mod store;
+pub mod workload_files;
 
 pub use manager::{CaManager, CaReplication};
 pub use rotation::{CaRotation, ClusterTrust};

@@ -18,7 +18,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use agent_plan::VipView;
+use agent_imports::VipView;
 use agent_policy::{Hostname, set_cluster_domain};
 use federation_client::Servers;
 use federation_kit::config::ConfigError;
@@ -27,7 +27,7 @@ use federation_kit::grpc::LocalAddr;
 use federation_model::{ClusterId, Gateway, IpFamily, NamedGateway, NetworkId, Region, TrustDomain, Zone};
 
 use crate::ca::CaSource;
-use crate::local::workloads::Workload;
+use crate::ca::workload_files::Workload;
 
 pub use environment::Environment;
 pub use kubernetes::{AccountName, ControlConfig, KubernetesConfig};

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_plan::SourceState;
+use agent_objects::source_state::SourceState;
 use federation_kit::backoff::Backoff;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::chain;

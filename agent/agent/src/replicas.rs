@@ -12,8 +12,8 @@ mod observations;
 pub mod state_backup;
 pub mod unresponsive;
 
+use agent_api::replica::leader_client::LeaderClient;
 use agent_xds::{CallCollector, UsedClusters};
-use federation_api::replica::leader_client::LeaderClient;
 use tokio::sync::watch;
 use tonic::transport::Channel;
 

@@ -3,4 +3,4 @@
 
 pub mod files;
 
-pub use agent_plan::source_state::{Problem, Reason, Severity, SourceState};
+pub use agent_objects::source_state::{Problem, Reason, Severity, SourceState};

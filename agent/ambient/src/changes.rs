@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use agent_data_plane::sidecars::MeshPeer;
 use agent_ir::waypoint::Waypoint;
 use agent_ir::{AmbientNode, Backend, Ir};
 use agent_policy::USE_WAYPOINT;
-use federation_model::sidecars::MeshPeer;
 use serde::{Deserialize, Serialize};
 
 use crate::{Federation, Member, NodeConfig, Peer, PodConfig, Route};

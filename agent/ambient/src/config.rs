@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use agent_data_plane::sidecars::{PortSet, Topology};
+use agent_data_plane::{EgressListener, GatewayConfig, ServicePortId, Target, TargetGroup, Via};
 use agent_ir::waypoint::{Waypoint, service_name};
 use agent_ir::{Backend, BackendId, POD_HOST, PodNetwork};
-use federation_model::data_plane::{
-    AppProtocol, EgressListener, GatewayConfig, ServicePortId, Target, TargetGroup, Via,
+use federation_model::{
+    AppProtocol, Bundle, ClusterId, ExportScope, Revoked, ServiceId, SpiffeId, TrustDomain,
 };
-use federation_model::sidecars::{PortSet, Topology};
-use federation_model::{Bundle, ClusterId, ExportScope, Revoked, ServiceId, SpiffeId, TrustDomain};
 use serde::{Deserialize, Serialize};
 
 use crate::Member;

@@ -5,11 +5,11 @@ use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
+use agent_data_plane::ServicePortId;
+use agent_data_plane::workload_info::WorkloadInfo;
 use agent_ir::{Ir, NodePod, WorkloadClass};
 use agent_policy::{Call, Connection, Domain, Sent, Verdict};
-use federation_model::data_plane::{AppProtocol, ServicePortId};
-use federation_model::workload_info::WorkloadInfo;
-use federation_model::{ServiceId, SpiffeId};
+use federation_model::{AppProtocol, ServiceId, SpiffeId};
 use serde::{Deserialize, Serialize};
 
 use crate::{ConnectionPolicy, Federation, Hop, PodWaypoint};

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use agent_data_plane::sidecars::PortSet;
 use agent_policy::{Authorization, Call, Decision, EffectivePolicies, Sent, Verdict};
 use federation_model::TrustDomain;
-use federation_model::sidecars::PortSet;
 use serde::{Deserialize, Serialize};
 
 use crate::Hop;

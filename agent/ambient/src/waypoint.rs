@@ -6,8 +6,7 @@ use std::net::IpAddr;
 use agent_ir::waypoint::{CLIENT_ALPN, pod_name};
 use agent_ir::{Ir, NodePod};
 use agent_policy::{Authorization, EffectivePolicies, USE_WAYPOINT};
-use federation_model::SpiffeId;
-use federation_model::data_plane::AppProtocol;
+use federation_model::{AppProtocol, SpiffeId};
 use serde::{Deserialize, Serialize};
 
 use crate::{Inbound, Route};

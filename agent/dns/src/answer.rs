@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use agent_plan::desired::{DnsEndpoint, DnsKind, DnsPort, DnsService, DnsTable};
+use agent_ir::dns::{DnsEndpoint, DnsKind, DnsPort, DnsService, DnsTable};
 use federation_model::ServiceId;
 use hickory_proto::rr::{Name, Record, RecordType};
 

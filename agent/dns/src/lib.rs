@@ -12,7 +12,7 @@
 //!
 //! Tests: `answer/tests.rs` is a table of questions and answers; `tests/server.rs` uses real sockets.
 //!
-//! [`DnsTable`]: agent_plan::desired::DnsTable
+//! [`DnsTable`]: agent_ir::dns::DnsTable
 
 pub mod answer;
 pub mod forward;

@@ -1,6 +1,6 @@
 //! Parses names under `clusterset.local`.
 
-use agent_plan::desired::DnsTable;
+use agent_ir::dns::DnsTable;
 use federation_model::export::Protocol;
 use federation_model::{Namespace, ServiceId, ServiceName};
 use hickory_proto::rr::Name;

@@ -5,7 +5,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use agent_plan::desired::DnsTable;
+use agent_ir::dns::DnsTable;
 use prometheus_client::metrics::counter::Counter;
 
 use super::metrics::Zone;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use agent_plan::desired::DnsTable;
+use agent_ir::dns::DnsTable;
 use arc_swap::ArcSwapOption;
 
 /// The current table. Clones share it.

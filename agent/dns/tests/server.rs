@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use agent_dns::metrics::{Malformed, Zone};
 use agent_dns::{DnsError, DnsOptions, DnsServer, SharedTable};
-use agent_plan::desired::{DnsEndpoint, DnsKind, DnsPort, DnsService, DnsTable};
+use agent_ir::dns::{DnsEndpoint, DnsKind, DnsPort, DnsService, DnsTable};
 use federation_model::export::Protocol;
 use hickory_proto::op::{Edns, Message, MessageType, OpCode, Query, ResponseCode};
 use hickory_proto::rr::{Name, RData, RecordType};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Display;
 
-use federation_model::sidecars::PortSet;
+use agent_data_plane::sidecars::PortSet;
 use ipnet::IpNet;
 
 use crate::PROXY_USER;

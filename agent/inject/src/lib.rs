@@ -18,7 +18,7 @@ pub mod probes;
 pub mod resources;
 pub mod scrape;
 
-use federation_model::workload_info::WorkloadInfo;
+use agent_data_plane::workload_info::WorkloadInfo;
 use federation_model::{ClusterId, TrustDomain};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};

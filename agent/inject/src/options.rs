@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::num::NonZeroU8;
 
-use federation_model::sidecars::PortSet;
+use agent_data_plane::sidecars::PortSet;
 use ipnet::IpNet;
 use serde_json::Value;
 

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use agent_data_plane::machine::Registration;
+use agent_data_plane::sidecars::{MeshPeer, SidecarPod, Topology};
 use federation_model::Namespace;
-use federation_model::machine::Registration;
-use federation_model::sidecars::{MeshPeer, SidecarPod, Topology};
 use serde::{Deserialize, Serialize};
 
 use crate::Ir;

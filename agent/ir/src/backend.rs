@@ -5,10 +5,10 @@ use std::net::IpAddr;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
+use agent_data_plane::sidecars::{Topology, TopologyHints};
+use agent_data_plane::workload_info::WorkloadInfo;
+use agent_data_plane::{EgressListener, ServicePortId};
 use agent_policy::{BackendTls, Certificate, Domain, HashKey, TrafficPolicy};
-use federation_model::data_plane::{EgressListener, ServicePortId};
-use federation_model::sidecars::{Topology, TopologyHints};
-use federation_model::workload_info::WorkloadInfo;
 
 use crate::locality::LocalityOrder;
 

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::num::NonZeroU16;
 
+use agent_data_plane::ServicePortId;
 use agent_policy::{Destination, Domain, HashKey};
-use federation_model::ServiceId;
-use federation_model::data_plane::{AppProtocol, ServicePortId};
+use federation_model::{AppProtocol, ServiceId};
 
 use crate::BackendId;
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use agent_data_plane::ServicePortId;
+use agent_data_plane::sidecars::OutboundTrafficPolicy;
 use agent_policy::{Client, Clients, EntryPort, ExternalHost, Hostname, Sidecar};
 use federation_model::Namespace;
-use federation_model::data_plane::ServicePortId;
-use federation_model::sidecars::OutboundTrafficPolicy;
 
 use crate::{Backend, BackendId, Ir, Routes};
 

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
+use agent_data_plane::EgressListener;
 use agent_policy::{Destination, Ingress, RouteKind};
-use federation_model::data_plane::EgressListener;
 
 use crate::{Backend, Unresolved, WorkloadClass};
 

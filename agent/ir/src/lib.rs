@@ -7,6 +7,7 @@
 mod ambient;
 mod backend;
 mod catalog;
+pub mod dns;
 mod external;
 mod ingress;
 mod locality;
@@ -19,11 +20,11 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use agent_data_plane::sidecars::{MeshPeer, OutboundTrafficPolicy, SidecarPod};
+use agent_data_plane::{EgressListener, GatewayConfig, ServicePortId, Target, Via};
 use agent_policy::envoy_filter::EnvoyFilters;
 use agent_policy::telemetry::Telemetries;
 use agent_policy::{Client, ClientClass, DestinationRules, Domain, Sidecars};
-use federation_model::data_plane::{EgressListener, GatewayConfig, ServicePortId, Target, Via};
-use federation_model::sidecars::{MeshPeer, OutboundTrafficPolicy, SidecarPod};
 
 pub use ambient::{AmbientNode, AmbientNodes, NodePod, POD_HOST, PodNetwork, server_name};
 pub use backend::{Backend, BackendId, Backends, Credentials, Discovery, SecretError, Workloads};

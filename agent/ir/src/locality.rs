@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use agent_data_plane::proxy_imports::ClusterLocality;
+use agent_data_plane::{Target, TargetGroup};
 use agent_policy::{Locality, LocalityLb, LocalityPattern};
 use federation_model::ClusterId;
-use federation_model::data_plane::{Target, TargetGroup};
-use federation_model::proxy_imports::ClusterLocality;
 
 /// The weight of one percent of `distribute`. It is divided between the endpoints of a locality.
 const PERCENT: usize = 10_000;

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use agent_data_plane::sidecars::SidecarPod;
+use agent_data_plane::{ExpectedPeer, Target, Via};
 use agent_policy::{Client, PortRoute, USE_WAYPOINT};
-use federation_model::data_plane::{AppProtocol, ExpectedPeer, Target, Via};
-use federation_model::sidecars::SidecarPod;
-use federation_model::{ClusterId, Namespace, SpiffeId};
+use federation_model::{AppProtocol, ClusterId, Namespace, SpiffeId};
 
 use crate::{Backend, BackendId, Ir, Routes};
 

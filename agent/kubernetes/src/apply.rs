@@ -1,4 +1,4 @@
-//! Writes the objects that `agent_plan::mcs` desires to the API server.
+//! Writes the objects that `agent_mcs` desires to the API server.
 //!
 //! This module decides when a write is sent, and what follows from the response. It does not decide the content of
 //! objects. It never writes unmanaged objects, never writes without a difference, and a failing write does not delay
@@ -54,4 +54,4 @@ pub use controller::Controller;
 pub use status::{ApplyStatus, FailedWrite, FailureReason, Kind, Part, PausedWrites};
 
 /// The field manager of all writes.
-pub(crate) const FIELD_MANAGER: &str = agent_plan::mcs::names::FIELD_MANAGER;
+pub(crate) const FIELD_MANAGER: &str = agent_mcs::names::FIELD_MANAGER;

@@ -4,7 +4,7 @@
 //! - [`connect`]: the client, and errors of the API server.
 //! - [`permissions`]: the RBAC rules that the agent needs.
 //! - [`source`]: watches, and the objects that they deliver.
-//! - [`apply`]: writes the objects that `agent_plan::mcs` desires.
+//! - [`apply`]: writes the objects that `agent_mcs` desires.
 //! - [`lease`] and [`system_pods`]: the leader among the replicas, and the pods of agents and gateways.
 //! - [`changes`]: watches of single objects.
 //! - [`references`]: the Secrets and ConfigMaps that Gateways use.

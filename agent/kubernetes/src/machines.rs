@@ -4,7 +4,7 @@ pub mod slices;
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use federation_model::machine::{GRANT_KEY, Grant, HEARTBEAT, KEY_HASH, READY, secret_name};
+use agent_data_plane::machine::{GRANT_KEY, Grant, HEARTBEAT, KEY_HASH, READY, secret_name};
 use http::StatusCode;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use agent_inject::gateway::Parameters;
 use agent_objects::ObjectKey;
-use agent_plan::ingress::contents::{Certificate, Contents, Reference};
+use agent_translate::ingress::contents::{Certificate, Contents, Reference};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use federation_kit::channel::send_if_changed;

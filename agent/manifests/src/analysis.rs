@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use agent_objects::source_state::{Problem, Reason};
 use agent_objects::{GLOBAL_NAMESPACE, PeerAuthentication, Table};
-use agent_plan::mesh::route_checks::{self, RouteFinding};
-use agent_plan::mesh::{ISTIO_ROOT, PeerPolicies, RootNamespaces};
-use agent_plan::source_state::{Problem, Reason};
-use agent_plan::translate::MeshSettings;
+use agent_policy::{ISTIO_ROOT, RootNamespaces};
+use agent_translate::analysis::RouteFinding;
+use agent_translate::workloads::peer_authentication::PeerPolicies;
+use agent_translate::{MeshSettings, analysis};
 
 use crate::merge::merge;
 use crate::object::{Contents, Found};
@@ -52,7 +53,7 @@ pub fn analyze(files: &[(String, Vec<u8>)], mut settings: MeshSettings) -> Analy
     }
     let (objects, duplicates) = merge(found.iter().map(|(name, objects)| (*name, objects.as_slice())));
     problems.extend(duplicates);
-    let findings = route_checks::check_files(&objects, &settings);
+    let findings = analysis::check_files(&objects, &settings);
     problems.extend(findings.into_iter().filter_map(|finding| locate(finding, &found)));
     problems.sort_by(|a, b| (&a.file, a.line, a.column).cmp(&(&b.file, b.line, b.column)));
     let count = found.iter().map(|(_, objects)| objects.len()).sum();

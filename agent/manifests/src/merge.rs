@@ -5,9 +5,9 @@ use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 use agent_objects::LocalObjects;
+use agent_objects::source_state::{Problem, Reason, Severity};
 
 use crate::object::{Found, ObjectId};
-use agent_plan::source_state::{Problem, Reason, Severity};
 
 /// Collects the objects of all files, ordered by file name. If two files define an object, the first one wins and the
 /// second definition is reported as an error.

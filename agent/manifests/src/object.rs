@@ -4,6 +4,7 @@ mod unreadable;
 
 use std::fmt;
 
+use agent_objects::source_state::{Problem, Reason, Severity};
 use agent_objects::{
     AnyKind, AnyObject, Document, FILE_KINDS, FieldPath, Finding, KINDS, ObjectKey, Step, Verdict,
     fail_closed, is_security_policy,
@@ -12,7 +13,6 @@ use serde_json::Value;
 
 use crate::limits;
 use crate::yaml::{self, Diagnostic, Node, Position};
-use agent_plan::source_state::{Problem, Reason, Severity};
 
 /// One object of a file.
 #[derive(Debug, Clone)]

@@ -4,13 +4,13 @@ mod text;
 mod tree;
 
 use agent_objects::FieldPath;
+use agent_objects::source_state::{Problem, Reason, Severity};
 use serde_saphyr::{DuplicateKeyPolicy, Error, Options};
+
+use crate::limits;
 
 pub use tree::Node;
 pub(crate) use tree::Position;
-
-use crate::limits;
-use agent_plan::source_state::{Problem, Reason, Severity};
 
 /// Something wrong in a file, and where.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -68,3 +68,9 @@ impl Stored for EndpointSlice {
         put(Arc::make_mut(slices), key.name.as_ref().to_owned(), self)
     }
 }
+
+/// The label that marks a managed EndpointSlice (discovery/v1).
+pub const SLICE_MANAGED_BY: &str = "endpointslice.kubernetes.io/managed-by";
+
+/// The label with the Service that an EndpointSlice belongs to (discovery/v1).
+pub const SERVICE_NAME: &str = "kubernetes.io/service-name";

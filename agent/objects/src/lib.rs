@@ -77,9 +77,10 @@ mod resource;
 mod serialize;
 mod service;
 mod service_export;
+pub mod source_state;
 
 pub use document::{DEFAULT_NAMESPACE, Document, Finding, Verdict};
-pub use endpoint_slice::{SERVICE_NAME_LABEL, Slices};
+pub use endpoint_slice::{SERVICE_NAME, SERVICE_NAME_LABEL, SLICE_MANAGED_BY, Slices};
 pub use fail_closed::{fail_closed, is_security_policy};
 pub use failover_policy::{FailoverPolicyResource, GLOBAL_NAMESPACE};
 pub use field_path::{FieldPath, Step};

@@ -23,11 +23,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::Text;
 
+pub use agent_data_plane::client_rules::{ClientIdentity, Glob};
 pub use aliases::TrustDomainAliases;
 pub use authorizer::{Authorizer, AuthorizerProtocol};
 pub use decide::{Call, Connection, Decision, Sent, Verdict};
 pub use effective::{Authorization, EffectivePolicies, NamedRule, RuleSet};
-pub use federation_model::client_rules::{ClientIdentity, Glob};
 pub use glob::glob_regex;
 pub use limits::{LimitScope, RateLimitPolicy, RequestLimit};
 pub use path::{AMBIGUOUS_PATH, any_reading, path_condition};

@@ -5,7 +5,7 @@ use std::fmt;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
-use federation_model::data_plane::ServicePortId;
+use agent_data_plane::ServicePortId;
 use serde::{Deserialize, Serialize};
 
 use crate::{Destination, Domain, Hostname, PortRoutes};

@@ -5,9 +5,8 @@ use std::net::IpAddr;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
-use federation_model::Namespace;
-use federation_model::data_plane::AppProtocol;
-use federation_model::machine::Registration;
+use agent_data_plane::machine::Registration;
+use federation_model::{AppProtocol, Namespace};
 use serde::{Deserialize, Serialize};
 
 use crate::{Clients, Hostname, ServiceRoutes, StreamRule};

@@ -3,13 +3,11 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use federation_model::Namespace;
-use federation_model::data_plane::AppProtocol;
-use federation_model::sidecars::OutboundTrafficPolicy;
+use agent_data_plane::sidecars::OutboundTrafficPolicy;
+use federation_model::{AppProtocol, Namespace};
 use serde::{Deserialize, Serialize};
 
-use crate::{Client, Hostname};
-use crate::{ConnectionLimits, RootNamespaces, Semantics};
+use crate::{Client, ConnectionLimits, Hostname, RootNamespaces, Semantics};
 
 /// What one resource says about the connections of sidecars.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

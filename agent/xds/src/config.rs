@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use agent_data_plane::GatewayConfig;
 use agent_ir::Ir;
-use federation_model::data_plane::GatewayConfig;
 use tokio::sync::watch;
 
 /// A configuration with its sequence number.

@@ -20,7 +20,7 @@ use crate::node::NodeInfo;
 use crate::open_connections::OpenConnections;
 use crate::open_connections::report::Report;
 use crate::role::Role;
-use crate::workload::Workload;
+use crate::server::account::Workload;
 
 /// The gRPC service. Envoys send counters as differences, see [`crate::bootstrap`].
 #[derive(Debug, Clone)]

@@ -15,33 +15,41 @@
 //! `agent/agent/tests` runs the server over gRPC and with a real Envoy.
 
 pub mod bootstrap;
-pub mod build;
 pub mod calls;
+pub mod common;
 pub mod config;
-mod credential;
 pub mod edges;
+pub mod encoder;
+mod envoy_filter;
 pub mod envoy_stats;
+mod http;
+mod inbound;
+mod ingress;
 mod metrics;
 pub mod node;
 pub mod open_connections;
-pub mod patches;
-mod plain_text;
+mod outbound;
+mod plaintext;
 pub mod resource;
 mod role;
+mod security;
 pub mod server;
 pub mod session;
+mod standalone;
 pub mod status;
 mod telemetry;
+mod upstream;
 pub mod used_clusters;
-pub mod workload;
+mod waypoint;
 
 pub use calls::CallCollector;
 pub use config::{ConfigReceiver, ConfigSender, MeshReceiver, MeshSender};
 pub use envoy_stats::EnvoyStats;
 pub use node::{Inbound, NodeInfo, NodeMeta};
-pub use plain_text::{PlainTextClients, PlainTextLog};
 pub use resource::{ResourceType, Snapshot};
 pub use server::{AdsService, XdsServer};
 pub use status::{NodeStatus, XdsStatus};
 pub use used_clusters::UsedClusters;
-pub use workload::Workload;
+
+pub use self::plaintext::{PlainTextClients, PlainTextLog};
+pub use self::server::account::Workload;

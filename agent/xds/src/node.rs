@@ -5,11 +5,12 @@ use std::net::SocketAddr;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
+use agent_data_plane::ServicePortId;
 use agent_envoy_api::envoy::config::core::v3::node::UserAgentVersionType;
 use agent_envoy_api::envoy::config::core::v3::{BuildVersion, Node};
-use federation_model::data_plane::ServicePortId;
 use federation_model::{Namespace, ServiceId, ServiceName};
-use prost_types::{Struct, Value, value::Kind};
+use prost_types::value::Kind;
+use prost_types::{Struct, Value};
 use serde::{Deserialize, Serialize};
 
 /// Longest node id, in bytes.

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use agent_data_plane::sidecars::{PortSet, SidecarPod};
+use agent_data_plane::workload_info::WorkloadInfo;
 use agent_ir::waypoint::Waypoint;
 use agent_ir::{IngressGateway, Ir, WorkloadClass};
 use agent_policy::GatewayTarget;
 use federation_model::Namespace;
-use federation_model::sidecars::{PortSet, SidecarPod};
-use federation_model::workload_info::WorkloadInfo;
 
 use crate::node::NodeInfo;
 

@@ -1,5 +1,7 @@
 //! The gRPC service. It drives the protocol sessions, issues the Envoys' certificates, and tracks their status.
 
+pub mod account;
+pub(crate) mod credential;
 mod feed;
 mod grpc;
 mod snapshot;
@@ -11,16 +13,17 @@ use federation_trust::CertificateIssuer;
 use prometheus_client::registry::Registry;
 use tokio_util::sync::CancellationToken;
 
-pub use self::grpc::AdsService;
-use crate::build::Encoder;
 use crate::calls::CallCollector;
 use crate::config::{ConfigReceiver, MeshReceiver};
+use crate::encoder::Encoder;
 use crate::envoy_stats::EnvoyStats;
 use crate::metrics::{ProxyCollector, XdsMetrics};
 use crate::open_connections::OpenConnections;
 use crate::status::XdsStatus;
-use crate::telemetry::InstrumentedListeners;
+use crate::telemetry::proxy::InstrumentedListeners;
 use crate::used_clusters::UsedClusters;
+
+pub use self::grpc::AdsService;
 
 /// The aggregated discovery service (ADS), with both protocol variants.
 #[derive(Debug, Clone)]

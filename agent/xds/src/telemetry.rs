@@ -1,101 +1,181 @@
-//! Adds telemetry to the resources of one sidecar or ingress gateway. [`crate::build::telemetry`] encodes it.
+//! Adds metrics, access logs and traces to finished listeners.
+//!
+//! Envoy closes the connections of a filter chain that changes. So new settings get new chains, and the earlier chains stay in the
+//! listener, where no new connection selects them. Discovering the whole connection manager (ECDS) would be simpler, but Envoy 1.40
+//! crashes if that is updated after its listener was.
+//!
+//! Reading order: [`instrument`] → [`selection`] → [`metrics`] → [`filters`] → [`logs`] → [`tracing`] → [`collector`].
 
-mod history;
+pub(crate) mod collector;
+pub(crate) mod filters;
+pub(crate) mod history;
+mod logs;
+mod metrics;
+pub(crate) mod proxy;
+pub(crate) mod selection;
+mod tracing;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::collections::BTreeMap;
+use std::time::Duration;
 
-use agent_ir::memo::{Memo, MemoTable};
-use agent_ir::{Backend, Ir};
-use agent_policy::telemetry::{Collector, Mode};
-use federation_model::SpiffeId;
+use agent_data_plane::workload_info::WorkloadInfo;
+use agent_envoy_api::envoy::config::core::v3::Metadata;
+use agent_envoy_api::envoy::config::listener::v3::{self as lds, FilterChain, Listener};
+use agent_envoy_api::envoy::data::accesslog::v3::AccessLogType;
+use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3::HttpConnectionManager;
+use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
+use agent_policy::telemetry::{Mode, Signals};
+use federation_model::ClusterId;
+use prost::{Message, Name};
+use serde::{Deserialize, Serialize};
 
-use self::history::History;
-use crate::build::telemetry::filters::Pod;
-use crate::build::telemetry::{Settings, collector, instrument};
-use crate::node::NodeInfo;
-use crate::resource::{ByName, Resource, ResourceType, Resources, Snapshot};
-use crate::role::Role;
+use self::metrics::Destination;
+use super::waypoint;
+use crate::common::access_log::{both, not_at};
+use crate::common::listener::REFUSED;
+use crate::common::messages::{any, duration, struct_of};
+use crate::outbound::external;
+use crate::resource::Resource;
+use crate::{inbound, security};
 
-/// The version of some listeners, and that of the telemetry to add.
-type Key = (String, Arc<str>);
+/// Istio's names of the service for unknown destinations that are allowed, and for those that are blocked.
+pub(crate) const PASSTHROUGH: &str = "PassthroughCluster";
+pub(crate) const BLOCKED: &str = "BlackHoleCluster";
+/// How often the bytes of an open outbound connection are reported.
+const TCP_INTERVAL: Duration = Duration::from_secs(15);
 
-/// Instrumented listeners, while an Envoy has them. Envoys with the same settings and history share them.
-#[derive(Debug, Default)]
-pub(crate) struct InstrumentedListeners(Mutex<BTreeMap<Key, Weak<Resources>>>);
+/// What the filter chains of an Envoy report. It must hold all that they depend on: an earlier version is encoded again from it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Settings {
+    client: Signals,
+    server: Signals,
+    /// The workload and its cluster. Only collectors need them, so other Envoys share their listeners.
+    origin: Option<(WorkloadInfo, ClusterId)>,
+}
 
-impl InstrumentedListeners {
-    fn get(&self, listeners: &Resources, history: &History) -> Arc<Resources> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let key = (listeners.version().to_owned(), history.id());
-        all.get(&key).and_then(Weak::upgrade).unwrap_or_else(|| {
-            let (versions, suffix) = (history.versions(), history.version_suffix());
-            let instrumented = listeners.iter().map(|(name, listener)| {
-                let Resource { version, body } = instrument(listener, &versions);
-                (name.clone(), Resource { version: format!("{version}{suffix}").into(), body })
-            });
-            let instrumented = Arc::new(Resources::shared(instrumented.collect()));
-            all.retain(|_, listeners| listeners.strong_count() > 0);
-            all.insert(key, Arc::downgrade(&instrumented));
-            instrumented
+impl Settings {
+    pub(crate) fn new(
+        client: Signals,
+        server: Signals,
+        workload: &WorkloadInfo,
+        cluster: &ClusterId,
+    ) -> Self {
+        let settings = Self { client, server, origin: None };
+        let origin = settings.collectors().next().map(|_| (workload.clone(), cluster.clone()));
+        Self { origin, ..settings }
+    }
+
+    pub(crate) fn collectors(&self) -> impl Iterator<Item = &agent_policy::telemetry::Collector> {
+        self.client.collectors().chain(self.server.collectors())
+    }
+
+    /// `service.name` in OpenTelemetry, as in Istio.
+    fn service_name(&self) -> String {
+        let name = |(workload, _): &(WorkloadInfo, _)| {
+            format!("{}.{}", workload.canonical_service, workload.namespace)
+        };
+        self.origin.as_ref().map(name).unwrap_or_default()
+    }
+
+    /// Istio's tags of spans.
+    fn tags(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        self.origin.iter().flat_map(|(workload, cluster)| {
+            [
+                ("istio.canonical_service", workload.canonical_service.as_str()),
+                ("istio.canonical_revision", &workload.canonical_revision),
+                ("istio.namespace", &workload.namespace),
+                ("istio.cluster_id", cluster.as_str()),
+            ]
         })
     }
 }
 
-/// The telemetry of one Envoy.
-#[derive(Debug, Default)]
-pub(crate) struct ProxyTelemetry {
-    pub(crate) history: History,
-    /// Keeps them in [`InstrumentedListeners`].
-    listeners: Arc<Resources>,
-    filters: Memo<Pod, ByName>,
-    collectors: MemoTable<Collector, Option<Arc<Backend>>, (Resource, Option<Resource>)>,
+/// Names the service of a cluster or virtual host.
+pub(crate) fn service_metadata(service: &str) -> Metadata {
+    metadata("service", service)
 }
 
-impl ProxyTelemetry {
-    /// Instruments the listeners of a snapshot, and adds what they refer to.
-    pub(crate) fn apply(
-        &mut self,
-        ir: &Ir,
-        node: &NodeInfo,
-        role: &Role<'_>,
-        shared: &InstrumentedListeners,
-        snapshot: &mut Snapshot,
-    ) {
-        let Some(class) = role.class(node).filter(|_| !matches!(role, Role::Standalone)) else { return };
-        let (namespace, target) = class.target();
-        let (config, workload) = (&ir.federation, role.workload().unwrap_or_default());
-        let [client, server] =
-            [Mode::Client, Mode::Server].map(|mode| ir.telemetry.signals(namespace, target, mode));
-        self.history.propose(Settings::new(client, server, &workload, &config.cluster));
-        self.listeners = shared.get(snapshot.resources(ResourceType::Listener), &self.history);
-        *snapshot.resources_mut(ResourceType::Listener) = Resources::clone(&self.listeners);
+/// Names the workload of an endpoint, for when no certificate does: it has no sidecar, or the connection failed. The text equals the
+/// subject of its certificate.
+pub(crate) fn peer_metadata(workload: Option<&WorkloadInfo>, cluster: &ClusterId) -> Metadata {
+    let unknown = WorkloadInfo::default();
+    metadata("peer", &format!("description={}", workload.unwrap_or(&unknown).description(cluster)))
+}
 
-        let account = node.meta.service_account.as_deref().unwrap_or_default();
-        let pod = Pod {
-            sidecar: if let Role::Sidecar { pod, .. } = role { Some(Arc::clone(pod)) } else { None },
-            is_waypoint: matches!(role, Role::Waypoint(..)),
-            description: workload.description(&config.cluster),
-            id: SpiffeId::workload(&config.trust_domain, namespace, account).ok(),
-            clusters: config.cluster_domains.clone(),
-        };
-        snapshot.add(ResourceType::Extension, ByName::clone(&self.filters.get(pod, Pod::filters)));
-        self.add_collectors(ir, snapshot);
+fn metadata(key: &str, value: &str) -> Metadata {
+    Metadata {
+        filter_metadata: [("isthmus".to_owned(), struct_of(key, value))].into(),
+        ..Metadata::default()
     }
+}
 
-    fn add_collectors(&mut self, ir: &Ir, snapshot: &mut Snapshot) {
-        let collectors: BTreeSet<_> =
-            self.history.versions().into_iter().flat_map(Settings::collectors).collect();
-        let backend =
-            |collector: &Collector| ir.backends.get(&ir.catalog.provider(&collector.service)?).cloned();
-        let collectors = collectors.into_iter().map(|collector| (collector.clone(), backend(collector)));
-        for (to, resources) in
-            self.collectors.update(collectors, |to, backend| collector::cluster(to, backend.as_ref()))
-        {
-            let (name, (cluster, endpoints)) = (collector::name(to), resources.as_ref().clone());
-            snapshot
-                .add(ResourceType::Endpoint, endpoints.map(|all| (name.clone(), all)).into_iter().collect());
-            snapshot.add(ResourceType::Cluster, [(name, cluster)].into());
+/// Gives a listener the filter chains of all `versions`. New connections use those of the last one.
+pub(crate) fn instrument(listener: &Resource, versions: &[&Settings]) -> Resource {
+    let decoded = Listener::decode(listener.body.value.as_slice()).ok();
+    let Some(mut listener) = decoded.filter(|listener| !listener.filter_chains.is_empty()) else {
+        return listener.clone();
+    };
+    selection::use_matcher(&mut listener);
+    let mode = if listener.name == inbound::LISTENER || listener.name.starts_with(waypoint::POD) {
+        Mode::Server
+    } else {
+        Mode::Client
+    };
+    let (mut chains, mut selected) = (BTreeMap::new(), BTreeMap::new());
+    for settings in versions {
+        for chain in &listener.filter_chains {
+            let instrumented = instrument_chain(chain.clone(), settings, mode);
+            selected.insert(chain.name.clone(), instrumented.name.clone());
+            chains.insert(instrumented.name.clone(), instrumented);
         }
+    }
+    listener.filter_chains = chains.into_values().collect();
+    listener.filter_chain_matcher.iter_mut().for_each(|matcher| selection::rename(matcher, &selected));
+    Resource::new(&listener)
+}
+
+/// The new name contains the hash of the proxy, so settings that do not affect a chain share it.
+fn instrument_chain(mut chain: FilterChain, settings: &Settings, mode: Mode) -> FilterChain {
+    let (signals, destination) = match (mode, chain.name.as_str()) {
+        // These connections pass through a second listener, which knows their destination.
+        (_, external::TLS) => return chain,
+        (_, name) if name.starts_with(waypoint::TUNNEL) => return chain,
+        (Mode::Client, REFUSED) => (&settings.client, Destination::Blocked),
+        (Mode::Client, _) => (&settings.client, Destination::Upstream),
+        (Mode::Server, _) => (&settings.server, Destination::Application),
+    };
+    let is_forwarded = chain.name == waypoint::POD;
+    let client = if is_forwarded { security::forwarded::CLIENT } else { security::PEER };
+    let last = chain.filters.last_mut().and_then(|filter| filter.config_type.as_mut());
+    let Some(lds::filter::ConfigType::TypedConfig(proxy)) = last else { return chain };
+    edit(proxy, |manager: &mut HttpConnectionManager| {
+        manager.access_log.extend(metrics::http(&signals.metrics, destination));
+        manager.access_log.extend(logs::loggers(signals, settings, client, AccessLogType::DownstreamEnd));
+        manager.tracing = signals.tracing.as_ref().map(|tracing| tracing::config(tracing, settings));
+    });
+    edit(proxy, |proxy: &mut TcpProxy| {
+        for log in &mut proxy.access_log {
+            log.filter =
+                log.filter.take().map(|filter| both(not_at(&[AccessLogType::TcpUpstreamConnected]), filter));
+        }
+        let options = proxy.access_log_options.get_or_insert_default();
+        options.flush_access_log_on_connected = true;
+        let interval = options.access_log_flush_interval.get_or_insert_with(|| duration(TCP_INTERVAL));
+        let interval = Duration::try_from(*interval).unwrap_or_default();
+        proxy.access_log.extend(metrics::tcp(&signals.metrics, destination, interval));
+        proxy.access_log.extend(logs::loggers(signals, settings, client, AccessLogType::TcpConnectionEnd));
+    });
+    chain.name = format!("{}#{:.8}", chain.name, Resource::new(&proxy.value).version);
+    if mode == Mode::Server && !is_forwarded {
+        chain.filters.insert(0, filters::describe_connection());
+    }
+    chain
+}
+
+/// Changes a packed message if it has the type `M`.
+pub(crate) fn edit<M: Message + Name + Default>(packed: &mut prost_types::Any, change: impl FnOnce(&mut M)) {
+    if let Ok(mut message) = packed.to_msg::<M>() {
+        change(&mut message);
+        *packed = any(&message);
     }
 }

@@ -11,10 +11,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_data_plane::machine::AGENT_NAME;
 use federation_kit::files::{self, FileError};
 use federation_kit::grpc::{ChannelTimeouts, LocalAddr, connect_local, connect_tls_with};
 use federation_model::Bundle;
-use federation_model::machine::AGENT_NAME;
 use federation_model::trust_domain::TrustDomain;
 use federation_trust::authorize::AllowOnly;
 use federation_trust::bundle_set::{bundle_from_pem, domain_in_pem};

@@ -3,8 +3,8 @@
 
 use std::io;
 
+use agent_data_plane::HTTP_DETECTION;
 use east_west_gateway_route::client_protocol::ClientProtocol;
-use federation_model::data_plane::HTTP_DETECTION;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio::time::timeout;

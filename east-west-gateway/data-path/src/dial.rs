@@ -6,10 +6,10 @@ use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use agent_data_plane::{DETECTION_TIME, ExpectedPeer, HTTP_ALPN};
 use east_west_gateway_route::ClientKey;
 use east_west_gateway_route::decide::{GATEWAY_ALPN, TUNNEL_ALPN};
 use east_west_gateway_route::health::Failure;
-use federation_model::data_plane::{DETECTION_TIME, ExpectedPeer, HTTP_ALPN};
 use federation_model::trust_domain::TrustDomain;
 use federation_trust::tls::{ClientTls, ServerAuth, client_config};
 use federation_trust::verify::VerifiedPeer;

@@ -11,8 +11,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use agent_data_plane::ServicePortId;
 use east_west_gateway_route::health::{FailedTarget, Failure, TargetHealth};
-use federation_model::data_plane::ServicePortId;
 use tokio::time::Instant;
 
 /// Maximum number of stored targets. A further one replaces the one that failed first.

@@ -6,9 +6,9 @@ use std::hash::Hash;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
+use agent_data_plane::ServicePortId;
 use east_west_gateway_route::RefusalReason;
 use federation_model::ClusterId;
-use federation_model::data_plane::ServicePortId;
 
 use crate::config::Limits;
 

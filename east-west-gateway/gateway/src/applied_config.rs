@@ -1,7 +1,7 @@
 //! The configuration that is in use.
 
+use agent_data_plane::GatewayConfig;
 use federation_model::Bundle;
-use federation_model::data_plane::GatewayConfig;
 
 /// A validated configuration with its version.
 #[derive(Debug, PartialEq, Eq)]

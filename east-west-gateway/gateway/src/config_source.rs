@@ -6,16 +6,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_api::gateway::gateway_control_client::GatewayControlClient;
+use agent_api::{MAX_LOCAL_MESSAGE_BYTES, gateway as wire};
+use agent_data_plane::proxy_timing::GATEWAY_CONNECTION_DURATION;
 use east_west_gateway_data_path::agent::AgentChannel;
 use east_west_gateway_data_path::renewal::RenewalSchedule;
-use federation_api::gateway::gateway_control_client::GatewayControlClient;
-use federation_api::{MAX_LOCAL_MESSAGE_BYTES, gateway as wire};
 use federation_kit::backoff::Backoff;
 use federation_kit::build_info;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::chain;
 use federation_kit::readiness::ReadinessGate;
-use federation_model::proxy_timing::GATEWAY_CONNECTION_DURATION;
 use tokio::sync::watch;
 
 pub mod agent_status;
@@ -27,15 +27,15 @@ pub mod store;
 pub mod validate;
 
 pub use agent_status::AgentStatus;
+use agent_status::SessionError;
+use call_reporter::CallReporter;
 pub use east_west_gateway_data_path::agent::AgentEndpoint;
+use probe_reporter::ProbeReporter;
 pub use store::Store;
 
 use crate::egress::EgressState;
 use crate::probe::PeerLinks;
 use crate::proxy_state::ProxyState;
-use agent_status::SessionError;
-use call_reporter::CallReporter;
-use probe_reporter::ProbeReporter;
 
 /// Minimum and maximum delay between connection attempts to the agent.
 const RECONNECT_DELAY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(3));

@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use agent_data_plane::{EgressListener, ServicePortId};
 use federation_kit::drain::DrainWatcher;
 use federation_kit::readiness::ReadinessGate;
-use federation_model::data_plane::{EgressListener, ServicePortId};
 use tokio::sync::watch;
 
 mod connection;
@@ -22,12 +22,12 @@ pub mod state;
 mod tests;
 pub(crate) mod upstream;
 
+use listener_slot::{BindMode, ListenerSlot};
 pub use state::{EgressState, ListenerState, ListenerStatus};
 
 use crate::applied_config::AppliedConfig;
 use crate::proxy_state::ProxyState;
 use crate::transport::Transport;
-use listener_slot::{BindMode, ListenerSlot};
 
 /// Settings of the egress listeners.
 #[derive(Debug)]

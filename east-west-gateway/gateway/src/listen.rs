@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_data_plane::machine::{AGENT_NAME, TUNNEL_NAME};
 use east_west_gateway_route::decide::offers_session;
 use east_west_gateway_route::{Decision, RefusalReason, decide};
 use federation_kit::drain::DrainWatcher;
-use federation_model::machine::{AGENT_NAME, TUNNEL_NAME};
 use futures::FutureExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -21,7 +21,6 @@ pub mod threads;
 pub use lingering_close::lingering_close;
 
 use self::ingress::Relayed;
-
 use crate::applied_config::AppliedConfig;
 use crate::proxy_header;
 use crate::proxy_state::ProxyState;

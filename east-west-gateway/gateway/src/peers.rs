@@ -5,8 +5,8 @@ pub mod traffic;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use agent_data_plane::GatewayConfig;
 use east_west_gateway_data_path::link::PeerPath;
-use federation_model::data_plane::GatewayConfig;
 
 use self::traffic::PeerTraffic;
 use crate::probe::Peer;

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_data_plane::{GatewayConfig, IngressRoute, ServicePortId};
 use east_west_gateway_data_path::health::HealthKey;
 use east_west_gateway_route::health::Failure;
-use federation_model::data_plane::{GatewayConfig, IngressRoute, ServicePortId};
 use federation_model::export::ExportScope;
 use serde_json::{Value, json};
 use tokio::sync::watch;

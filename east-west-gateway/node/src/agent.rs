@@ -6,11 +6,11 @@ use std::pin::pin;
 use std::time::Duration;
 
 use agent_ambient::Changes;
+use agent_api::MAX_LOCAL_MESSAGE_BYTES;
+use agent_api::node::IssueRequest;
+use agent_api::node::node_control_client::NodeControlClient;
 use east_west_gateway_data_path::agent::{AgentChannel, AgentConnectionError, AgentEndpoint};
 use east_west_gateway_data_path::renewal::{self, RenewalError, RenewalSchedule};
-use federation_api::MAX_LOCAL_MESSAGE_BYTES;
-use federation_api::node::IssueRequest;
-use federation_api::node::node_control_client::NodeControlClient;
 use federation_kit::backoff::Backoff;
 use federation_kit::exit::chain;
 use federation_trust::{BundleSet, PeerError};

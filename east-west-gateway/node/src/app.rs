@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_api::node::NodeReport;
 use east_west_gateway_data_path::agent::AgentEndpoint;
 use east_west_gateway_data_path::calls::CallTable;
 use east_west_gateway_data_path::memory;
 use east_west_gateway_data_path::standard_metrics::StandardMetrics;
-use federation_api::node::NodeReport;
 use federation_kit::admin::AdminServer;
 use federation_kit::build_info;
 use federation_kit::daemon::Process;

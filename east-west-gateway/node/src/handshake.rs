@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_ambient::{Hop, Member};
+use agent_data_plane::{DETECTION_TIME, HTTP_ALPN};
 use east_west_gateway_data_path::detect::detect_http;
 use east_west_gateway_data_path::dial::PeerRecorder;
 use east_west_gateway_data_path::prefixed::PrefixedIo;
 use east_west_gateway_route::client_hello::MAX_WIRE;
 use east_west_gateway_route::decide::{CONNECTED, GATEWAY_ALPN, UNREACHABLE};
 use east_west_gateway_route::{ClientHello, HelloParser, Progress};
-use federation_model::data_plane::{DETECTION_TIME, HTTP_ALPN};
 use federation_trust::tls::{ClientAuth, ServerTls, server_config};
 use federation_trust::verify::VerifiedPeer;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};

@@ -15,6 +15,8 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_data_plane::machine::Probe;
+use agent_data_plane::sidecars::PortSet;
 use agent_inject::ambient::rules::{self, Redirection};
 use agent_inject::options::PodOptions;
 use east_west_gateway_data_path::agent::AgentEndpoint;
@@ -22,17 +24,16 @@ use federation_kit::exit::chain;
 use federation_kit::files::update;
 use federation_kit::netns::Network;
 use federation_kit::readiness::ReadinessGate;
-use federation_model::machine::Probe;
-use federation_model::sidecars::PortSet;
 use federation_trust::bundle_set::bundle_to_pem;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::task::block_in_place;
 
-pub(crate) use self::tunnel::Tunnels;
 use crate::listener::Listeners;
 use crate::state::Node;
 use crate::wait::has_rules;
+
+pub(crate) use self::tunnel::Tunnels;
 
 const DIRECTORY: &str = "/var/lib/isthmus-node";
 const CA: &str = "/var/lib/isthmus-node/ca.pem";

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use agent_ambient::Route;
+use agent_data_plane::{ServicePortId, Target, Via};
 use agent_inject::ambient::rules::TO_PEER;
 use east_west_gateway_data_path::detect::detect_http;
 use east_west_gateway_data_path::dial::race::{DialOutcome, race};
@@ -17,7 +18,7 @@ use east_west_gateway_route::health::{Failure, TargetHealth};
 use east_west_gateway_route::pick::{self, Choice};
 use east_west_gateway_route::{ClientKey, RefusalReason};
 use federation_kit::exit::chain;
-use federation_model::data_plane::{AppProtocol, ServicePortId, Target, Via};
+use federation_model::AppProtocol;
 use federation_trust::verify::VerifiedPeer;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;

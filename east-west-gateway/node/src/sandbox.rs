@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use agent_ambient::PodConfig;
+use agent_data_plane::sidecars::PortSet;
 use agent_inject::ambient::rules::{self, Redirection};
 use agent_inject::options::{PodOptions, inbound_ports};
 use federation_kit::netns::Network;
-use federation_model::sidecars::PortSet;
 
 use crate::listener::Listeners;
 use crate::state::Node;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use agent_ambient::{ConnectionPolicy, Federation, Member, NodeConfig};
+use agent_api::node::NodeReport;
 use east_west_gateway_data_path::calls::CallTable;
 use east_west_gateway_data_path::standard_metrics::StandardMetrics;
-use federation_api::node::NodeReport;
 use federation_kit::channel::send_if_changed;
 use federation_kit::tasks::Tasks;
 use federation_trust::{SharedBundles, SharedIdentity};

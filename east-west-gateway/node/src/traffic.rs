@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
+use agent_api::gateway::CalledRequest;
+use agent_data_plane::workload_info::WorkloadInfo;
 use east_west_gateway_data_path::calls::{CallKey, CallTable};
 use federation_api::convert::edge::edges_to_wire;
 use federation_api::convert::measurements::calls_to_wire;
-use federation_api::gateway::CalledRequest;
 use federation_model::calls::CallStats;
 use federation_model::edge::{Edge, Edges, MAX_EDGES, Name, Protocol, Security, WorkloadId};
-use federation_model::workload_info::WorkloadInfo;
 
 use crate::agent::Client;
 use crate::connection::Connection;

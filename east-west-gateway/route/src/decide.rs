@@ -7,7 +7,7 @@
 
 use std::net::SocketAddr;
 
-use federation_model::data_plane::{GatewayConfig, IngressRoute, ServicePortId};
+use agent_data_plane::{GatewayConfig, IngressRoute, ServicePortId};
 use federation_model::ids::ClusterId;
 use federation_model::spiffe_id::SpiffeId;
 

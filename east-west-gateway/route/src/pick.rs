@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use federation_model::data_plane::{EgressListener, Target};
+use agent_data_plane::{EgressListener, Target};
 
 use crate::client_key::ClientKey;
 use crate::health::TargetHealth;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use federation_model::data_plane::IngressRoute;
-use federation_model::endpoint_selector::{EndpointSelector, EndpointTraits};
+use agent_data_plane::IngressRoute;
+use agent_data_plane::endpoint_selector::{EndpointSelector, EndpointTraits};
 
 use crate::client_key::ClientKey;
 use crate::pick::{self, Choice};

@@ -4,7 +4,7 @@
 
 use std::num::NonZeroU16;
 
-use federation_model::data_plane::ServicePortId;
+use agent_data_plane::ServicePortId;
 use federation_model::ids::ServiceId;
 
 use crate::refusal::RefusalReason;

@@ -4,8 +4,7 @@
 //! sender's identity is not converted: it comes from its certificate.
 //!
 //! Reading order: [`ConvertError`] and `field` → [`service_id`], [`gateway`] → [`cluster`], [`bundle`], [`vip`],
-//! [`export`], [`item`] → [`registration`], [`failover_inputs`], [`policy`] → [`measurements`], [`edge`], [`request_counts`], [`health`] →
-//! [`gateway_config`].
+//! [`export`], [`item`] → [`registration`], [`failover_inputs`], [`policy`] → [`measurements`], [`edge`], [`request_counts`], [`health`].
 
 pub mod bundle;
 pub mod cluster;
@@ -14,9 +13,8 @@ mod endpoint_list;
 mod error;
 pub mod export;
 pub mod failover_inputs;
-mod field;
+pub mod field;
 pub mod gateway;
-pub mod gateway_config;
 pub mod health;
 pub mod item;
 pub mod measurements;

@@ -3,8 +3,7 @@
 //! Received messages are converted with `TryFrom`, which checks all limits and names the invalid field in its error.
 //! This crate opens no connections and makes no authorization decisions.
 //!
-//! Reading order: [`federation`] (agents and operators to servers) → [`raft`] (between servers) → [`gateway`] (gateways
-//! to their agent) → [`node`] → [`replica`] (between replicas of an agent) → [`convert`] → [`content_hash`].
+//! Reading order: [`federation`] (agents and operators to servers) → [`raft`] (between servers) → [`convert`] → [`content_hash`].
 //!
 //! Tests, in `tests/it`: `generated` compares `src/gen` with the `.proto` files, `round_trip` converts all values to
 //! messages and back, `invalid_messages` converts damaged messages.
@@ -13,9 +12,6 @@
 pub const MAX_MESSAGE_BYTES: usize = 4 * 1024 * 1024;
 /// Metadata key of the reason code in a gRPC error.
 pub const REASON: &str = "isthmus-reason";
-/// Maximum size of a message between an agent and its gateways, in bytes. Larger than [`MAX_MESSAGE_BYTES`], because a
-/// gateway's configuration with all endpoints is a single message.
-pub const MAX_LOCAL_MESSAGE_BYTES: usize = 64 * 1024 * 1024;
 
 pub mod content_hash;
 pub mod convert;
@@ -52,57 +48,6 @@ pub mod federation {
 )]
 pub mod raft {
     include!("gen/isthmus.raft.v1.rs");
-}
-
-/// `isthmus.gateway.v1`: calls of gateways to the agent of their cluster.
-#[allow(
-    missing_docs,
-    unreachable_pub,
-    unused_qualifications,
-    elided_lifetimes_in_paths,
-    missing_debug_implementations,
-    clippy::all,
-    clippy::allow_attributes_without_reason,
-    clippy::use_self,
-    clippy::or_fun_call,
-    reason = "generated from proto/isthmus/gateway/v1 by tests/it/generated.rs"
-)]
-pub mod gateway {
-    include!("gen/isthmus.gateway.v1.rs");
-}
-
-/// `isthmus.node.v1`: calls of node proxies to the agent of their cluster.
-#[allow(
-    missing_docs,
-    unreachable_pub,
-    unused_qualifications,
-    elided_lifetimes_in_paths,
-    missing_debug_implementations,
-    clippy::all,
-    clippy::allow_attributes_without_reason,
-    clippy::use_self,
-    clippy::or_fun_call,
-    reason = "generated from proto/isthmus/node/v1 by tests/it/generated.rs"
-)]
-pub mod node {
-    include!("gen/isthmus.node.v1.rs");
-}
-
-/// `isthmus.replica.v1`: calls between the replicas of an agent.
-#[allow(
-    missing_docs,
-    unreachable_pub,
-    unused_qualifications,
-    elided_lifetimes_in_paths,
-    missing_debug_implementations,
-    clippy::all,
-    clippy::allow_attributes_without_reason,
-    clippy::use_self,
-    clippy::or_fun_call,
-    reason = "generated from proto/isthmus/replica/v1 by tests/it/generated.rs"
-)]
-pub mod replica {
-    include!("gen/isthmus.replica.v1.rs");
 }
 
 /// The reason with which a server refuses a patch whose base it does not have. The agent then puts the whole export.

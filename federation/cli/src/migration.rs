@@ -13,7 +13,7 @@ use std::path::Path;
 
 use agent_manifests::object::Contents;
 use agent_manifests::yaml;
-use agent_plan::source_state::{Reason, Severity};
+use agent_objects::source_state::{Reason, Severity};
 use serde::Serialize;
 use serde_json::{Value, json};
 

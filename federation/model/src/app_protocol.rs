@@ -2,8 +2,22 @@
 
 use std::fmt;
 
-use crate::data_plane::AppProtocol;
+use serde::{Deserialize, Serialize};
+
 use crate::export::{Protocol, ServicePort};
+
+/// The application protocol, as far as proxies distinguish it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum AppProtocol {
+    /// HTTP/1.1.
+    Http,
+    /// HTTP/2 without TLS (`kubernetes.io/h2c`, `grpc`).
+    Http2,
+    /// Any other protocol over TCP.
+    Tcp,
+    /// Not declared: HTTP/1.1, HTTP/2 or any other protocol over TCP.
+    Undeclared,
+}
 
 impl ServicePort {
     /// The protocol that a proxy may assume. An unknown `appProtocol` means plain TCP, also if the name says HTTP: the

@@ -9,10 +9,9 @@ use serde::Serialize;
 use smol_str::SmolStr;
 
 use crate::calls::CallStats;
-use crate::ids::{ClusterId, MAX_LABEL, ServiceId};
+use crate::ids::{ClusterId, MAX_LABEL, MAX_WORKLOAD_NAME, ServiceId, is_name_character};
 use crate::spiffe_id::SpiffeId;
 use crate::trust_domain::TrustDomain;
-use crate::workload_info::{MAX_LENGTH, is_name_character};
 
 /// Maximum number of edges in the report of a cluster.
 pub const MAX_EDGES: usize = 2_000;
@@ -26,7 +25,7 @@ pub struct Edge {
     /// The client.
     pub source: WorkloadId,
     /// The host name of the service.
-    pub host: Name<MAX_LENGTH>,
+    pub host: Name<MAX_WORKLOAD_NAME>,
     /// The server.
     pub destination: WorkloadId,
     /// The protocol that the reporting proxy parsed.

@@ -343,5 +343,13 @@ pub fn format_unix_seconds(seconds: i64) -> String {
     text.unwrap_or_else(|| seconds.to_string())
 }
 
+/// Maximum length of the name of a workload, in bytes, as in Kubernetes.
+pub const MAX_WORKLOAD_NAME: usize = 253;
+
+/// Whether the name of a workload can contain the character.
+pub fn is_name_character(character: char) -> bool {
+    character.is_ascii_alphanumeric() || "._-".contains(character)
+}
+
 #[cfg(test)]
 mod tests;

@@ -11,10 +11,9 @@
 //! | replicated state | [`command`] → [`state`] or a [`rejection`]; [`session`], [`audit`], [`backup`] |
 //! | what one cluster sees | [`item`], [`view`] |
 //! | importing services | [`import`] merges exports, [`failover`] chooses exporters by [`failover_inputs`]: [`link`], [`round_trip`], [`recovery`], [`policy`] |
-//! | configuration of gateways and Envoys | [`data_plane`], [`client_rules`], [`endpoint_selector`], [`proxy_imports`], [`proxy_timing`] |
-//! | limits for several clusters | [`request_counts`] |
+//!  | limits for several clusters | [`request_counts`] |
 //! | health | [`measurements`] and [`calls`] → [`health`], [`link_traffic`] |
-//! | service graph | [`workload_info`], [`edge`] → [`graph`] |
+//! | service graph |  [`edge`] → [`graph`] |
 //! | texts for operators | [`reported_status`] |
 //! | collections | [`shared_map`], [`sorted_lookup`] |
 //! | sample values for tests | [`testing`] |
@@ -26,15 +25,12 @@ pub mod audit;
 pub mod backup;
 pub mod bundle;
 pub mod calls;
-pub mod client_rules;
 pub mod cluster;
 pub mod command;
-pub mod data_plane;
 pub mod drain;
 pub mod edge;
 pub mod endpoint;
 pub mod endpoint_list;
-pub mod endpoint_selector;
 pub mod export;
 pub mod failover;
 pub mod failover_inputs;
@@ -46,12 +42,9 @@ pub mod ip_family;
 pub mod item;
 pub mod link;
 pub mod link_traffic;
-pub mod machine;
 pub mod measurements;
 pub mod named_gateway;
 pub mod policy;
-pub mod proxy_imports;
-pub mod proxy_timing;
 pub mod recovery;
 pub mod rejection;
 pub mod relationship;
@@ -62,7 +55,6 @@ pub mod rotation;
 pub mod round_trip;
 pub mod session;
 pub mod shared_map;
-pub mod sidecars;
 pub mod sorted_lookup;
 pub mod spiffe_id;
 pub mod state;
@@ -71,8 +63,8 @@ pub mod token;
 pub mod trust_domain;
 pub mod view;
 pub mod vip;
-pub mod workload_info;
 
+pub use app_protocol::AppProtocol;
 pub use audit::{Audit, Operator};
 pub use backup::Backup;
 pub use bundle::{Bundle, CaId};

@@ -54,6 +54,11 @@ impl SpiffeId {
         format!("spiffe://{domain}/ns/{ns}/sa/{account}").parse()
     }
 
+    /// The identity of the east-west gateways of a trust domain. Never `None`: the path is valid, and every domain is short enough.
+    pub fn gateway(domain: &TrustDomain) -> Option<Self> {
+        format!("spiffe://{domain}{}", Self::GATEWAY_PATH).parse().ok()
+    }
+
     /// The trust domain. Only its bundle can verify this id.
     pub fn trust_domain(&self) -> &TrustDomain {
         &self.trust_domain

@@ -11,7 +11,6 @@ use std::str::FromStr;
 use crate::bundle::{Bundle, CaCertificate};
 use crate::cluster::{Cluster, Gateway, Lease};
 use crate::command::Registration;
-use crate::data_plane::GatewayConfig;
 use crate::drain::Traffic;
 use crate::edge::{self, Edge, Name, Security, WorkloadId};
 use crate::endpoint::Endpoint;
@@ -47,22 +46,6 @@ pub fn cluster(id: &str) -> Cluster {
         lease: Lease::Held { instance: instance(1), until: UnixMillis(10_000) },
         traffic: Traffic::ALL,
         gateway_traffic: BTreeMap::new(),
-    }
-}
-
-/// The configuration of a gateway of [`cluster`], without services and trust domains.
-pub fn gateway_config(cluster: &str) -> GatewayConfig {
-    GatewayConfig {
-        cluster: parse(cluster),
-        trust_domain: parse(&format!("{cluster}.lab")),
-        bundles: BTreeMap::new(),
-        cluster_domains: BTreeMap::new(),
-        peers: BTreeMap::new(),
-        ingress: BTreeMap::new(),
-        egress: BTreeMap::new(),
-        udp_ingress: BTreeMap::new(),
-        udp_egress: BTreeMap::new(),
-        proxies: Default::default(),
     }
 }
 

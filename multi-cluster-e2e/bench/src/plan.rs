@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use agent_plan::{FailoverContext, LocalView, PlanConfig, Planner, VipView};
+use agent_exports::LocalView;
+use agent_imports::{FailoverContext, PlanConfig, Planner, VipView};
 use anyhow::{Context, ensure};
 use federation_model::export::{ExportScope, Locality};
-use federation_model::testing;
-use federation_model::{Cluster, ClusterId, Export, FederationView, ServiceId, VipRanges};
+use federation_model::{Cluster, ClusterId, Export, FederationView, ServiceId, VipRanges, testing};
 
 use crate::bench_result::BenchResult;
 use crate::samples::{Samples, millis};

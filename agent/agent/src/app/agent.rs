@@ -8,8 +8,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use agent_dns::{DnsServer, SharedTable};
+use agent_exports::{ClusterFacts, LocalView};
+use agent_imports::PlanConfig;
 use agent_kubernetes::apply::validation_errors::ProblemFeeds;
-use agent_plan::{ClusterFacts, LocalView, PlanConfig};
 use agent_xds::{ConfigSender, MeshReceiver};
 use federation_client::last_known_good::Store;
 use federation_client::{AgentHandle, AppliedRevisions, RequestCounts};
@@ -23,6 +24,7 @@ use federation_trust::{LocalCa, SharedIdentity};
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
+use super::analysis::RouteCheckTask;
 use super::endpoint_lists::Capability;
 use super::federation::FederationTask;
 use super::gateway_hosts::{GatewayHosts, HostResolver};
@@ -32,18 +34,17 @@ use super::measuring::Measuring;
 use super::peer_health::{ClustersetClock, PeerHealthTracker};
 use super::planner::{LocalViewCache, MeshPlanner, Planner, own_gateways};
 use super::replicas::ReplicaTasks;
-use super::route_checks::RouteCheckTask;
 use super::source::Source;
 use super::trust_rollout::{self, ClusterConfirmation, TrustRolloutTracker};
 use crate::ca::{CaManager, CaReplication};
 use crate::config::Config;
 use crate::control::LocalApi;
 use crate::federation::publication;
-use crate::local::DataDir;
-use crate::local::identity_mirror::IdentityMirror;
-use crate::local::metrics::Metrics;
-use crate::local::status::StatusPage;
+use crate::metrics::Metrics;
 use crate::source::SourceState;
+use crate::status::StatusPage;
+use crate::storage::DataDir;
+use crate::storage::identity_mirror::IdentityMirror;
 
 /// How long the first exports may wait for the list of pods with a sidecar.
 const SIDECARS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -216,7 +217,7 @@ impl Agent {
             config: Arc::clone(&self.config),
             instance: self.data.instance().clone(),
             plan_config: Arc::new(self.plan_config),
-            planner: agent_plan::Planner::default(),
+            planner: agent_imports::Planner::default(),
             source: self.source_state,
             view: self.view.subscribe(),
             local_views,

@@ -15,8 +15,8 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 
 use crate::config::KubernetesConfig;
-use crate::local::DataDir;
-use crate::local::identity_files::{IdentityFileStore, IdentityFiles, IdentityStoreError, StoredIdentity};
+use crate::storage::DataDir;
+use crate::storage::identity_files::{IdentityFileStore, IdentityFiles, IdentityStoreError, StoredIdentity};
 
 /// Timeout for loading the identity files at start.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(5);

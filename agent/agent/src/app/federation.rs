@@ -25,8 +25,8 @@ use super::leadership::Leadership;
 use super::publish_states;
 use crate::config::Config;
 use crate::federation::{Membership, joining};
-use crate::local::DataDir;
-use crate::local::metrics::Metrics;
+use crate::metrics::Metrics;
+use crate::storage::DataDir;
 
 /// The connection to the federation, not started yet.
 #[derive(Debug)]

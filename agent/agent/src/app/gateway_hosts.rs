@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use agent_plan::FailoverContext;
+use agent_imports::FailoverContext;
 use federation_kit::channel::send_if_changed;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::chain;
@@ -19,7 +19,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio_stream::{StreamExt, StreamMap};
 
 use self::lookup::{Answers, Lookup};
-use crate::local::data_dir::{read_json, save_json};
+use crate::storage::data_dir::{read_json, save_json};
 
 /// Maximum number of running lookups for the names of one cluster. The lookup of a withdrawn name cannot be canceled.
 const MAX_LOOKUPS: usize = 2 * MAX_NAMED_GATEWAYS;

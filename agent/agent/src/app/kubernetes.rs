@@ -4,14 +4,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use agent_kubernetes::apply::Controller;
-use agent_kubernetes::apply::gateway_api_status;
+use agent_imports::PlanConfig;
 use agent_kubernetes::apply::validation_errors::{self, ProblemFeeds};
+use agent_kubernetes::apply::{Controller, gateway_api_status};
 use agent_kubernetes::permissions::IDENTITY_SECRET;
 use agent_kubernetes::tokens::TokenReviewer;
-use agent_plan::PlanConfig;
-use agent_plan::egress_ports::{EgressPorts, SavedPorts};
-use agent_plan::mcs::{CatalogBuilder, Input};
+use agent_mcs::egress_ports::{EgressPorts, SavedPorts};
+use agent_mcs::{CatalogBuilder, Input};
 use agent_xds::MeshReceiver;
 use federation_kit::daemon::Process;
 use federation_kit::exit::{Exit, Failure, OrExit, chain};
@@ -32,15 +31,15 @@ use super::sidecars::SidecarTasks;
 use super::source::KubernetesFeeds;
 use super::token_reviewer::ApiServerReviewer;
 use crate::ca::ClusterTrust;
+use crate::ca::agent_certificate::AgentCertificate;
 use crate::config::{Config, ControlConfig, KubernetesConfig};
 use crate::control::nodes::PodConditions;
 use crate::control::{RequestLimits, TlsListener};
 use crate::federation::joining;
-use crate::local::agent_certificate::AgentCertificate;
-use crate::local::identity_mirror::IdentityMirror;
-use crate::local::kubernetes_metrics::KubernetesMetrics;
-use crate::local::kubernetes_status::KubernetesStatus;
-use crate::local::{DataDir, egress_ports};
+use crate::metrics::kubernetes::KubernetesMetrics;
+use crate::status::kubernetes::KubernetesStatus;
+use crate::storage::identity_mirror::IdentityMirror;
+use crate::storage::{DataDir, egress_ports};
 
 /// The tasks, not started yet.
 #[derive(Debug)]

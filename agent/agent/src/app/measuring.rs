@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::replicas::Replicas;
 use crate::control::probes::{Probes, link_samples};
 use crate::control::{GatewayStatus, Gateways};
-use crate::local::routes;
+use crate::diagnostics;
 
 /// Report interval without changes.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -90,8 +90,8 @@ impl Measuring {
                 proxies: proxy_states(nodes),
                 policy_problems: policy_problems(&self.problems),
                 pods_without_sidecar: missing.into_iter().flatten().take(MAX_PODS).collect(),
-                rules: ir.as_deref().map(routes::reported).unwrap_or_default(),
-                access: ir.as_deref().map(routes::reported_access).unwrap_or_default(),
+                rules: ir.as_deref().map(diagnostics::reported).unwrap_or_default(),
+                access: ir.as_deref().map(diagnostics::reported_access).unwrap_or_default(),
             };
             let of_cluster = match &self.replicas {
                 Some(replicas) => replicas.merge(measurements),

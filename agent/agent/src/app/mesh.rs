@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use agent_objects::GLOBAL_NAMESPACE;
-use agent_plan::SourceState;
-use agent_plan::mesh::MeshObjects;
-use agent_plan::translate::{MeshSettings, Translation};
+use agent_objects::source_state::SourceState;
+use agent_translate::cluster::MeshObjects;
+use agent_translate::{MeshSettings, Translation};
 use agent_xds::MeshReceiver;
 use federation_kit::daemon::Process;
 use federation_kit::drain::DrainWatcher;
@@ -16,7 +16,7 @@ use super::ingress::IngressInputs;
 use super::planner::MeshPlanner;
 use crate::config::Config;
 use crate::jwks::{self, Fetcher};
-use crate::local::DataDir;
+use crate::storage::DataDir;
 
 /// The last translation. `None` until all its inputs are known.
 pub(super) type Translations = watch::Receiver<Option<Arc<Translation>>>;

@@ -8,8 +8,8 @@ mod links;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use agent_plan::FailoverContext;
-use agent_plan::policy::{self, Policies};
+use agent_imports::policy::Policies;
+use agent_imports::{FailoverContext, policy};
 use federation_client::AgentHandle;
 use federation_model::{FailoverInputs, UnixMillis};
 use tokio::sync::watch;

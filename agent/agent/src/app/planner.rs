@@ -13,7 +13,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use agent_dns::SharedTable;
-use agent_plan::{DesiredState, FailoverContext, LocalView, PlanConfig};
+use agent_exports::LocalView;
+use agent_imports::{DesiredState, FailoverContext, PlanConfig};
 use agent_xds::ConfigSender;
 use federation_client::Publication;
 use federation_kit::channel::send_if_changed;
@@ -26,10 +27,6 @@ use futures::future::OptionFuture;
 use tokio::sync::watch;
 use tokio::task::yield_now;
 
-pub(super) use kubernetes::{KubernetesOutputs, KubernetesPlanner};
-pub(super) use local_view::LocalViewCache;
-pub(super) use mesh::MeshPlanner;
-
 use super::gateway_hosts::{GatewayHosts, resolve_view};
 use super::leadership::Leadership;
 use super::peer_health::PeerHealthTracker;
@@ -37,8 +34,12 @@ use super::trust_rollout::{TrustRolloutTracker, is_rotation_in_progress};
 use crate::ca::ClusterTrust;
 use crate::config::Config;
 use crate::federation::publication;
-use crate::local::metrics::Metrics;
+use crate::metrics::Metrics;
 use crate::source::SourceState;
+
+pub(super) use kubernetes::{KubernetesOutputs, KubernetesPlanner};
+pub(super) use local_view::LocalViewCache;
+pub(super) use mesh::MeshPlanner;
 
 /// The inputs of the plan, and the receivers of its results.
 #[derive(Debug)]
@@ -47,7 +48,7 @@ pub(super) struct Planner {
     pub(super) instance: InstanceId,
     pub(super) plan_config: Arc<PlanConfig>,
     /// Caches the plan of each service.
-    pub(super) planner: agent_plan::Planner,
+    pub(super) planner: agent_imports::Planner,
     pub(super) source: watch::Receiver<Arc<SourceState>>,
     pub(super) view: watch::Receiver<Arc<FederationView>>,
     pub(super) local_views: LocalViewCache,

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use agent_plan::mcs::input::PublishState;
+use agent_mcs::input::PublishState;
 use federation_client::{ItemState, PublishStatus};
 use federation_kit::channel::send_if_changed;
 use federation_kit::drain::DrainWatcher;

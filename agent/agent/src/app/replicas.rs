@@ -4,9 +4,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_api::replica::leader_client::LeaderClient;
 use agent_kubernetes::lease::{Election, Replica, Role};
 use agent_kubernetes::system_pods::{self, Component, SystemPod};
-use federation_api::replica::leader_client::LeaderClient;
 use federation_kit::channel::{send_if_changed, wait_until};
 use federation_kit::daemon::Process;
 use federation_kit::drain::DrainWatcher;
@@ -26,15 +26,15 @@ use tonic::transport::Channel;
 use super::api_server::ApiServer;
 use super::leadership::Leadership;
 use crate::ca::ClusterTrust;
+use crate::ca::agent_certificate::AgentCertificate;
 use crate::config::ReplicaConfig;
 use crate::control::RequestLimits;
-use crate::local::DataDir;
-use crate::local::agent_certificate::AgentCertificate;
 use crate::replicas::follower::Follower;
 use crate::replicas::followers::Followers;
 use crate::replicas::leader::LeaderService;
 use crate::replicas::state_backup::StateBackup;
 use crate::replicas::{DataPlane, unresponsive};
+use crate::storage::DataDir;
 
 /// Exists in the data directory while this replica leads.
 const LEADER_FILE: &str = "leader";

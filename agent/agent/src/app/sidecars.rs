@@ -10,7 +10,7 @@ use agent_inject::ambient::NODE_ACCOUNT;
 use agent_kubernetes::permissions::WEBHOOK_SECRET;
 use agent_kubernetes::pod_events::{self, PodWithoutSidecar};
 use agent_kubernetes::{machines, missing_sidecars};
-use agent_plan::SourceState;
+use agent_objects::source_state::SourceState;
 use federation_kit::build_info;
 use federation_kit::channel::send_if_changed;
 use federation_kit::daemon::Process;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use agent_kubernetes::source::{Feeds, KubernetesSource, LocalGateways, SourceOptions, SourceStatus};
-use agent_plan::mcs::ObservedObjects;
-use agent_plan::mesh::MeshObjects;
+use agent_mcs::ObservedObjects;
+use agent_translate::cluster::MeshObjects;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::{Exit, Failure, OrExit};
 use prometheus_client::registry::Registry;
@@ -12,9 +12,9 @@ use tokio::sync::watch;
 
 use super::api_server::ApiServer;
 use crate::config::{Config, SourceConfig};
-use crate::local::DataDir;
 use crate::source::SourceState;
 use crate::source::files::FilesSource;
+use crate::storage::DataDir;
 
 /// A source that is not running yet.
 #[derive(Debug)]

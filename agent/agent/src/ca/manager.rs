@@ -18,7 +18,7 @@ use super::rotation::{Action, CaRotation, ClusterTrust};
 use super::shared_key::SharedKeyCheck;
 use super::source::CaSource;
 use super::store::{self, CaError, CaPem, CaSlot, StoredCa};
-use crate::local::DataDir;
+use crate::storage::DataDir;
 
 pub use task::CaReplication;
 

@@ -1,10 +1,9 @@
 //! The CA files in the data directory: the current CA, and the next one during a rotation.
 
-use std::fmt;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
+use std::{fmt, io};
 
 use federation_kit::exit::{Exit, Failure};
 use federation_kit::files::{self, FileError};
@@ -16,7 +15,7 @@ use federation_trust::{DomainCa, Lifetime, TrustError};
 use zeroize::Zeroizing;
 
 use super::source::SigningError;
-use crate::local::data_dir::{DataDir, read_if_present, remove_if_present};
+use crate::storage::data_dir::{DataDir, read_if_present, remove_if_present};
 
 /// Lifetime of a self-signed CA.
 const LIFETIME: Duration = Duration::from_secs(10 * 365 * 24 * 3600);

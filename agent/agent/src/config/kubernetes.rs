@@ -8,10 +8,10 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use agent_kubernetes::coredns::RestartPolicy;
-use agent_plan::PortRange;
-use agent_plan::mesh::AmbientSettings;
-use agent_plan::translate::MeshSettings;
+use agent_mcs::PortRange;
 use agent_policy::RootNamespaces;
+use agent_translate::MeshSettings;
+use agent_translate::cluster::AmbientSettings;
 use federation_model::{Namespace, ServiceId};
 use serde::Deserialize;
 

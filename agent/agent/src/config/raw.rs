@@ -5,7 +5,7 @@ mod values;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use agent_plan::vip_view::IpFamily;
+use agent_imports::vip_view::IpFamily;
 use agent_policy::Hostname;
 use federation_client::Servers;
 use federation_model::TrustDomain;

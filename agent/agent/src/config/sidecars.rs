@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
+use agent_data_plane::sidecars::OutboundTrafficPolicy;
 use agent_inject::gateway::Exposure;
 use agent_inject::resources::DefaultResources;
 use agent_policy::telemetry::Providers;
 use agent_policy::{Authorizer, ISTIO_ROOT, Semantics, TrustDomainAliases};
 use federation_model::Namespace;
-use federation_model::sidecars::OutboundTrafficPolicy;
 use serde::Deserialize;
 
 use super::authorizers::{self, RawAuthorizer};

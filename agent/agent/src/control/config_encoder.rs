@@ -3,9 +3,9 @@
 use std::num::Wrapping;
 use std::sync::Arc;
 
-use federation_api::convert::gateway_config::patch;
-use federation_api::gateway as wire;
-use federation_model::data_plane::GatewayConfig;
+use agent_api::gateway as wire;
+use agent_api::gateway_config::patch;
+use agent_data_plane::GatewayConfig;
 use prost::Message;
 use sha2::{Digest, Sha256};
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use federation_api::replica::ConnectedGateway;
+use agent_api::replica::ConnectedGateway;
 use federation_model::CaId;
 use tokio::sync::watch;
 use tokio::time::Instant;

@@ -118,7 +118,7 @@ impl Collector for LinkTraffic {
 
 #[cfg(test)]
 mod tests {
-    use federation_api::gateway::ProbedCluster;
+    use agent_api::gateway::ProbedCluster;
 
     use super::*;
     use crate::control::probes::Probes;

@@ -4,6 +4,8 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use agent_api::MAX_LOCAL_MESSAGE_BYTES;
+use agent_api::gateway::gateway_control_server::GatewayControlServer;
 use agent_envoy_api::envoy::service::accesslog::v3::access_log_service_server::AccessLogServiceServer;
 use agent_envoy_api::envoy::service::metrics::v3::metrics_service_server::MetricsServiceServer;
 use agent_envoy_api::envoy::service::ratelimit::v3::rate_limit_service_server::RateLimitServiceServer;
@@ -11,8 +13,6 @@ use agent_xds::{
     AdsService, CallCollector, ConfigReceiver, MeshReceiver, PlainTextClients, PlainTextLog, UsedClusters,
     XdsServer, XdsStatus,
 };
-use federation_api::MAX_LOCAL_MESSAGE_BYTES;
-use federation_api::gateway::gateway_control_server::GatewayControlServer;
 use federation_kit::bind::BindError;
 use federation_kit::grpc::{LocalAddr, LocalIncoming};
 use federation_trust::CertificateIssuer;

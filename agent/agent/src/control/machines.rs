@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use agent_api::node::NodeReport;
+use agent_data_plane::machine::{Grant, NAME_PREFIX, hash};
 use agent_ir::NodePod;
 use agent_kubernetes::machines::{MachineEntry, now};
 use agent_xds::MeshReceiver;
-use federation_api::node::NodeReport;
 use federation_kit::exit::chain;
-use federation_model::machine::{Grant, NAME_PREFIX, hash};
 use futures::future::BoxFuture;
 use tokio::sync::watch;
 

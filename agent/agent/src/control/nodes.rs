@@ -5,14 +5,14 @@ mod conditions;
 use std::time::Duration;
 
 use agent_ambient::{Changes, Member};
+use agent_api::gateway::gateway_control_server::GatewayControl;
+use agent_api::gateway::{CalledRequest, CalledResponse};
+use agent_api::node::node_control_server::NodeControl;
+use agent_api::node::{IssueRequest, IssueResponse, NodeReport, NodeUpdate};
+use agent_data_plane::machine::NAME_PREFIX;
 use agent_inject::ambient::NODE_ACCOUNT;
 use agent_xds::config::PublishedIr;
 use agent_xds::{MeshReceiver, Workload, XdsStatus};
-use federation_api::gateway::gateway_control_server::GatewayControl;
-use federation_api::gateway::{CalledRequest, CalledResponse};
-use federation_api::node::node_control_server::NodeControl;
-use federation_api::node::{IssueRequest, IssueResponse, NodeReport, NodeUpdate};
-use federation_model::machine::NAME_PREFIX;
 use federation_trust::csr;
 use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt};
@@ -20,9 +20,10 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
-pub use self::conditions::PodConditions;
 use super::gateways::MAX_PROBLEM_CHARS;
 use super::service::GatewayControlService;
+
+pub use self::conditions::PodConditions;
 
 /// Other clusters accept the certificate of a deleted machine for at most this time.
 const MACHINE_CERTIFICATE_LIFETIME: Duration = Duration::from_secs(3_600);

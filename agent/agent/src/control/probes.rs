@@ -5,12 +5,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use federation_api::gateway as wire;
+use agent_api::gateway as wire;
+use federation_model::ClusterId;
 use federation_model::failover_inputs::MAX_LINKS;
+use federation_model::ids::InvalidId;
 use federation_model::link::{LinkMeasurement, Percentiles};
 use federation_model::link_traffic::LinkCounters;
 use federation_model::measurements::LinkSample;
-use federation_model::{ClusterId, ids::InvalidId};
 use tokio::sync::watch;
 use tokio::time::Instant;
 

@@ -9,6 +9,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_api::replica::{CountRequest, Limit};
 use agent_envoy_api::envoy::config::core::v3::HeaderValue;
 use agent_envoy_api::envoy::extensions::common::ratelimit::v3::RateLimitDescriptor;
 use agent_envoy_api::envoy::service::ratelimit::v3::rate_limit_response::Code;
@@ -16,7 +17,6 @@ use agent_envoy_api::envoy::service::ratelimit::v3::rate_limit_service_server::R
 use agent_envoy_api::envoy::service::ratelimit::v3::{RateLimitRequest, RateLimitResponse};
 use agent_policy::{LimitScope, RequestLimit, SecurityPolicies};
 use agent_xds::{MeshReceiver, Workload};
-use federation_api::replica::{CountRequest, Limit};
 use federation_client::RequestCounts;
 use federation_kit::drain::DrainWatcher;
 use federation_model::UnixMillis;

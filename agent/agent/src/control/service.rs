@@ -3,14 +3,14 @@
 use std::pin::Pin;
 use std::sync::Arc;
 
+use agent_api::gateway as wire;
+use agent_data_plane::GatewayConfig;
 use agent_xds::calls::Calls;
 use agent_xds::{CallCollector, ConfigReceiver};
 use federation_api::convert::ConvertError;
 use federation_api::convert::edge::edges_from_wire;
 use federation_api::convert::measurements::calls_from_wire;
-use federation_api::gateway as wire;
 use federation_model::CaId;
-use federation_model::data_plane::GatewayConfig;
 use federation_model::edge::MAX_EDGES;
 use federation_model::measurements::MAX_CALLS;
 use federation_trust::{CertificateIssuer, csr, infra};

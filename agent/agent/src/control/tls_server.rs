@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_api::MAX_LOCAL_MESSAGE_BYTES;
+use agent_api::gateway::gateway_control_server::GatewayControlServer;
+use agent_api::node::machine_directory_server::MachineDirectoryServer;
+use agent_api::node::node_control_server::NodeControlServer;
 use agent_envoy_api::envoy::service::accesslog::v3::access_log_service_server::AccessLogServiceServer;
 use agent_envoy_api::envoy::service::metrics::v3::metrics_service_server::MetricsServiceServer;
 use agent_envoy_api::envoy::service::ratelimit::v3::rate_limit_service_server::RateLimitServiceServer;
 use agent_xds::{AdsService, CallCollector, PlainTextLog, XdsServer, XdsStatus};
-use federation_api::MAX_LOCAL_MESSAGE_BYTES;
-use federation_api::gateway::gateway_control_server::GatewayControlServer;
-use federation_api::node::machine_directory_server::MachineDirectoryServer;
-use federation_api::node::node_control_server::NodeControlServer;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Server;
 

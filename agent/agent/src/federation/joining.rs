@@ -15,7 +15,7 @@ use federation_trust::{JoinTokenText, PrivateKey, SharedIdentity, TrustError};
 use super::Membership;
 use super::membership::MembershipError;
 use crate::config::Config;
-use crate::local::data_dir::{DataDir, DataDirError, read_if_present};
+use crate::storage::data_dir::{DataDir, DataDirError, read_if_present};
 
 /// The key of a pending join. It is kept until the agent has joined: if the response was lost, the same key can use
 /// the same token again.

@@ -13,7 +13,7 @@ use federation_trust::{BundleSet, Identity, TrustError};
 use rustls::pki_types::UnixTime;
 use serde::{Deserialize, Serialize};
 
-use crate::local::data_dir::{DataDir, DataDirError, read_json, write_json};
+use crate::storage::data_dir::{DataDir, DataDirError, read_json, write_json};
 
 const FILE: &str = "membership.json";
 /// The version that is written. All versions up to it can be read.

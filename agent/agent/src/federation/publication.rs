@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use agent_plan::LocalView;
-use agent_plan::local::LocalExport;
+use agent_exports::LocalView;
+use agent_exports::local::LocalExport;
 use federation_client::publish::Publication;
 use federation_model::command::Registration;
 use federation_model::named_gateway::OwnGateways;

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 use super::{JwksByUrl, NONE};
-use crate::local::DataDir;
-use crate::local::data_dir::{MAX_FILE_BYTES, read_json, save_json};
+use crate::storage::DataDir;
+use crate::storage::data_dir::{MAX_FILE_BYTES, read_json, save_json};
 
 const FILE: &str = "token-keys.json";
 const VERSION: u32 = 1;

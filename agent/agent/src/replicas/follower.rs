@@ -5,9 +5,9 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_api::replica::leader_client::LeaderClient;
+use agent_api::replica::{ConnectedGateway, FollowerUpdate};
 use agent_kubernetes::lease::{Replica, Role};
-use federation_api::replica::leader_client::LeaderClient;
-use federation_api::replica::{ConnectedGateway, FollowerUpdate};
 use federation_kit::backoff::Backoff;
 use federation_kit::channel::wait_until;
 use federation_kit::drain::DrainWatcher;

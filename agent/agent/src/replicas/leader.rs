@@ -2,9 +2,9 @@
 
 use std::pin::Pin;
 
+use agent_api::replica::leader_server::{Leader, LeaderServer};
+use agent_api::replica::{ConnectedGateway, CountRequest, CountResponse, FollowerUpdate, Observations};
 use agent_kubernetes::lease::Role;
-use federation_api::replica::leader_server::{Leader, LeaderServer};
-use federation_api::replica::{ConnectedGateway, CountRequest, CountResponse, FollowerUpdate, Observations};
 use federation_kit::channel::wait_until;
 use federation_kit::drain::{DrainObserver, DrainWatcher};
 use federation_kit::grpc::TlsIncoming;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use federation_api::gateway::ProbedRequest;
-use federation_api::replica as wire;
+use agent_api::gateway::ProbedRequest;
+use agent_api::replica as wire;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -80,7 +80,7 @@ impl Exchange {
 
 #[cfg(test)]
 mod tests {
-    use federation_api::gateway::ProbedCluster;
+    use agent_api::gateway::ProbedCluster;
     use futures::FutureExt;
 
     use super::*;

@@ -21,7 +21,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use self::archive::{ArchiveError, FILES, VIEW};
-use crate::local::DataDir;
+use crate::storage::DataDir;
 
 /// Size of the part in one Secret, in bytes.
 const PART_BYTES: usize = MAX_SECRET - 1_024;

@@ -16,10 +16,10 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use agent_data_plane::IngressRoute;
+use agent_data_plane::client_rules::ClientRules;
 use federation_kit::testing::eventually;
 use federation_model::ExportScope;
-use federation_model::client_rules::ClientRules;
-use federation_model::data_plane::IngressRoute;
 use federation_trust::SharedIdentity;
 use federation_trust::authorize::AllowAll;
 use federation_trust::tls::{ClientTls, ServerAuth, client_config};

@@ -8,13 +8,14 @@ mod waypoints;
 use std::sync::Arc;
 
 use agent_ambient::{Changes, Hop, Inbound, NodeConfig, PodNetwork};
+use agent_data_plane::GatewayConfig;
+use agent_data_plane::testing::gateway_config;
 use agent_inject::ambient::MODE_LABEL;
 use agent_ir::Ir;
-use agent_plan::mesh::{AmbientSettings, MeshPod};
-use agent_plan::translate::Translator;
+use agent_translate::Translator;
+use agent_translate::cluster::{AmbientSettings, MeshPod};
 use federation_model::ExportScope;
-use federation_model::data_plane::GatewayConfig;
-use federation_model::testing::{gateway_config, parse};
+use federation_model::testing::parse;
 use serde_json::{Value, json};
 
 use crate::support::resources::{Resources, pod, resource, service, settings};

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
+use agent_data_plane::GatewayConfig;
 use agent_xds::NodeMeta;
 use agent_xds::bootstrap::Protocol;
 use federation_kit::testing::eventually;
-use federation_model::data_plane::{AppProtocol, GatewayConfig};
+use federation_model::AppProtocol;
 use federation_trust::infra;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;

@@ -5,9 +5,10 @@ mod closing;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
+use agent_data_plane::{EgressListener, GatewayConfig};
 use agent_xds::NodeMeta;
 use agent_xds::bootstrap::Protocol;
-use federation_model::data_plane::{AppProtocol, EgressListener, GatewayConfig};
+use federation_model::AppProtocol;
 use federation_trust::infra;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use agent_data_plane::client_rules::ClientRules;
+use agent_data_plane::{IngressRoute, ServicePortId};
 use agent_xds::bootstrap::Protocol;
 use agent_xds::{Inbound, NodeMeta};
 use federation_kit::testing::eventually;
-use federation_model::client_rules::ClientRules;
-use federation_model::data_plane::{IngressRoute, ServicePortId};
 use federation_model::{ExportScope, Revoked};
 use federation_trust::Identity;
 use rustls_pki_types::UnixTime;

@@ -3,12 +3,12 @@
 use std::time::SystemTime;
 
 use agent_agent::control::GatewayStatus;
-use federation_api::convert::gateway_config::patch;
-use federation_api::gateway::gateway_control_client::GatewayControlClient;
-use federation_api::gateway::{IssueRequest, ReportRequest, WatchRequest};
+use agent_api::gateway::gateway_control_client::GatewayControlClient;
+use agent_api::gateway::{IssueRequest, ReportRequest, WatchRequest};
+use agent_api::gateway_config::patch;
+use agent_data_plane::GatewayConfig;
 use federation_kit::grpc::connect_local;
-use federation_model::CaId;
-use federation_model::data_plane::{AppProtocol, GatewayConfig};
+use federation_model::{AppProtocol, CaId};
 use federation_trust::{Identity, PrivateKey};
 use tonic::Code;
 use tonic::transport::Channel;

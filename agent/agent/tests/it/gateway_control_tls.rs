@@ -1,7 +1,7 @@
 //! The gateway control API over TLS, for gateways in other pods. The token review is a fake.
 
-use federation_api::gateway::gateway_control_client::GatewayControlClient;
-use federation_api::gateway::{IssueRequest, ReportRequest, WatchRequest};
+use agent_api::gateway::gateway_control_client::GatewayControlClient;
+use agent_api::gateway::{IssueRequest, ReportRequest, WatchRequest};
 use federation_kit::testing::eventually;
 use federation_trust::{Identity, PrivateKey};
 use futures::FutureExt;

@@ -14,8 +14,8 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use agent_plan::translate::{MeshSettings, Translator};
 use agent_policy::Semantics;
+use agent_translate::{MeshSettings, Translator};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;

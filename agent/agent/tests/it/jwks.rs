@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use agent_agent::jwks::{FetchError, Fetcher, JwksByUrl, follow};
-use agent_plan::SourceState;
+use agent_objects::source_state::SourceState;
 use axum::Router;
 use axum::http::{StatusCode, Uri};
 use federation_kit::drain;

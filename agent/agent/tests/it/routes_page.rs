@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use agent_agent::local::routes;
+use agent_agent::diagnostics;
+use agent_data_plane::client_rules::ClientRules;
+use agent_data_plane::{GatewayConfig, IngressRoute};
 use agent_xds::MeshSender;
-use federation_model::ExportScope;
-use federation_model::client_rules::ClientRules;
-use federation_model::data_plane::{AppProtocol, GatewayConfig, IngressRoute};
 use federation_model::measurements::MAX_RULES;
+use federation_model::{AppProtocol, ExportScope};
 use serde_json::{Value, json};
 
 use crate::support::ingress::{edge, route};
@@ -150,7 +150,7 @@ async fn page_explains_hosts_outside_of_the_clusterset() {
     let rules = json!({"hosts": ["api.example.com"], "http": rules});
     let documents = [object("ServiceEntry", entry), object("VirtualService", rules)];
     let page = page(&documents).await;
-    let id = agent_plan::mesh::host_id("api.example.com").unwrap().to_string();
+    let id = agent_translate::routing::service_entries::host_id("api.example.com").unwrap().to_string();
     for (path, expected) in
         [("/", &["api.example.com:443"][..]), ("/web", &["10.0.1.1:8080", "10.0.1.2:8080"])]
     {
@@ -195,7 +195,7 @@ fn servers_get_the_first_rules_for_the_clusterset() {
     let egress = (1..=100).map(listener).collect();
     let translation =
         publish(&MeshSender::default(), &cluster(&[]), GatewayConfig { egress, ..federation() });
-    let reported = routes::reported(&translation.ir);
+    let reported = diagnostics::reported(&translation.ir);
     let first = reported.values().next().unwrap();
     assert_eq!(first[1].action, "75 % web.demo subset v1, 25 % subset v3");
     assert_eq!((first.len(), reported.values().flatten().count()), (3, MAX_RULES));
@@ -283,7 +283,7 @@ fn rules_about_exported_services_are_reported() {
     });
     let resources = cluster(&[policy]);
     let reported = |config: &GatewayConfig| {
-        routes::reported_access(&publish(&MeshSender::default(), &resources, config.clone()).ir)
+        diagnostics::reported_access(&publish(&MeshSender::default(), &resources, config.clone()).ir)
     };
     let mut config = federation();
     assert_eq!(reported(&config), BTreeMap::new(), "the service is not exported");

@@ -21,13 +21,13 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, SystemTime};
 
 use agent_agent::control::{Gateways, LocalApi};
+use agent_data_plane::{
+    DEFAULT_CONNECT_TIMEOUT, EgressListener, ExpectedPeer, GatewayConfig, ServicePortId, Target, TargetGroup,
+    Via,
+};
 use agent_xds::{ConfigSender, NodeMeta, XdsStatus};
 use federation_kit::grpc::LocalAddr;
-use federation_model::data_plane::{
-    AppProtocol, DEFAULT_CONNECT_TIMEOUT, EgressListener, ExpectedPeer, GatewayConfig, ServicePortId, Target,
-    TargetGroup, Via,
-};
-use federation_model::{Bundle, TrustDomain, testing};
+use federation_model::{AppProtocol, Bundle, TrustDomain};
 use federation_trust::{
     BundleSet, CertificateIssuer, DomainCa, Identity, Lifetime, LocalCa, SharedBundles, infra,
 };
@@ -91,7 +91,7 @@ pub fn config<'a>(clusters: impl IntoIterator<Item = (&'a str, &'a Ca)>) -> Gate
             .iter()
             .map(|(name, _)| (trust_domain(name), name.parse().unwrap()))
             .collect(),
-        ..testing::gateway_config("east")
+        ..agent_data_plane::testing::gateway_config("east")
     }
 }
 

@@ -1,5 +1,6 @@
 //! The xDS server on the local Unix socket, with a hand-written client.
 
+use agent_data_plane::GatewayConfig;
 use agent_envoy_api::envoy::config::core::v3::Node;
 use agent_envoy_api::envoy::service::discovery::v3::aggregated_discovery_service_client::AggregatedDiscoveryServiceClient;
 use agent_envoy_api::envoy::service::discovery::v3::{
@@ -8,8 +9,9 @@ use agent_envoy_api::envoy::service::discovery::v3::{
 use agent_envoy_api::google::rpc::Status as ErrorDetail;
 use agent_xds::ResourceType;
 use federation_kit::grpc::connect_local;
-use federation_model::data_plane::{AppProtocol, GatewayConfig};
-use prost_types::{Struct, Value, value::Kind};
+use federation_model::AppProtocol;
+use prost_types::value::Kind;
+use prost_types::{Struct, Value};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use agent_plan::desired::{DnsEndpoint, DnsKind, DnsPort, DnsService, DnsTable};
+use agent_ir::dns::{DnsEndpoint, DnsKind, DnsPort, DnsService, DnsTable};
 use federation_model::export::Protocol;
 use hickory_proto::rr::{Name, RData, Record, RecordType};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use agent_plan::desired::{DnsEndpoint, DnsKind, DnsService};
+use agent_ir::dns::{DnsEndpoint, DnsKind, DnsService};
 use hickory_proto::op::{Edns, Message, MessageType, OpCode, Query};
 use hickory_proto::rr::rdata::opt::EdnsOption;
 use hickory_proto::rr::{Name, RecordType};

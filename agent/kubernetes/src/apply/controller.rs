@@ -6,8 +6,8 @@ use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use agent_plan::mcs::observed::Capabilities;
-use agent_plan::mcs::{Action, Input, Object, ObservedObjects, desired_objects, diff, unmanaged_objects};
+use agent_mcs::observed::Capabilities;
+use agent_mcs::{Action, Input, Object, ObservedObjects, desired_objects, diff, unmanaged_objects};
 use federation_kit::channel::{send_if_changed, wait_until};
 use federation_kit::drain::DrainWatcher;
 use futures::FutureExt;

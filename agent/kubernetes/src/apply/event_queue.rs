@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use agent_plan::mcs::events::{EventContent, EventKind, export_events, unmanaged_event};
-use agent_plan::mcs::{Action, Object, ObservedObjects};
+use agent_mcs::events::{EventContent, EventKind, export_events, unmanaged_event};
+use agent_mcs::{Action, Object, ObservedObjects};
 use kube::Client;
 use tokio::sync::mpsc;
 

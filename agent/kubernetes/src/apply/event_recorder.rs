@@ -5,9 +5,9 @@ use std::collections::HashMap;
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use agent_plan::mcs::Object;
-use agent_plan::mcs::events::{EventContent, EventKind};
-use agent_plan::mcs::names::ANNOTATION_PREFIX;
+use agent_mcs::Object;
+use agent_mcs::events::{EventContent, EventKind};
+use agent_mcs::names::ANNOTATION_PREFIX;
 use http::{Method, StatusCode};
 use k8s_openapi::jiff::Timestamp;
 use kube::Client;

@@ -12,10 +12,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_objects::RouteObject;
-use agent_plan::ingress::Ingresses;
-use agent_plan::mesh::{MeshObjects, RouteKey, RouteStatuses};
-use agent_plan::translate::Translation;
-use agent_plan::with_times;
+use agent_translate::Translation;
+use agent_translate::cluster::{MeshObjects, RouteKey};
+use agent_translate::ingress::Ingresses;
+use agent_translate::status::RouteStatuses;
+use agent_translate::status::conditions::with_times;
 use federation_kit::backoff::Backoff;
 use federation_kit::drain::DrainWatcher;
 use futures::StreamExt;

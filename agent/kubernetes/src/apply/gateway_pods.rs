@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use agent_inject::gateway::{FIXED_REPLICAS, GATEWAY_LABEL, MANAGED_LABEL};
 use agent_objects::{GATEWAY_CONTROLLER, ObjectKey};
-use agent_plan::ingress::{EnvoyState, GatewayAddress};
+use agent_translate::ingress::{EnvoyState, GatewayAddress};
 use federation_kit::backoff::Backoff;
 use federation_kit::channel::send_if_changed;
 use federation_kit::drain::DrainWatcher;

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_plan::mcs::{Action, Object, ObservedObjects};
+use agent_mcs::{Action, Object, ObservedObjects};
 use tokio::time::Instant;
 
 use super::outcome::Written;

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use agent_plan::mcs::content::DerivedContent;
-use agent_plan::mcs::observed::{ObservedImport, ObservedImportStatus, ObservedObject};
-use agent_plan::mcs::{Action, Object, ObservedObjects};
+use agent_mcs::content::DerivedContent;
+use agent_mcs::observed::{ObservedImport, ObservedImportStatus, ObservedObject};
+use agent_mcs::{Action, Object, ObservedObjects};
 
 use super::outcome::Written;
 use super::request::AppliedMetadata;

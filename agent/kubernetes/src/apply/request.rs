@@ -1,16 +1,15 @@
 //! Builds the request for an action.
 
-use agent_plan::mcs::content::Condition;
-use agent_plan::mcs::crd::{ABOUT_GROUP, ABOUT_VERSION, MCS_GROUP};
-use agent_plan::mcs::names::CONTENT_HASH;
-use agent_plan::mcs::observed::{Capabilities, ObservedCondition};
-use agent_plan::mcs::{Action, Object, ObservedObjects, render};
+use agent_mcs::content::Condition;
+use agent_mcs::crd::{ABOUT_GROUP, ABOUT_VERSION, MCS_GROUP};
+use agent_mcs::names::CONTENT_HASH;
+use agent_mcs::observed::{Capabilities, ObservedCondition};
+use agent_mcs::{Action, Object, ObservedObjects, render};
 use http::Method;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 
-use super::FIELD_MANAGER;
-use super::overlay;
+use super::{FIELD_MANAGER, overlay};
 use crate::call;
 
 /// A request to the API server.
@@ -80,11 +79,10 @@ pub(super) fn request(action: &Action, observed: &ObservedObjects, now: &Time) -
 
 /// The path of an object in the API; `None` if the API server does not serve its kind.
 pub(super) fn path(object: &Object, capabilities: &Capabilities) -> Option<String> {
-    let mcs =
-        |version: agent_plan::mcs::observed::McsVersion, id: &federation_model::ServiceId, resource: &str| {
-            let version = version.as_str();
-            format!("/apis/{MCS_GROUP}/{version}/namespaces/{}/{resource}/{}", id.namespace, id.name)
-        };
+    let mcs = |version: agent_mcs::observed::McsVersion, id: &federation_model::ServiceId, resource: &str| {
+        let version = version.as_str();
+        format!("/apis/{MCS_GROUP}/{version}/namespaces/{}/{resource}/{}", id.namespace, id.name)
+    };
     Some(match object {
         Object::Import(id) => mcs(capabilities.imports?, id, "serviceimports"),
         Object::Export(id) => mcs(capabilities.exports?, id, "serviceexports"),

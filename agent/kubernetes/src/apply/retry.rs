@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_plan::mcs::Action;
+use agent_mcs::Action;
 use federation_kit::backoff::Backoff;
 use serde::Serialize;
 use tokio::time::Instant;

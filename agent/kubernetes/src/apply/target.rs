@@ -1,7 +1,7 @@
 //! What a write is for: the object, the part of it, and the priority.
 
-use agent_plan::mcs::content::SliceRole;
-use agent_plan::mcs::{Action, Object};
+use agent_mcs::content::SliceRole;
+use agent_mcs::{Action, Object};
 use prometheus_client::encoding::EncodeLabelValue;
 use serde::Serialize;
 

@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_objects::source_state::{Problem, Severity, SourceState, Subject};
 use agent_objects::{KINDS, ObjectKey, Resource};
-use agent_plan::source_state::{Problem, Severity, SourceState, Subject};
-use agent_plan::with_times;
+use agent_translate::status::conditions::with_times;
 use federation_kit::backoff::Backoff;
 use federation_kit::drain::DrainWatcher;
 use http::StatusCode;

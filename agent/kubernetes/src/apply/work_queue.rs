@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_plan::mcs::{Action, Object};
+use agent_mcs::{Action, Object};
 use tokio::time::Instant;
 
 use super::outcome::Outcome;

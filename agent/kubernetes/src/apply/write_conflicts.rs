@@ -5,7 +5,7 @@ use std::fmt::{self, Write as _};
 use std::hash::{DefaultHasher, Hasher as _};
 use std::time::Duration;
 
-use agent_plan::mcs::Action;
+use agent_mcs::Action;
 use tokio::time::Instant;
 
 use super::target::Target;
@@ -101,7 +101,7 @@ fn hash(action: &Action) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use agent_plan::mcs::content::DerivedContent;
+    use agent_mcs::content::DerivedContent;
 
     use super::*;
 
@@ -126,7 +126,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn vips_are_restored_at_once() {
         let import: federation_model::ServiceId = "demo/echo".parse().unwrap();
-        let name = agent_plan::mcs::names::derived_name(&import);
+        let name = agent_mcs::names::derived_name(&import);
         let session_affinity = federation_model::export::SessionAffinity::None;
         let content =
             DerivedContent { import, ports: vec![], session_affinity, selector: false, vips: vec![] };

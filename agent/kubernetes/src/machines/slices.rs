@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_data_plane::machine::{GROUP_LABEL, HEARTBEAT, READY};
+use agent_mcs::names::{FIELD_MANAGER, SLICE_MANAGED_BY};
 use agent_objects::LocalObjects;
-use agent_plan::SourceState;
-use agent_plan::mcs::names::{FIELD_MANAGER, SLICE_MANAGED_BY};
-use agent_plan::mesh::machines::{SLICE_MANAGER, endpoint_slice};
+use agent_objects::source_state::SourceState;
+use agent_translate::cluster::machines::{SLICE_MANAGER, endpoint_slice};
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::chain;
-use federation_model::machine::{GROUP_LABEL, HEARTBEAT, READY};
 use http::Method;
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;

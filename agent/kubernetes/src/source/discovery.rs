@@ -13,8 +13,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_mcs::observed::{Capabilities, McsVersion};
 use agent_objects::{Kind, Resource, ServiceExport};
-use agent_plan::mcs::observed::{Capabilities, McsVersion};
 use federation_kit::backoff::Backoff;
 use federation_kit::channel::send_if_changed;
 use kube::Client;

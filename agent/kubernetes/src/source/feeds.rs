@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use agent_plan::SourceState;
-use agent_plan::mcs::ObservedObjects;
-use agent_plan::mesh::MeshObjects;
+use agent_mcs::ObservedObjects;
+use agent_objects::source_state::SourceState;
+use agent_translate::cluster::MeshObjects;
 use federation_model::{Gateway, NamedGateway};
 use tokio::sync::watch;
 

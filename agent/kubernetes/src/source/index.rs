@@ -11,8 +11,8 @@ mod local;
 mod mesh;
 mod problems;
 
+use agent_mcs::ObservedObjects;
 use agent_objects::{LocalObjects, ObjectKey, Verdict};
-use agent_plan::mcs::ObservedObjects;
 use federation_model::ServiceId;
 
 use self::gateways::GatewayIndex;

@@ -2,7 +2,7 @@
 //!
 //! `table` handles every kind that the plan only needs as a typed object; such a kind is declared in `agent_objects`.
 //! The others have a file each: Services and EndpointSlices are reduced to what exports need, some kinds are written by
-//! the controller as well (`agent_plan::mcs::observed`), and some locate the gateways or
+//! the controller as well (`agent_mcs::observed`), and some locate the gateways or
 //! the sidecars.
 
 mod export;
@@ -20,6 +20,8 @@ use std::collections::BTreeSet;
 
 use agent_objects::{Document, Finding, ObjectKey, Resource, TABLE_KINDS};
 
+use super::index::{Index, Touched};
+
 pub(super) use export::ServiceExports;
 pub(super) use import::ServiceImports;
 pub(super) use namespace::Namespaces;
@@ -28,8 +30,6 @@ pub(super) use pod::Pods;
 pub(super) use property::ClusterProperties;
 pub(super) use service::{LoadBalancer, Services};
 pub(super) use slice::{EndpointSlices, LeanSlice};
-
-use super::index::{Index, Touched};
 
 /// A kind that is watched.
 pub(super) trait WatchedKind: Sync {

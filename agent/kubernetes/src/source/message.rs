@@ -2,8 +2,8 @@
 
 use std::time::Instant;
 
+use agent_mcs::observed::Capabilities;
 use agent_objects::{Document, Finding, ObjectKey, RouteObject, fail_closed};
-use agent_plan::mcs::observed::Capabilities;
 use serde_json::Value;
 
 use super::kinds::{Insert, KindRef};

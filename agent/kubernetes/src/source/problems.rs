@@ -1,7 +1,7 @@
 //! Problems of the watches, for logs and `/status`.
 
 use agent_objects::Resource;
-use agent_plan::source_state::{Problem, Reason, Severity};
+use agent_objects::source_state::{Problem, Reason, Severity};
 use federation_kit::exit::chain;
 
 use super::board::{Board, Progress};

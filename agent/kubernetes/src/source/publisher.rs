@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use agent_mcs::observed::Capabilities;
+use agent_objects::source_state::{Problem, Severity, SourceState};
 use agent_objects::{Kind, LocalObjects, Resource, ServiceExport};
-use agent_plan::SourceState;
-use agent_plan::mcs::observed::Capabilities;
-use agent_plan::source_state::{Problem, Severity};
 use federation_model::{Namespace, ServiceId};
 use tokio::sync::{mpsc, watch};
 

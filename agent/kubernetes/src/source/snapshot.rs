@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use agent_objects::LocalObjects;
-use agent_plan::SourceState;
+use agent_objects::source_state::SourceState;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::chain;
 use federation_kit::files::{self, FileError};

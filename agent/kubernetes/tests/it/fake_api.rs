@@ -6,21 +6,22 @@
 pub(crate) mod objects;
 #[path = "fake_api/respond.rs"]
 mod respond;
-#[path = "../../../plan/src/mcs/tests/store.rs"]
+#[path = "../../../mcs/src/tests/store.rs"]
 mod store;
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use agent_plan::mcs::{self, ObservedObjects};
+use agent_mcs as mcs;
+use agent_mcs::ObservedObjects;
 use axum::Router;
 use axum::extract::{Request, State};
+use objects::object_path;
 use serde_json::{Value, json};
+use store::Store;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
-use objects::object_path;
 pub(crate) use respond::{Call, Fault};
-use store::Store;
 
 pub(crate) const NAMESPACES: &str = "/api/v1/namespaces";
 pub(crate) const SERVICES: &str = "/api/v1/services";

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use agent_kubernetes::source::WatchState;
-use agent_plan::source_state::Reason;
+use agent_objects::source_state::Reason;
 use federation_kit::testing::eventually;
 use serde_json::json;
 use tempfile::TempDir;

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use agent_kubernetes::connect::{ClientOptions, connect};
 use agent_kubernetes::source::{Feeds, KubernetesSource, SourceOptions, SourceStatus};
-use agent_plan::SourceState;
-use agent_plan::mcs::ObservedObjects;
+use agent_mcs::ObservedObjects;
+use agent_objects::source_state::SourceState;
 use federation_kit::drain::{self, DrainTrigger};
 use prometheus_client::registry::Registry;
 use tempfile::TempDir;

@@ -1,4 +1,4 @@
-use agent_plan::source_state::Severity;
+use agent_objects::source_state::Severity;
 
 use super::*;
 

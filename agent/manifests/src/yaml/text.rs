@@ -2,12 +2,12 @@
 
 use std::borrow::Cow;
 
+use agent_objects::source_state::Reason;
 use federation_trust::pem::decode_utf16;
 use serde::de::IgnoredAny;
 
 use super::{Diagnostic, Position};
 use crate::limits::MAX_DOCUMENTS;
-use agent_plan::source_state::Reason;
 
 /// Decodes UTF-8, or UTF-16 with a byte order mark.
 pub(super) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, Diagnostic> {

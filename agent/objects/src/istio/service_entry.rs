@@ -3,7 +3,7 @@
 mod validation;
 
 use agent_policy::{EntryPort, Hostname, IpRange, Resolution, ServiceEntry};
-use federation_model::data_plane::AppProtocol;
+use federation_model::AppProtocol;
 use serde::Deserialize;
 
 use super::host::{ExportTo, concerns_services};

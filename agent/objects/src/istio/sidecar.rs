@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 
+use agent_data_plane::sidecars::OutboundTrafficPolicy;
 use agent_policy::{EgressHost, EgressNamespace, EntryPort, Hostname, IngressListener, Sidecar};
-use federation_model::sidecars::OutboundTrafficPolicy;
 use serde::Deserialize;
 
 use super::connection_pool::ConnectionPool;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use agent_data_plane::machine::{KEY_HASH, READY, Registration, TOKEN_HASH};
 use agent_policy::{Hostname, WorkloadEntry};
-use federation_model::machine::{KEY_HASH, READY, Registration, TOKEN_HASH};
 use serde::Deserialize;
 use serde_json::Value;
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use federation_model::machine::Probe;
+use agent_data_plane::machine::Probe;
 use serde::{Deserialize, Serialize};
 
 use super::resource;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use federation_model::data_plane::ServicePortId;
+use agent_data_plane::ServicePortId;
 
 /// A service that sidecars ask whether they may forward a request (Envoy's external authorization).
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -181,7 +181,7 @@ mod tests {
     use std::sync::Arc;
     use std::time::Duration;
 
-    use federation_model::data_plane::ServicePortId;
+    use agent_data_plane::ServicePortId;
 
     use super::*;
     use crate::{

@@ -1,6 +1,6 @@
 //! Texts with a wildcard, for Envoy.
 
-use federation_model::client_rules::Glob;
+use agent_data_plane::client_rules::Glob;
 
 /// A regular expression for the same texts, in which `any` stands for the characters that `*` includes.
 pub fn glob_regex(glob: &Glob, any: &str) -> String {

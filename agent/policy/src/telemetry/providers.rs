@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use federation_model::data_plane::ServicePortId;
+use agent_data_plane::ServicePortId;
 use serde::{Deserialize, Serialize};
 
 /// The only provider of metrics.

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 
+use agent_data_plane::{GatewayConfig, ServicePortId};
 use agent_envoy_api::io::prometheus::client::{Metric, MetricFamily, Summary};
 use federation_model::calls::CallStats;
-use federation_model::data_plane::{GatewayConfig, ServicePortId};
 use federation_model::{ClusterId, ServiceId};
 
 use super::values::{latencies, to_u32, to_u64};

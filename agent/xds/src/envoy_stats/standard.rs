@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use agent_data_plane::GatewayConfig;
+use agent_data_plane::workload_info::WorkloadInfo;
 use agent_envoy_api::io::prometheus::client::{Metric, MetricFamily};
 use federation_model::SpiffeId;
 use federation_model::calls::CallStats;
-use federation_model::data_plane::GatewayConfig;
 use federation_model::edge::{Edge, Edges, Name, Protocol, Security, WorkloadId};
-use federation_model::workload_info::WorkloadInfo;
 
 use super::values::{latencies, to_u32, to_u64};
 
@@ -106,8 +106,8 @@ impl Key<'_> {
             WorkloadInfo::identify(self.description, self.peer.as_ref(), &config.cluster_domains);
         let peer = WorkloadId::new(cluster, &workload.namespace, &workload.name);
         // After a timeout or a reset, the client has no certificate either. Envoy can also answer by itself.
-        let has_upstream = self.flags == "-"
-            && (self.description.is_some() || self.host == crate::build::telemetry::PASSTHROUGH);
+        let has_upstream =
+            self.flags == "-" && (self.description.is_some() || self.host == crate::telemetry::PASSTHROUGH);
         let security = match &self.peer {
             None if self.is_source && !has_upstream => Security::Unknown,
             peer => Security::with_peer(peer.as_ref(), &config.trust_domain),

@@ -6,7 +6,7 @@ use agent_envoy_api::envoy::config::core::v3::TrafficDirection;
 use agent_envoy_api::envoy::config::listener::v3::Listener;
 use prost::Message;
 
-use crate::build::filter_state;
+use crate::common::filter_state;
 use crate::resource::{Resource, Resources};
 
 /// The filter state with the generation of a connection. The first generation has none.

@@ -4,10 +4,10 @@ use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 use std::time::Duration;
 
+use agent_data_plane::sidecars::SidecarPod;
+use agent_data_plane::{GatewayConfig, ServicePortId};
 use agent_envoy_api::io::prometheus::client::MetricFamily;
 use agent_policy::{Call, Connection, Sent};
-use federation_model::data_plane::{GatewayConfig, ServicePortId};
-use federation_model::sidecars::SidecarPod;
 use federation_model::{Revoked, SpiffeId};
 
 use super::generations;
@@ -100,7 +100,7 @@ impl OpenConnection {
 
     /// Whether a gateway has terminated mTLS with the identities of the mesh.
     pub(crate) fn is_at_mesh_server(&self) -> bool {
-        self.chain.starts_with(crate::build::MESH_CHAIN)
+        self.chain.starts_with(crate::encoder::MESH_CHAIN)
     }
 
     /// Whether a sidecar would now deny the client before it evaluates any AuthorizationPolicy.

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use agent_ir::Ir;
 
+use super::credential::Subject;
 use crate::config::{ConfigReceiver, MeshReceiver, PublishedConfig, PublishedIr};
-use crate::credential::Subject;
 use crate::node::NodeInfo;
 use crate::role::Role;
 

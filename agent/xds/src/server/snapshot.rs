@@ -8,16 +8,17 @@ use agent_policy::Verdict;
 use tokio::sync::watch;
 
 use super::XdsServer;
+use super::credential::Credential;
 use super::feed::Current;
-use crate::build::{PodDestinations, deny_all};
-use crate::credential::Credential;
+use crate::encoder::PodDestinations;
+use crate::envoy_filter::patches::ProxyPatches;
 use crate::node::NodeInfo;
 use crate::open_connections::ConnectionMonitor;
-use crate::patches::ProxyPatches;
 use crate::resource::{ResourceType, Resources, Snapshot};
 use crate::role::Role;
+use crate::security::deny_all;
 use crate::session::{Acknowledgement, Session};
-use crate::telemetry::ProxyTelemetry;
+use crate::telemetry::proxy::ProxyTelemetry;
 use crate::used_clusters::ClusterNames;
 
 /// What the resources of an Envoy depend on, apart from the configuration.

@@ -12,17 +12,17 @@ use futures::{Stream, stream};
 use tonic::{Status, Streaming};
 
 use super::XdsServer;
+use super::account::Workload;
+use super::credential::Credential;
 use super::feed::Feed;
 use super::snapshot::Proxy;
-use crate::build::PodDestinations;
-use crate::credential::Credential;
+use crate::encoder::PodDestinations;
+use crate::envoy_filter::patches::ProxyPatches;
 use crate::node::NodeInfo;
-use crate::patches::ProxyPatches;
 use crate::resource::{ResourceType, Snapshot};
 use crate::session::{Acknowledgement, Outcome, Session};
 use crate::status::StreamStatus;
-use crate::telemetry::ProxyTelemetry;
-use crate::workload::Workload;
+use crate::telemetry::proxy::ProxyTelemetry;
 
 struct AdsStream<S: Session> {
     server: XdsServer,

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 
-use crate::build::telemetry::Settings;
+use super::Settings;
 use crate::resource::Resource;
 
 /// Maximum number of accepted versions. Envoy closes the connections of an older one.

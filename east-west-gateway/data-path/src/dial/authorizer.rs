@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use federation_model::data_plane::ExpectedPeer;
+use agent_data_plane::ExpectedPeer;
 use federation_model::{SpiffeId, TrustDomain};
 use federation_trust::verify::VerifiedPeer;
 use federation_trust::{Authorize, NotAuthorized};

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use agent_data_plane::workload_info::WorkloadInfo;
 use east_west_gateway_route::RefusalReason;
-use federation_model::workload_info::WorkloadInfo;
 use federation_model::{ClusterId, ServiceId, SpiffeId, TrustDomain};
 use federation_trust::verify::VerifiedPeer;
 

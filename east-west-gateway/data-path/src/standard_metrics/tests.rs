@@ -1,5 +1,6 @@
+use agent_data_plane::testing::gateway_config;
 use east_west_gateway_route::RefusalReason;
-use federation_model::testing::{gateway_config, parse};
+use federation_model::testing::parse;
 
 use super::*;
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use federation_api::gateway as wire;
+use agent_api::gateway as wire;
 use federation_kit::exit::chain;
 use federation_kit::files::FileError;
 

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_api::gateway as wire;
 use federation_api::convert::edge::edges_to_wire;
 use federation_api::convert::measurements::calls_to_wire;
-use federation_api::gateway as wire;
 use tokio::time::{Interval, MissedTickBehavior, interval, timeout};
 use tonic::Code;
 

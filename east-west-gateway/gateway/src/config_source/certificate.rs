@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use agent_api::gateway::IssueRequest;
 use east_west_gateway_data_path::renewal::{self, RenewalError};
-use federation_api::gateway::IssueRequest;
 use federation_kit::exit::chain;
 use federation_model::trust_domain::TrustDomain;
 use federation_trust::Identity;

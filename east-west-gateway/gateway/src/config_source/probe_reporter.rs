@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use federation_api::gateway as wire;
+use agent_api::gateway as wire;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 

@@ -6,7 +6,7 @@
 
 use std::path::{Path, PathBuf};
 
-use federation_api::{MAX_LOCAL_MESSAGE_BYTES, gateway as wire};
+use agent_api::{MAX_LOCAL_MESSAGE_BYTES, gateway as wire};
 use federation_kit::files::{self, FileError};
 use federation_trust::{Identity, TrustError};
 use prost::Message;

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use agent_api::gateway as wire;
+use agent_api::gateway_config::patch;
+use agent_data_plane::GatewayConfig;
 use federation_api::convert::ConvertError;
-use federation_api::convert::gateway_config::patch;
-use federation_api::gateway as wire;
-use federation_model::data_plane::GatewayConfig;
 use federation_trust::BundleSet;
 
 use crate::applied_config::AppliedConfig;

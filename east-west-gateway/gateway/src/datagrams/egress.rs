@@ -6,12 +6,12 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use agent_data_plane::{ServicePortId, Target, Via};
 use bytes::Bytes;
 use east_west_gateway_data_path::dial::{DialError, MtlsTarget};
 use east_west_gateway_route::pick::{self, Choice, MAX_ATTEMPTS};
 use east_west_gateway_route::{ClientKey, RefusalReason};
 use federation_kit::udp::{Batch, Client, DatagramSocket};
-use federation_model::data_plane::{ServicePortId, Target, Via};
 use federation_model::edge::Protocol;
 use federation_trust::verify::VerifiedPeer;
 use tokio::io::Interest;

@@ -3,13 +3,14 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use agent_data_plane::{ServicePortId, Target};
 use east_west_gateway_data_path::detect::detect_http;
 use east_west_gateway_data_path::health::HealthKey;
 use east_west_gateway_data_path::standard_metrics::{Reporter, SeriesKey};
 use east_west_gateway_route::health::Failure;
 use east_west_gateway_route::pick::{self, Choice, MAX_ATTEMPTS};
 use east_west_gateway_route::{ClientKey, RefusalReason};
-use federation_model::data_plane::{AppProtocol, ServicePortId, Target};
+use federation_model::AppProtocol;
 use federation_model::edge::Protocol;
 use tokio::net::TcpStream;
 use tokio::time::Instant;

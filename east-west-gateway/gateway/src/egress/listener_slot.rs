@@ -4,21 +4,20 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_data_plane::ServicePortId;
 use east_west_gateway_data_path::dial::set_socket_options;
 use federation_kit::backoff::Backoff;
 use federation_kit::bind::{self, BindError};
 use federation_kit::exit::chain;
-use federation_model::data_plane::ServicePortId;
 use tokio::net::TcpListener;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::state::{ListenerState, ListenerStatus};
 use super::{Address, connection, socket};
-use crate::datagrams;
-use crate::listen;
 use crate::proxy_state::ProxyState;
 use crate::transport::Transport;
+use crate::{datagrams, listen};
 
 /// Minimum and maximum delay between attempts to bind an address.
 const RETRY_DELAY: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(15));

@@ -6,10 +6,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_data_plane::{Target, Via};
 use east_west_gateway_data_path::link::PeerPath;
 use east_west_gateway_route::health::Failure;
 use federation_model::TrustDomain;
-use federation_model::data_plane::{Target, Via};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::upstream::{peer_of, record_failure};

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use federation_model::data_plane::ServicePortId;
+use agent_data_plane::ServicePortId;
 
 use crate::transport::Transport;
 

@@ -1,8 +1,8 @@
 use std::num::NonZeroU16;
 use std::sync::atomic::{AtomicU16, Ordering};
 
-use federation_model::data_plane::{AppProtocol, DEFAULT_CONNECT_TIMEOUT, GatewayConfig};
-use federation_model::testing;
+use agent_data_plane::{DEFAULT_CONNECT_TIMEOUT, GatewayConfig};
+use federation_model::AppProtocol;
 use federation_trust::BundleSet;
 use prometheus_client::registry::Registry;
 
@@ -27,7 +27,8 @@ fn applied(version: &str, imports: &[(&str, u16)]) -> Arc<AppliedConfig> {
         };
         (port(service, 80), outbound)
     });
-    let config = GatewayConfig { egress: egress.collect(), ..testing::gateway_config("east") };
+    let config =
+        GatewayConfig { egress: egress.collect(), ..agent_data_plane::testing::gateway_config("east") };
     Arc::new(AppliedConfig { version: version.to_owned(), config })
 }
 

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use agent_data_plane::{ServicePortId, Target, Via};
 use east_west_gateway_data_path::dial::race::{DialOutcome, race};
 use east_west_gateway_data_path::dial::{self, DialError, FirstData, MtlsTarget};
 use east_west_gateway_data_path::health::HealthKey;
@@ -12,7 +13,6 @@ use east_west_gateway_route::ClientKey;
 use east_west_gateway_route::health::Failure;
 use east_west_gateway_route::timing::MIN_ATTEMPT_DELAY;
 use federation_kit::exit::chain;
-use federation_model::data_plane::{ServicePortId, Target, Via};
 use federation_trust::verify::VerifiedPeer;
 use tokio::net::TcpStream;
 

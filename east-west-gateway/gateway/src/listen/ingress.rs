@@ -6,12 +6,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_data_plane::{HTTP_POOL_ALPN, IngressRoute, ServicePortId};
 use east_west_gateway_data_path::dial::FirstData;
 use east_west_gateway_data_path::standard_metrics::{Reporter, SeriesKey};
 use east_west_gateway_route::pick::{Choice, MAX_ATTEMPTS};
 use east_west_gateway_route::select::Candidates;
 use east_west_gateway_route::{ClientKey, RefusalReason, authorize};
-use federation_model::data_plane::{HTTP_POOL_ALPN, IngressRoute, ServicePortId};
 use federation_trust::verify::VerifiedPeer;
 use futures::{FutureExt, TryFutureExt};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
@@ -23,12 +23,10 @@ use crate::admission::Admitted;
 use crate::applied_config::AppliedConfig;
 use crate::metrics::{Direction, Mode};
 use crate::probe::ping;
-use crate::proxy_header;
 use crate::proxy_state::ProxyState;
-use crate::relay;
 use crate::tls::{self, ClientTlsStream, InboundConnection, RequestedAccess, preamble};
 use crate::tracker::{CloseReason, ConnectionKind, TrackedConnection};
-use crate::tunnel;
+use crate::{proxy_header, relay, tunnel};
 
 /// The endpoints to try after mTLS was terminated, in order of preference.
 pub(crate) fn order(

@@ -6,12 +6,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use agent_data_plane::ExpectedPeer;
 use east_west_gateway_data_path::dial::{self, DialError, MtlsTarget};
 use east_west_gateway_data_path::link::{PeerPath, PeerStream};
 use east_west_gateway_route::PROBE_NAME;
 use east_west_gateway_route::health::Failure;
 use federation_model::TrustDomain;
-use federation_model::data_plane::ExpectedPeer;
 use federation_trust::infra::gateway_id;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use agent_api::gateway as wire;
 use east_west_gateway_data_path::link::TcpCounters;
-use federation_api::gateway as wire;
 use federation_model::ClusterId;
 
 use super::{Link, Peer};

@@ -12,7 +12,7 @@ fn bytes() -> Bytes {
 }
 
 fn tracked(tracker: &ConnectionTracker) -> TrackedConnection {
-    let target = federation_model::data_plane::ServicePortId {
+    let target = agent_data_plane::ServicePortId {
         service: "demo/echo".parse().unwrap(),
         port: std::num::NonZeroU16::MIN,
     };

@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, OnceLock};
 
+use agent_data_plane::ServicePortId;
 use east_west_gateway_route::{RefusalReason, authorize, authorize_probe, authorize_session};
-use federation_model::data_plane::ServicePortId;
 use federation_model::spiffe_id::SpiffeId;
 use federation_trust::verify::VerifiedPeer;
 use federation_trust::{Authorize, NotAuthorized};

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
+use agent_data_plane::UNREACHED_HEADER;
 use east_west_gateway_route::{ClientProtocol, RefusalReason};
-use federation_model::data_plane::UNREACHED_HEADER;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 

@@ -2,9 +2,9 @@
 
 use std::net::SocketAddr;
 
+use agent_data_plane::{GatewayConfig, ServicePortId};
 use east_west_gateway_route::decide::check_relayed;
 use east_west_gateway_route::{RefusalReason, authorize, authorize_datagrams};
-use federation_model::data_plane::{GatewayConfig, ServicePortId};
 use federation_trust::BundleSet;
 use federation_trust::verify::VerifiedPeer;
 

@@ -2,13 +2,11 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 use std::sync::OnceLock;
 
+use agent_data_plane::client_rules::ClientRules;
+use agent_data_plane::{DEFAULT_CONNECT_TIMEOUT, EgressListener, GatewayConfig, IngressRoute, ServicePortId};
 use east_west_gateway_route::RefusalReason;
 use federation_model::bundle::CaCertificate;
-use federation_model::client_rules::ClientRules;
-use federation_model::data_plane::{
-    AppProtocol, DEFAULT_CONNECT_TIMEOUT, EgressListener, GatewayConfig, IngressRoute, ServicePortId,
-};
-use federation_model::{Bundle, ExportScope, Revoked, TrustDomain, testing};
+use federation_model::{AppProtocol, Bundle, ExportScope, Revoked, TrustDomain};
 use federation_trust::verify::VerifiedPeer;
 use federation_trust::{DomainCa, Lifetime};
 
@@ -73,7 +71,7 @@ fn applied(change: impl FnOnce(&mut GatewayConfig)) -> Arc<AppliedConfig> {
         cluster_domains: BTreeMap::from([("east.lab".parse().unwrap(), "east".parse().unwrap())]),
         ingress: BTreeMap::from([(target(), route)]),
         egress: BTreeMap::from([(target(), outbound)]),
-        ..testing::gateway_config("west")
+        ..agent_data_plane::testing::gateway_config("west")
     };
     change(&mut config);
     Arc::new(AppliedConfig { version: "v".to_owned(), config })

@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 
+use agent_data_plane::ServicePortId;
 use east_west_gateway_route::{RefusalReason, sni};
-use federation_model::data_plane::ServicePortId;
 use h2::ext::Protocol;
 use http::header::FORWARDED;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode, Uri};

@@ -5,10 +5,10 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use agent_data_plane::GatewayConfig;
 use east_west_gateway_gateway::config::Config;
 use federation_kit::grpc::LocalAddr;
 use federation_kit::testing::eventually;
-use federation_model::data_plane::GatewayConfig;
 use federation_trust::{DomainCa, Identity};
 use tokio::sync::watch;
 

@@ -3,8 +3,8 @@
 use std::num::NonZeroU16;
 use std::time::Instant;
 
+use agent_data_plane::{EgressListener, GatewayConfig, Target};
 use east_west_gateway_gateway::config::{Config, Egress};
-use federation_model::data_plane::{EgressListener, GatewayConfig, Target};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::backends;

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use agent_api::gateway as wire;
+use agent_api::gateway_config::patch;
 use east_west_gateway_gateway::config_source::Store;
-use federation_api::convert::gateway_config::patch;
-use federation_api::gateway as wire;
 use federation_kit::testing::eventually;
 
 use crate::backends;

@@ -3,9 +3,9 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use agent_data_plane::GatewayConfig;
 use east_west_gateway_gateway::config::Limits;
 use federation_kit::testing::eventually;
-use federation_model::data_plane::GatewayConfig;
 use tokio::net::UdpSocket;
 use tokio::task::JoinSet;
 use tokio::time::timeout;

@@ -164,9 +164,7 @@ async fn listeners_and_connections_follow_imports() {
     // The address can be reassigned to another service.
     let mut swapped = pki.config("east");
     let port_of_two = both.egress[&two].clone();
-    swapped
-        .egress
-        .insert(two, federation_model::data_plane::EgressListener { vip: vec![first], ..port_of_two });
+    swapped.egress.insert(two, agent_data_plane::EgressListener { vip: vec![first], ..port_of_two });
     agent.send_config("v3", &swapped);
     gateway.wait_applied("v3").await;
     let mut again = TcpStream::connect((first, 18_083)).await.unwrap();

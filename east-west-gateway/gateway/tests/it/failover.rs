@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use agent_data_plane::Target;
 use east_west_gateway_gateway::config::Limits;
 use federation_kit::testing::eventually;
-use federation_model::data_plane::Target;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;

@@ -5,10 +5,10 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use federation_api::gateway as wire;
-use federation_api::gateway::gateway_control_server::{GatewayControl, GatewayControlServer};
+use agent_api::gateway as wire;
+use agent_api::gateway::gateway_control_server::{GatewayControl, GatewayControlServer};
+use agent_data_plane::GatewayConfig;
 use federation_kit::grpc::{HandshakeMetrics, LocalAddr, LocalIncoming, TlsIncoming};
-use federation_model::data_plane::GatewayConfig;
 use federation_trust::authorize::DenyAll;
 use federation_trust::tls::{ClientAuth, ServerTls, server_config};
 use federation_trust::{DomainCa, Identity, Lifetime, SharedBundles, SharedIdentity, infra};

@@ -8,6 +8,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::{Duration, SystemTime};
 
+use agent_data_plane::client_rules::ClientRules;
+use agent_data_plane::{
+    DEFAULT_CONNECT_TIMEOUT, EgressListener, ExpectedPeer, GatewayConfig, IngressRoute, ServicePortId,
+    Target, TargetGroup, Via,
+};
 use east_west_gateway_gateway::app::{Addresses, Gateway};
 use east_west_gateway_gateway::config::{AgentAddress, Config, Egress, Limits};
 use east_west_gateway_gateway::egress::EgressState;
@@ -16,12 +21,7 @@ use federation_kit::daemon::Process;
 use federation_kit::drain::DrainTrigger;
 use federation_kit::grpc::LocalAddr;
 use federation_kit::testing::eventually;
-use federation_model::client_rules::ClientRules;
-use federation_model::data_plane::{
-    AppProtocol, DEFAULT_CONNECT_TIMEOUT, EgressListener, ExpectedPeer, GatewayConfig, IngressRoute,
-    ServicePortId, Target, TargetGroup, Via,
-};
-use federation_model::{Bundle, ExportScope, SpiffeId, TrustDomain, testing};
+use federation_model::{AppProtocol, Bundle, ExportScope, SpiffeId, TrustDomain};
 use federation_trust::{BundleSet, DomainCa, Identity, Lifetime, PrivateKey, SharedBundles, SharedIdentity};
 use tokio::sync::watch;
 
@@ -76,7 +76,7 @@ impl TestPki {
         GatewayConfig {
             bundles: self.bundles(),
             cluster_domains: ["east", "west", "south"].map(domain).into(),
-            ..testing::gateway_config(cluster)
+            ..agent_data_plane::testing::gateway_config(cluster)
         }
     }
 }

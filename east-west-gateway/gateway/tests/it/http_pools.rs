@@ -1,6 +1,6 @@
 //! The connection of a distant Envoy outlives the gateway's connections to the application.
 
-use federation_model::data_plane::{HTTP_POOL_ALPN, UNREACHED_HEADER};
+use agent_data_plane::{HTTP_POOL_ALPN, UNREACHED_HEADER};
 use tempfile::TempDir;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};

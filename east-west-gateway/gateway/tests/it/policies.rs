@@ -1,9 +1,9 @@
 //! Policies at a gateway, for pods without a sidecar. `agent/agent/tests/it/access/matrix.rs` has the same cases for a sidecar.
 
+use agent_data_plane::IngressRoute;
+use agent_data_plane::client_rules::{ClientCondition, ClientIdentity, ClientRule, ClientRules, Glob};
 use east_west_gateway_route::RefusalReason;
 use federation_model::Revoked;
-use federation_model::client_rules::{ClientCondition, ClientIdentity, ClientRule, ClientRules, Glob};
-use federation_model::data_plane::IngressRoute;
 
 use crate::backends;
 use crate::clients::TestClient;

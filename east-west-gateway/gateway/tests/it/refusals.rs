@@ -1,9 +1,8 @@
 //! Refused connections: unauthorized clients cannot find out which services exist.
 
+use agent_data_plane::IngressRoute;
+use agent_data_plane::client_rules::ClientRules;
 use east_west_gateway_route::{PROBE_NAME, RefusalReason};
-
-use federation_model::client_rules::ClientRules;
-use federation_model::data_plane::IngressRoute;
 
 use crate::backends;
 use crate::clients::{Observation, TestClient, send_raw};

@@ -29,7 +29,7 @@ pub(crate) struct Running {
 
 pub(crate) async fn start(
     pki: &TestPki,
-    config: &federation_model::data_plane::GatewayConfig,
+    config: &agent_data_plane::GatewayConfig,
     settings: impl FnOnce(Config) -> Config,
 ) -> Running {
     let agent = FakeAgent::start(pki, "v1", config).await;

@@ -5,8 +5,8 @@ use std::error::Error;
 use std::process::Stdio;
 use std::time::Duration;
 
+use agent_data_plane::machine::{Probe, ProbeTarget};
 use federation_kit::exit::chain;
-use federation_model::machine::{Probe, ProbeTarget};
 use reqwest::redirect::Policy;
 use tokio::net::TcpStream;
 use tokio::process::Command;

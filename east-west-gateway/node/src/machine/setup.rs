@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::time::Duration;
 
+use agent_api::gateway::CalledRequest;
+use agent_data_plane::machine::Token;
 use agent_inject::ambient::rules;
 use clap::Parser;
 use east_west_gateway_data_path::agent::AgentEndpoint;
-use federation_api::gateway::CalledRequest;
 use federation_kit::exit::{Exit, Failure, OrExit, chain};
 use federation_kit::files::{create_private_dir, read_bounded, update, write_atomic};
-use federation_model::machine::Token;
 use rand::distr::{Alphanumeric, SampleString};
 use tokio::time::{Instant, sleep, timeout};
 

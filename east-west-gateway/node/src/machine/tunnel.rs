@@ -4,12 +4,12 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::OnceLock;
 
+use agent_data_plane::ExpectedPeer;
+use agent_data_plane::machine::TUNNEL_NAME;
 use agent_inject::ambient::rules::TO_PEER;
 use east_west_gateway_data_path::dial::race::{DialOutcome, race};
 use east_west_gateway_data_path::dial::{DialError, FirstData, MtlsTarget, handshake};
 use east_west_gateway_data_path::link::PeerPath;
-use federation_model::data_plane::ExpectedPeer;
-use federation_model::machine::TUNNEL_NAME;
 use federation_trust::infra::gateway_id;
 use rand::seq::SliceRandom;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

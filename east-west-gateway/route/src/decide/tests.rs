@@ -1,9 +1,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use federation_model::client_rules::{ClientCondition, ClientIdentity, ClientRules, Glob};
+use agent_data_plane::client_rules::{ClientCondition, ClientIdentity, ClientRules, Glob};
 use federation_model::export::ExportScope;
-use federation_model::testing;
 
 use super::*;
 
@@ -43,7 +42,7 @@ fn config() -> GatewayConfig {
     GatewayConfig {
         cluster_domains: ["east", "west", "south"].map(domain).into(),
         ingress: ingress.map(|(name, route)| (sni::parse(name).unwrap().0, route)).into(),
-        ..testing::gateway_config("west")
+        ..agent_data_plane::testing::gateway_config("west")
     }
 }
 

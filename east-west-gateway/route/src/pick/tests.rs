@@ -1,6 +1,7 @@
 use std::collections::BTreeMap;
 
-use federation_model::data_plane::{AppProtocol, DEFAULT_CONNECT_TIMEOUT, TargetGroup, Via};
+use agent_data_plane::{DEFAULT_CONNECT_TIMEOUT, TargetGroup, Via};
+use federation_model::AppProtocol;
 use proptest::prelude::*;
 
 use super::*;

@@ -1,8 +1,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use agent_data_plane::endpoint_selector::Tag;
 use federation_model::endpoint_list::EndpointId;
-use federation_model::endpoint_selector::Tag;
 use federation_model::testing::parse;
 use federation_model::{ExportScope, SpiffeId};
 

@@ -78,7 +78,7 @@ fn progress(from: wire::RotationProgress) -> Result<Progress, ConvertError> {
 }
 
 /// Converts the field `authorities` of a message.
-pub(super) fn authorities(from: Vec<Vec<u8>>) -> Result<Vec<CaCertificate>, ConvertError> {
+pub fn authorities(from: Vec<Vec<u8>>) -> Result<Vec<CaCertificate>, ConvertError> {
     field::list("authorities", from, MAX_CA_CERTIFICATES, |der| {
         if der.len() > MAX_CA_CERTIFICATE_BYTES {
             let problem = Problem::TooLong { given: der.len(), max: MAX_CA_CERTIFICATE_BYTES };
@@ -89,12 +89,12 @@ pub(super) fn authorities(from: Vec<Vec<u8>>) -> Result<Vec<CaCertificate>, Conv
 }
 
 /// Converts the field `retired` of a message.
-pub(super) fn retired(from: Vec<Vec<u8>>) -> Result<BTreeSet<CaId>, ConvertError> {
+pub fn retired(from: Vec<Vec<u8>>) -> Result<BTreeSet<CaId>, ConvertError> {
     field::list("retired", from, MAX_RETIRED, |id| ca_id(&id))
 }
 
 /// Combines revoked SPIFFE IDs and serial numbers.
-pub(super) fn revoked(
+pub fn revoked(
     identities: Vec<String>,
     certificates: Vec<String>,
 ) -> Result<BTreeSet<Revoked>, ConvertError> {
@@ -105,7 +105,7 @@ pub(super) fn revoked(
 }
 
 /// Divides revocations into SPIFFE IDs and serial numbers.
-pub(super) fn split_revoked(from: &BTreeSet<Revoked>) -> (Vec<String>, Vec<String>) {
+pub fn split_revoked(from: &BTreeSet<Revoked>) -> (Vec<String>, Vec<String>) {
     let (mut identities, mut certificates) = (Vec::new(), Vec::new());
     for revoked in from {
         match revoked {

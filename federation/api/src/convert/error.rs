@@ -85,12 +85,12 @@ pub enum Problem {
 
 impl ConvertError {
     /// Creates an error for `field`.
-    pub(crate) fn new(field: impl Into<String>, problem: impl Into<Problem>) -> Self {
+    pub fn new(field: impl Into<String>, problem: impl Into<Problem>) -> Self {
         Self { field: field.into(), problem: problem.into() }
     }
 
     /// Prefixes the path with `parent`, the field that contains this message.
-    pub(crate) fn under(self, parent: impl fmt::Display) -> Self {
+    pub fn under(self, parent: impl fmt::Display) -> Self {
         let field =
             if self.field.is_empty() { parent.to_string() } else { format!("{parent}.{}", self.field) };
         Self { field, problem: self.problem }

@@ -10,7 +10,7 @@ use super::{ConvertError, Problem};
 type Result<T> = std::result::Result<T, ConvertError>;
 
 /// Parses a text.
-pub(super) fn parse<T>(field: &str, text: &str) -> Result<T>
+pub fn parse<T>(field: &str, text: &str) -> Result<T>
 where
     T: FromStr,
     Problem: From<T::Err>,
@@ -19,7 +19,7 @@ where
 }
 
 /// Parses a text; an empty one means absent.
-pub(super) fn optional<T>(field: &str, text: &str) -> Result<Option<T>>
+pub fn optional<T>(field: &str, text: &str) -> Result<Option<T>>
 where
     T: FromStr,
     Problem: From<T::Err>,
@@ -28,22 +28,17 @@ where
 }
 
 /// Requires a field to be present.
-pub(super) fn required<T>(field: &str, part: Option<T>) -> Result<T> {
+pub fn required<T>(field: &str, part: Option<T>) -> Result<T> {
     part.ok_or_else(|| ConvertError::new(field, Problem::Missing))
 }
 
 /// Converts a required message field.
-pub(super) fn nested<W, T: TryFrom<W, Error = ConvertError>>(field: &str, part: Option<W>) -> Result<T> {
+pub fn nested<W, T: TryFrom<W, Error = ConvertError>>(field: &str, part: Option<W>) -> Result<T> {
     required(field, part)?.try_into().map_err(|e: ConvertError| e.under(field))
 }
 
 /// Converts a list of at most `max` elements.
-pub(super) fn list<W, T, C>(
-    field: &str,
-    items: Vec<W>,
-    max: usize,
-    convert: impl Fn(W) -> Result<T>,
-) -> Result<C>
+pub fn list<W, T, C>(field: &str, items: Vec<W>, max: usize, convert: impl Fn(W) -> Result<T>) -> Result<C>
 where
     C: FromIterator<T>,
 {
@@ -55,7 +50,7 @@ where
 }
 
 /// Converts a list of at most `max` elements into a map. Rejects duplicate keys.
-pub(super) fn map<W, K: Ord, V>(
+pub fn map<W, K: Ord, V>(
     field: &str,
     items: Vec<W>,
     max: usize,
@@ -72,7 +67,7 @@ pub(super) fn map<W, K: Ord, V>(
 }
 
 /// Parses a list of at most `max` texts.
-pub(super) fn texts<T, C>(field: &str, items: Vec<String>, max: usize) -> Result<C>
+pub fn texts<T, C>(field: &str, items: Vec<String>, max: usize) -> Result<C>
 where
     T: FromStr,
     Problem: From<T::Err>,
@@ -82,7 +77,7 @@ where
 }
 
 /// Checks that a text has at most `max` bytes.
-pub(super) fn bounded(field: &str, text: String, max: usize) -> Result<String> {
+pub fn bounded(field: &str, text: String, max: usize) -> Result<String> {
     if text.len() > max {
         return Err(ConvertError::new(field, Problem::TooLong { given: text.len(), max }));
     }
@@ -90,12 +85,12 @@ pub(super) fn bounded(field: &str, text: String, max: usize) -> Result<String> {
 }
 
 /// Parses an IP address. `T` may restrict the family.
-pub(super) fn ip<T: FromStr + Into<IpAddr>>(field: &str, text: &str) -> Result<T> {
+pub fn ip<T: FromStr + Into<IpAddr>>(field: &str, text: &str) -> Result<T> {
     text.parse().map_err(|_| ConvertError::new(field, Problem::IpAddress))
 }
 
 /// Parses `ip:port`. The port must not be zero.
-pub(super) fn socket_address(field: &str, text: &str) -> Result<SocketAddr> {
+pub fn socket_address(field: &str, text: &str) -> Result<SocketAddr> {
     match text.parse::<SocketAddr>() {
         Ok(address) if address.port() != 0 => Ok(address),
         _ => Err(ConvertError::new(field, Problem::SocketAddress)),
@@ -103,7 +98,7 @@ pub(super) fn socket_address(field: &str, text: &str) -> Result<SocketAddr> {
 }
 
 /// Checks that a number is between `min` and `max`, inclusive.
-pub(super) fn range(field: &str, given: u32, min: u32, max: u32) -> Result<u32> {
+pub fn range(field: &str, given: u32, min: u32, max: u32) -> Result<u32> {
     if (min..=max).contains(&given) {
         return Ok(given);
     }
@@ -112,14 +107,14 @@ pub(super) fn range(field: &str, given: u32, min: u32, max: u32) -> Result<u32> 
 }
 
 /// Converts a port number.
-pub(super) fn port(field: &str, given: u32) -> Result<NonZeroU16> {
+pub fn port(field: &str, given: u32) -> Result<NonZeroU16> {
     let out_of_range = || Problem::OutOfRange { given: given.into(), min: 1, max: u16::MAX.into() };
     let port = u16::try_from(given).ok().and_then(NonZeroU16::new);
     port.ok_or_else(|| ConvertError::new(field, out_of_range()))
 }
 
 /// Converts an enum value. Zero is "unspecified" in all enums and counts as missing.
-pub(super) fn variant<W: TryFrom<i32>>(field: &str, raw: i32) -> Result<W> {
+pub fn variant<W: TryFrom<i32>>(field: &str, raw: i32) -> Result<W> {
     if raw == 0 {
         return Err(ConvertError::new(field, Problem::Missing));
     }
@@ -127,6 +122,6 @@ pub(super) fn variant<W: TryFrom<i32>>(field: &str, raw: i32) -> Result<W> {
 }
 
 /// Formats an optional value; an absent one as an empty text.
-pub(super) fn text_or_empty<T: ToString>(value: Option<&T>) -> String {
+pub fn text_or_empty<T: ToString>(value: Option<&T>) -> String {
     value.map(T::to_string).unwrap_or_default()
 }

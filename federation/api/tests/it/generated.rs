@@ -1,13 +1,6 @@
-//! Compares the checked-in code in `src/gen` with the code generated from the `.proto` files.
-//!
-//! After a change to a `.proto` file, regenerate the code: `ISTHMUS_REGENERATE=1 cargo test -p federation-api
-//! generated`. The crate has no `build.rs`, so its users need no code generator.
+//! The checked-in code matches the `.proto` files.
 
-use std::collections::BTreeMap;
-use std::fs;
-use std::path::{Path, PathBuf};
-
-use protox::Compiler;
+use crate::generator::{assert_code_is_current, assert_lists_all_files, generate_files};
 
 const PROTOS: [&str; 5] = [
     "isthmus/federation/v1/catalog.proto",
@@ -16,90 +9,9 @@ const PROTOS: [&str; 5] = [
     "isthmus/federation/v1/admin.proto",
     "isthmus/raft/v1/raft.proto",
 ];
-/// Generated separately, because it refers to messages of the others.
-const GATEWAY_PROTO: [&str; 1] = ["isthmus/gateway/v1/gateway.proto"];
-const AGENT_PROTOS: [&str; 2] = ["isthmus/replica/v1/replica.proto", "isthmus/node/v1/node.proto"];
-
-fn crate_dir() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR"))
-}
-
-fn generate(out: &Path) -> anyhow::Result<()> {
-    let config = tonic_prost_build::configure;
-    generate_files(out, &PROTOS, config())?;
-    let config = || config().extern_path(".isthmus.federation.v1", "crate::federation");
-    // This also writes a file for the imported gateway service, which the next call replaces.
-    generate_files(out, &AGENT_PROTOS, config().extern_path(".isthmus.gateway.v1", "crate::gateway"))?;
-    generate_files(out, &GATEWAY_PROTO, config())
-}
-
-fn generate_files(out: &Path, protos: &[&str], config: tonic_prost_build::Builder) -> anyhow::Result<()> {
-    let mut compiler = Compiler::new([crate_dir().join("proto")])?;
-    // Required for the documentation of the generated types.
-    compiler.include_source_info(true).include_imports(true).open_files(protos)?;
-    config
-        .out_dir(out)
-        // Sorted maps give equal messages the same encoding.
-        .btree_map(".")
-        // Shares items between watchers without copying them.
-        .bytes(".isthmus.federation.v1.WatchResponse")
-        .compile_fds(compiler.file_descriptor_set())?;
-    Ok(())
-}
-
-fn files_in(dir: &Path) -> anyhow::Result<BTreeMap<String, String>> {
-    let mut files = BTreeMap::new();
-    for entry in fs::read_dir(dir)? {
-        let entry = entry?;
-        files.insert(entry.file_name().to_string_lossy().into_owned(), fs::read_to_string(entry.path())?);
-    }
-    Ok(files)
-}
 
 #[test]
 fn generated_code_matches_the_protos() -> anyhow::Result<()> {
-    let fresh = tempfile::tempdir()?;
-    generate(fresh.path())?;
-    let fresh = files_in(fresh.path())?;
-    let checked_in = crate_dir().join("src/gen");
-    if std::env::var_os("ISTHMUS_REGENERATE").is_some() {
-        for name in files_in(&checked_in)?.keys().filter(|name| !fresh.contains_key(*name)) {
-            fs::remove_file(checked_in.join(name))?;
-        }
-        for (name, content) in &fresh {
-            fs::write(checked_in.join(name), content)?;
-        }
-    }
-    let present = files_in(&checked_in)?;
-    assert_eq!(
-        present.keys().collect::<Vec<_>>(),
-        fresh.keys().collect::<Vec<_>>(),
-        "the set of files differs; regenerate the code"
-    );
-    for (name, content) in &fresh {
-        assert!(present.get(name) == Some(content), "{name} is outdated; regenerate the code");
-    }
-    Ok(())
-}
-
-#[test]
-fn all_proto_files_are_compiled() -> anyhow::Result<()> {
-    let root = crate_dir().join("proto");
-    let mut found = Vec::new();
-    let mut dirs = vec![root.clone()];
-    while let Some(dir) = dirs.pop() {
-        for entry in fs::read_dir(dir)? {
-            let path = entry?.path();
-            if path.is_dir() {
-                dirs.push(path);
-            } else {
-                found.push(path.strip_prefix(&root)?.to_string_lossy().into_owned());
-            }
-        }
-    }
-    found.sort();
-    let mut listed = [&PROTOS[..], &GATEWAY_PROTO[..], &AGENT_PROTOS[..]].concat();
-    listed.sort_unstable();
-    assert_eq!(found, listed);
-    Ok(())
+    assert_lists_all_files(PROTOS.into())?;
+    assert_code_is_current(|out| generate_files(out, &PROTOS, tonic_prost_build::configure()))
 }

@@ -1,61 +1,17 @@
 //! Conversions of invalid messages return an error with the path of the field, and never panic.
 
+use federation_api::convert::export::MAX_EXPORT_BYTES;
 use federation_api::convert::registration::registration;
-use federation_api::convert::{ConvertError, export::MAX_EXPORT_BYTES};
-use federation_api::{federation as wire, gateway};
+use federation_api::federation as wire;
 use federation_model::command::Registration;
-use federation_model::data_plane::GatewayConfig;
 use federation_model::endpoint::MAX_ENDPOINTS;
 use federation_model::export::{MAX_ANNOTATION_VALUE, MAX_LABEL_VALUE, MAX_QUALIFIED_NAME};
 use federation_model::*;
 use proptest::prelude::*;
-use proptest::sample::Index;
 use prost::Message;
 
+use crate::damage::{damaged, damages, error_after};
 use crate::strategies;
-
-/// One way to damage an encoding.
-#[derive(Debug, Clone)]
-enum Damage {
-    Set(Index, u8),
-    Insert(Index, u8),
-    Remove(Index),
-    Truncate(Index),
-    Repeat(Index, Index),
-}
-
-fn damages() -> impl Strategy<Value = Vec<Damage>> {
-    let damage = prop_oneof![
-        (any::<Index>(), any::<u8>()).prop_map(|(at, byte)| Damage::Set(at, byte)),
-        (any::<Index>(), any::<u8>()).prop_map(|(at, byte)| Damage::Insert(at, byte)),
-        any::<Index>().prop_map(Damage::Remove),
-        any::<Index>().prop_map(Damage::Truncate),
-        (any::<Index>(), any::<Index>()).prop_map(|(from, to)| Damage::Repeat(from, to)),
-    ];
-    proptest::collection::vec(damage, 1..4)
-}
-
-fn damaged(message: &impl Message, damages: &[Damage]) -> Vec<u8> {
-    let mut bytes = message.encode_to_vec();
-    for damage in damages {
-        if bytes.is_empty() {
-            break;
-        }
-        let len = bytes.len();
-        match damage {
-            Damage::Set(at, byte) => bytes[at.index(len)] = *byte,
-            Damage::Insert(at, byte) => bytes.insert(at.index(len), *byte),
-            Damage::Remove(at) => drop(bytes.remove(at.index(len))),
-            Damage::Truncate(at) => bytes.truncate(at.index(len)),
-            Damage::Repeat(from, to) => {
-                let (from, to) = (from.index(len).min(to.index(len)), from.index(len).max(to.index(len)));
-                let again = bytes[from..to].to_vec();
-                bytes.extend(again);
-            }
-        }
-    }
-    bytes
-}
 
 /// Decodes and converts an item. A successful conversion must be reversible.
 fn check_item(bytes: &[u8]) -> Result<(), TestCaseError> {
@@ -66,19 +22,10 @@ fn check_item(bytes: &[u8]) -> Result<(), TestCaseError> {
     Ok(())
 }
 
-fn check_config(bytes: &[u8]) -> Result<(), TestCaseError> {
-    let Ok(message) = gateway::GatewayConfig::decode(bytes) else { return Ok(()) };
-    if let Ok(config) = GatewayConfig::try_from(message) {
-        prop_assert_eq!(GatewayConfig::try_from(gateway::GatewayConfig::from(&config)), Ok(config));
-    }
-    Ok(())
-}
-
 proptest! {
     #[test]
     fn arbitrary_bytes_never_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
         check_item(&bytes)?;
-        check_config(&bytes)?;
         if let Ok(key) = wire::ItemKey::decode(bytes.as_slice()) {
             let _ = ItemKey::try_from(key);
         }
@@ -94,11 +41,6 @@ proptest! {
         if let Ok(key) = wire::ItemKey::decode(key.as_slice()) {
             let _ = ItemKey::try_from(key);
         }
-    }
-
-    #[test]
-    fn damaged_configurations_never_panic(config in strategies::gateway_config(), damages in damages()) {
-        check_config(&damaged(&gateway::GatewayConfig::from(&config), &damages))?;
     }
 
     #[test]
@@ -132,16 +74,6 @@ fn valid_export() -> wire::Export {
         mtls: Some(wire::export::Mtls::Gateway(wire::GatewayMtls {})),
         ..wire::Export::default()
     }
-}
-
-/// The error of converting a changed message, or an empty text.
-fn error_after<W, T>(valid: W, change: impl FnOnce(&mut W)) -> String
-where
-    T: TryFrom<W, Error = ConvertError>,
-{
-    let mut message = valid;
-    change(&mut message);
-    T::try_from(message).err().map(|e| e.to_string()).unwrap_or_default()
 }
 
 #[test]
@@ -296,84 +228,4 @@ fn bundle_limits_ca_certificates() {
     assert_eq!(error, "authorities[1]: has 8193 bytes, more than 8192");
     let error = error_after::<_, Bundle>(valid(), |b| b.authorities = vec![Vec::new(); 17]);
     assert_eq!(error, "authorities: has 17 elements, more than 16");
-}
-
-#[test]
-fn invalid_gateway_configurations_are_rejected_with_the_field() {
-    type Change = fn(&mut gateway::GatewayConfig);
-    fn expect(config: &mut gateway::GatewayConfig) -> &mut Option<gateway::mtls::Expect> {
-        match &mut config.egress[0].groups[0].targets[0].via {
-            Some(gateway::target::Via::Mtls(mtls)) => &mut mtls.expect,
-            other => panic!("the valid configuration has an mTLS target, not {other:?}"),
-        }
-    }
-    let cases: [(Change, &str); 11] = [
-        (|_| {}, ""),
-        (|c| c.ingress.push(c.ingress[0].clone()), "ingress[1]: duplicate of a previous element"),
-        (|c| c.egress.push(c.egress[0].clone()), "egress[1]: duplicate of a previous element"),
-        (
-            |c| c.bundles = vec![gateway::TrustBundle::default()],
-            "bundles[0].trust_domain: trust domain is empty",
-        ),
-        (
-            |c| {
-                let domain = |cluster: &str| gateway::ClusterDomain {
-                    trust_domain: "east.lab".to_owned(),
-                    cluster: cluster.to_owned(),
-                };
-                c.cluster_domains = vec![domain("east"), domain("west")];
-            },
-            "cluster_domains[1]: duplicate of a previous element",
-        ),
-        (
-            |c| c.ingress[0].clusters.push("west".to_owned()),
-            "ingress[0].clusters: must be empty if all_clusters is set",
-        ),
-        (|c| c.ingress[0].endpoints.push("x".to_owned()), "ingress[0].endpoints[0]: not an ip:port"),
-        (|c| c.egress[0].groups[0].targets.clear(), "egress[0].groups[0].targets: missing"),
-        (
-            |c| c.egress[0].groups[0].targets[0].weight = 0,
-            "egress[0].groups[0].targets[0].weight: 0 is not between 1 and 4294967295",
-        ),
-        (|c| *expect(c) = None, "egress[0].groups[0].targets[0].mtls.expect: missing"),
-        (|c| c.egress[0].vip = vec!["127.0.0.1".to_owned(); 3], "egress[0].vip: has 3 elements, more than 2"),
-    ];
-    for (change, expected) in cases {
-        assert_eq!(error_after::<_, GatewayConfig>(valid_config(), change), expected);
-    }
-}
-
-fn valid_config() -> gateway::GatewayConfig {
-    let target = gateway::Target {
-        address: "127.0.0.1:15443".to_owned(),
-        weight: 1,
-        cluster: "west".to_owned(),
-        via: Some(gateway::target::Via::Mtls(gateway::Mtls {
-            sni: "outbound_.80_._.echo.demo.svc.clusterset.local".to_owned(),
-            trust_domain: "west.lab".to_owned(),
-            expect: Some(gateway::mtls::Expect::AnyOfNamespace("demo".to_owned())),
-        })),
-    };
-    let (namespace, service) = ("demo".to_owned(), "echo".to_owned());
-    gateway::GatewayConfig {
-        cluster: "east".to_owned(),
-        trust_domain: "east.lab".to_owned(),
-        ingress: vec![gateway::IngressRoute {
-            namespace: namespace.clone(),
-            service: service.clone(),
-            port: 80,
-            all_clusters: true,
-            ..gateway::IngressRoute::default()
-        }],
-        egress: vec![gateway::EgressListener {
-            namespace,
-            service,
-            port: 80,
-            app: gateway::AppProtocol::Http.into(),
-            undeclared: false,
-            groups: vec![gateway::TargetGroup { targets: vec![target] }],
-            ..gateway::EgressListener::default()
-        }],
-        ..gateway::GatewayConfig::default()
-    }
 }

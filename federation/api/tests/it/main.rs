@@ -6,7 +6,9 @@
     reason = "the helpers of tests fail by panicking, too"
 )]
 
+mod damage;
 mod generated;
+mod generator;
 mod invalid_messages;
 mod round_trip;
 mod strategies;

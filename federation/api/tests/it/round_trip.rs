@@ -2,8 +2,7 @@
 
 use federation_api::content_hash::ContentHash;
 use federation_api::convert::registration::registration;
-use federation_api::{federation, gateway};
-use federation_model::data_plane::GatewayConfig;
+use federation_api::federation;
 use federation_model::measurements::Measurements;
 use federation_model::{Bundle, Cluster, Export, FailoverInputs, Item, ItemKey, ServiceId, Vip};
 use proptest::prelude::*;
@@ -90,17 +89,10 @@ proptest! {
         prop_assert_eq!(FailoverInputs::try_from(received), Ok(value));
     }
 
+    /// Agents store items on disk as JSON.
     #[test]
-    fn gateway_config(value in strategies::gateway_config()) {
-        let received = transfer(&gateway::GatewayConfig::from(&value));
-        prop_assert_eq!(GatewayConfig::try_from(received), Ok(value));
-    }
-
-    /// Gateways and agents store these values on disk as JSON.
-    #[test]
-    fn json(config in strategies::gateway_config(), item in strategies::item()) {
-        let json = serde_json::to_string(&(&config, &item)).unwrap();
-        prop_assert_eq!(serde_json::from_str::<(GatewayConfig, Item)>(&json).unwrap(), (config, item));
+    fn json(item in strategies::item()) {
+        prop_assert_eq!(serde_json::from_str::<Item>(&serde_json::to_string(&item).unwrap()).unwrap(), item);
     }
 
     #[test]

@@ -7,14 +7,8 @@ use std::sync::Arc;
 
 use federation_model::bundle::CaCertificate;
 use federation_model::calls::{CallStats, Latencies};
-use federation_model::client_rules::{ClientCondition, ClientIdentity, ClientRule, ClientRules, Glob};
 use federation_model::command::Registration;
-use federation_model::data_plane::{
-    AppProtocol, DEFAULT_CONNECT_TIMEOUT, EgressListener, ExpectedPeer, GatewayConfig, IngressRoute,
-    ServicePortId, Target, TargetGroup, Via,
-};
 use federation_model::endpoint_list::{EndpointClass, EndpointState, ListedEndpoint};
-use federation_model::endpoint_selector::{EndpointTraits, Tag};
 use federation_model::export::{InternalTrafficPolicy, Locality, Protocol, SessionAffinity, SharedPolicy};
 use federation_model::link::{Link, Percentiles};
 use federation_model::link_traffic::LinkCounters;
@@ -29,7 +23,8 @@ use proptest::collection::{btree_map, btree_set, vec};
 use proptest::option;
 use proptest::prelude::*;
 
-fn label<T: std::str::FromStr<Err: std::fmt::Debug> + std::fmt::Debug>() -> impl Strategy<Value = T> {
+pub(crate) fn label<T: std::str::FromStr<Err: std::fmt::Debug> + std::fmt::Debug>() -> impl Strategy<Value = T>
+{
     "[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?".prop_map(|text| text.parse().unwrap())
 }
 
@@ -37,7 +32,7 @@ fn topology<T: std::str::FromStr<Err: std::fmt::Debug> + std::fmt::Debug>() -> i
     "[A-Za-z0-9._-]{1,63}".prop_map(|text| text.parse().unwrap())
 }
 
-fn trust_domain() -> impl Strategy<Value = TrustDomain> {
+pub(crate) fn trust_domain() -> impl Strategy<Value = TrustDomain> {
     "[a-z0-9._-]{1,255}".prop_map(|text| text.parse().unwrap())
 }
 
@@ -45,27 +40,27 @@ fn instance() -> impl Strategy<Value = InstanceId> {
     "[0-9a-f]{32}".prop_map(|text| text.parse().unwrap())
 }
 
-fn spiffe_id() -> impl Strategy<Value = SpiffeId> {
+pub(crate) fn spiffe_id() -> impl Strategy<Value = SpiffeId> {
     ("[a-z0-9._-]{1,40}", vec("[A-Za-z0-9_-][A-Za-z0-9._-]{0,9}", 1..5))
         .prop_map(|(domain, path)| format!("spiffe://{domain}/{}", path.join("/")).parse().unwrap())
 }
 
-fn service_id() -> impl Strategy<Value = ServiceId> {
+pub(crate) fn service_id() -> impl Strategy<Value = ServiceId> {
     (label(), label()).prop_map(|(namespace, name)| ServiceId { namespace, name })
 }
 
-fn ip() -> impl Strategy<Value = IpAddr> {
+pub(crate) fn ip() -> impl Strategy<Value = IpAddr> {
     prop_oneof![
         any::<u32>().prop_map(|bits| Ipv4Addr::from(bits).into()),
         any::<u128>().prop_map(|bits| Ipv6Addr::from(bits).into()),
     ]
 }
 
-fn port() -> impl Strategy<Value = NonZeroU16> {
+pub(crate) fn port() -> impl Strategy<Value = NonZeroU16> {
     (1..=u16::MAX).prop_map(|port| NonZeroU16::new(port).unwrap())
 }
 
-fn socket_address() -> impl Strategy<Value = SocketAddr> {
+pub(crate) fn socket_address() -> impl Strategy<Value = SocketAddr> {
     (ip(), port()).prop_map(|(ip, port)| SocketAddr::new(ip, port.get()))
 }
 
@@ -136,7 +131,7 @@ fn revoked() -> impl Strategy<Value = Revoked> {
 }
 
 /// A bundle as it is sent to gateways.
-fn bundle() -> impl Strategy<Value = Bundle> {
+pub(crate) fn bundle() -> impl Strategy<Value = Bundle> {
     let authorities = vec(vec(any::<u8>(), 0..100).prop_map(CaCertificate), 0..4);
     let sets = (btree_set(ca_id(), 0..3), btree_set(revoked(), 0..3));
     (trust_domain(), authorities, any::<u64>(), any::<u32>(), sets).prop_map(
@@ -189,7 +184,7 @@ fn ports() -> impl Strategy<Value = Vec<ServicePort>> {
     prop_oneof![4 => named, 1 => unnamed]
 }
 
-fn scope() -> impl Strategy<Value = ExportScope> {
+pub(crate) fn scope() -> impl Strategy<Value = ExportScope> {
     prop_oneof![Just(ExportScope::All), btree_set(label(), 0..4).prop_map(ExportScope::Clusters)]
 }
 
@@ -348,129 +343,6 @@ pub(crate) fn item() -> impl Strategy<Value = Item> {
         vip().prop_map(|(service, vip)| Item::Vip(service, vip)),
         export().prop_map(|export| Item::Export(Arc::new(export))),
     ]
-}
-
-fn service_port() -> impl Strategy<Value = ServicePortId> {
-    (service_id(), port()).prop_map(|(service, port)| ServicePortId { service, port })
-}
-
-fn client_rule() -> impl Strategy<Value = ClientRule> {
-    let glob = || {
-        (label(), 0..4).prop_map(|(text, kind)| match kind {
-            0 => Glob::Exact(text),
-            1 => Glob::Prefix(text),
-            2 => Glob::Suffix(text),
-            _ => Glob::Any,
-        })
-    };
-    let identity = prop_oneof![
-        glob().prop_map(ClientIdentity::Principal),
-        glob().prop_map(ClientIdentity::Namespace),
-        (label(), label()).prop_map(|(namespace, name)| ClientIdentity::Account { namespace, name }),
-    ];
-    let condition = (vec(identity, 0..3), any::<bool>())
-        .prop_map(|(clients, is_negated)| ClientCondition { clients, is_negated });
-    vec(condition, 0..3)
-}
-
-fn ingress_route() -> impl Strategy<Value = IngressRoute> {
-    let clients = (vec(client_rule(), 0..3), vec(vec(client_rule(), 0..3), 0..3))
-        .prop_map(|(deny, allow)| ClientRules { deny, allow });
-    (scope(), any::<bool>(), btree_set(socket_address(), 0..4).prop_map(Arc::new), clients).prop_map(
-        |(scope, end_to_end, endpoints, clients)| IngressRoute {
-            clients,
-            traits: Arc::new(
-                endpoints
-                    .iter()
-                    .map(|address| {
-                        (
-                            *address,
-                            EndpointTraits {
-                                id: EndpointId(7),
-                                end_to_end,
-                                identity: Tag(1),
-                                labels: vec![Tag(2)],
-                            },
-                        )
-                    })
-                    .collect(),
-            ),
-            subsets: [("v2".to_owned(), endpoints.as_ref().clone())].into(),
-            scope,
-            end_to_end,
-            endpoints,
-            sticky: end_to_end,
-            proxy_protocol: false,
-        },
-    )
-}
-
-fn via() -> impl Strategy<Value = Via> {
-    let expect = prop_oneof![
-        btree_set(spiffe_id(), 0..4).prop_map(ExpectedPeer::OneOf),
-        label().prop_map(ExpectedPeer::AnyOfNamespace),
-    ];
-    let mtls = (service_port(), trust_domain(), expect).prop_map(|(port, trust_domain, expect)| Via::Mtls {
-        sni: port.sni(),
-        trust_domain,
-        expect,
-    });
-    prop_oneof![Just(Via::Plain), mtls]
-}
-
-fn target() -> impl Strategy<Value = Target> {
-    (socket_address(), 1..=u32::MAX, label(), via()).prop_map(|(address, weight, cluster, via)| Target {
-        address,
-        weight,
-        cluster,
-        via,
-        remote: None,
-        zone: None,
-    })
-}
-
-fn egress_listener() -> impl Strategy<Value = EgressListener> {
-    let app = prop_oneof![
-        Just(AppProtocol::Http),
-        Just(AppProtocol::Http2),
-        Just(AppProtocol::Tcp),
-        Just(AppProtocol::Undeclared)
-    ];
-    let group = vec(target(), 1..4).prop_map(|targets| TargetGroup { targets });
-    let listen_port = option::of(any::<NonZeroU16>());
-    (vec(ip(), 0..=2), listen_port, app, vec(group, 0..4)).prop_map(|(vip, listen_port, app, groups)| {
-        let (connect_timeout, sticky) = (DEFAULT_CONNECT_TIMEOUT, app == AppProtocol::Http);
-        EgressListener { vip, listen_port, app, connect_timeout, sticky, groups: groups.into() }
-    })
-}
-
-pub(crate) fn gateway_config() -> impl Strategy<Value = GatewayConfig> {
-    let bundles = vec(bundle(), 0..4)
-        .prop_map(|bundles| bundles.into_iter().map(|b| (b.trust_domain.clone(), b)).collect());
-    let routes = || {
-        (btree_map(service_port(), ingress_route(), 0..4), btree_map(service_port(), egress_listener(), 0..4))
-    };
-    let routes = (routes(), routes());
-    (label(), trust_domain(), bundles, btree_map(trust_domain(), label(), 0..4), routes).prop_map(
-        |(
-            cluster,
-            trust_domain,
-            bundles,
-            cluster_domains,
-            ((ingress, egress), (udp_ingress, udp_egress)),
-        )| GatewayConfig {
-            cluster,
-            trust_domain,
-            bundles,
-            peers: [("west".parse().unwrap(), ["192.0.2.1:15443".parse().unwrap()].into())].into(),
-            cluster_domains,
-            ingress,
-            egress,
-            udp_ingress,
-            udp_egress,
-            proxies: Default::default(),
-        },
-    )
 }
 
 fn call_stats() -> impl Strategy<Value = CallStats> {

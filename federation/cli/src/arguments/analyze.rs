@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use agent_plan::Hostname;
+use agent_policy::Hostname;
 use federation_model::Namespace;
 
 use super::KubectlArgs;

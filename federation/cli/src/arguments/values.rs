@@ -1,6 +1,6 @@
 //! Parsers of argument values.
 
-use agent_plan::mesh::host_id;
+use agent_translate::routing::service_entries::host_id;
 use federation_client::servers::is_host_port;
 use federation_model::ServiceId;
 

@@ -101,7 +101,7 @@ pub(super) fn find(object: &Value, installation: &mut Installation) -> Outcome {
         }
         "EnvoyFilter" => {
             let namespace = object.at("/metadata/namespace").as_str().unwrap_or("default");
-            if namespace != agent_plan::mesh::ISTIO_ROOT {
+            if namespace != agent_policy::ISTIO_ROOT {
                 installation.add("sidecars/envoyFilterNamespaces", namespace.into());
             }
         }

@@ -65,7 +65,7 @@ pub(super) fn of_deployment(deployment: &Value, service: &Value, installation: &
         .retain(|name, _| !["kubectl.", "meta.helm.", "argocd."].iter().any(|tool| name.starts_with(tool)));
     let gateway = json!({
         "name": deployment.name(),
-        "namespace": deployment.at("/metadata/namespace").as_str().unwrap_or(agent_plan::mesh::ISTIO_ROOT),
+        "namespace": deployment.at("/metadata/namespace").as_str().unwrap_or(agent_policy::ISTIO_ROOT),
         "labels": deployment.at("/spec/selector/matchLabels"),
         "topology": topology(pod.annotation("proxy.istio.io/config")),
         "parameters": {"nodeSelector": pod.at("/spec/nodeSelector"), "serviceAnnotations": annotations, "serviceType": "ClusterIP"},

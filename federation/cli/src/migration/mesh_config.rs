@@ -2,8 +2,8 @@
 
 use agent_inject::fields::Fields;
 use agent_inject::istio::ProxyConfig;
-use agent_plan::mesh::ISTIO_ROOT;
-use agent_plan::parse_duration;
+use agent_objects::parse_duration;
+use agent_policy::ISTIO_ROOT;
 use serde_json::{Value, json};
 
 use super::Installation;

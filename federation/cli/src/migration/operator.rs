@@ -1,7 +1,7 @@
 //! Converts an IstioOperator to chart values.
 
 use agent_inject::fields::Fields;
-use agent_plan::mesh::ISTIO_ROOT;
+use agent_policy::ISTIO_ROOT;
 use serde_json::{Value, json};
 
 use super::{Installation, gateways, mesh_config};

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 use agent_manifests::analysis::analyze;
 use agent_manifests::limits::MAX_FILE_BYTES;
-use agent_plan::mesh::Semantics;
-use agent_plan::source_state::{Problem, Severity};
-use agent_plan::translate::MeshSettings;
+use agent_objects::source_state::{Problem, Severity};
+use agent_policy::Semantics;
+use agent_translate::MeshSettings;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -31,7 +31,7 @@ pub struct Analysis {
 /// Analyses the files and prints the result. Fails if there are errors.
 pub async fn run(arguments: &AnalyzeArgs, output: Format) -> Result<(), Failure> {
     if let Some(domain) = arguments.cluster_domain.clone() {
-        agent_plan::set_cluster_domain(domain);
+        agent_policy::set_cluster_domain(domain);
     }
     let mut files = Vec::new();
     for path in &arguments.paths {

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use agent_plan::mesh::host_name;
+use agent_translate::routing::service_entries::host_name;
 use federation_model::ServiceId;
 use serde::Serialize;
 

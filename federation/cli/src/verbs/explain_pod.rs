@@ -2,10 +2,10 @@
 
 use std::fmt::Write as _;
 
+use agent_data_plane::machine::NAME_PREFIX;
 use agent_inject::ambient::CONDITION;
-use agent_plan::mesh::host_name;
+use agent_translate::routing::service_entries::host_name;
 use federation_model::ServiceId;
-use federation_model::machine::NAME_PREFIX;
 use serde::{Deserialize, Serialize};
 
 use super::explain_request::{self, Evaluation, Rule};

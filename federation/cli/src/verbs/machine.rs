@@ -2,7 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use federation_model::machine::{GRANT_KEY, GROUP_LABEL, Grant, TOKEN_HASH, Token, hash, secret_name};
+use agent_data_plane::machine::{GRANT_KEY, GROUP_LABEL, Grant, TOKEN_HASH, Token, hash, secret_name};
 use federation_trust::bundle_set::domain_in_pem;
 use rand::distr::{Alphanumeric, SampleString};
 use serde_json::{Value, json};

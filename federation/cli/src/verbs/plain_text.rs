@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use agent_manifests::analysis::Analysis;
-use agent_plan::source_state::{Problem, Reason, Severity};
+use agent_objects::source_state::{Problem, Reason, Severity};
 use serde::{Deserialize, Serialize};
 
 use crate::arguments::KubectlArgs;
 use crate::failure::Failure;
+use crate::kubectl;
 use crate::output::{Report, Table, format_age};
-use crate::verbs::proxy;
-use crate::{kubectl, verbs::authz};
+use crate::verbs::{authz, proxy};
 
 /// The clients of the last hour.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

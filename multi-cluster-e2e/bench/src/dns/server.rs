@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_dns::{DnsOptions, DnsServer, SharedTable};
-use agent_plan::desired::{DnsKind, DnsPort, DnsService, DnsTable};
+use agent_ir::dns::{DnsKind, DnsPort, DnsService, DnsTable};
 use anyhow::Context;
 use federation_model::export::Protocol;
 use multi_cluster_e2e_lab::wait::{Condition, wait_until};

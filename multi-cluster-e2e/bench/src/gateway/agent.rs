@@ -7,13 +7,13 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use agent_api::gateway as wire;
+use agent_api::gateway::gateway_control_server::{GatewayControl, GatewayControlServer};
+use agent_data_plane::client_rules::ClientRules;
+use agent_data_plane::{GatewayConfig, IngressRoute};
 use anyhow::Context;
-use federation_api::gateway as wire;
-use federation_api::gateway::gateway_control_server::{GatewayControl, GatewayControlServer};
 use federation_kit::grpc::{LocalAddr, LocalIncoming};
-use federation_model::client_rules::ClientRules;
-use federation_model::data_plane::{GatewayConfig, IngressRoute};
-use federation_model::{Bundle, ExportScope, testing};
+use federation_model::{Bundle, ExportScope};
 use federation_trust::csr::verify_csr;
 use federation_trust::{DomainCa, Lifetime, infra};
 use futures::{Stream, StreamExt, stream};
@@ -61,7 +61,7 @@ pub(crate) fn config(clusters: &[(&str, &DomainCa)]) -> anyhow::Result<GatewayCo
     Ok(GatewayConfig {
         bundles: clusters.iter().map(|(_, ca)| (ca.domain().clone(), bundle(ca))).collect(),
         cluster_domains: clusters.iter().map(domain).collect::<anyhow::Result<_>>()?,
-        ..testing::gateway_config(cluster)
+        ..agent_data_plane::testing::gateway_config(cluster)
     })
 }
 

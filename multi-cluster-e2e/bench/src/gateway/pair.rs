@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-use federation_model::data_plane::{
-    AppProtocol, DEFAULT_CONNECT_TIMEOUT, EgressListener, ExpectedPeer, ServicePortId, Target, TargetGroup,
-    Via,
+use agent_data_plane::{
+    DEFAULT_CONNECT_TIMEOUT, EgressListener, ExpectedPeer, ServicePortId, Target, TargetGroup, Via,
 };
+use federation_model::AppProtocol;
 use federation_trust::infra;
 use rcgen::CertifiedKey;
 use tokio::process::Command;

@@ -5,8 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_data_plane::{GatewayConfig, ServicePortId};
 use anyhow::Context;
-use federation_model::data_plane::{GatewayConfig, ServicePortId};
 use federation_trust::DomainCa;
 use multi_cluster_e2e_lab::binaries::Binaries;
 use rustls::ClientConnection;

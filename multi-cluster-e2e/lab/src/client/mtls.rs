@@ -9,11 +9,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use agent_api::gateway::gateway_control_client::GatewayControlClient;
+use agent_api::gateway::{IssueRequest, WatchRequest};
+use agent_data_plane::GatewayConfig;
 use anyhow::Context as _;
-use federation_api::gateway::gateway_control_client::GatewayControlClient;
-use federation_api::gateway::{IssueRequest, WatchRequest};
 use federation_model::SpiffeId;
-use federation_model::data_plane::GatewayConfig;
 use federation_trust::authorize::AllowAll;
 use federation_trust::bundle_set::{BundleSet, SharedBundles};
 use federation_trust::identity::{Identity, SharedIdentity};
@@ -76,8 +76,8 @@ impl MtlsClient {
     /// Creates a client with a gateway certificate from a cluster's agent, and the trust bundles of that cluster.
     pub async fn as_gateway(agent_socket: &Path) -> anyhow::Result<Self> {
         let channel = federation_kit::grpc::connect_unix(agent_socket);
-        let mut agent = GatewayControlClient::new(channel)
-            .max_decoding_message_size(federation_api::MAX_LOCAL_MESSAGE_BYTES);
+        let mut agent =
+            GatewayControlClient::new(channel).max_decoding_message_size(agent_api::MAX_LOCAL_MESSAGE_BYTES);
         let key = PrivateKey::generate()?;
         let issued = agent
             .issue(IssueRequest { csr: key.csr()?.0 })

@@ -8,14 +8,18 @@ use crate::Problem;
 use crate::workspace::Member;
 
 /// The pure crates.
-const PURE: [&str; 9] = [
+const PURE: [&str; 13] = [
     "federation-model",
     "agent-policy",
     "agent-ir",
     "agent-ambient",
     "agent-inject",
     "agent-objects",
-    "agent-plan",
+    "agent-data-plane",
+    "agent-exports",
+    "agent-imports",
+    "agent-mcs",
+    "agent-translate",
     "east-west-gateway-route",
     "multi-cluster-e2e-history",
 ];
@@ -61,7 +65,7 @@ mod tests {
 
     #[test]
     fn linked_runtimes_and_missing_clippy_lists_are_found() {
-        let mut member = Member { directory: "agent/plan".to_owned(), ..Member::sample("agent-plan") };
+        let mut member = Member { directory: "agent/imports".to_owned(), ..Member::sample("agent-imports") };
         member.dev_dependencies.insert("tokio".to_owned());
         assert_eq!(problems(std::slice::from_ref(&member), &crate::repository::root()), []);
         member.linked.insert("tokio".to_owned());

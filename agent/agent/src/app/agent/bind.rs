@@ -3,8 +3,8 @@
 use std::sync::{Arc, OnceLock};
 
 use agent_dns::{DnsOptions, DnsServer, SharedTable};
+use agent_imports::PlanConfig;
 use agent_kubernetes::apply::validation_errors::ProblemFeeds;
-use agent_plan::PlanConfig;
 use agent_xds::config as data_plane_config;
 use federation_client::RequestCounts;
 use federation_kit::admin::AdminServer;
@@ -19,6 +19,7 @@ use tokio::sync::watch;
 
 use super::identity::Installation;
 use super::{Agent, ReadinessGates};
+use crate::app::analysis::RouteCheckTask;
 use crate::app::api_server::ApiServer;
 use crate::app::gateway_hosts::GatewayHosts;
 use crate::app::kubernetes::{KubernetesTasks, Parts};
@@ -26,17 +27,16 @@ use crate::app::leadership::Leadership;
 use crate::app::mesh;
 use crate::app::peer_health::ClustersetClock;
 use crate::app::replicas::{self, ReplicaTasks};
-use crate::app::route_checks::RouteCheckTask;
 use crate::app::sidecars::SidecarTasks;
 use crate::app::source::{Source, SourceFeeds};
 use crate::config::Config;
 use crate::control::{LocalApi, LocalApiError, RequestLimits};
-use crate::local::exported_port_metrics::ExportedPortCollector;
-use crate::local::metrics::Metrics;
-use crate::local::replica_status::ReplicaStatus;
-use crate::local::routes;
-use crate::local::status::StatusPage;
+use crate::diagnostics;
+use crate::metrics::Metrics;
+use crate::metrics::exported_ports::ExportedPortCollector;
 use crate::replicas::DataPlane;
+use crate::status::StatusPage;
+use crate::status::replica::ReplicaStatus;
 
 impl Agent {
     /// Locks the data directory, loads or creates the CA, and binds all listeners.
@@ -113,7 +113,7 @@ impl Agent {
             problems: route_problems,
         });
         let (ir, translations) = mesh.map(|mesh| (mesh.ir, mesh.translations)).unzip();
-        let routes = ir.clone().map(|ir| routes::pages(ir, local_api.plain_text_clients()));
+        let routes = ir.clone().map(|ir| diagnostics::pages(ir, local_api.plain_text_clients()));
         let (client, request_counts) = (Arc::new(OnceLock::new()), RequestCounts::default());
         let link = watch::Sender::new(None);
         let limits = ir.clone().map(|ir| {

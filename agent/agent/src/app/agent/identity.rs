@@ -11,10 +11,10 @@ use federation_model::FederationView;
 use crate::app::api_server::ApiServer;
 use crate::ca::CaManager;
 use crate::config::Config;
-use crate::local::DataDir;
-use crate::local::identity_files::StoredIdentity;
-use crate::local::identity_mirror::{IdentityMirror, MirrorError};
 use crate::replicas::state_backup::StateBackup;
+use crate::storage::DataDir;
+use crate::storage::identity_files::StoredIdentity;
+use crate::storage::identity_mirror::{IdentityMirror, MirrorError};
 
 /// The locked data directory, and what was read from it.
 pub(super) struct Installation {

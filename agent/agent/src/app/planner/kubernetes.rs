@@ -6,19 +6,20 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_data_plane::ServicePortId;
+use agent_exports::LocalView;
+use agent_imports::PlanConfig;
 use agent_kubernetes::source::LocalGateways;
-use agent_plan::egress_ports::{self, EgressPorts, SavedPorts};
-use agent_plan::mcs::{CatalogBuilder, Input, ObservedObjects};
-use agent_plan::{LocalView, PlanConfig};
+use agent_mcs::egress_ports::{EgressPorts, SavedPorts};
+use agent_mcs::{CatalogBuilder, Input, ObservedObjects, egress_ports};
 use federation_kit::channel::send_if_changed;
 use federation_kit::drain::DrainWatcher;
-use federation_model::data_plane::ServicePortId;
 use federation_model::named_gateway::OwnGateways;
 use federation_model::{FederationView, IpFamily, TrustDomain};
 use tokio::sync::watch;
 
 use crate::app::publish_states::PublishStates;
-use crate::local::kubernetes_metrics::KubernetesMetrics;
+use crate::metrics::kubernetes::KubernetesMetrics;
 
 /// How long the first plan waits for the EndpointSlices if no saved ports exist.
 const OBSERVE_TIMEOUT: Duration = Duration::from_secs(5);

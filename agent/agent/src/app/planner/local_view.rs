@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use agent_plan::listing::{EndpointLister, EndpointPod};
-use agent_plan::{ClusterFacts, LocalView, LocalViewBuilder};
+use agent_exports::listing::{EndpointLister, EndpointPod};
+use agent_exports::{ClusterFacts, LocalView, LocalViewBuilder};
 use federation_model::{FederationView, UnixMillis};
 
 use super::MeshPlanner;

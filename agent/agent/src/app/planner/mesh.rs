@@ -3,14 +3,16 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use agent_exports::listing::{EndpointLister, EndpointPod};
+use agent_exports::{ClusterFacts, LocalView, listing};
 use agent_ir::memo::Memo;
-use agent_objects::Table;
-use agent_plan::ingress::contents::Contents;
-use agent_plan::listing::{self, EndpointLister, EndpointPod};
-use agent_plan::mesh::{self, MeshObjects, PeerPolicies, Peers};
-use agent_plan::translate::{Input, MeshSettings, Translation, Translator};
-use agent_plan::{ClusterFacts, LocalObjects, LocalView, SourceState};
+use agent_objects::source_state::SourceState;
+use agent_objects::{LocalObjects, Table};
 use agent_policy::{AuthorizationPolicy, ByNamespace, SecurityPolicies, WorkloadEntry};
+use agent_translate::cluster::MeshObjects;
+use agent_translate::ingress::contents::Contents;
+use agent_translate::workloads::peer_authentication::{PeerPolicies, Peers};
+use agent_translate::{Input, MeshSettings, Translation, Translator};
 use agent_xds::MeshSender;
 use agent_xds::config::PublishedConfig;
 use federation_model::{ClusterId, FederationView};
@@ -108,7 +110,7 @@ impl MeshPlanner {
             None if is_source_new => Some(MeshObjects::from_files(source).into()),
             None => self.objects.clone(),
         };
-        let shared = mesh::shared_policies(view, cluster, source);
+        let shared = agent_translate::security::shared::shared_policies(view, cluster, source);
         let has_changed = objects != self.objects || shared != self.shared_policies;
         (self.objects, self.shared_policies) = (objects, shared);
         has_changed
@@ -130,20 +132,20 @@ impl MeshPlanner {
                 is_ambient: peers.0.get(&backend.address.ip()).is_some_and(|peer| peer.is_ambient),
                 labels: labels.get(&backend.address.ip()).cloned(),
             });
-            mesh::add_subsets(
+            agent_translate::exports::subsets::add_subsets(
                 local,
-                &mesh::destination_rules(&source.destination_rules, &self.settings),
+                &agent_translate::routing::destination_rules(&source.destination_rules, &self.settings),
                 &labels,
             );
         } else {
             listing::keep_published(local, |id| view.exports.get(id)?.get(&facts.cluster).map(AsRef::as_ref));
         }
-        mesh::share_policies(local, source);
+        agent_translate::security::shared::share_policies(local, source);
         let policies = SecurityPolicies {
             shared: self.shared_policies.clone(),
             ..self.settings.security_policies(source, &facts.trust_domain)
         };
-        mesh::add_gateway_access(local, source, &policies);
+        agent_translate::exports::authorization::add_gateway_access(local, source, &policies);
     }
 
     /// Translates the resources, and publishes the result if it has changed.

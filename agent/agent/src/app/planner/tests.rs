@@ -2,17 +2,17 @@ use std::collections::BTreeSet;
 use std::num::NonZeroU16;
 use std::path::Path;
 
+use agent_data_plane::ServicePortId;
+use agent_exports::ClusterFacts;
+use agent_imports::VipView;
 use agent_kubernetes::source::LocalGateways;
-use agent_plan::mcs::{CatalogBuilder, Freshness, Input, ObservedObjects};
-use agent_plan::{ClusterFacts, EgressPorts, PortRange, VipView};
+use agent_mcs::{CatalogBuilder, EgressPorts, Freshness, Input, ObservedObjects, PortRange};
 use federation_model::cluster::Lease;
-use federation_model::data_plane::ServicePortId;
-use federation_model::testing;
-use federation_model::{Cluster, Gateway, IpFamily, NamedGateway, UnixMillis};
+use federation_model::{Cluster, Gateway, IpFamily, NamedGateway, UnixMillis, testing};
 use prometheus_client::registry::Registry;
 
 use super::*;
-use crate::local::kubernetes_metrics::KubernetesMetrics;
+use crate::metrics::kubernetes::KubernetesMetrics;
 
 struct Fixture {
     planner: KubernetesPlanner,

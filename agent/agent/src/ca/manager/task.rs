@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 use super::{CHECK_INTERVAL, CaManager, store, unix_seconds};
-use crate::local::identity_mirror::IdentityMirror;
+use crate::storage::identity_mirror::IdentityMirror;
 
 /// Delay after the CAs could not be stored or read.
 const SYNC_RETRY: Duration = Duration::from_secs(1);

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use agent_kubernetes::Client;
 use agent_kubernetes::source::{Feeds, KubernetesSource, SourceOptions};
-use agent_plan::mcs::observed::{Capabilities, McsVersion};
-use agent_plan::mesh::{Inventory, route_checks};
-use agent_plan::source_state::{Problem, Severity, SourceState};
+use agent_mcs::observed::{Capabilities, McsVersion};
+use agent_objects::source_state::{Problem, Severity, SourceState};
+use agent_translate::analysis;
+use agent_translate::analysis::Inventory;
 use federation_kit::drain;
 use federation_kit::exit::chain;
 use prometheus_client::registry::Registry;
@@ -83,7 +84,7 @@ async fn watch_kubernetes(
     if let Some(mesh) = mesh.borrow().as_ref() {
         // The services of other clusters are unknown here.
         let (objects, settings) = (&state.borrow().objects, config.mesh_settings());
-        let findings = route_checks::check(
+        let findings = analysis::check(
             objects,
             &Inventory::without_federation(objects, Some(mesh), &settings),
             &settings,

@@ -4,20 +4,20 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use agent_plan::VipView;
-use agent_plan::vip_view::IpFamily;
+use agent_imports::VipView;
+use agent_imports::vip_view::IpFamily;
 use federation_model::cluster::MAX_GATEWAYS;
 use federation_model::{Gateway, NamedGateway, TrustDomain};
 use ipnet::IpNet;
 
 use super::{Ca, OneOrMany, RawGateway, RawWorkload, Source};
+use crate::ca::workload_files::{Workload, workload_id};
 use crate::ca::{CaSource, SigningCommand};
 use crate::config::environment::Environment;
 use crate::config::kubernetes::{self, RawControl, RawGatewayPorts};
 use crate::config::problems::Problems;
 use crate::config::sidecars::{self, RawSidecars};
 use crate::config::{KubernetesConfig, SourceConfig};
-use crate::local::workloads::{Workload, workload_id};
 
 /// The default certificate lifetime, in seconds.
 const DAY: u64 = 24 * 3_600;

@@ -5,11 +5,11 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use agent_ambient::Member;
+use agent_api::node::machine_directory_server::MachineDirectory;
+use agent_api::node::{Machine, Machines, MachinesRequest};
 use agent_ir::{Backend, Ir, NodePod, WorkloadClass};
 use agent_policy::{Call, Connection, EffectivePolicies, Sent, Verdict};
 use agent_xds::Workload;
-use federation_api::node::machine_directory_server::MachineDirectory;
-use federation_api::node::{Machine, Machines, MachinesRequest};
 use futures::StreamExt;
 use futures::future::ready;
 use futures::stream::BoxStream;

@@ -3,9 +3,9 @@
 use std::fmt;
 use std::time::Duration;
 
+use agent_api::node::NodeReport;
 use agent_kubernetes::{Client, pod_condition};
 use agent_xds::MeshReceiver;
-use federation_api::node::NodeReport;
 use federation_kit::backoff::Backoff;
 use federation_kit::exit::chain;
 use tokio::sync::watch;

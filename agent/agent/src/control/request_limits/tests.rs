@@ -1,6 +1,6 @@
+use agent_api::replica::leader_client::LeaderClient;
+use agent_api::replica::leader_server::LeaderServer;
 use agent_kubernetes::lease::Role;
-use federation_api::replica::leader_client::LeaderClient;
-use federation_api::replica::leader_server::LeaderServer;
 use federation_kit::drain;
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;

@@ -9,7 +9,7 @@ use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 
-use crate::local::DataDir;
+use crate::storage::DataDir;
 
 /// The view of the federation.
 pub(super) const VIEW: &str = "view.lkg";

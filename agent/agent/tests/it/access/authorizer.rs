@@ -3,8 +3,8 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use agent_plan::translate::{MeshSettings, Translator};
 use agent_policy::{Authorizer, AuthorizerProtocol};
+use agent_translate::{MeshSettings, Translator};
 use axum::Router;
 use axum::body::Body;
 use axum::extract::Request;

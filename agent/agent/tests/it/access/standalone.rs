@@ -2,11 +2,11 @@
 
 use std::net::SocketAddr;
 
+use agent_data_plane::IngressRoute;
 use agent_xds::bootstrap::Protocol;
 use agent_xds::{Inbound, NodeMeta};
 use federation_kit::testing::eventually;
 use federation_model::ExportScope;
-use federation_model::data_plane::IngressRoute;
 use serde_json::{Value, json};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;

@@ -3,9 +3,9 @@
 use std::time::Instant;
 
 use agent_agent::control::nodes::PodConditions;
+use agent_api::node::IssueRequest;
+use agent_api::node::node_control_client::NodeControlClient;
 use agent_kubernetes::connect::{ClientOptions, connect};
-use federation_api::node::IssueRequest;
-use federation_api::node::node_control_client::NodeControlClient;
 use federation_trust::{Identity, PrivateKey};
 use tonic::{Code, Request};
 

@@ -1,7 +1,7 @@
 //! From the WorkloadEntry of a virtual machine to peers and EndpointSlices.
 
-use agent_plan::mesh::machines::endpoint_slice;
-use federation_model::machine::{GROUP_LABEL, READY, TOKEN_HASH};
+use agent_data_plane::machine::{GROUP_LABEL, READY, TOKEN_HASH};
+use agent_translate::cluster::machines::endpoint_slice;
 use federation_model::testing::parse;
 use serde_json::{Value, json};
 

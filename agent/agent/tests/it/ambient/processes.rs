@@ -11,8 +11,8 @@ use std::process::{Child, Command};
 use std::time::Instant;
 
 use agent_agent::control::nodes::PodConditions;
+use agent_data_plane::GatewayConfig;
 use agent_kubernetes::connect::{ClientOptions, connect};
-use federation_model::data_plane::GatewayConfig;
 use federation_model::testing::parse;
 use federation_trust::bundle_set::bundle_to_pem;
 use serde_json::{Value, json};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use federation_model::data_plane::AppProtocol;
+use federation_model::AppProtocol;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 

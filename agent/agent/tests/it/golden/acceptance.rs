@@ -12,7 +12,7 @@ use agent_envoy_api::envoy::service::discovery::v3::{
 };
 use agent_policy::Semantics;
 use agent_xds::bootstrap::Protocol;
-use agent_xds::build::secret;
+use agent_xds::common::secret;
 use agent_xds::resource::{ByName, Resource, Resources};
 use agent_xds::session::{Acknowledgement, Delta, Session};
 use agent_xds::{NodeMeta, ResourceType, Snapshot};

@@ -3,19 +3,20 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_data_plane::ServicePortId;
+use agent_data_plane::sidecars::OutboundTrafficPolicy;
+use agent_exports::listing::{EndpointLister, EndpointPod};
+use agent_exports::{ClusterFacts, LocalView, derive_local_view};
+use agent_imports::policy::effective_policies;
+use agent_imports::{DesiredState, FailoverContext, PlanConfig, Planner, VipView};
 use agent_inject::ambient::MODE_LABEL;
-use agent_plan::listing::{EndpointLister, EndpointPod};
-use agent_plan::mesh::{self, AmbientSettings, PeerPolicies, Peers, PodNetwork};
-use agent_plan::policy::effective_policies;
-use agent_plan::translate::{MeshSettings, Translation, Translator};
-use agent_plan::{
-    ClusterFacts, DesiredState, FailoverContext, LocalView, PlanConfig, Planner, VipView, derive_local_view,
-};
+use agent_ir::PodNetwork;
 use agent_policy::telemetry::Provider;
 use agent_policy::{Authorizer, AuthorizerProtocol, SecurityPolicies, Semantics};
+use agent_translate::cluster::AmbientSettings;
+use agent_translate::workloads::peer_authentication::{PeerPolicies, Peers};
+use agent_translate::{MeshSettings, Translation, Translator};
 use federation_model::bundle::CaCertificate;
-use federation_model::data_plane::ServicePortId;
-use federation_model::sidecars::OutboundTrafficPolicy;
 use federation_model::testing::{self, parse};
 use federation_model::{
     Bundle, Cluster, FailoverInputs, FederationView, IpFamily, Revision, Revoked, SpiffeId, VipRanges,
@@ -85,7 +86,8 @@ impl Agent {
         accept(&mut view, &west, &settings);
 
         let mut east = decode(resources, "east");
-        east.shared_policies = mesh::shared_policies(&view, &parse("east"), &east.objects);
+        east.shared_policies =
+            agent_translate::security::shared::shared_policies(&view, &parse("east"), &east.objects);
         let exports = self.exports("east", &east);
         accept(&mut view, &exports, &settings);
 
@@ -122,17 +124,17 @@ impl Agent {
             is_ambient: peers.0.get(&backend.address.ip()).is_some_and(|peer| peer.is_ambient),
             labels: labels.get(&backend.address.ip()).cloned(),
         });
-        mesh::add_subsets(
+        agent_translate::exports::subsets::add_subsets(
             &mut local,
-            &mesh::destination_rules(&source.destination_rules, &self.settings),
+            &agent_translate::routing::destination_rules(&source.destination_rules, &self.settings),
             &labels,
         );
-        mesh::share_policies(&mut local, source);
+        agent_translate::security::shared::share_policies(&mut local, source);
         let policies = SecurityPolicies {
             shared: resources.shared_policies.clone(),
             ..self.settings.security_policies(source, &facts.trust_domain)
         };
-        mesh::add_gateway_access(&mut local, source, &policies);
+        agent_translate::exports::authorization::add_gateway_access(&mut local, source, &policies);
         local
     }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use agent_policy::Semantics;
-use agent_xds::build::{Encoder, PodDestinations};
+use agent_xds::encoder::{Encoder, PodDestinations};
 use agent_xds::{ResourceType, Snapshot};
 use proptest::prelude::*;
 use proptest::sample::{Index, select, subsequence};

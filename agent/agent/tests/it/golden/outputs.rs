@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use agent_ambient::Changes;
-use agent_plan::mesh::{Inventory, RouteStatuses, route_checks};
-use agent_plan::source_state::Problem;
-use agent_plan::translate::Translation;
+use agent_objects::source_state::Problem;
 use agent_policy::Semantics;
-use agent_xds::build::Encoder;
+use agent_translate::analysis::Inventory;
+use agent_translate::status::RouteStatuses;
+use agent_translate::{Translation, analysis};
+use agent_xds::encoder::Encoder;
 use agent_xds::{MeshSender, NodeInfo, ResourceType, Snapshot};
 use serde_json::{Value, json};
 
@@ -47,7 +48,7 @@ pub(super) fn encode(results: &Results, name: &str, node: &NodeInfo) -> Snapshot
     if name == "imports" {
         return Encoder::default().encode_imports(&ir.federation, node);
     }
-    agent_xds::build::first_snapshot(ir, node)
+    agent_xds::encoder::first_snapshot(ir, node)
 }
 
 pub(super) async fn outputs(case: &str, semantics: Semantics) -> Outputs {
@@ -55,11 +56,8 @@ pub(super) async fn outputs(case: &str, semantics: Semantics) -> Outputs {
     let mut agent = Agent::new(&resources, semantics);
     let results = agent.apply(&resources);
     let translation = &results.translation;
-    let findings = route_checks::check(
-        &decode(&resources, "east").objects,
-        &Inventory::new(translation),
-        &agent.settings,
-    );
+    let findings =
+        analysis::check(&decode(&resources, "east").objects, &Inventory::new(translation), &agent.settings);
     let findings = findings
         .into_iter()
         .map(|finding| format!("{:?}: {}", finding.severity, Problem::from(finding.clone())));

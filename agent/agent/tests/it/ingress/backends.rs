@@ -1,6 +1,6 @@
 //! How a Gateway connects to services.
 
-use federation_model::data_plane::AppProtocol;
+use federation_model::AppProtocol;
 use federation_trust::infra;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

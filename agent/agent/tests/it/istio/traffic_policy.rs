@@ -1,6 +1,6 @@
 //! Settings of DestinationRules.
 
-use federation_model::proxy_imports::ClusterLocality;
+use agent_data_plane::proxy_imports::ClusterLocality;
 
 use super::*;
 use crate::support::backend::Backend;

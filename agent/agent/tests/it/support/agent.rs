@@ -5,7 +5,7 @@ use std::path::Path;
 
 use agent_agent::app::{Addresses, Agent};
 use agent_agent::config::Config;
-use agent_agent::local::status::StatusPage;
+use agent_agent::status::StatusPage;
 use federation_kit::daemon::Process;
 use federation_kit::drain::{DrainTrigger, Drained};
 use federation_kit::exit::Failure;

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use agent_agent::control::{Gateways, RequestLimits};
+use agent_data_plane::GatewayConfig;
 use agent_envoy_api::envoy::service::accesslog::v3::access_log_service_server::AccessLogServiceServer;
 use agent_envoy_api::envoy::service::metrics::v3::metrics_service_server::MetricsServiceServer;
 use agent_envoy_api::envoy::service::ratelimit::v3::rate_limit_service_server::RateLimitServiceServer;
-use agent_plan::translate::{Translation, Translator};
+use agent_translate::{Translation, Translator};
 use agent_xds::{
     AdsService, CallCollector, MeshReceiver, MeshSender, PlainTextClients, PlainTextLog, XdsServer, XdsStatus,
 };
@@ -18,7 +19,6 @@ use axum::extract::Request;
 use federation_client::RequestCounts;
 use federation_kit::grpc::LocalIncoming;
 use federation_model::UnixMillis;
-use federation_model::data_plane::GatewayConfig;
 use prometheus_client::registry::Registry;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;

@@ -4,17 +4,17 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
+use agent_data_plane::GatewayConfig;
+use agent_data_plane::sidecars::PortSet;
+use agent_data_plane::workload_info::WorkloadInfo;
 use agent_inject::istio::{self, ProxyConfig};
 use agent_manifests::yaml::{self, Node};
 use agent_objects::{Document, KINDS, LocalObjects, ObjectKey, RouteObject};
-use agent_plan::ingress::contents::{Certificate, Contents, Reference};
-use agent_plan::mesh::{MeshObjects, MeshPod};
-use agent_plan::translate::{Input, MeshSettings, Translation, Translator};
 use agent_policy::{AuthorizationPolicy, ByNamespace};
+use agent_translate::cluster::{MeshObjects, MeshPod};
+use agent_translate::ingress::contents::{Certificate, Contents, Reference};
+use agent_translate::{Input, MeshSettings, Translation, Translator};
 use agent_xds::MeshSender;
-use federation_model::data_plane::GatewayConfig;
-use federation_model::sidecars::PortSet;
-use federation_model::workload_info::WorkloadInfo;
 use serde_json::{Value, json};
 
 /// Parses YAML documents.

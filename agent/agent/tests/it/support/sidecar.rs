@@ -12,7 +12,7 @@ use std::time::Duration;
 use agent_inject::scrape::Target;
 use agent_xds::NodeMeta;
 use agent_xds::bootstrap::Protocol;
-use federation_model::data_plane::AppProtocol;
+use federation_model::AppProtocol;
 use federation_trust::infra;
 use serde_json::{Value, json};
 use tokio::sync::{Mutex, MutexGuard};
@@ -20,10 +20,11 @@ use tokio::sync::{Mutex, MutexGuard};
 use super::envoy::Envoy;
 use super::mesh::{Mesh, PORT};
 use super::peers::{ReceivedCall, http_get, remote_gateway};
-use super::resources;
 use super::routes_page::RoutesPage;
 use super::scrape::add_metrics_listener;
-use super::{bundles, egress, gateway_target, plain_target, port, trust_domain, unused_address, workload};
+use super::{
+    bundles, egress, gateway_target, plain_target, port, resources, trust_domain, unused_address, workload,
+};
 
 /// Held by the test whose sidecar uses the port.
 static PORT_IN_USE: Mutex<()> = Mutex::const_new(());

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use agent_plan::translate::{MeshSettings, Translator};
 use agent_policy::telemetry::{Collector, CollectorProtocol, LogFormat, Provider, Providers};
+use agent_translate::{MeshSettings, Translator};
 use axum::body::Bytes;
 use axum::http::Uri;
 use federation_kit::testing::eventually;

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use agent_plan::mcs::{CatalogBuilder, Input};
-use agent_plan::{EgressPorts, LocalView, PlanConfig, PortRange, VipView};
-use federation_model::data_plane::ServicePortId;
-use federation_model::testing;
-use federation_model::{Cluster, Export, FederationView, IpFamily, Revision, ServiceId, VipRanges};
+use agent_data_plane::ServicePortId;
+use agent_exports::LocalView;
+use agent_imports::{PlanConfig, VipView};
+use agent_mcs::{CatalogBuilder, EgressPorts, Input, PortRange};
+use federation_model::{Cluster, Export, FederationView, IpFamily, Revision, ServiceId, VipRanges, testing};
 
 /// The input with this number of services: `demo/s0`, `demo/s1` and so on, with this port.
 pub(crate) fn input(services: usize, port: u16) -> Input {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_plan::mcs::{Input, desired_objects, diff};
+use agent_mcs::{Input, desired_objects, diff};
 use federation_kit::drain::{self, DrainTrigger};
 use federation_kit::testing::eventually;
 use prometheus_client::encoding::text::encode;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_plan::mcs::names::derived_name;
+use agent_mcs::names::derived_name;
 use federation_kit::testing::eventually;
 use serde_json::json;
 

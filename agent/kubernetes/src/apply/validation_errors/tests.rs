@@ -1,7 +1,7 @@
 //! The reports in a fake API server.
 
+use agent_objects::source_state::Reason;
 use agent_objects::{Kind, VirtualService};
-use agent_plan::source_state::Reason;
 use federation_kit::drain;
 use federation_kit::testing::eventually;
 

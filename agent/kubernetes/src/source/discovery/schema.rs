@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use agent_plan::mcs::observed::{ImportField, McsVersion};
+use agent_mcs::observed::{ImportField, McsVersion};
 use kube::Client;
 use serde::Deserialize;
 use serde_json::Value;

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use agent_objects::{ObjectKey, Resource, RouteObject, put};
-use agent_plan::mesh::{MeshObjects, MeshPod, MeshService};
+use agent_translate::cluster::{MeshObjects, MeshPod, MeshService};
 use federation_model::{Namespace, ServiceId, Zone};
 
 use super::local::LocalIndex;

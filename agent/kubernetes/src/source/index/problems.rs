@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use agent_objects::source_state::{Problem, Reason, Severity, Subject};
 use agent_objects::{ObjectKey, Resource};
-use agent_plan::source_state::{Problem, Reason, Severity, Subject};
 
 /// An object that cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use agent_mcs::names;
 use agent_objects::{HttpRoute, Kind, LocalObjects, TABLE_KINDS};
-use agent_plan::mcs::names;
 use federation_model::IpFamily;
 use proptest::prelude::*;
 use serde_json::{Value, json};

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use agent_mcs::{crd, parse};
 use agent_objects::{Document, Finding, Kind, ObjectKey, Resource, ServiceExport, decode, put};
-use agent_plan::mcs::{crd, parse};
 
 use super::{Insert, WatchedKind};
 use crate::source::index::{Index, Touched};

@@ -2,9 +2,9 @@
 //!
 //! An object with such a name but without the label blocks the controller, so it is observed as well.
 
+use agent_mcs::names::{MANAGED_BY, MANAGED_BY_VALUE};
+use agent_mcs::observed::ObjectName;
 use agent_objects::ObjectKey;
-use agent_plan::mcs::names::{MANAGED_BY, MANAGED_BY_VALUE};
-use agent_plan::mcs::observed::ObjectName;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 /// Length of the hash in a generated name.
@@ -46,7 +46,7 @@ pub(super) fn object_key(name: &ObjectName) -> ObjectKey {
 
 #[cfg(test)]
 mod tests {
-    use agent_plan::mcs::names;
+    use agent_mcs::names;
     use federation_model::IpFamily;
 
     use super::*;

@@ -4,14 +4,14 @@ mod network;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use agent_data_plane::sidecars::PortSet;
+use agent_data_plane::workload_info::WorkloadInfo;
 use agent_inject::SIDECAR_LABEL;
 use agent_inject::gateway::GATEWAY_POD_LABEL;
 use agent_inject::istio::ProxyConfig;
 use agent_inject::options::inbound_ports;
 use agent_objects::{Document, Finding, ObjectKey, Resource};
-use agent_plan::mesh::MeshPod;
-use federation_model::sidecars::PortSet;
-use federation_model::workload_info::WorkloadInfo;
+use agent_translate::cluster::MeshPod;
 use serde::Deserialize;
 
 use super::{Insert, WatchedKind};

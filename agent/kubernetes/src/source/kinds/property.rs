@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use agent_mcs::{crd, parse};
 use agent_objects::{Document, Finding, ObjectKey, Resource, put};
-use agent_plan::mcs::{crd, parse};
 
 use super::{Insert, WatchedKind};
 use crate::source::index::{Index, Touched};

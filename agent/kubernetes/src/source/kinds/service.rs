@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use agent_mcs::content::DerivedContent;
+use agent_mcs::observed::{ObjectName, ObservedObject};
+use agent_mcs::parse;
 use agent_objects::{Document, Finding, Kind, ObjectKey, Resource, decode, put};
-use agent_plan::mcs::content::DerivedContent;
-use agent_plan::mcs::observed::{ObjectName, ObservedObject};
-use agent_plan::mcs::parse;
 use federation_model::ServiceId;
 use k8s_openapi::api::core::v1::{Service, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use agent_mcs::content::SliceContent;
+use agent_mcs::names::{SLICE_MANAGED_BY, SLICE_MANAGED_BY_VALUE};
+use agent_mcs::observed::{ObjectName, ObservedObject};
+use agent_mcs::parse;
 use agent_objects::{Document, Finding, Kind, ObjectKey, Resource, SERVICE_NAME_LABEL, put};
-use agent_plan::mcs::content::SliceContent;
-use agent_plan::mcs::names::{SLICE_MANAGED_BY, SLICE_MANAGED_BY_VALUE};
-use agent_plan::mcs::observed::{ObjectName, ObservedObject};
-use agent_plan::mcs::parse;
 use federation_model::ServiceId;
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::api::discovery::v1::{

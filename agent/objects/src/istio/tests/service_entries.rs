@@ -1,7 +1,7 @@
 //! What ServiceEntries and WorkloadEntries mean, and their errors.
 
 use agent_policy::{Clients, Resolution, ServiceEntry, WorkloadEntry};
-use federation_model::data_plane::AppProtocol;
+use federation_model::AppProtocol;
 use serde_json::{Value, json};
 
 use super::decode;

@@ -1,7 +1,7 @@
 //! What Sidecars mean, and their errors.
 
+use agent_data_plane::sidecars::OutboundTrafficPolicy;
 use agent_policy::{EgressNamespace, Sidecar};
-use federation_model::sidecars::OutboundTrafficPolicy;
 use serde_json::json;
 
 use super::decode;

@@ -1,5 +1,5 @@
+use agent_data_plane::workload_info::WorkloadInfo;
 use agent_policy::telemetry::{AccessLog, LogFormat, Signals};
-use federation_model::workload_info::WorkloadInfo;
 
 use super::*;
 

@@ -1,6 +1,6 @@
 use std::os::unix::fs::PermissionsExt;
 
-use federation_model::data_plane::GatewayConfig;
+use agent_data_plane::GatewayConfig;
 
 use super::*;
 

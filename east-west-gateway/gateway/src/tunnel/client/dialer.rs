@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_data_plane::ExpectedPeer;
 use east_west_gateway_data_path::dial::{self, DialError, MtlsTarget};
 use east_west_gateway_route::decide::TUNNEL_ALPN;
 use east_west_gateway_route::session::placement::MAX_SPREAD;
 use federation_model::TrustDomain;
-use federation_model::data_plane::ExpectedPeer;
 use rand::seq::IndexedRandom;
 use tokio::sync::{OwnedSemaphorePermit, SetOnce};
 use tokio::time::Instant;

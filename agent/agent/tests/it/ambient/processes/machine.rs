@@ -3,9 +3,9 @@
 use std::fs;
 use std::process::Child;
 
+use agent_data_plane::machine::{GRANT_KEY, KEY_HASH, TOKEN_HASH, hash, secret_name};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use federation_kit::testing::eventually;
-use federation_model::machine::{GRANT_KEY, KEY_HASH, TOKEN_HASH, hash, secret_name};
 use serde_json::json;
 
 use super::host::{Host, NODE, wait_until_closed};

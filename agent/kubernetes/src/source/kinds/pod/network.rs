@@ -1,7 +1,7 @@
 //! The fields of a pod that a node proxy needs.
 
 use agent_inject::ambient::{CONDITION, WAIT_CONTAINER, has_proxy};
-use agent_plan::mesh::PodNetwork;
+use agent_ir::PodNetwork;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde::Deserialize;
 

@@ -1,0 +1,69 @@
+//! Patches of a gateway's configuration. A patch adds or replaces routes and listeners. All other changes are rare, and
+//! are sent as a whole configuration.
+
+use std::collections::BTreeMap;
+
+use agent_data_plane::{GatewayConfig, ServicePortId};
+use federation_api::convert::{ConvertError, field};
+use federation_model::sorted_lookup::SortedLookup;
+
+use super::{egress_listener, ingress_route};
+use crate::gateway as wire;
+
+/// Whether a patch can turn `base` into `next`.
+pub fn is_possible(base: &GatewayConfig, next: &GatewayConfig) -> bool {
+    fn keeps_all<T>(base: &BTreeMap<ServicePortId, T>, next: &BTreeMap<ServicePortId, T>) -> bool {
+        let mut ports = next.keys();
+        base.keys().all(|port| ports.any(|kept| kept == port))
+    }
+    // Without `..`, so that a new field cannot be forgotten.
+    let GatewayConfig {
+        cluster,
+        trust_domain,
+        bundles,
+        cluster_domains,
+        peers,
+        ingress,
+        egress,
+        udp_ingress,
+        udp_egress,
+        proxies: _,
+    } = base;
+    (cluster, trust_domain, bundles) == (&next.cluster, &next.trust_domain, &next.bundles)
+        && (cluster_domains, peers) == (&next.cluster_domains, &next.peers)
+        && keeps_all(ingress, &next.ingress)
+        && keeps_all(egress, &next.egress)
+        && keeps_all(udp_ingress, &next.udp_ingress)
+        && keeps_all(udp_egress, &next.udp_egress)
+}
+
+/// The routes and listeners of `next` that are missing or different in `base`. Leaves the versions empty.
+pub fn between(base: &GatewayConfig, next: &GatewayConfig) -> wire::GatewayConfig {
+    fn changed<'a, T: PartialEq, W: From<(&'a ServicePortId, &'a T)>>(
+        base: &BTreeMap<ServicePortId, T>,
+        next: &'a BTreeMap<ServicePortId, T>,
+    ) -> Vec<W> {
+        let mut base = SortedLookup::new(base);
+        next.iter().filter(|(port, entry)| base.take(port) != Some(entry)).map(Into::into).collect()
+    }
+    wire::GatewayConfig {
+        ingress: changed(&base.ingress, &next.ingress),
+        egress: changed(&base.egress, &next.egress),
+        udp_ingress: changed(&base.udp_ingress, &next.udp_ingress),
+        udp_egress: changed(&base.udp_egress, &next.udp_egress),
+        ..wire::GatewayConfig::default()
+    }
+}
+
+/// Applies a patch to a copy of `base`. The caller compares the versions.
+///
+/// # Errors
+/// If a route or a listener is invalid.
+pub fn apply(base: &GatewayConfig, patch: wire::GatewayConfig) -> Result<GatewayConfig, ConvertError> {
+    let mut next = base.clone();
+    next.ingress.extend(field::map("ingress", patch.ingress, usize::MAX, ingress_route)?);
+    next.egress.extend(field::map("egress", patch.egress, usize::MAX, egress_listener)?);
+    next.udp_ingress.extend(field::map("udp_ingress", patch.udp_ingress, usize::MAX, ingress_route)?);
+    next.udp_egress.extend(field::map("udp_egress", patch.udp_egress, usize::MAX, egress_listener)?);
+    Ok(next)
+}

@@ -1,0 +1,207 @@
+//! Which clients may call a service, by their identity.
+
+mod glob;
+
+use std::fmt;
+
+use federation_model::{SpiffeId, TrustDomain};
+use serde::{Deserialize, Serialize};
+
+pub use self::glob::Glob;
+
+/// What policies call the local trust domain.
+const OWN: &str = "cluster.local/";
+
+/// Clients with mTLS.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ClientIdentity {
+    /// Those with such a SPIFFE id, without `spiffe://`: `east.lab/ns/shop/sa/web`.
+    Principal(Glob),
+    /// Those of these namespaces.
+    Namespace(Glob),
+    /// Those with this service account.
+    Account {
+        /// Its namespace.
+        namespace: String,
+        /// Its name.
+        name: String,
+    },
+}
+
+/// A condition on the identity of a client.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClientCondition {
+    /// One of them must include the client.
+    pub clients: Vec<ClientIdentity>,
+    /// Whether none may include it instead.
+    pub is_negated: bool,
+}
+
+/// Conditions that must all be true.
+pub type ClientRule = Vec<ClientCondition>;
+
+/// Which clients may call a service. By default, all of them.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClientRules {
+    /// Clients that match one of these rules are refused.
+    pub deny: Vec<ClientRule>,
+    /// A client must match one rule of each list.
+    pub allow: Vec<Vec<ClientRule>>,
+}
+
+impl ClientIdentity {
+    /// Whether it includes a client. `own` is the trust domain of the called cluster.
+    ///
+    /// A wildcard in the trust domain of a client only includes the local one if `grants`, and all of them otherwise. Without that, a
+    /// CA of another cluster could decide who gets access.
+    ///
+    /// An east-west gateway connects for clients without a sidecar. Those of the local cluster have no identity. Those of another one
+    /// can be any of its workloads, so its gateway is included unless that `grants` access.
+    pub fn includes(&self, client: &SpiffeId, own: &TrustDomain, grants: bool) -> bool {
+        if client.is_gateway() && client.trust_domain() == own {
+            return false;
+        }
+        if client.is_gateway() && !grants {
+            return self.trust_domain(own).is_none_or(|domain| domain == client.trust_domain().as_str());
+        }
+        let (domain, path) = (client.trust_domain(), client.path());
+        let is_reached = || !grants || domain == own;
+        match self {
+            Self::Principal(glob) => {
+                let (glob, names_domain) = glob.with_domain(own);
+                glob.matches(&format!("{domain}{path}")) && (names_domain || is_reached())
+            }
+            Self::Namespace(namespace) => {
+                client.namespace().is_some_and(|name| namespace.matches(name)) && is_reached()
+            }
+            Self::Account { namespace, name } => {
+                path.strip_prefix("/ns/").and_then(|path| path.split_once("/sa/"))
+                    == Some((namespace.as_str(), name.as_str()))
+                    && is_reached()
+            }
+        }
+    }
+
+    /// The same clients for another cluster, if a document of the trust domain `origin` names them. `None`: there is none, or they
+    /// cannot be named there, so that they get no access.
+    pub fn seen_from(&self, origin: &TrustDomain, grants: bool) -> Option<Self> {
+        let prefix = |text: String| Some(Self::Principal(Glob::Prefix(text)));
+        match self {
+            Self::Principal(glob) => match glob.with_domain(origin) {
+                (glob, true) => Some(Self::Principal(glob)),
+                _ if !grants => Some(self.clone()),
+                (Glob::Any, _) => prefix(format!("{origin}/")),
+                (Glob::Prefix(text), _) if origin.as_str().starts_with(&text) => prefix(format!("{origin}/")),
+                _ => None,
+            },
+            _ if !grants => Some(self.clone()),
+            Self::Namespace(Glob::Exact(name)) => prefix(format!("{origin}/ns/{name}/")),
+            Self::Namespace(Glob::Prefix(name)) => prefix(format!("{origin}/ns/{name}")),
+            Self::Namespace(Glob::Any) => prefix(format!("{origin}/ns/")),
+            Self::Namespace(Glob::Suffix(_)) => None,
+            Self::Account { namespace, name } => {
+                Some(Self::Principal(Glob::Exact(format!("{origin}/ns/{namespace}/sa/{name}"))))
+            }
+        }
+    }
+
+    /// The trust domain that it names. `None` for a wildcard, a namespace or a service account.
+    pub fn trust_domain(&self, own: &TrustDomain) -> Option<String> {
+        let Self::Principal(glob) = self else { return None };
+        let (glob, names_domain) = glob.with_domain(own);
+        names_domain.then(|| glob.domain().unwrap_or_default().to_owned())
+    }
+}
+
+impl Glob {
+    /// Writes out the local trust domain. Also returns whether the text names a whole trust domain.
+    pub fn with_domain(&self, own: &TrustDomain) -> (Self, bool) {
+        let write_out = |text: &str| {
+            let text = text.strip_prefix("spiffe://").unwrap_or(text);
+            text.strip_prefix(OWN).map_or_else(|| text.to_owned(), |rest| format!("{own}/{rest}"))
+        };
+        match self {
+            Self::Exact(text) => (Self::Exact(write_out(text)), true),
+            Self::Prefix(text) if text.contains('/') => (Self::Prefix(write_out(text)), true),
+            other => (other.clone(), false),
+        }
+    }
+
+    fn domain(&self) -> Option<&str> {
+        match self {
+            Self::Exact(text) | Self::Prefix(text) => Some(text.split_once('/')?.0),
+            _ => None,
+        }
+    }
+}
+
+impl ClientRules {
+    /// Whether a client may call the service. `own` is the trust domain of the called cluster.
+    pub fn allow(&self, client: &SpiffeId, own: &TrustDomain) -> bool {
+        let matches = |rule: &ClientRule, grants: bool| {
+            rule.iter().all(|ClientCondition { clients, is_negated }| {
+                let includes =
+                    |identity: &ClientIdentity| identity.includes(client, own, grants != *is_negated);
+                clients.iter().any(includes) != *is_negated
+            })
+        };
+        !self.deny.iter().any(|rule| matches(rule, false))
+            && self.allow.iter().all(|rules| rules.iter().any(|rule| matches(rule, true)))
+    }
+}
+
+impl fmt::Display for ClientIdentity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Principal(glob) => write!(f, "{}", String::from(glob.clone())),
+            Self::Namespace(glob) => write!(f, "namespace {}", String::from(glob.clone())),
+            Self::Account { namespace, name } => write!(f, "service account {namespace}/{name}"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn principal(text: &str) -> ClientIdentity {
+        ClientIdentity::Principal(Glob::try_from(text.to_owned()).unwrap())
+    }
+
+    fn rule(identity: ClientIdentity, is_negated: bool) -> ClientRule {
+        vec![ClientCondition { clients: vec![identity], is_negated }]
+    }
+
+    #[test]
+    fn clients_are_allowed_by_identity() {
+        let own: TrustDomain = "east.lab".parse().unwrap();
+        let clients = [
+            "spiffe://east.lab/ns/shop/sa/web",
+            "spiffe://west.lab/ns/shop/sa/web",
+            "spiffe://west.lab/isthmus/gateway",
+        ];
+        let allowed = |rules: ClientRules| clients.map(|id| rules.allow(&id.parse().unwrap(), &own));
+        let allow = |rule: ClientRule| ClientRules { allow: vec![vec![rule]], ..ClientRules::default() };
+        let deny = |rule: ClientRule| ClientRules { deny: vec![rule], ..ClientRules::default() };
+        let shop = || ClientIdentity::Namespace(Glob::Exact("shop".to_owned()));
+        let web = || ClientIdentity::Account { namespace: "shop".to_owned(), name: "web".to_owned() };
+        for (rules, expected) in [
+            (ClientRules::default(), [true, true, true]),
+            (allow(rule(principal("cluster.local/ns/shop/sa/web"), false)), [true, false, false]),
+            (allow(rule(principal("west.lab/*"), false)), [false, true, true]),
+            (allow(rule(principal("west.lab/ns/shop/*"), false)), [false, true, false]),
+            (allow(rule(principal("*"), false)), [true, false, false]),
+            (allow(rule(shop(), false)), [true, false, false]),
+            (allow(rule(web(), false)), [true, false, false]),
+            // The client of the gateway could belong to the namespace.
+            (allow(rule(shop(), true)), [false, false, false]),
+            (deny(rule(shop(), false)), [false, false, false]),
+            (deny(rule(principal("east.lab/ns/shop/*"), false)), [false, true, true]),
+            (deny(rule(principal("*/sa/other"), false)), [true, true, false]),
+            (deny(rule(shop(), true)), [true, false, false]),
+            (ClientRules { allow: vec![Vec::new()], ..ClientRules::default() }, [false; 3]),
+        ] {
+            assert_eq!(allowed(rules.clone()), expected, "{rules:?}");
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! The configuration of the east-west gateways of one cluster. It is complete: a gateway keeps serving without the agent.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use federation_model::bundle::Bundle;
+use federation_model::export::ExportScope;
+use federation_model::ids::ClusterId;
+use federation_model::trust_domain::TrustDomain;
+use serde::{Deserialize, Serialize};
+
+use crate::client_rules::ClientRules;
+use crate::endpoint_selector::TraitsByAddress;
+use crate::proxy_imports::ProxyImports;
+use crate::{EgressListener, ServicePortId};
+
+/// The configuration of a gateway.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GatewayConfig {
+    /// The cluster of the gateway.
+    pub cluster: ClusterId,
+    /// The trust domain of the gateway.
+    pub trust_domain: TrustDomain,
+    /// The CA bundles of all trust domains.
+    pub bundles: BTreeMap<TrustDomain, Bundle>,
+    /// The cluster of each trust domain: it identifies clients by their certificate.
+    pub cluster_domains: BTreeMap<TrustDomain, ClusterId>,
+    /// Gateways of other clusters, for health checks.
+    #[serde(default)]
+    pub peers: BTreeMap<ClusterId, BTreeSet<SocketAddr>>,
+    /// Services that other clusters may call.
+    pub ingress: BTreeMap<ServicePortId, IngressRoute>,
+    /// Imported services that local clients may call.
+    pub egress: BTreeMap<ServicePortId, EgressListener>,
+    /// Like `ingress`, for UDP.
+    #[serde(default)]
+    pub udp_ingress: BTreeMap<ServicePortId, IngressRoute>,
+    /// Like `egress`, for UDP. The application protocol and the connect timeout have no meaning.
+    #[serde(default)]
+    pub udp_egress: BTreeMap<ServicePortId, EgressListener>,
+    /// What only Envoys get.
+    #[serde(skip)]
+    pub proxies: ProxyImports,
+}
+
+/// A port of a local service that other clusters may call through the gateway.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IngressRoute {
+    /// The clusters that may call it.
+    pub scope: ExportScope,
+    /// Whether all endpoints terminate mTLS themselves, so that the gateway forwards by SNI.
+    pub end_to_end: bool,
+    /// Ready endpoints in this cluster. Shared between configurations.
+    pub endpoints: Arc<BTreeSet<SocketAddr>>,
+    /// What clients select these endpoints by, and the mTLS mode of each. Empty if the agent has an earlier release.
+    #[serde(default)]
+    pub traits: Arc<TraitsByAddress>,
+    /// See [`EgressListener::sticky`].
+    #[serde(default)]
+    pub sticky: bool,
+    /// Parts of the endpoints, by lower-case name. Clients name one in the SNI.
+    #[serde(default)]
+    pub subsets: BTreeMap<String, BTreeSet<SocketAddr>>,
+    /// The authorization rules, if the gateway terminates mTLS. Otherwise, the endpoints decide.
+    #[serde(default)]
+    pub clients: ClientRules,
+    /// Whether endpoints get a PROXY protocol header, which names the client.
+    #[serde(default)]
+    pub proxy_protocol: bool,
+}
+
+impl IngressRoute {
+    /// Whether the gateway forwards TLS to this endpoint, instead of terminating mTLS.
+    pub fn is_end_to_end(&self, endpoint: &SocketAddr) -> bool {
+        self.traits.get(endpoint).map_or(self.end_to_end, |traits| traits.end_to_end)
+    }
+
+    /// The endpoints of a subset; `None` if there is no such subset. An empty name stands for all endpoints.
+    pub fn endpoints_of(&self, subset: &str) -> Option<&BTreeSet<SocketAddr>> {
+        if subset.is_empty() { Some(&self.endpoints) } else { self.subsets.get(subset) }
+    }
+}

@@ -1,0 +1,22 @@
+//! What an agent and its proxies share. Pure. The federation servers do not use it.
+//!
+//! Reading order: [`ServicePortId`] → [`Trust`] → [`GatewayConfig`] with [`client_rules`] and [`endpoint_selector`] → [`Target`] →
+//! [`sidecars`] → [`workload_info`] → [`machine`].
+
+pub mod client_rules;
+pub mod endpoint_selector;
+mod gateway;
+pub mod machine;
+mod protocol;
+pub mod proxy_imports;
+pub mod proxy_timing;
+mod service_port;
+pub mod sidecars;
+mod target;
+pub mod testing;
+pub mod workload_info;
+
+pub use gateway::{GatewayConfig, IngressRoute};
+pub use protocol::{DETECTION_TIME, HTTP_ALPN, HTTP_DETECTION, HTTP_POOL_ALPN, UNREACHED_HEADER};
+pub use service_port::{InvalidServicePortId, ServicePortId};
+pub use target::{DEFAULT_CONNECT_TIMEOUT, EgressListener, ExpectedPeer, Target, TargetGroup, Via};

@@ -1,0 +1,206 @@
+//! Derives the exports of this cluster from its objects: for each ServiceExport a [`LocalExport`] or the reason why it
+//! is invalid. An invalid Service or EndpointSlice affects only its own export.
+
+mod annotations;
+mod behavior;
+mod builder;
+mod endpoints;
+mod pod_exports;
+mod ports;
+mod warnings;
+
+use std::collections::BTreeMap;
+
+use agent_objects::{LocalObjects, Slices};
+use federation_model::export::{MAX_METADATA, Protocol};
+use federation_model::{
+    ClusterId, Export, ExportKind, Generation, Recovery, ServiceId, ServicePort, TrustDomain, UnixMillis,
+    Zone,
+};
+use k8s_openapi::api::core::v1::ServiceSpec;
+
+use self::annotations::ExportOptions;
+use self::builder::ExportObjects;
+use self::endpoints::Usable;
+use crate::local::{Backend, InvalidExport, LocalExport, LocalView};
+
+pub use builder::LocalViewBuilder;
+
+/// Maximum size of a service's exported labels, keys and values together, in bytes. The same limit holds for
+/// annotations.
+pub const MAX_METADATA_BYTES: usize = 64 * 1024;
+
+/// Settings of this cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ClusterFacts {
+    /// Its id.
+    pub cluster: ClusterId,
+    /// The trust domain of its workloads.
+    pub trust_domain: TrustDomain,
+    /// The zone of endpoints that have none, if the cluster has only one zone.
+    pub zone: Option<Zone>,
+    /// Whether pods of headless exports get a VIP if they have a hostname.
+    pub pod_vips: bool,
+}
+
+/// Derives the view from scratch. For repeated calls use a [`LocalViewBuilder`], which caches.
+pub fn derive_local_view(objects: &LocalObjects, facts: &ClusterFacts) -> LocalView {
+    LocalViewBuilder::new(facts.clone()).build(objects, UnixMillis(0))
+}
+
+/// An export and the settings that it was derived with.
+struct DerivedExport {
+    export: LocalExport,
+    /// The exports of its single pods.
+    pods: Vec<LocalExport>,
+    options: ExportOptions,
+    /// What is wrong with the present settings, if the last valid ones are used.
+    error: Option<InvalidExport>,
+    /// What an operator should know about it.
+    warning: Option<String>,
+}
+
+/// Derives one export. `last_options` are its last valid settings. They stay in use while the present ones have a
+/// error.
+fn derive_export(
+    id: &ServiceId,
+    objects: &ExportObjects,
+    facts: &ClusterFacts,
+    last_options: Option<&ExportOptions>,
+) -> Result<DerivedExport, InvalidExport> {
+    let ExportObjects { export: service_export, namespace_exists, service, slices } = objects;
+    if !namespace_exists {
+        let problem = format!("there is no Namespace {}", id.namespace);
+        return Err(invalid_field("metadata.namespace", problem));
+    }
+    let service = service.as_ref().ok_or(InvalidExport::NoService)?;
+    let default_spec = ServiceSpec::default();
+    let spec = service.spec.as_ref().unwrap_or(&default_spec);
+    let kind = export_kind(spec)?;
+    let ports = ports::ports(spec, kind)?;
+    if kind == ExportKind::ClusterSetIp && ports.iter().all(|port| port.protocol == Protocol::Sctp) {
+        let problem = "gateways do not forward SCTP, and the Service has no other port";
+        return Err(invalid_field("spec.ports", problem));
+    }
+    let (options, error) = match (annotations::parse(service_export, service, facts), last_options) {
+        (Ok(options), _) => (options, None),
+        (Err(error), Some(last)) => (last.clone(), Some(error)),
+        (Err(error), None) => return Err(error),
+    };
+    check_metadata("spec.exportedLabels", &service_export.exported_labels)?;
+    check_metadata("spec.exportedAnnotations", &service_export.exported_annotations)?;
+    let usable = usable(spec, kind);
+    let parse = |protocol| endpoints::parse(slices.as_deref(), &ports, facts.zone.as_ref(), usable, protocol);
+    let endpoints = parse(Protocol::Tcp)?;
+    let has_udp = ports.iter().any(|port| port.protocol == Protocol::Udp);
+    let udp_backends = if has_udp { parse(Protocol::Udp)?.backends } else { Vec::new() };
+    let export = Export {
+        cluster: facts.cluster.clone(),
+        service: id.clone(),
+        first_seen: UnixMillis(0),
+        generation: Generation(0),
+        kind,
+        ports,
+        session_affinity: behavior::session_affinity(spec)?,
+        internal_traffic_policy: behavior::internal_traffic_policy(spec)?,
+        traffic_distribution: behavior::traffic_distribution(spec)?,
+        recovery: Recovery::Stable,
+        policies: Vec::new(),
+        ip_families: behavior::ip_families(spec)?,
+        labels: service_export.exported_labels.clone(),
+        annotations: service_export.exported_annotations.clone(),
+        scope: options.scope.clone(),
+        mtls: options.mtls.clone(),
+        localities: endpoints.localities,
+        endpoints: match kind {
+            ExportKind::Headless => endpoints.endpoints,
+            ExportKind::ClusterSetIp => Vec::new(),
+        },
+        endpoint_list: None,
+    };
+    let warning = warnings::warning(&export, &facts.trust_domain, endpoints.unused);
+    let mut export = LocalExport {
+        backends: endpoints.backends,
+        udp_backends,
+        is_mtls_automatic: options.is_mtls_automatic,
+        listed_labels: options.listed_labels.clone(),
+        proxy_protocol: options.proxy_protocol,
+        ..LocalExport::new(export)
+    };
+    let pods = if facts.pod_vips { pod_exports::split(&mut export) } else { Vec::new() };
+    Ok(DerivedExport { export, pods, options, error, warning })
+}
+
+/// The ports of a Service with a cluster IP.
+pub fn cluster_ip_ports(spec: &ServiceSpec) -> Result<Vec<ServicePort>, InvalidExport> {
+    ports::ports(spec, ExportKind::ClusterSetIp)
+}
+
+/// The endpoints of a Service, by port.
+pub fn service_backends(
+    spec: &ServiceSpec,
+    ports: &[ServicePort],
+    slices: &Slices,
+    protocol: Protocol,
+) -> Result<Vec<Backend>, InvalidExport> {
+    let usable = usable(spec, ExportKind::ClusterSetIp);
+    let endpoints = endpoints::parse(Some(slices), ports, None, usable, protocol)?;
+    Ok(endpoints.backends)
+}
+
+fn usable(spec: &ServiceSpec, kind: ExportKind) -> Usable {
+    match kind {
+        _ if spec.publish_not_ready_addresses == Some(true) => Usable::All,
+        ExportKind::ClusterSetIp => Usable::ReadyOrServing,
+        ExportKind::Headless => Usable::Ready,
+    }
+}
+
+/// ClusterIP, NodePort and LoadBalancer Services differ only in how clients outside the cluster reach them.
+fn export_kind(spec: &ServiceSpec) -> Result<ExportKind, InvalidExport> {
+    match spec.type_.as_deref() {
+        None | Some("" | "ClusterIP" | "NodePort" | "LoadBalancer") => {}
+        Some("ExternalName") => return Err(InvalidExport::InvalidServiceType),
+        Some(other) => {
+            let problem = format!("{:?} is not a Service type", shorten(other));
+            return Err(invalid_field("spec.type", problem));
+        }
+    }
+    let none = |address: Option<&String>| address.is_some_and(|a| a == "None");
+    let headless =
+        none(spec.cluster_ip.as_ref()) || none(spec.cluster_ips.as_deref().unwrap_or_default().first());
+    Ok(if headless { ExportKind::Headless } else { ExportKind::ClusterSetIp })
+}
+
+fn check_metadata(path: &str, map: &BTreeMap<String, String>) -> Result<(), InvalidExport> {
+    if map.len() > MAX_METADATA {
+        return Err(invalid_field(
+            path,
+            format!("{} entries, at most {MAX_METADATA} are allowed", map.len()),
+        ));
+    }
+    let bytes: usize = map.iter().map(|(key, value)| key.len().saturating_add(value.len())).sum();
+    if bytes > MAX_METADATA_BYTES {
+        return Err(invalid_field(
+            path,
+            format!("{bytes} bytes in all, at most {MAX_METADATA_BYTES} are allowed"),
+        ));
+    }
+    Ok(())
+}
+
+fn invalid_field(path: impl Into<String>, problem: impl ToString) -> InvalidExport {
+    InvalidExport::Field { field: path.into(), problem: problem.to_string() }
+}
+
+/// At most 64 characters of `text`, for messages.
+fn shorten(text: &str) -> String {
+    let mut short: String = text.chars().take(64).collect();
+    if short.len() < text.len() {
+        short.push('…');
+    }
+    short
+}
+
+#[cfg(test)]
+mod tests;

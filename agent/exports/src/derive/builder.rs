@@ -1,0 +1,137 @@
+//! [`derive_local_view`](super::derive_local_view) with a cache: an export is derived again only if one of its objects
+//! changed, which is found by comparing pointers.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use agent_objects::{DEFAULT_NAMESPACE, LocalObjects, ServiceExport, Slices};
+use federation_model::{ServiceId, UnixMillis};
+use k8s_openapi::api::core::v1::Service;
+
+use super::annotations::ExportOptions;
+use super::{ClusterFacts, DerivedExport, derive_export};
+use crate::local::{InvalidExport, LocalExport, LocalView};
+
+/// Builds successive views. Unchanged exports keep their pointer. Exports also record when their endpoints failed and
+/// recovered.
+#[derive(Debug)]
+pub struct LocalViewBuilder {
+    facts: ClusterFacts,
+    derived: BTreeMap<ServiceId, CachedExport>,
+}
+
+#[derive(Debug)]
+struct CachedExport {
+    objects: ExportObjects,
+    result: Result<Arc<LocalExport>, InvalidExport>,
+    /// The exports of its single pods.
+    pods: Vec<Arc<LocalExport>>,
+    /// The last valid settings.
+    options: Option<ExportOptions>,
+    /// What is wrong with the present settings, if `options` are older.
+    error: Option<InvalidExport>,
+    /// What an operator should know about the export.
+    warning: Option<String>,
+}
+
+/// The objects that one export is derived from. They are held, so that no other object can get the same address.
+#[derive(Debug)]
+pub(super) struct ExportObjects {
+    pub(super) export: Arc<ServiceExport>,
+    pub(super) namespace_exists: bool,
+    pub(super) service: Option<Arc<Service>>,
+    pub(super) slices: Option<Arc<Slices>>,
+}
+
+impl LocalViewBuilder {
+    /// A builder with an empty cache.
+    pub fn new(facts: ClusterFacts) -> Self {
+        Self { facts, derived: BTreeMap::new() }
+    }
+
+    /// Derives the view from `objects`. `now` is the clusterset's time.
+    pub fn build(&mut self, objects: &LocalObjects, now: UnixMillis) -> LocalView {
+        let mut view = LocalView::default();
+        let mut before = std::mem::take(&mut self.derived);
+        for (id, export) in &objects.exports {
+            let export_objects = ExportObjects::new(id, export, objects);
+            let derived = match before.remove(id) {
+                Some(derived) if derived.objects.same_pointers(&export_objects) => derived,
+                other => self.derive(id, export_objects, other, now),
+            };
+            match &derived.result {
+                Ok(export) => drop(view.exports.insert(id.clone(), Arc::clone(export))),
+                Err(reason) => drop(view.invalid.insert(id.clone(), reason.clone())),
+            }
+            for pod in derived.pods.iter().filter(|pod| !objects.exports.contains_key(&pod.export.service)) {
+                view.exports.insert(pod.export.service.clone(), Arc::clone(pod));
+            }
+            if let Some(error) = &derived.error {
+                view.invalid.insert(id.clone(), error.clone());
+            }
+            if let Some(warning) = &derived.warning {
+                view.warnings.insert(id.clone(), warning.clone());
+            }
+            self.derived.insert(id.clone(), derived);
+        }
+        view
+    }
+
+    fn derive(
+        &self,
+        id: &ServiceId,
+        objects: ExportObjects,
+        before: Option<CachedExport>,
+        now: UnixMillis,
+    ) -> CachedExport {
+        let last_options = before.as_ref().and_then(|before| before.options.clone());
+        let derived = derive_export(id, &objects, &self.facts, last_options.as_ref());
+        let (mut result, pods, options, error, warning) = match derived {
+            Ok(DerivedExport { export, pods, options, error, warning }) => {
+                (Ok(export), pods.into_iter().map(Arc::new).collect(), Some(options), error, warning)
+            }
+            Err(reason) => (Err(reason), Vec::new(), last_options, None, None),
+        };
+        if let (Ok(LocalExport { export, .. }), Some(CachedExport { result: Ok(before), .. })) =
+            (&mut result, &before)
+        {
+            let (before, ready) = (&before.export, export.ready());
+            Arc::make_mut(export).recovery = before.recovery.observe_endpoints(before.ready(), ready, now);
+        }
+        let result = result.map(Arc::new);
+        // An irrelevant change of an object keeps the old pointer.
+        let unchanged = before.map(|derived| derived.result).filter(|before| *before == result);
+        CachedExport { objects, result: unchanged.unwrap_or(result), pods, options, error, warning }
+    }
+}
+
+impl ExportObjects {
+    fn new(id: &ServiceId, export: &Arc<ServiceExport>, objects: &LocalObjects) -> Self {
+        Self {
+            export: Arc::clone(export),
+            namespace_exists: id.namespace.as_str() == DEFAULT_NAMESPACE
+                || objects.namespaces.contains(&id.namespace),
+            service: objects.services.get(id).cloned(),
+            slices: objects.slices.get(id).cloned(),
+        }
+    }
+
+    fn same_pointers(&self, other: &Self) -> bool {
+        let Self { export, namespace_exists, service, slices } = self;
+        Arc::ptr_eq(export, &other.export)
+            && *namespace_exists == other.namespace_exists
+            && same_pointer(service.as_ref(), other.service.as_ref())
+            && same_pointer(slices.as_ref(), other.slices.as_ref())
+    }
+}
+
+fn same_pointer<T>(a: Option<&Arc<T>>, b: Option<&Arc<T>>) -> bool {
+    match (a, b) {
+        (Some(a), Some(b)) => Arc::ptr_eq(a, b),
+        (None, None) => true,
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,83 @@
+//! The cache never changes a result.
+
+use federation_model::Recovery;
+use federation_model::testing::parse;
+use proptest::prelude::*;
+use serde_json::json;
+
+use super::*;
+use crate::derive::derive_local_view;
+
+/// A change of the cluster's own objects, for the service `demo/s<index>`.
+#[derive(Debug, Clone)]
+enum Edit {
+    Exported(usize, bool),
+    Service(usize, Option<u16>),
+    Slice(usize, Option<bool>),
+    Namespace(bool),
+}
+
+fn edit() -> impl Strategy<Value = Edit> {
+    prop_oneof![
+        (0..3usize, any::<bool>()).prop_map(|(service, exists)| Edit::Exported(service, exists)),
+        (0..3usize, proptest::option::of(0..3u16)).prop_map(|(service, port)| Edit::Service(service, port)),
+        (0..3usize, proptest::option::of(any::<bool>()))
+            .prop_map(|(service, ready)| Edit::Slice(service, ready)),
+        prop::bool::weighted(0.8).prop_map(Edit::Namespace),
+    ]
+}
+
+fn apply_edit(objects: &mut LocalObjects, edit: &Edit) {
+    let id = |index: &usize| -> ServiceId { format!("demo/s{index}").parse().unwrap() };
+    match edit {
+        Edit::Exported(index, true) => drop(objects.exports.insert(id(index), Arc::default())),
+        Edit::Exported(index, false) => drop(objects.exports.remove(&id(index))),
+        Edit::Service(index, Some(port)) => {
+            let service = json!({"metadata": {}, "spec": {"ports": [{"port": port}]}});
+            objects.services.insert(id(index), Arc::new(serde_json::from_value(service).unwrap()));
+        }
+        Edit::Service(index, None) => drop(objects.services.remove(&id(index))),
+        Edit::Slice(index, Some(ready)) => {
+            let endpoint = json!({"addresses": ["10.0.0.1"], "conditions": {"ready": ready}});
+            let slice = json!({
+                "metadata": {}, "addressType": "IPv4", "ports": [{"port": 8080}], "endpoints": [endpoint],
+            });
+            let slices = Arc::make_mut(objects.slices.entry(id(index)).or_default());
+            slices.insert("one".to_owned(), Arc::new(serde_json::from_value(slice).unwrap()));
+        }
+        Edit::Slice(index, None) => drop(objects.slices.remove(&id(index))),
+        Edit::Namespace(true) => drop(objects.namespaces.insert("demo".parse().unwrap())),
+        Edit::Namespace(false) => objects.namespaces.clear(),
+    }
+}
+
+/// The view without the recorded failures and recoveries of endpoints.
+fn without_recovery(view: &LocalView) -> LocalView {
+    let mut view = view.clone();
+    for own in view.exports.values_mut() {
+        Arc::make_mut(&mut Arc::make_mut(own).export).recovery = Recovery::Stable;
+    }
+    view
+}
+
+proptest! {
+    #[test]
+    fn local_view_does_not_depend_on_the_builders_cache(
+        edits in proptest::collection::vec(edit(), 1..24),
+    ) {
+        let facts = ClusterFacts { cluster: parse("east"), trust_domain: parse("east.lab"), zone: None, pod_vips: false };
+        let mut builder = LocalViewBuilder::new(facts.clone());
+        let mut objects = LocalObjects::default();
+        let mut before = LocalView::default();
+        for edit in &edits {
+            apply_edit(&mut objects, edit);
+            let view = builder.build(&objects, UnixMillis(7));
+            prop_assert_eq!(without_recovery(&view), derive_local_view(&objects, &facts));
+            for (id, export) in &view.exports {
+                let same = before.exports.get(id).filter(|before| *before == export);
+                prop_assert!(same.is_none_or(|before| Arc::ptr_eq(before, export)), "{} is a copy", id);
+            }
+            before = view;
+        }
+    }
+}

@@ -1,0 +1,215 @@
+//! The endpoints of a Service from its EndpointSlices, with counts by zone.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
+use std::num::NonZeroU16;
+
+use agent_objects::Slices;
+use federation_model::endpoint::MAX_ENDPOINTS;
+use federation_model::endpoint_list::{EndpointId, EndpointState};
+use federation_model::export::{Locality, MAX_LOCALITIES, Protocol};
+use federation_model::{Endpoint, PortName, ServicePort, Zone};
+use k8s_openapi::api::discovery::v1::{Endpoint as KubeEndpoint, EndpointSlice};
+
+use super::{invalid_field, ports, shorten};
+use crate::local::{Backend, InvalidExport};
+
+/// The endpoints of one Service.
+#[derive(Debug, Default)]
+pub(super) struct ServiceEndpoints {
+    pub(super) backends: Vec<Backend>,
+    pub(super) localities: Vec<Locality>,
+    pub(super) endpoints: Vec<Endpoint>,
+    /// Why there are none, although slices list some.
+    pub(super) unused: Option<String>,
+}
+
+/// Identifies an endpoint. Several slices may list the same one (discovery/v1).
+type EndpointKey = (IpAddr, Vec<MatchedPort>);
+
+/// An endpoint, and a name of its pod.
+#[derive(Debug)]
+struct Found {
+    endpoint: Endpoint,
+    pod: String,
+    state: EndpointState,
+}
+
+/// A port of the Service, and the target port in a slice.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct MatchedPort {
+    protocol: Protocol,
+    port: NonZeroU16,
+    target: NonZeroU16,
+}
+
+/// Which endpoints may receive traffic.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Usable {
+    /// Ready ones; if there are none, terminating ones that still serve (KEP-1669).
+    ReadyOrServing,
+    /// Ready ones.
+    Ready,
+    /// All (`publishNotReadyAddresses`).
+    All,
+}
+
+/// Parses the slices in the order of their names. Slices with FQDNs are skipped, because they have no IP address. The backends
+/// are those for `protocol`.
+pub(super) fn parse(
+    slices: Option<&Slices>,
+    service_ports: &[ServicePort],
+    default_zone: Option<&Zone>,
+    usable: Usable,
+    protocol: Protocol,
+) -> Result<ServiceEndpoints, InvalidExport> {
+    let mut endpoints: BTreeMap<EndpointKey, Found> = BTreeMap::new();
+    let mut unused = None;
+    for (name, slice) in slices.into_iter().flatten() {
+        let has_endpoints = slice.endpoints.as_ref().is_some_and(|endpoints| !endpoints.is_empty());
+        let mut skip = |reason: &str| {
+            if has_endpoints {
+                unused = Some(format!("EndpointSlice {name} {reason}"));
+            }
+        };
+        if slice.address_type == "FQDN" {
+            skip("has host names instead of IP addresses");
+            continue;
+        }
+        let matched = matched_ports(name, slice, service_ports)?;
+        if matched.is_empty() && !service_ports.is_empty() {
+            skip("has no port with the name and protocol of a port of the Service");
+            continue;
+        }
+        for (index, given) in slice.endpoints.iter().flatten().enumerate() {
+            let endpoint = parse_endpoint(name, index, given, default_zone)?;
+            let state = match &given.conditions {
+                _ if endpoint.ready || usable == Usable::All => EndpointState::Ready,
+                Some(it) if it.terminating == Some(true) && it.serving == Some(true) => {
+                    EndpointState::Terminating
+                }
+                _ => EndpointState::NotReady,
+            };
+            let key = (endpoint.address, matched.clone());
+            let found = endpoints.entry(key).or_insert_with(|| Found { pod: pod_of(given), endpoint, state });
+            found.state = found.state.min(state);
+        }
+        if endpoints.len() > MAX_ENDPOINTS {
+            return Err(invalid_field("EndpointSlices", format!("more than {MAX_ENDPOINTS} endpoints")));
+        }
+    }
+    let has_ready = endpoints.values().any(|found| found.state == EndpointState::Ready);
+    let serving = if usable == Usable::ReadyOrServing && !has_ready {
+        EndpointState::Terminating
+    } else {
+        EndpointState::Ready
+    };
+    endpoints.values_mut().for_each(|found| found.endpoint.ready = found.state == serving);
+    let unused = unused.filter(|_| endpoints.is_empty());
+    Ok(ServiceEndpoints { unused, ..summarize(endpoints, protocol)? })
+}
+
+fn summarize(
+    by_key: BTreeMap<EndpointKey, Found>,
+    protocol: Protocol,
+) -> Result<ServiceEndpoints, InvalidExport> {
+    let mut backends = BTreeMap::new();
+    // A dual-stack pod has an endpoint for each IP family, and counts once.
+    let mut pods: BTreeMap<(Option<Zone>, String), bool> = BTreeMap::new();
+    let mut endpoints = BTreeSet::new();
+    for ((address, ports), Found { endpoint, pod, state }) in by_key {
+        let id = EndpointId::of(&pod);
+        *pods.entry((endpoint.zone.clone(), pod)).or_default() |= endpoint.ready;
+        for MatchedPort { port, target, .. } in ports.into_iter().filter(|m| m.protocol == protocol) {
+            let address = SocketAddr::new(address, target.get());
+            let Endpoint { ready, zone, hostname, .. } = endpoint.clone();
+            let backend = backends.entry((port, address)).or_insert(Backend {
+                port,
+                address,
+                ready,
+                zone,
+                id,
+                state,
+                hostname,
+            });
+            (backend.ready, backend.state) = (backend.ready || ready, backend.state.min(state));
+        }
+        endpoints.insert(endpoint);
+    }
+    let mut localities: BTreeMap<Option<Zone>, (u32, u32)> = BTreeMap::new();
+    for ((zone, _), is_ready) in pods {
+        let (ready, total) = localities.entry(zone).or_default();
+        *ready += u32::from(is_ready);
+        *total += 1;
+    }
+    if localities.len() > MAX_LOCALITIES {
+        return Err(invalid_field("EndpointSlices", format!("more than {MAX_LOCALITIES} zones")));
+    }
+    Ok(ServiceEndpoints {
+        backends: backends.into_values().collect(),
+        localities: localities
+            .into_iter()
+            .map(|(zone, (ready, total))| Locality { zone, ready, total })
+            .collect(),
+        endpoints: endpoints.into_iter().collect(),
+        unused: None,
+    })
+}
+
+/// Matches the ports of a slice with those of the Service, by name and protocol. Slice ports without a number mean "all
+/// ports" (discovery/v1) and are skipped, because they name no target port.
+fn matched_ports(
+    name: &str,
+    slice: &EndpointSlice,
+    service_ports: &[ServicePort],
+) -> Result<Vec<MatchedPort>, InvalidExport> {
+    let mut matched = BTreeSet::new();
+    for (index, port) in slice.ports.iter().flatten().enumerate() {
+        let path = |leaf: &str| format!("EndpointSlice {name}: ports[{index}].{leaf}");
+        let Some(number) = port.port else { continue };
+        let number = u16::try_from(number).ok().and_then(NonZeroU16::new).ok_or_else(|| {
+            invalid_field(path("port"), format!("{number} is not a port number from 1 to 65535"))
+        })?;
+        let protocol = ports::protocol(port.protocol.as_deref())
+            .map_err(|problem| invalid_field(path("protocol"), problem))?;
+        let own = port.name.as_deref().filter(|text| !text.is_empty());
+        for service_port in service_ports {
+            let wanted = service_port.name.as_ref().map(PortName::as_str);
+            if wanted == own && service_port.protocol == protocol {
+                matched.insert(MatchedPort { protocol, port: service_port.port, target: number });
+            }
+        }
+    }
+    Ok(matched.into_iter().collect())
+}
+
+/// A name that is the same for all endpoints of a pod; without a reference to the pod, the address.
+fn pod_of(given: &KubeEndpoint) -> String {
+    let pod = given.target_ref.as_ref().and_then(|pod| pod.uid.clone().or_else(|| pod.name.clone()));
+    pod.or_else(|| given.addresses.first().cloned()).unwrap_or_default()
+}
+
+fn parse_endpoint(
+    slice: &str,
+    index: usize,
+    given: &KubeEndpoint,
+    default_zone: Option<&Zone>,
+) -> Result<Endpoint, InvalidExport> {
+    let path = |leaf: &str| format!("EndpointSlice {slice}: endpoints[{index}].{leaf}");
+    // All addresses of an endpoint belong to the same pod; clients use the first (discovery/v1 Endpoint).
+    let text = given.addresses.first().ok_or_else(|| invalid_field(path("addresses"), "has no address"))?;
+    let address: IpAddr = text.parse().map_err(|_| {
+        invalid_field(path("addresses[0]"), format!("{:?} is not an IP address", shorten(text)))
+    })?;
+    let zone = match given.zone.as_deref() {
+        None | Some("") => default_zone.cloned(),
+        Some(zone) => Some(zone.parse().map_err(|error| invalid_field(path("zone"), error))?),
+    };
+    let hostname = match given.hostname.as_deref() {
+        None | Some("") => None,
+        Some(hostname) => Some(hostname.parse().map_err(|error| invalid_field(path("hostname"), error))?),
+    };
+    // "A nil value should be interpreted as true" (discovery/v1 EndpointConditions).
+    let ready = given.conditions.as_ref().and_then(|c| c.ready).unwrap_or(true);
+    Ok(Endpoint { address, hostname, zone, ready, vip_service: None })
+}

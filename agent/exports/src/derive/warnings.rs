@@ -1,0 +1,31 @@
+//! What does not work as the objects of a valid export say.
+
+use federation_model::export::{InternalTrafficPolicy, Protocol, ServicePort};
+use federation_model::{Export, ExportKind, SpiffeId, TrustDomain};
+
+/// Describes the differences, `unused` first: why there are no endpoints, although slices list some.
+pub(super) fn warning(export: &Export, domain: &TrustDomain, unused: Option<String>) -> Option<String> {
+    let warnings: Vec<String> = unused.into_iter().chain(behind_gateways(export, domain)).collect();
+    (!warnings.is_empty()).then(|| warnings.join("; "))
+}
+
+/// What gateways do not support. Clients reach headless services directly.
+fn behind_gateways(export: &Export, domain: &TrustDomain) -> Vec<String> {
+    if export.kind == ExportKind::Headless {
+        return Vec::new();
+    }
+    let unreachable = |protocol, reason: &str| {
+        let ports = export.ports.iter().filter(|port| port.protocol == protocol);
+        let ports: Vec<String> = ports.map(ServicePort::to_string).collect();
+        (!ports.is_empty()).then(|| format!("{reason}, so other clusters cannot reach {}", ports.join(", ")))
+    };
+    let sctp = unreachable(Protocol::Sctp, "gateways do not forward SCTP");
+    let is_end_to_end = !SpiffeId::gateway(domain).is_some_and(|gateway| export.has_datagrams_from(&gateway));
+    let udp =
+        unreachable(Protocol::Udp, "UDP has no mTLS that ends at the endpoints").filter(|_| is_end_to_end);
+    let local = (export.internal_traffic_policy == InternalTrafficPolicy::Local).then(|| {
+        "internalTrafficPolicy Local has no effect for clients in other clusters: gateways use all endpoints"
+            .to_owned()
+    });
+    sctp.into_iter().chain(udp).chain(local).collect()
+}

@@ -1,0 +1,10 @@
+//! From the Services and ServiceExports of a cluster to its exports. Pure.
+//!
+//! Reading order: [`local`] (the result) → [`derive`] (which ServiceExports are valid) → [`listing`] (endpoints and their mTLS modes).
+
+pub mod derive;
+pub mod listing;
+pub mod local;
+
+pub use derive::{ClusterFacts, LocalViewBuilder, derive_local_view};
+pub use local::LocalView;

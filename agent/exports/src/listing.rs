@@ -1,0 +1,142 @@
+//! Lists the endpoints of exports, and gives each the mTLS mode of its pod.
+//!
+//! Clients accept the identities of the east-west gateways and of all sidecars, also of pods that are not ready yet. So they know an
+//! identity before they reach it, and a rollout that adds or removes sidecars needs no delay.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use agent_ir::memo::MemoTable;
+use federation_model::endpoint_list::{
+    EndpointClass, EndpointId, EndpointList, ListedEndpoint, MAX_ENDPOINT_LABELS, MAX_LISTED_ENDPOINTS,
+};
+use federation_model::export::{MAX_LABEL_VALUE, MAX_NAMES, MAX_QUALIFIED_NAME};
+use federation_model::{Export, ExportKind, MtlsMode, ServiceId, SpiffeId, TrustDomain};
+
+use crate::local::{Backend, LocalExport, LocalView};
+
+/// Maximum size of a list in memory. It leaves room for the rest of an export in a message.
+const MAX_LIST_BYTES: usize = 1024 * 1024;
+
+/// What is known of the pod behind a port of an endpoint.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct EndpointPod {
+    /// The identity of its sidecar, if that accepts mTLS on this port.
+    pub identity: Option<SpiffeId>,
+    /// Whether a node proxy takes the place of that sidecar.
+    pub is_ambient: bool,
+    /// Its labels.
+    pub labels: Option<Arc<BTreeMap<String, String>>>,
+}
+
+/// Completes successive views. Unchanged exports keep their pointer.
+#[derive(Debug, Default)]
+pub struct EndpointLister {
+    /// Whether all east-west gateways of this cluster keep the idle HTTP/1.1 connections of Envoys.
+    pub gateways_keep_connections: bool,
+    listed: MemoTable<ServiceId, (Arc<LocalExport>, Vec<EndpointPod>, bool), LocalExport>,
+}
+
+impl EndpointLister {
+    /// Adds the lists and mTLS modes to the exports. `pod` describes the pod of a backend.
+    pub fn apply(
+        &mut self,
+        view: &mut LocalView,
+        domain: &TrustDomain,
+        pod: impl Fn(&Backend) -> EndpointPod,
+    ) {
+        let with_vip = view.exports.iter().filter(|(_, own)| own.export.kind == ExportKind::ClusterSetIp);
+        let keep = self.gateways_keep_connections;
+        let inputs = with_vip
+            .map(|(id, own)| (id.clone(), (Arc::clone(own), own.backends.iter().map(&pod).collect(), keep)));
+        let listed = self.listed.update(inputs, |_, (own, pods, keep)| with_list(own, pods, domain, *keep));
+        view.exports.extend(listed.into_iter().map(|(id, own)| (id.clone(), Arc::clone(own))));
+    }
+}
+
+/// Keeps the lists and mTLS modes that the cluster has `published`, while its pods are not known.
+pub fn keep_published<'a>(view: &mut LocalView, published: impl Fn(&ServiceId) -> Option<&'a Export>) {
+    for (id, own) in view.exports.iter_mut().filter(|(_, own)| own.export.kind == ExportKind::ClusterSetIp) {
+        let Some(last) = published(id) else { continue };
+        let own = Arc::make_mut(own);
+        let export = Arc::make_mut(&mut own.export);
+        export.endpoint_list.clone_from(&last.endpoint_list);
+        if own.is_mtls_automatic {
+            export.mtls = last.mtls.clone();
+            let listed = |backend: &Backend| last.endpoint_list.as_ref()?.endpoints().get(&backend.id);
+            let identity =
+                |backend: &Backend| Some((backend.address, listed(backend)?.class.identity.clone()?));
+            own.sidecars = own.backends.iter().filter_map(identity).collect();
+            own.gateways_forward = last.mtls.is_end_to_end()
+                && own.backends.iter().filter_map(listed).all(|endpoint| endpoint.class.identity.is_some());
+        }
+    }
+}
+
+fn with_list(
+    own: &LocalExport,
+    pods: &[EndpointPod],
+    domain: &TrustDomain,
+    gateways_keep: bool,
+) -> LocalExport {
+    let mut own = own.clone();
+    let sidecars = own
+        .backends
+        .iter()
+        .zip(pods)
+        .filter_map(|(backend, pod)| Some((backend.address, pod.identity.clone()?)));
+    let sidecars: BTreeMap<SocketAddr, SpiffeId> = sidecars.collect();
+    let identities: BTreeSet<SpiffeId> =
+        sidecars.values().cloned().chain(SpiffeId::gateway(domain)).collect();
+    if own.is_mtls_automatic && (2..=MAX_NAMES).contains(&identities.len()) {
+        // Pods that are not ready count if there are no others.
+        let is_serving = own.backends.iter().any(|backend| backend.ready);
+        let mut counted = own.backends.iter().filter(|backend| backend.ready == is_serving);
+        own.gateways_forward = counted.all(|backend| sidecars.contains_key(&backend.address));
+        own.sidecars = sidecars;
+        Arc::make_mut(&mut own.export).mtls = MtlsMode::EndToEnd { identities };
+    }
+    Arc::make_mut(&mut own.export).endpoint_list = list(&own, pods, gateways_keep);
+    own
+}
+
+/// `None` if the list would exceed its limits, or no other cluster would get it.
+fn list(own: &LocalExport, pods: &[EndpointPod], gateways_keep: bool) -> Option<EndpointList> {
+    own.export.visible_to_other_clusters().then_some(())?;
+    let mut by_id: BTreeMap<EndpointId, Vec<(&Backend, &EndpointPod)>> = BTreeMap::new();
+    for (backend, pod) in own.backends.iter().zip(pods) {
+        by_id.entry(backend.id).or_default().push((backend, pod));
+    }
+    (by_id.len() <= MAX_LISTED_ENDPOINTS).then_some(())?;
+    let endpoints = by_id.into_iter().filter_map(|(id, ports)| {
+        let (best, pod) = ports.iter().min_by_key(|(backend, _)| backend.state)?;
+        let mut class = EndpointClass {
+            identity: ports.iter().find_map(|(backend, _)| own.sidecars.get(&backend.address)).cloned(),
+            labels: listed_labels(own, pod),
+            ports: ports.iter().map(|(backend, _)| backend.port).collect(),
+        };
+        class.set_keeps_connections(
+            gateways_keep && ports.iter().all(|(backend, pod)| has_http_proxy(own, backend, pod)),
+        );
+        let Backend { state, zone, hostname, .. } = (*best).clone();
+        Some((id, ListedEndpoint { state, zone, hostname, class: class.into() }))
+    });
+    Some(endpoints.collect::<EndpointList>()).filter(|list| list.estimated_bytes() <= MAX_LIST_BYTES)
+}
+
+/// Whether a sidecar or a gateway terminates mTLS for a backend. A node proxy or an unknown proxy forwards each close of the application.
+fn has_http_proxy(own: &LocalExport, backend: &Backend, pod: &EndpointPod) -> bool {
+    if own.sidecars.contains_key(&backend.address) { !pod.is_ambient } else { !own.gateways_forward }
+}
+
+fn listed_labels(own: &LocalExport, pod: &EndpointPod) -> BTreeMap<String, String> {
+    let labels = pod.labels.iter().flat_map(|labels| labels.iter()).filter(|(key, value)| {
+        let is_valid = (1..=MAX_QUALIFIED_NAME).contains(&key.len()) && value.len() <= MAX_LABEL_VALUE;
+        is_valid && own.listed_labels.as_ref().is_none_or(|listed| listed.contains(*key))
+    });
+    labels.take(MAX_ENDPOINT_LABELS).map(|(key, value)| (key.clone(), value.clone())).collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,134 @@
+//! The exports of this cluster, derived from its objects.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::num::NonZeroU16;
+use std::sync::Arc;
+
+use agent_data_plane::client_rules::ClientRules;
+use federation_model::endpoint_list::{EndpointId, EndpointState};
+use federation_model::{Export, ExportScope, FederationView, PortName, Revision, ServiceId, SpiffeId, Zone};
+
+/// The valid exports of this cluster, and why other ServiceExports are invalid. Entries are shared between successive
+/// views, so that a copy is cheap.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct LocalView {
+    /// Valid exports.
+    pub exports: BTreeMap<ServiceId, Arc<LocalExport>>,
+    /// Invalid ServiceExports, with the reason. If only the annotations are invalid, the service is also in `exports`,
+    /// with its last valid settings.
+    pub invalid: BTreeMap<ServiceId, InvalidExport>,
+    /// What does not work as the objects of valid exports say.
+    pub warnings: BTreeMap<ServiceId, String>,
+}
+
+impl LocalView {
+    /// What an operator should know about a valid export, including clusters in its scope that are not in `view`.
+    pub fn warning(&self, service: &ServiceId, view: &FederationView) -> Option<String> {
+        let unknown = match &self.exports.get(service)?.export.scope {
+            // An agent without a view knows no cluster.
+            ExportScope::Clusters(names) if view.revision != Revision(0) => names
+                .iter()
+                .filter(|name| !view.clusters.contains_key(*name))
+                .map(ToString::to_string)
+                .collect(),
+            _ => Vec::new(),
+        };
+        let unknown = (!unknown.is_empty())
+            .then(|| format!("clusters in its scope have not joined: {}", unknown.join(", ")));
+        let warnings: Vec<String> = self.warnings.get(service).cloned().into_iter().chain(unknown).collect();
+        (!warnings.is_empty()).then(|| warnings.join("; "))
+    }
+}
+
+/// One valid export.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LocalExport {
+    /// The record for the federation. Its generation and first-seen time are zero.
+    pub export: Arc<Export>,
+    /// The addresses in this cluster that serve its TCP ports.
+    pub backends: Vec<Backend>,
+    /// The same for its UDP ports.
+    pub udp_backends: Vec<Backend>,
+    /// The Service with the pods. It differs from the exported one for a single pod of a headless Service.
+    pub source: ServiceId,
+    /// Whether the mTLS mode of each endpoint follows its pod, because no annotation sets it.
+    pub is_mtls_automatic: bool,
+    /// The labels of pods that may leave the cluster; `None`: all.
+    pub listed_labels: Option<BTreeSet<String>>,
+    /// Whether the gateways forward mTLS to all endpoints, instead of terminating it.
+    pub gateways_forward: bool,
+    /// The identities of the endpoints whose sidecar accepts mTLS.
+    pub sidecars: BTreeMap<SocketAddr, SpiffeId>,
+    /// Ready endpoints by subset, which clients of other clusters can select.
+    pub subsets: BTreeMap<String, BTreeSet<SocketAddr>>,
+    /// Which clients of other clusters may connect to each port through the gateways. Without an entry, all of them.
+    pub clients: BTreeMap<NonZeroU16, ClientRules>,
+    /// Whether the gateways name the client to the endpoints with a PROXY protocol header.
+    pub proxy_protocol: bool,
+}
+
+impl LocalExport {
+    /// An export without endpoints and annotations.
+    pub fn new(export: Export) -> Self {
+        Self {
+            source: export.service.clone(),
+            is_mtls_automatic: true,
+            listed_labels: None,
+            gateways_forward: export.mtls.is_end_to_end(),
+            export: export.into(),
+            backends: Vec::new(),
+            udp_backends: Vec::new(),
+            sidecars: BTreeMap::new(),
+            subsets: BTreeMap::new(),
+            clients: BTreeMap::new(),
+            proxy_protocol: false,
+        }
+    }
+}
+
+/// One address of this cluster that serves one port of an export.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Backend {
+    /// The port of the service.
+    pub port: NonZeroU16,
+    /// The address and port that serve it.
+    pub address: SocketAddr,
+    /// Whether it may receive traffic.
+    pub ready: bool,
+    /// The zone it runs in.
+    pub zone: Option<Zone>,
+    /// The id of its endpoint. All ports and addresses of a pod have the same one.
+    pub id: EndpointId,
+    /// The conditions of its endpoint.
+    pub state: EndpointState,
+    /// The hostname of its pod.
+    pub hostname: Option<PortName>,
+}
+
+impl Backend {
+    /// A ready backend of which only the address is known.
+    pub fn new(port: NonZeroU16, address: SocketAddr) -> Self {
+        let id = EndpointId::of(&address.ip().to_string());
+        Self { port, address, ready: true, zone: None, id, state: EndpointState::Ready, hostname: None }
+    }
+}
+
+/// Why a ServiceExport is invalid. The first two are reasons of the condition `Valid` in KEP-1645.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidExport {
+    /// `NoService`.
+    #[error("there is no Service with this name in this namespace")]
+    NoService,
+    /// `InvalidServiceType`.
+    #[error("a Service of type ExternalName cannot be exported")]
+    InvalidServiceType,
+    /// A field of the Service, of an EndpointSlice, or of our annotations is invalid.
+    #[error("{field}: {problem}")]
+    Field {
+        /// Path of the field, such as `spec.ports[0].port`.
+        field: String,
+        /// What is wrong with it.
+        problem: String,
+    },
+}

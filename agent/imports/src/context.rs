@@ -1,0 +1,91 @@
+//! What the plans of all services depend on.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use federation_model::failover::Caller;
+use federation_model::{
+    Cluster, ClusterId, FailoverInputs, FederationView, Lease, Revoked, SharedMap, SpiffeId, TrustDomain,
+    UnixMillis,
+};
+
+use super::{FailoverContext, PlanConfig};
+use crate::vip_view::VipView;
+
+/// This cluster and what it knows of the others.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct PlanContext {
+    pub(crate) cluster: ClusterId,
+    pub(crate) trust_domain: TrustDomain,
+    pub(crate) vip_view: VipView,
+    pub(crate) clusters: SharedMap<ClusterId, Cluster>,
+    pub(crate) inputs: Arc<FailoverInputs>,
+    pub(crate) unreachable: BTreeSet<SocketAddr>,
+    is_disconnected: bool,
+    /// Revoked identities of all trust domains.
+    pub(crate) revoked: BTreeSet<SpiffeId>,
+}
+
+impl PlanContext {
+    pub(crate) fn new(view: &FederationView, config: &PlanConfig, failover: &FailoverContext) -> Self {
+        let revoked = view.bundles.values().flat_map(|bundle| &bundle.revoked);
+        let revoked = revoked.filter_map(|revoked| match revoked {
+            Revoked::Identity(id) => Some(id.clone()),
+            Revoked::Certificate(_) => None,
+        });
+        Self {
+            revoked: revoked.collect(),
+            inputs: Arc::clone(&failover.inputs),
+            unreachable: failover.unreachable.clone(),
+            is_disconnected: failover.is_disconnected,
+            cluster: config.cluster.clone(),
+            trust_domain: config.trust_domain.clone(),
+            vip_view: config.vip_view.clone(),
+            clusters: view.clusters.clone(),
+        }
+    }
+
+    /// Whether changes in this cluster do not arrive at present.
+    pub(crate) fn is_outdated(&self, cluster: &ClusterId) -> bool {
+        self.is_disconnected
+            || self.clusters.get(cluster).is_none_or(|it| matches!(it.lease, Lease::Expired { .. }))
+    }
+
+    /// The clusters whose record or link differs from `before`. Only services that they export need a new plan.
+    /// `None` if every service does.
+    pub(crate) fn changed_clusters(&self, before: &Self) -> Option<BTreeSet<ClusterId>> {
+        let place =
+            |it: &Self| it.clusters.get(&it.cluster).map(|own| (own.region.clone(), own.network.clone()));
+        let same = self.cluster == before.cluster
+            && self.trust_domain == before.trust_domain
+            && self.vip_view == before.vip_view
+            && self.is_disconnected == before.is_disconnected
+            && self.revoked == before.revoked
+            && self.inputs.policies == before.inputs.policies
+            && place(self) == place(before);
+        if !same {
+            return None;
+        }
+        if self.clusters == before.clusters
+            && self.inputs.links == before.inputs.links
+            && self.unreachable == before.unreachable
+        {
+            return Some(BTreeSet::new());
+        }
+        let changed = |id: &&ClusterId| {
+            let mut gateways = self.clusters.get(id).into_iter().flat_map(|cluster| &cluster.gateways);
+            gateways
+                .any(|it| self.unreachable.contains(&it.address) != before.unreachable.contains(&it.address))
+                || self.clusters.get(id) != before.clusters.get(id)
+                || self.inputs.links.get(id) != before.inputs.links.get(id)
+        };
+        let all = [self, before].into_iter().flat_map(|it| it.clusters.keys().chain(it.inputs.links.keys()));
+        Some(all.filter(changed).cloned().collect())
+    }
+
+    /// This cluster as a client of the others, at `now`.
+    pub(crate) fn caller(&self, now: UnixMillis) -> Caller<'_> {
+        Caller { cluster: &self.cluster, clusters: &self.clusters, inputs: &self.inputs, now }
+    }
+}

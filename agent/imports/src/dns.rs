@@ -1,0 +1,75 @@
+//! DNS records of one service (KEP-1645, "Multicluster DNS"; its DNS specification).
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use agent_ir::dns::{DnsEndpoint, DnsKind, DnsPort, DnsService};
+use federation_model::{Endpoint, Export, ExportKind, UnixMillis};
+
+use super::context::PlanContext;
+use super::service::VisibleService;
+
+/// `None` if the name does not exist: the service has no VIP yet, or is headless without a ready endpoint.
+pub(crate) fn records(service: &VisibleService<'_>, context: &PlanContext) -> Option<DnsService> {
+    let kind = match service.import.kind {
+        ExportKind::ClusterSetIp => DnsKind::Vip(context.vip_view.addresses(service.vip()?)),
+        ExportKind::Headless => DnsKind::Headless(endpoints(service, context)?),
+    };
+    let ports = service.import.ports.iter().map(|merged| DnsPort {
+        name: merged.port.name.clone(),
+        protocol: merged.port.protocol,
+        port: merged.port.port.get(),
+    });
+    Some(DnsService { kind, ports: ports.collect() })
+}
+
+/// Ready endpoints of the exporters that this cluster may connect to, in IP families that it uses. Exporters whose service
+/// type lost the conflict are left out.
+fn endpoints(service: &VisibleService<'_>, context: &PlanContext) -> Option<BTreeSet<DnsEndpoint>> {
+    // `may_call` does not depend on the time.
+    let caller = context.caller(UnixMillis(0));
+    let usable = |export: &&Export| {
+        service.import.clusters.contains(&export.cluster) && caller.may_call(service.id, &export.cluster)
+    };
+    let exports = service.exports.iter().map(AsRef::as_ref);
+    let found: BTreeSet<DnsEndpoint> = exports
+        .filter(usable)
+        .flat_map(|export| export.endpoints.iter().map(move |endpoint| (export, endpoint)))
+        .filter(|(_, endpoint)| endpoint.ready)
+        .flat_map(|(export, endpoint)| {
+            addresses(service, export, endpoint, context).into_iter().map(|address| DnsEndpoint {
+                cluster: export.cluster.clone(),
+                hostname: endpoint
+                    .hostname
+                    .as_ref()
+                    .map_or_else(|| address_label(address), ToString::to_string),
+                address,
+            })
+        })
+        .collect();
+    (!found.is_empty()).then_some(found)
+}
+
+/// The VIP of an endpoint in another network, if it has one. Otherwise its own address.
+fn addresses(
+    service: &VisibleService<'_>,
+    export: &Export,
+    endpoint: &Endpoint,
+    context: &PlanContext,
+) -> Vec<IpAddr> {
+    let network = |cluster| context.clusters.get(cluster).map(|cluster| &cluster.network);
+    match &endpoint.vip_service {
+        Some(name) if network(&export.cluster) != network(&context.cluster) => {
+            service.pod_vips.get(name).map(|vip| context.vip_view.addresses(vip)).unwrap_or_default()
+        }
+        _ => Vec::from_iter(context.vip_view.uses(endpoint.address).then_some(endpoint.address)),
+    }
+}
+
+/// An address as a DNS label: `10-0-0-1`, `fd00-0-0-0-0-0-0-1`. IPv6 is not shortened: a label may not begin with `-`.
+fn address_label(address: IpAddr) -> String {
+    match address {
+        IpAddr::V4(v4) => v4.to_string().replace('.', "-"),
+        IpAddr::V6(v6) => v6.segments().map(|segment| format!("{segment:x}")).join("-"),
+    }
+}

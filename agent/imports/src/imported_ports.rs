@@ -1,0 +1,134 @@
+//! Listeners for local clients: one for each imported port, with its targets in failover order.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use agent_data_plane::proxy_imports::ProxyPort;
+use agent_data_plane::{EgressListener, ServicePortId, Target, TargetGroup, proxy_timing};
+use federation_model::export::Protocol;
+use federation_model::failover::{RankedExporter, Ranking};
+use federation_model::{ClusterId, ServicePort, Traffic, UnixMillis};
+
+use super::context::PlanContext;
+use super::service::VisibleService;
+use super::{remote_endpoints, targets};
+
+/// The values of `trafficDistribution` with which clients prefer their zone. A client has no endpoints of other clusters on its node.
+const PREFER_ZONE: [&str; 3] = ["PreferClose", "PreferSameZone", "PreferSameNode"];
+
+/// An imported port with its ranked exporters.
+pub(crate) struct RankedPort<'a> {
+    pub(crate) id: ServicePortId,
+    pub(crate) ranking: Ranking,
+    service: &'a VisibleService<'a>,
+    port: &'a ServicePort,
+    context: &'a PlanContext,
+}
+
+/// The ports on the VIP for `protocol`.
+pub(crate) fn ports<'a>(
+    service: &'a VisibleService<'a>,
+    protocol: Protocol,
+    context: &'a PlanContext,
+    now: UnixMillis,
+) -> Vec<RankedPort<'a>> {
+    let ports =
+        service.import.ports.iter().filter(|it| it.port.protocol == protocol && service.vip().is_some());
+    let ports = ports.map(|merged| RankedPort {
+        id: ServicePortId { service: service.id.clone(), port: merged.port.port },
+        ranking: context.caller(now).rank_port(service.id, service.exports.iter().map(AsRef::as_ref), merged),
+        service,
+        port: &merged.port,
+        context,
+    });
+    ports.collect()
+}
+
+impl RankedPort<'_> {
+    /// A port without a usable exporter keeps its listener, without target groups: connections are refused at once, and the listener
+    /// does not come and go with the readiness of other clusters.
+    pub(crate) fn for_gateways(&self) -> EgressListener {
+        EgressListener {
+            vip: self.service.vip().map(|vip| self.context.vip_view.addresses(vip)).unwrap_or_default(),
+            listen_port: None,
+            app: self.port.application_protocol(),
+            connect_timeout: self.connect_timeout(),
+            sticky: self.service.import.session_affinity.is_client_ip(),
+            groups: self.target_groups(|_, gateways| gateways),
+        }
+    }
+
+    /// The port for Envoys, in which listed endpoints replace the gateways of their cluster.
+    pub(crate) fn for_proxies(&self) -> ProxyPort {
+        let Self { id, service, context, ranking, .. } = self;
+        let groups = self.target_groups(|cluster, gateways| {
+            match service.export_of(cluster).and_then(|export| export.endpoint_list.as_ref()) {
+                Some(list) => remote_endpoints::targets(list, id, &gateways, context),
+                None => gateways,
+            }
+        });
+        let is_impaired = |exporter: &&RankedExporter| {
+            let traffic = context.clusters.get(&exporter.cluster).map(|cluster| cluster.traffic);
+            exporter.reason.is_last_resort()
+                || exporter.ramp_up != Traffic::ALL
+                || traffic != Some(Traffic::ALL)
+        };
+        ProxyPort {
+            groups,
+            has_failover_policy: ranking.policy.is_some(),
+            prefers_zone: service
+                .import
+                .traffic_distribution
+                .as_deref()
+                .is_some_and(|value| PREFER_ZONE.contains(&value)),
+            impaired: ranking.exporters.iter().filter(is_impaired).map(|it| it.cluster.clone()).collect(),
+        }
+    }
+
+    /// The timeout for the most distant exporter.
+    fn connect_timeout(&self) -> Duration {
+        proxy_timing::connect_timeout(self.ranking.exporters.iter().filter_map(|it| it.round_trip).max())
+    }
+
+    /// The first group holds all exporters with a share of the traffic. One group follows for each tier of the others, to
+    /// be tried if no target before it can be reached. Exporters that are drained, not allowed, or without ready
+    /// endpoints or a known gateway have no targets. `remote` returns the targets of another cluster, given its gateways.
+    fn target_groups(
+        &self,
+        remote: impl Fn(&ClusterId, Vec<Target>) -> Vec<Target>,
+    ) -> Arc<Vec<TargetGroup>> {
+        let (sharing, others): (Vec<_>, Vec<_>) = self.ranking.exporters.iter().partition(|it| it.share > 0);
+        let groups = std::iter::once(sharing.as_slice()).chain(others.chunk_by(|a, b| a.tier == b.tier));
+        let groups = groups.map(|exporters| {
+            let mut targets: Vec<Target> =
+                exporters.iter().filter_map(|it| self.targets(it, &remote)).flatten().collect();
+            targets::reduce_weights(&mut targets);
+            TargetGroup { targets }
+        });
+        let groups = Arc::new(groups.filter(|group| !group.targets.is_empty()).collect());
+        let mut port =
+            EgressListener { groups, ..EgressListener::new(self.port.application_protocol(), Vec::new()) };
+        if self.port.protocol == Protocol::Tcp {
+            port.demote(|target| {
+                target.addresses().iter().all(|address| self.context.unreachable.contains(address))
+            });
+        }
+        port.groups
+    }
+
+    fn targets(
+        &self,
+        RankedExporter { cluster, share, reason, .. }: &RankedExporter,
+        remote: impl Fn(&ClusterId, Vec<Target>) -> Vec<Target>,
+    ) -> Option<Vec<Target>> {
+        let Self { service, port, context, .. } = self;
+        let ready = reason.ready_endpoints()?;
+        let targets = if cluster == &context.cluster {
+            targets::local(service.own?, port, context)
+        } else {
+            let (export, exporter) = service.export_of(cluster).zip(context.clusters.get(cluster))?;
+            remote(cluster, targets::remote(export, port, exporter, &context.revoked))
+        };
+        Some(targets::distribute_weight(if *share > 0 { *share } else { ready }, targets))
+    }
+}

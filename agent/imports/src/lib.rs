@@ -1,0 +1,148 @@
+//! From the federation's view and this cluster's exports to the desired state of the data plane.
+//!
+//! This cluster's own exports are taken from the local view, which is newer than the federation's copy. An export is
+//! used only after the federation has accepted it: before that it has no VIP and no rank among the exporters.
+
+mod context;
+mod dns;
+mod exported_ports;
+mod imported_ports;
+mod planner;
+pub mod policy;
+mod remote_endpoints;
+mod service;
+mod service_plan;
+mod services;
+mod targets;
+pub mod vip_view;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::num::NonZeroU16;
+use std::sync::Arc;
+
+use agent_data_plane::proxy_imports::ClusterLocality;
+use agent_data_plane::{GatewayConfig, ServicePortId};
+use agent_exports::local::LocalView;
+use agent_ir::dns::DnsTable;
+use federation_model::cluster::MAX_GATEWAYS;
+use federation_model::{
+    Bundle, Cluster, ClusterId, FailoverInputs, FederationView, Namespace, TrustDomain, UnixMillis,
+};
+
+pub use self::services::{ImportedService, imports};
+pub use planner::Planner;
+pub use vip_view::VipView;
+
+/// The desired state of one cluster's data plane.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DesiredState {
+    /// The records of the DNS server. The pointer stays the same while no record changes.
+    pub dns: Arc<DnsTable>,
+    /// The configuration of the gateways. Envoys get the same egress by xDS.
+    pub gateway: GatewayConfig,
+    /// When to plan again without new input: a recovering cluster then gets more traffic.
+    pub next_change_at: Option<UnixMillis>,
+}
+
+/// Settings of this cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PlanConfig {
+    /// Its id.
+    pub cluster: ClusterId,
+    /// The trust domain of its workloads and gateways.
+    pub trust_domain: TrustDomain,
+    /// The CA certificates of that domain, as this cluster holds them. They replace the federation's copy; only the
+    /// list of revoked identities is taken from the federation.
+    pub bundle: Option<Bundle>,
+    /// The VIPs in this cluster.
+    pub vip_view: VipView,
+    /// The port on the gateways' own addresses for each imported port; a missing entry has no listener yet. `None` if
+    /// the gateways listen on the VIPs.
+    pub listen_ports: Option<Arc<BTreeMap<ServicePortId, NonZeroU16>>>,
+    /// The namespaces of this cluster. Names of services in other namespaces do not resolve, because Kubernetes cannot
+    /// have a ServiceImport there. `None` if clients reach all services.
+    pub namespaces: Option<BTreeSet<Namespace>>,
+}
+
+impl PlanConfig {
+    fn listen_port(&self, id: &ServicePortId) -> Option<NonZeroU16> {
+        self.listen_ports.as_ref()?.get(id).copied()
+    }
+}
+
+/// What failover depends on, besides the state of the other clusters.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct FailoverContext {
+    /// Measured links and failover policies of this cluster.
+    pub inputs: Arc<FailoverInputs>,
+    /// Gateways whose last probe failed. They are tried last.
+    pub unreachable: BTreeSet<SocketAddr>,
+    /// Whether no server has confirmed the view for some seconds.
+    pub is_disconnected: bool,
+    /// The clusterset's time.
+    pub now: UnixMillis,
+}
+
+/// Computes the desired state. For repeated calls use a [`Planner`], which caches.
+pub fn plan(
+    view: &FederationView,
+    local: &LocalView,
+    config: &PlanConfig,
+    failover: &FailoverContext,
+) -> DesiredState {
+    Planner::default().plan(view, local, config, failover)
+}
+
+/// The cluster of each trust domain. This cluster's own domain comes from its configuration.
+fn cluster_domains(view: &FederationView, config: &PlanConfig) -> BTreeMap<TrustDomain, ClusterId> {
+    let others = view.clusters.values().filter(|c| c.id != config.cluster);
+    let mut domains: BTreeMap<_, _> = others.map(|c| (c.trust_domain.clone(), c.id.clone())).collect();
+    domains.insert(config.trust_domain.clone(), config.cluster.clone());
+    domains
+}
+
+fn localities(view: &FederationView) -> BTreeMap<ClusterId, ClusterLocality> {
+    let locality = |Cluster { id, network, region, zone, .. }: &Cluster| {
+        (id.clone(), ClusterLocality { network: network.clone(), region: region.clone(), zone: zone.clone() })
+    };
+    view.clusters.values().map(locality).collect()
+}
+
+/// The gateways of the other clusters.
+fn peers(view: &FederationView, config: &PlanConfig) -> BTreeMap<ClusterId, BTreeSet<SocketAddr>> {
+    let others = view.clusters.values().filter(|cluster| cluster.id != config.cluster);
+    let gateways = |cluster: &Cluster| {
+        let gateways = cluster.gateways.iter().take(MAX_GATEWAYS);
+        (cluster.id.clone(), gateways.map(|gateway| gateway.address).collect())
+    };
+    others.map(gateways).collect()
+}
+
+/// The bundles of the clusters' trust domains and of federated domains. Other CAs are not trusted in the data plane.
+/// Peers of a federated domain are authenticated but may connect to nothing, because exports are open to clusters.
+fn bundles(
+    view: &FederationView,
+    config: &PlanConfig,
+    domains: &BTreeMap<TrustDomain, ClusterId>,
+) -> BTreeMap<TrustDomain, Bundle> {
+    let known = view
+        .bundles
+        .iter()
+        .filter(|(domain, bundle)| domains.contains_key(*domain) || bundle.federated)
+        .filter(|(domain, bundle)| &bundle.trust_domain == *domain);
+    let mut bundles: BTreeMap<_, _> =
+        known.map(|(domain, bundle)| (domain.clone(), bundle.clone())).collect();
+    if let Some(own) = config.bundle.as_ref().filter(|own| own.trust_domain == config.trust_domain) {
+        let revoked = bundles.remove(&config.trust_domain).map(|bundle| bundle.revoked).unwrap_or_default();
+        bundles.insert(config.trust_domain.clone(), Bundle { revoked, ..own.clone() });
+    }
+    // These fields do not affect which certificates are trusted.
+    for bundle in bundles.values_mut() {
+        (bundle.incoming, bundle.rotation, bundle.federated) = (None, None, false);
+    }
+    bundles
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,162 @@
+//! [`plan`](super::plan()) with a cache: only services whose inputs changed are planned again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use agent_data_plane::proxy_imports::ProxyImports;
+use agent_data_plane::{EgressListener, GatewayConfig, ServicePortId};
+use agent_exports::local::LocalView;
+use agent_ir::dns::DnsTable;
+use federation_model::sorted_lookup::SortedLookup;
+use federation_model::{ClusterId, FederationView, Namespace, ServiceId, UnixMillis};
+
+use super::context::PlanContext;
+use super::service::ServiceInputs;
+use super::service_plan::ServicePlan;
+use super::{FailoverContext, PlanConfig, bundles, cluster_domains, localities, peers};
+use crate::DesiredState;
+
+/// Computes successive plans. Each equals the result of [`plan`](super::plan()) with the same arguments.
+#[derive(Debug, Default)]
+pub struct Planner {
+    context: Option<PlanContext>,
+    services: BTreeMap<ServiceId, PlannedService>,
+    dns: Arc<DnsTable>,
+    /// The namespaces that `dns` was built for.
+    namespaces: Option<BTreeSet<Namespace>>,
+}
+
+#[derive(Debug)]
+struct PlannedService {
+    inputs: ServiceInputs,
+    plan: ServicePlan,
+}
+
+/// The time of a plan, and the clusters that changed since the last one.
+struct Changes {
+    now: UnixMillis,
+    clusters: BTreeSet<ClusterId>,
+}
+
+impl PlannedService {
+    fn new(id: &ServiceId, inputs: ServiceInputs, context: &PlanContext, now: UnixMillis) -> Self {
+        let plan = ServicePlan::new(id, &inputs, context, now);
+        Self { inputs, plan }
+    }
+
+    /// Whether the plan is still valid for `inputs`.
+    fn is_current(&self, inputs: &ServiceInputs, changes: &Changes) -> bool {
+        self.plan.next_change_at.is_none_or(|at| changes.now < at)
+            && &self.inputs == inputs
+            && !inputs.is_exported_by_any(&changes.clusters)
+    }
+}
+
+impl Planner {
+    /// Computes the desired state.
+    pub fn plan(
+        &mut self,
+        view: &FederationView,
+        local: &LocalView,
+        config: &PlanConfig,
+        failover: &FailoverContext,
+    ) -> DesiredState {
+        let dns_changed = self.update(view, local, PlanContext::new(view, config, failover), failover.now);
+        if dns_changed || self.namespaces != config.namespaces {
+            self.namespaces.clone_from(&config.namespaces);
+            self.update_dns();
+        }
+        let plans = || self.services.values().map(|service| &service.plan);
+        let with_port = |(id, listener): &(ServicePortId, EgressListener)| {
+            (id.clone(), EgressListener { listen_port: config.listen_port(id), ..listener.clone() })
+        };
+        let cluster_domains = cluster_domains(view, config);
+        let gateway = GatewayConfig {
+            cluster: config.cluster.clone(),
+            trust_domain: config.trust_domain.clone(),
+            bundles: bundles(view, config, &cluster_domains),
+            peers: peers(view, config),
+            cluster_domains,
+            ingress: plans().flat_map(|plan| plan.ingress.iter().cloned()).collect(),
+            egress: plans().flat_map(|plan| plan.egress.iter().map(with_port)).collect(),
+            udp_ingress: plans().flat_map(|plan| plan.udp_ingress.iter().cloned()).collect(),
+            udp_egress: plans().flat_map(|plan| plan.udp_egress.iter().map(with_port)).collect(),
+            proxies: ProxyImports {
+                ports: plans().flat_map(|plan| plan.proxy_ports.iter().cloned()).collect(),
+                localities: localities(view).into(),
+            },
+        };
+        let next_change_at = plans().filter_map(|plan| plan.next_change_at).min();
+        DesiredState { dns: Arc::clone(&self.dns), gateway, next_change_at }
+    }
+
+    /// Builds the DNS table anew.
+    fn update_dns(&mut self) {
+        let resolves =
+            |id: &ServiceId| self.namespaces.as_ref().is_none_or(|all| all.contains(&id.namespace));
+        let with_records = self.services.iter().filter(|(id, _)| resolves(id));
+        let record =
+            |(id, service): (&ServiceId, &PlannedService)| Some((id.clone(), service.plan.dns.clone()?));
+        self.dns = Arc::new(DnsTable { services: with_records.filter_map(record).collect() });
+    }
+
+    /// Plans changed services. Returns whether a DNS record changed.
+    fn update(
+        &mut self,
+        view: &FederationView,
+        local: &LocalView,
+        context: PlanContext,
+        now: UnixMillis,
+    ) -> bool {
+        let clusters = self.context.as_ref().and_then(|before| context.changed_clusters(before));
+        let clusters = clusters.unwrap_or_else(|| {
+            self.services.clear();
+            BTreeSet::new()
+        });
+        let changes = Changes { now, clusters };
+        let dns_changed = if self.services.keys().eq(view.exports.keys()) {
+            self.update_services(view, local, &context, &changes)
+        } else {
+            self.replace_services(view, local, &context, &changes);
+            true
+        };
+        self.context = Some(context);
+        dns_changed
+    }
+
+    /// Plans changed services in place; `view` has the same services as before. Returns whether a DNS record changed.
+    fn update_services(
+        &mut self,
+        view: &FederationView,
+        local: &LocalView,
+        context: &PlanContext,
+        changes: &Changes,
+    ) -> bool {
+        let mut dns_changed = false;
+        for ((id, inputs), service) in ServiceInputs::all(view, local).zip(self.services.values_mut()) {
+            if !service.is_current(&inputs, changes) {
+                let planned = PlannedService::new(id, inputs, context, changes.now);
+                dns_changed |= service.plan.dns != planned.plan.dns;
+                *service = planned;
+            }
+        }
+        dns_changed
+    }
+
+    /// Builds the map of services anew, after services were added or removed. Current plans are kept.
+    fn replace_services(
+        &mut self,
+        view: &FederationView,
+        local: &LocalView,
+        context: &PlanContext,
+        changes: &Changes,
+    ) {
+        let mut before = SortedLookup::new(std::mem::take(&mut self.services));
+        let planned = |(id, inputs): (&ServiceId, ServiceInputs)| {
+            let current = before.take(id).filter(|service| service.is_current(&inputs, changes));
+            let service = current.unwrap_or_else(|| PlannedService::new(id, inputs, context, changes.now));
+            (id.clone(), service)
+        };
+        self.services = ServiceInputs::all(view, local).map(planned).collect();
+    }
+}

@@ -1,0 +1,57 @@
+//! The targets of Envoys in a cluster that lists its endpoints.
+
+use std::net::SocketAddr;
+
+use agent_data_plane::endpoint_selector::EndpointSelector;
+use agent_data_plane::proxy_imports::RemoteEndpoint;
+use agent_data_plane::{ServicePortId, Target};
+use federation_model::endpoint_list::{EndpointId, EndpointList, ListedEndpoint, stable_hash};
+
+use super::context::PlanContext;
+
+/// Maximum number of gateways that an Envoy tries for one connection.
+const MAX_GATEWAYS: usize = 4;
+
+/// One target for each serving endpoint, behind these `gateways`.
+pub(crate) fn targets(
+    list: &EndpointList,
+    port: &ServicePortId,
+    gateways: &[Target],
+    context: &PlanContext,
+) -> Vec<Target> {
+    let Some(gateway) = gateways.first() else { return Vec::new() };
+    let is_trusted = |(_, endpoint): &(&EndpointId, &ListedEndpoint)| {
+        endpoint.class.identity.as_ref().is_none_or(|identity| !context.revoked.contains(identity))
+    };
+    let target = |(id, endpoint): (&EndpointId, &ListedEndpoint)| {
+        let ListedEndpoint { zone, hostname, class, .. } = endpoint.clone();
+        let selector = EndpointSelector::new(*id, class.identity.as_ref());
+        let remote = RemoteEndpoint {
+            port: port.clone(),
+            selector,
+            gateways: order(gateways, *id, context),
+            hostname,
+            class,
+            is_outdated: context.is_outdated(&gateway.cluster),
+        };
+        let target = Target::new(remote.placeholder(), gateway.cluster.clone(), gateway.via.clone());
+        Target { zone, remote: Some(remote.into()), ..target }
+    };
+    list.serving(port.port).filter(is_trusted).map(target).collect()
+}
+
+/// Each gateway comes first for a share of the endpoints that follows its weight, unless it is unreachable. A change of one gateway
+/// moves only the endpoints that it gains or loses (weighted rendezvous hashing).
+fn order(gateways: &[Target], endpoint: EndpointId, context: &PlanContext) -> Vec<SocketAddr> {
+    let distance = |gateway: &Target| {
+        let hash =
+            stable_hash(&[context.cluster.as_str(), &endpoint.to_string(), &gateway.address.to_string()]);
+        let chance = (f64::from(u32::try_from(hash >> 32).unwrap_or(0)) + 1.0) / 4_294_967_296.0;
+        -chance.ln() / f64::from(gateway.weight)
+    };
+    let ranked =
+        gateways.iter().map(|it| (context.unreachable.contains(&it.address), distance(it), it.address));
+    let mut ranked: Vec<_> = ranked.collect();
+    ranked.sort_by(|a, b| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1)));
+    ranked.into_iter().take(MAX_GATEWAYS).map(|(_, _, address)| address).collect()
+}

@@ -1,0 +1,95 @@
+//! One service with the exports that this cluster may use.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use agent_exports::local::{LocalExport, LocalView};
+use federation_model::sorted_lookup::SortedLookup;
+use federation_model::{
+    ClusterId, Export, ExportKind, Exporters, FederationView, Import, ServiceId, ServiceName, Vip,
+};
+
+/// Everything that the plan of one service is computed from, apart from the context. Comparison is cheap where the
+/// pointers are equal.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ServiceInputs {
+    exporters: Arc<Exporters>,
+    own: Option<Arc<LocalExport>>,
+    vip: Option<Vip>,
+    /// The VIPs of single pods of a headless service.
+    pod_vips: BTreeMap<ServiceName, Vip>,
+}
+
+impl ServiceInputs {
+    pub(crate) fn is_exported_by_any(&self, clusters: &BTreeSet<ClusterId>) -> bool {
+        clusters.iter().any(|cluster| self.exporters.contains_key(cluster))
+    }
+
+    /// The inputs of each service in the federation's catalog, by name.
+    pub(crate) fn all<'v>(
+        view: &'v FederationView,
+        local: &'v LocalView,
+    ) -> impl Iterator<Item = (&'v ServiceId, Self)> {
+        let (mut own, mut vips) = (SortedLookup::new(&local.exports), SortedLookup::new(&view.vips));
+        view.exports.iter().map(move |(id, exporters)| {
+            let (own, vip) = (own.take(id).cloned(), vips.take(id).copied());
+            let endpoints = exporters.values().flat_map(|export| &export.endpoints);
+            let pod_vips = endpoints.filter_map(|endpoint| {
+                let pod = ServiceId { namespace: id.namespace.clone(), name: endpoint.vip_service.clone()? };
+                let vip = *view.vips.get(&pod)?;
+                Some((pod.name, vip))
+            });
+            (id, Self { exporters: Arc::clone(exporters), own, vip, pod_vips: pod_vips.collect() })
+        })
+    }
+}
+
+/// A service with at least one export that this cluster may use.
+#[derive(Debug)]
+pub(crate) struct VisibleService<'a> {
+    pub(crate) id: &'a ServiceId,
+    /// The exports, merged.
+    pub(crate) import: Import,
+    /// In the order of the exporters' ids.
+    pub(crate) exports: Vec<Cow<'a, Export>>,
+    /// This cluster's own export.
+    pub(crate) own: Option<&'a LocalExport>,
+    pub(crate) pod_vips: &'a BTreeMap<ServiceName, Vip>,
+    vip: Option<&'a Vip>,
+}
+
+impl<'a> VisibleService<'a> {
+    /// `None` if this cluster may use no export of the service. Its own export is used only if the federation has
+    /// accepted it and the cluster still offers it.
+    pub(crate) fn new(id: &'a ServiceId, inputs: &'a ServiceInputs, cluster: &ClusterId) -> Option<Self> {
+        let mut own = None;
+        let visible = |export: &'a Export| {
+            if &export.cluster != cluster {
+                return export.visible_to(cluster).then_some(Cow::Borrowed(export));
+            }
+            own = inputs.own.as_deref();
+            // The federation assigns age and generation. The rest is current in the local view.
+            let current = own.map(|own| own.export.as_ref().clone())?;
+            let (first_seen, generation) = (export.first_seen, export.generation);
+            Some(Cow::Owned(Export { first_seen, generation, ..current }))
+        };
+        let exports: Vec<_> = inputs.exporters.values().map(AsRef::as_ref).filter_map(visible).collect();
+        let import = Import::merge(exports.iter().map(AsRef::as_ref))?;
+        Some(Self { id, import, exports, own, pod_vips: &inputs.pod_vips, vip: inputs.vip.as_ref() })
+    }
+
+    pub(crate) fn export_of(&self, cluster: &ClusterId) -> Option<&Export> {
+        self.exports.iter().map(AsRef::as_ref).find(|export| &export.cluster == cluster)
+    }
+
+    /// The VIP, once the federation has assigned it. A headless service has none.
+    pub(crate) fn vip(&self) -> Option<&Vip> {
+        self.vip.filter(|_| self.import.kind == ExportKind::ClusterSetIp)
+    }
+
+    /// Whether the federation has assigned a VIP, even if the service is headless in this cluster's merge.
+    pub(crate) fn has_assigned_vip(&self) -> bool {
+        self.vip.is_some()
+    }
+}

@@ -1,0 +1,119 @@
+//! Computes the objects that the API server should hold.
+//!
+//! Before the federation's view is known, only the conditions of this cluster's ServiceExports are desired.
+//! [`DesiredObjects::confirmed`] tells [`diff`](super::diff) whether a missing object may be deleted.
+
+mod conflict;
+mod derived;
+mod exports;
+mod imports;
+mod properties;
+mod services;
+mod slices;
+
+use std::collections::BTreeMap;
+
+use federation_model::ServiceId;
+use services::ImportedService;
+
+use super::action::Object;
+use super::catalog::Freshness;
+use super::content::{Condition, ConditionStatus, DerivedContent, ImportContent, ImportStatus, SliceContent};
+use super::input::Input;
+use super::observed::{ObjectName, ObservedObjects};
+
+/// The desired objects, sorted by name.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct DesiredObjects {
+    /// Whether a server has confirmed the federation's view since the start. Otherwise existing objects are neither
+    /// changed nor deleted.
+    pub confirmed: bool,
+    /// ServiceImports.
+    pub imports: BTreeMap<ServiceId, DesiredImport>,
+    /// Derived Services.
+    pub derived: BTreeMap<ObjectName, DerivedContent>,
+    /// EndpointSlices.
+    pub slices: BTreeMap<ObjectName, DesiredSlice>,
+    /// Conditions of this cluster's ServiceExports. Exports that were not checked yet have no entry.
+    pub export_conditions: BTreeMap<ServiceId, Vec<Condition>>,
+    /// Values of the ClusterProperties, by name.
+    pub properties: BTreeMap<String, String>,
+}
+
+impl DesiredObjects {
+    /// Reports in the ServiceImport that `object`, which clients need, cannot be written.
+    pub fn mark_rejected(&mut self, object: &Object, message: &str) {
+        let import = match object {
+            Object::Derived(name) => self.derived.get(name).map(|derived| &derived.import),
+            Object::Slice(name) => self.slices.get(name).map(|slice| &slice.import),
+            Object::Export(_) | Object::Import(_) | Object::Property(_) => None,
+        };
+        let ready =
+            import.and_then(|import| self.imports.get_mut(import)).map(|import| &mut import.status.ready);
+        // One of several rejected objects is enough.
+        if let Some(ready) = ready.filter(|ready| ready.status == ConditionStatus::True) {
+            (ready.status, ready.reason) = (ConditionStatus::False, "WriteRefused".to_owned());
+            ready.message = format!("The API server rejects {object}: {message}. {}", ready.message);
+        }
+    }
+}
+
+/// A desired ServiceImport.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DesiredImport {
+    /// Its spec, labels and annotations.
+    pub content: ImportContent,
+    /// Its status.
+    pub status: ImportStatus,
+}
+
+/// A desired EndpointSlice.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DesiredSlice {
+    /// The ServiceImport that owns it.
+    pub import: ServiceId,
+    /// Its content.
+    pub content: SliceContent,
+}
+
+/// Computes the desired objects.
+pub fn desired_objects(input: &Input, observed: &ObservedObjects) -> DesiredObjects {
+    let known = input.catalog.freshness != Freshness::Unknown;
+    let services = if known { services::services(input, observed) } else { Vec::new() };
+    let mut desired = DesiredObjects {
+        confirmed: input.catalog.freshness == Freshness::Confirmed,
+        export_conditions: exports::conditions(input, observed, &services),
+        properties: if known { properties::properties(input, observed) } else { BTreeMap::new() },
+        ..DesiredObjects::default()
+    };
+    if observed.capabilities.imports.is_none() {
+        return desired;
+    }
+    let gateways = slices::gateways(input, observed);
+    for service in services.iter().filter(|service| observed.namespaces.contains(&service.id.namespace)) {
+        let import = imports::import(service, input, &observed.capabilities);
+        // Objects that belong to another controller's ServiceImport are left to that controller.
+        if observed.imports.get(service.id).is_none_or(|import| import.managed) {
+            add_dependants(&mut desired, service, &import.content, input, &gateways);
+        }
+        desired.imports.insert(service.id.clone(), import);
+    }
+    desired
+}
+
+fn add_dependants(
+    desired: &mut DesiredObjects,
+    service: &ImportedService<'_>,
+    content: &ImportContent,
+    input: &Input,
+    gateways: &slices::Gateways,
+) {
+    if let Some((name, derived)) = derived::derived(service.id, content) {
+        slices::add_derived(&mut desired.slices, &name, &derived, input, gateways);
+        desired.derived.insert(name, derived);
+    }
+    slices::add_exporters(&mut desired.slices, service, content, input, gateways);
+}
+
+#[cfg(test)]
+mod tests;

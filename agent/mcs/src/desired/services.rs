@@ -1,0 +1,35 @@
+//! The services that this cluster imports.
+
+use federation_model::{ClusterId, Import, ServiceId, Vip};
+
+use crate::catalog::{Exporter, MergedService};
+use crate::input::Input;
+use crate::observed::ObservedObjects;
+
+/// An imported service.
+#[derive(Debug)]
+pub(super) struct ImportedService<'a> {
+    pub(super) id: &'a ServiceId,
+    pub(super) vip: Option<&'a Vip>,
+    pub(super) import: &'a Import,
+    merged: &'a MergedService,
+}
+
+impl<'a> ImportedService<'a> {
+    /// The export of `cluster`.
+    pub(super) fn exporter(&self, cluster: &ClusterId) -> Option<&'a Exporter> {
+        self.merged.exporter(cluster)
+    }
+}
+
+/// All services with an export that this cluster may see, by name. An own export that was not checked yet is included
+/// while its ServiceExport exists.
+pub(super) fn services<'a>(input: &'a Input, observed: &ObservedObjects) -> Vec<ImportedService<'a>> {
+    let is_exported = |id: &ServiceId| observed.exports.get(id).is_some_and(|export| !export.deleting);
+    let services = input.catalog.services.iter().filter_map(|(id, service)| {
+        let with_unchecked = service.merged_with_unchecked.as_ref().filter(|_| is_exported(id));
+        let merged: &MergedService = with_unchecked.or(service.merged.as_ref())?;
+        Some(ImportedService { id, vip: service.vip.as_ref(), import: &merged.import, merged })
+    });
+    services.collect()
+}

@@ -1,0 +1,100 @@
+//! Derived Services and EndpointSlices. They are written once the ServiceImport that owns them exists.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use super::OwnerRef;
+use crate::action::{Action, Object};
+use crate::content::{DerivedContent, SliceContent, SliceRole};
+use crate::desired::DesiredObjects;
+use crate::observed::{ObjectName, ObservedObject, ObservedObjects};
+use crate::render;
+
+pub(super) fn actions(
+    desired: &DesiredObjects,
+    observed: &ObservedObjects,
+    actions: &mut Vec<Action>,
+    deletions: &mut Vec<Action>,
+) {
+    for (name, service) in &desired.derived {
+        let Some(owner) = super::import_owner(&service.import, observed) else { continue };
+        match replaced(name, service, observed) {
+            Some(deletion) => deletions.push(deletion),
+            None => derived_actions(name, service, owner, desired.confirmed, observed, actions),
+        }
+    }
+    for (name, slice) in &desired.slices {
+        let Some(owner) = super::import_owner(&slice.import, observed) else { continue };
+        let existing = observed.slices.get(name);
+        let content = match desired.confirmed {
+            true => Cow::Borrowed(&slice.content),
+            false => Cow::Owned(unconfirmed_slice(&slice.content, existing)),
+        };
+        if super::must_write(existing, observed, true, |existing| {
+            existing.content.as_ref() != Some(&*content) || !owner.owns(existing)
+        }) {
+            let (name, owner, content) = (name.clone(), owner.to_owner(), content.into_owned());
+            actions.push(Action::ApplySlice { name, owner, content });
+        }
+    }
+}
+
+/// The slice to write before the federation's catalog is confirmed: the existing one with the current gateways.
+fn unconfirmed_slice(
+    desired: &SliceContent,
+    existing: Option<&Arc<ObservedObject<SliceContent>>>,
+) -> SliceContent {
+    let Some(current) = existing.and_then(|slice| slice.content.as_ref()) else { return desired.clone() };
+    match desired.role {
+        SliceRole::Derived { .. } => SliceContent { endpoints: desired.endpoints.clone(), ..current.clone() },
+        SliceRole::Mcs { .. } => current.clone(),
+    }
+}
+
+/// The deletion of a derived Service that server-side apply cannot correct. The next round creates it again.
+fn replaced(name: &ObjectName, desired: &DerivedContent, observed: &ObservedObjects) -> Option<Action> {
+    let existing = observed.derived.get(name).filter(|service| service.managed && !service.deleting)?;
+    let object = Object::Derived(name.clone());
+    is_uncorrectable(desired, existing).then(|| Action::Delete { object, uid: existing.uid.clone() })
+}
+
+fn derived_actions(
+    name: &ObjectName,
+    desired: &DerivedContent,
+    owner: OwnerRef<'_>,
+    may_change: bool,
+    observed: &ObservedObjects,
+    actions: &mut Vec<Action>,
+) {
+    let existing = observed.derived.get(name);
+    if super::must_write(existing, observed, may_change, |existing| {
+        spec_differs(desired, existing) || !owner.owns(existing)
+    }) {
+        let (name, owner) = (name.clone(), owner.to_owner());
+        actions.push(Action::ApplyDerived { name, owner, content: desired.clone() });
+    }
+    // Only an existing Service of type LoadBalancer can have VIPs in its status.
+    let Some(existing) = existing.filter(|service| service.managed && !service.deleting) else { return };
+    let vips = existing.content.as_ref().map(|current| &current.vips);
+    if vips.is_some_and(|vips| (may_change || vips.is_empty()) && *vips != desired.vips) {
+        actions.push(Action::ApplyDerivedStatus { name: name.clone(), content: desired.clone() });
+    }
+}
+
+fn spec_differs(desired: &DerivedContent, existing: &ObservedObject<DerivedContent>) -> bool {
+    let same = |current: &DerivedContent| {
+        current.import == desired.import && current.ports == desired.ports && !current.selector
+    };
+    !existing.content.as_ref().is_some_and(same)
+}
+
+/// Whether another field manager added a selector or a port, which server-side apply does not remove. Ports that this
+/// controller applied before are removed by the next apply.
+fn is_uncorrectable(desired: &DerivedContent, existing: &ObservedObject<DerivedContent>) -> bool {
+    let Some(current) = &existing.content else { return false };
+    let key = |port: &federation_model::ServicePort| (port.port, port.protocol);
+    let extra_port =
+        current.ports.iter().any(|port| !desired.ports.iter().any(|other| key(other) == key(port)));
+    (current.selector || extra_port)
+        && existing.applied_hash.as_deref() == Some(render::derived_hash(desired).as_str())
+}

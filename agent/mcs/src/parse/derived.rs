@@ -1,0 +1,71 @@
+//! Derived Services.
+
+use std::num::NonZeroU16;
+use std::sync::Arc;
+
+use federation_model::export::SessionAffinity;
+use federation_model::{ServiceId, ServicePort};
+use k8s_openapi::api::core::v1::{Service, ServicePort as KubePort, ServiceSpec};
+
+use super::import::protocol;
+use super::meta;
+use crate::content::DerivedContent;
+use crate::names;
+use crate::names::{MANAGED_BY, MANAGED_BY_VALUE, MCS_SERVICE_NAME, VIP_CLASS};
+use crate::observed::{ObjectName, ObservedObject};
+
+/// Parses a Service. It has content only if its name is that of a derived Service.
+pub fn derived(object: &Service) -> Option<(ObjectName, Arc<ObservedObject<DerivedContent>>)> {
+    let name = meta::object_name(&object.metadata)?;
+    let content = content(&name, object);
+    Some((name, meta::observed_object(&object.metadata, (MANAGED_BY, MANAGED_BY_VALUE), content)))
+}
+
+fn content(name: &ObjectName, object: &Service) -> Option<DerivedContent> {
+    let service = meta::label(&object.metadata, MCS_SERVICE_NAME)?.parse().ok()?;
+    let import = ServiceId { namespace: name.namespace.clone(), name: service };
+    let spec = object.spec.as_ref()?;
+    let is_derived = names::derived_name(&import) == *name
+        && spec.type_.as_deref() == Some("LoadBalancer")
+        && spec.load_balancer_class.as_deref() == Some(VIP_CLASS)
+        && spec.allocate_load_balancer_node_ports == Some(false)
+        && spec.ip_family_policy.as_deref() == Some("PreferDualStack");
+    let mut ports: Vec<ServicePort> = spec.ports.iter().flatten().map(port).collect::<Option<_>>()?;
+    ports.sort_by_key(|port| (port.port, port.protocol));
+    let status = object.status.as_ref().and_then(|status| status.load_balancer.as_ref());
+    let ingress = status.and_then(|status| status.ingress.as_ref());
+    is_derived.then(|| DerivedContent {
+        import,
+        ports,
+        session_affinity: session_affinity(spec),
+        selector: spec.selector.as_ref().is_some_and(|selector| !selector.is_empty()),
+        // With one unexpected entry the list counts as empty, so that it is written again.
+        vips: ingress
+            .into_iter()
+            .flatten()
+            .map(|entry| match (entry.ip_mode.as_deref(), entry.ip.as_deref()) {
+                (None | Some("VIP"), Some(ip)) if entry.hostname.is_none() => ip.parse().ok(),
+                _ => None,
+            })
+            .collect::<Option<_>>()
+            .unwrap_or_default(),
+    })
+}
+
+fn session_affinity(spec: &ServiceSpec) -> SessionAffinity {
+    let config = spec.session_affinity_config.as_ref().and_then(|config| config.client_ip.as_ref());
+    let seconds = config.and_then(|config| u32::try_from(config.timeout_seconds?).ok());
+    match (spec.session_affinity.as_deref(), seconds) {
+        (Some("ClientIP"), Some(timeout_seconds)) => SessionAffinity::ClientIp { timeout_seconds },
+        _ => SessionAffinity::None,
+    }
+}
+
+fn port(given: &KubePort) -> Option<ServicePort> {
+    Some(ServicePort {
+        name: given.name.as_deref().map(str::parse).transpose().ok()?,
+        protocol: protocol(given.protocol.as_deref())?,
+        app_protocol: given.app_protocol.clone(),
+        port: u16::try_from(given.port).ok().and_then(NonZeroU16::new)?,
+    })
+}

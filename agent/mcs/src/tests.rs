@@ -1,0 +1,10 @@
+//! Tests of the whole controller core with a fake API server in memory.
+
+mod controller;
+pub(crate) mod fixture;
+mod golden;
+mod invariants;
+pub(crate) mod store;
+
+// For `store`, which other crates include too.
+use crate as mcs;

@@ -1,0 +1,94 @@
+//! Checks of DestinationRules.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use agent_objects::FieldPath;
+use agent_objects::source_state::{Reason, Severity};
+use agent_policy::{Client, DestinationRule, Domain, RuleEntry, RuleHost, ServiceRef, matches_labels};
+
+use super::{Checker, list};
+
+/// Labels that no pod has: they select the place of an endpoint.
+const TOPOLOGY_LABELS: &str = "topology.istio.io/";
+
+impl Checker<'_> {
+    pub(super) fn destination_rule(&mut self, rule: &Arc<DestinationRule>) {
+        let host = FieldPath::of(&["spec", "host"]);
+        for message in rule.credentials().filter_map(|name| self.inventory.secret_errors.get(name)) {
+            self.add(
+                Severity::Error,
+                Reason::InvalidCertificate,
+                FieldPath::of(&["spec"]),
+                format!("connections fail, because {message}"),
+            );
+        }
+        let RuleHost::Service(service) = &rule.host else { return };
+        if self.is_ignored(rule, service)
+            || (self.settings.semantics.is_istio() && service.to_string().starts_with('*'))
+        {
+            return;
+        }
+        let Some(found) = self.find(service) else { return };
+        if found.is_empty() {
+            return self.add_unknown_service(Severity::Warning, host, service);
+        }
+        let is_extended = self
+            .inventory
+            .catalog
+            .get(Domain::Cluster, &service.id)
+            .is_some_and(|entry| entry.spans_clusters);
+        let local = self
+            .inventory
+            .endpoints
+            .get(&service.id)
+            .filter(|_| service.domain != Some(Domain::Clusterset) && !is_extended);
+        let endpoints: Vec<_> = local.into_iter().flatten().collect();
+        for (name, subset) in &rule.subsets {
+            let is_by_topology = subset.labels.keys().any(|label| label.starts_with(TOPOLOGY_LABELS));
+            // Without any endpoint, the subset is not the cause.
+            if !endpoints.is_empty()
+                && !is_by_topology
+                && !endpoints.iter().any(|endpoint| matches_labels(&subset.labels, endpoint))
+            {
+                let message = format!(
+                    "no ready pod of Service {} with a sidecar has the labels of the subset {name:?}: correct them, or start such pods",
+                    service.id
+                );
+                self.warn(Reason::EmptySubset, FieldPath::of(&["spec", "subsets"]), message);
+            }
+        }
+    }
+
+    /// Reports why not even the clients of its own namespace follow a rule.
+    fn is_ignored(&mut self, rule: &DestinationRule, service: &ServiceRef) -> bool {
+        let (field, own) = (FieldPath::of(&["spec", "host"]), self.key.namespace.parse().ok());
+        let (mut owners, is_istio) = (self.owners(service), self.settings.semantics.is_istio());
+        let namespaces: BTreeSet<_> = owners.iter().map(|(_, owner)| owner.clone()).collect();
+        let is_for_any_owner =
+            is_istio || !rule.selector.is_empty() || self.root.contains(&self.key.namespace);
+        owners.retain(|(_, owner)| is_for_any_owner || own.as_ref() == Some(owner));
+        if owners.is_empty() && !namespaces.is_empty() {
+            let message = format!(
+                "is ignored, because it must be in the namespace of its Service or ServiceEntry, or in a root namespace: move it to {}",
+                list(namespaces)
+            );
+            self.warn(Reason::OtherNamespace, field, message);
+            return true;
+        }
+        let client = Client { namespace: own.as_ref(), labels: &rule.selector };
+        let applied: Vec<_> =
+            owners.iter().filter_map(|(host, owner)| self.rules.select(host, owner, client)).collect();
+        let is_own =
+            |entry: &&RuleEntry| own.as_ref() == Some(&entry.namespace) && entry.name == self.key.name;
+        // Istio merges them.
+        let Some(other) = applied.first().filter(|_| !is_istio && !applied.iter().any(is_own)) else {
+            return false;
+        };
+        let message = format!(
+            "is ignored, because DestinationRule {other} has the same host: only the oldest one applies, so merge them"
+        );
+        self.warn(Reason::SameHost, field, message);
+        true
+    }
+}

@@ -1,0 +1,117 @@
+//! The services, pods and providers that resources can name.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use agent_ir::{Catalog, SecretError};
+use agent_objects::LocalObjects;
+use agent_policy::telemetry::Providers;
+use federation_model::{Namespace, ServiceId, TrustDomain};
+
+use crate::backends::client_tls::secret_users;
+use crate::catalog::catalog;
+use crate::cluster::{MeshObjects, MeshPod};
+use crate::routing::routing;
+use crate::{MeshSettings, Translation};
+
+type Labels = Arc<BTreeMap<String, String>>;
+
+/// What exists in a cluster. `None`: it is unknown, as in files.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Inventory {
+    pub(super) catalog: Arc<Catalog>,
+    /// The labels of the ready endpoints of each Service; empty for those without a sidecar.
+    pub(super) endpoints: BTreeMap<ServiceId, Vec<Labels>>,
+    /// The pods with a sidecar, and those of gateways.
+    pub(super) pods: Option<BTreeSet<KnownPod>>,
+    /// The pods in ambient mode.
+    pub(super) ambient: BTreeSet<KnownPod>,
+    /// The trust domains of the clusterset, and federated ones.
+    pub(super) trust_domains: Option<BTreeSet<TrustDomain>>,
+    /// The providers of `CUSTOM` policies.
+    pub(super) providers: Option<BTreeSet<String>>,
+    /// Those of Telemetries.
+    pub(super) telemetry: Option<Arc<Providers>>,
+    /// Why the Secrets of DestinationRules cannot be used, by their names.
+    pub(super) secret_errors: BTreeMap<String, String>,
+}
+
+/// A pod, as far as policies refer to it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct KnownPod {
+    pub(super) namespace: Namespace,
+    /// Its service account.
+    pub(super) account: String,
+    pub(super) labels: Labels,
+}
+
+impl Inventory {
+    /// What the proxies know.
+    pub fn new(Translation { ir, mesh, .. }: &Translation) -> Self {
+        let trust_domains = ir.federation.cluster_domains.keys().chain(ir.federation.bundles.keys());
+        let secret_errors = secret_users(ir).filter_map(|(secret, backend)| match &backend.credentials {
+            Err(SecretError::Invalid(message)) => Some((secret.name.to_string(), message.clone())),
+            _ => None,
+        });
+        Self {
+            secret_errors: secret_errors.collect(),
+            trust_domains: Some(trust_domains.cloned().collect()),
+            providers: Some(ir.policies.all.authorizers.keys().cloned().collect()),
+            telemetry: Some(Arc::clone(&ir.telemetry.providers)),
+            ..Self::with_pods(Arc::clone(&ir.catalog), mesh)
+        }
+    }
+
+    /// A cluster whose imports are unknown. Without `mesh`, only the Services among the resources are known.
+    pub fn without_federation(
+        objects: &LocalObjects,
+        mesh: Option<&MeshObjects>,
+        settings: &MeshSettings,
+    ) -> Self {
+        let catalog = |mesh: &MeshObjects| {
+            Arc::new(catalog(mesh, &BTreeMap::new(), &routing(objects, settings), settings))
+        };
+        match mesh {
+            Some(mesh) => Self::with_pods(catalog(mesh), mesh),
+            None => Self { catalog: catalog(&MeshObjects::from_files(objects)), ..Self::default() },
+        }
+    }
+
+    /// For files, which declare no pods.
+    #[must_use]
+    pub fn without_pods(self) -> Self {
+        Self { pods: None, ..self }
+    }
+
+    fn with_pods(catalog: Arc<Catalog>, mesh: &MeshObjects) -> Self {
+        let labels =
+            mesh.pods.values().flat_map(|pod| pod.addresses.iter().map(|ip| (*ip, Arc::clone(&pod.labels))));
+        let labels: HashMap<IpAddr, Labels> = labels.collect();
+        let endpoints = mesh.services.iter().map(|(id, service)| {
+            let addresses: BTreeSet<IpAddr> =
+                service.ports.iter().flat_map(|port| &port.endpoints).map(|endpoint| endpoint.ip()).collect();
+            (
+                id.clone(),
+                addresses.iter().map(|address| labels.get(address).cloned().unwrap_or_default()).collect(),
+            )
+        });
+        let pod = |pod: &Arc<MeshPod>| KnownPod {
+            namespace: pod.namespace.clone(),
+            account: pod.service_account.clone(),
+            labels: Arc::clone(&pod.labels),
+        };
+        Self {
+            catalog,
+            endpoints: endpoints.collect(),
+            ambient: mesh.ambient.values().map(pod).collect(),
+            pods: Some(mesh.pods.values().chain(mesh.gateway_pods()).map(pod).collect()),
+            ..Self::default()
+        }
+    }
+
+    /// Whether the catalog has all services, also imported ones.
+    pub(super) fn is_complete(&self) -> bool {
+        self.trust_domains.is_some()
+    }
+}

@@ -1,0 +1,66 @@
+//! The backends of sidecars that follow other DestinationRules or TCP routes than all others.
+
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use agent_ir::{Backend, ClientBackends, ExternalPort};
+use agent_policy::ClientClass;
+use federation_model::Namespace;
+
+use super::external::preferred;
+use super::headless::HeadlessPods;
+use crate::translator::Context;
+
+impl Context<'_> {
+    pub(crate) fn client_backends(
+        &self,
+        external: &[Arc<ExternalPort>],
+        headless: &HeadlessPods,
+    ) -> ClientBackends {
+        let (rules, classes) = (&self.routing.destination_rules, LazyCell::new(|| self.classes()));
+        let mut all = ClientBackends::new();
+        let mut add = |namespaces: BTreeSet<&Namespace>, backends: &dyn Fn(&ClientClass) -> Vec<Backend>| {
+            for namespace in namespaces {
+                let unselected = rules.class(namespace, &BTreeMap::new());
+                let selected =
+                    classes.get(namespace).into_iter().flatten().filter(|class| **class != unselected);
+                for class in selected.chain([&unselected]) {
+                    let backends =
+                        backends(class).into_iter().map(|backend| (backend.id.clone(), backend.into()));
+                    Arc::make_mut(all.entry(class.clone()).or_default()).extend(backends);
+                }
+            }
+        };
+        for (id, _, entry) in self.catalog.ports() {
+            let routes = self.routing.tcp.get(&(id.domain, id.port.service.clone())).into_iter().flatten();
+            let namespaces = rules
+                .exceptions(&id.host(), &id.port.service.namespace)
+                .chain(routes.flat_map(|route| route.clients.listed()))
+                .collect();
+            add(namespaces, &|class| self.port_backends(&id, entry, headless, class.client()));
+        }
+        for port in external {
+            let uses_port = |client: &&Namespace| {
+                preferred(external, &port.id, client).is_some_and(|used| Arc::ptr_eq(used, port))
+            };
+            let namespaces =
+                rules.exceptions(port.host.host.as_str(), &port.host.namespace).filter(uses_port).collect();
+            add(namespaces, &|class| {
+                self.external_backends(&port.id, &port.host, &port.port, class.client())
+            });
+        }
+        all
+    }
+
+    fn classes(&self) -> BTreeMap<&Namespace, BTreeSet<ClientClass>> {
+        let mut classes: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+        for pod in self.mesh.pods.values() {
+            classes
+                .entry(&pod.namespace)
+                .or_default()
+                .insert(self.routing.destination_rules.class(&pod.namespace, &pod.labels));
+        }
+        classes
+    }
+}

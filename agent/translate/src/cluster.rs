@@ -1,0 +1,234 @@
+//! The cluster's own Services, as its sidecars use them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
+use std::num::NonZeroU16;
+use std::sync::Arc;
+
+use agent_data_plane::sidecars::{PortSet, TopologyHints};
+use agent_data_plane::workload_info::WorkloadInfo;
+use agent_data_plane::{EgressListener, ServicePortId, Target, Via};
+use agent_inject::gateway::MANAGED_LABEL;
+use agent_inject::istio::Topology;
+use agent_ir::PodNetwork;
+use agent_objects::{LocalObjects, ObjectKey, Resource, RouteObject, Slices};
+use agent_policy::Domain;
+use federation_model::export::Protocol;
+use federation_model::{AppProtocol, ClusterId, Namespace, PortName, ServiceId, ServicePort, Zone};
+use k8s_openapi::api::core::v1::Service;
+
+use crate::workloads::peer_authentication::Peers;
+
+mod ambient;
+pub mod machines;
+mod topology;
+
+use agent_exports::derive::{cluster_ip_ports, service_backends};
+use agent_exports::local::InvalidExport;
+pub use ambient::AmbientSettings;
+pub(crate) use ambient::ambient_nodes;
+
+use crate::ingress::NamespaceLabels;
+
+/// What sidecars need to know about their cluster. Unchanged entries are shared between successive versions.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct MeshObjects {
+    /// Services, also headless ones.
+    pub services: BTreeMap<ServiceId, Arc<MeshService>>,
+    /// The labels of namespaces.
+    pub namespaces: NamespaceLabels,
+    /// The pods that accept mTLS: those with a sidecar, and ambient pods whose connections are redirected.
+    pub pods: BTreeMap<ObjectKey, Arc<MeshPod>>,
+    /// The other pods, also those of gateways.
+    pub pods_without_sidecar: BTreeMap<ObjectKey, Arc<MeshPod>>,
+    /// The pods whose labels ask for ambient mode.
+    pub ambient: BTreeMap<ObjectKey, Arc<MeshPod>>,
+    /// The zones of nodes.
+    pub zones: BTreeMap<Arc<str>, Arc<Zone>>,
+    /// The routes of services and Gateways, for their status.
+    pub routes: BTreeMap<RouteKey, Arc<RouteObject>>,
+}
+
+/// The labels of pods by their addresses.
+pub type PodLabels = BTreeMap<IpAddr, Arc<BTreeMap<String, String>>>;
+
+impl MeshObjects {
+    /// The labels of all pods.
+    pub fn pod_labels(&self) -> PodLabels {
+        self.by_address(|pod| Arc::clone(&pod.labels))
+    }
+
+    /// The pods of ingress and egress gateways.
+    pub(crate) fn gateway_pods(&self) -> impl Iterator<Item = &Arc<MeshPod>> {
+        let is_managed =
+            |pod: &MeshPod| pod.labels.get(MANAGED_LABEL.0).is_some_and(|manager| manager == MANAGED_LABEL.1);
+        self.pods_without_sidecar.values().filter(move |pod| pod.gateway.is_some() || is_managed(pod))
+    }
+
+    /// A part of each pod, by its addresses.
+    pub(crate) fn by_address<T>(&self, part: impl Fn(&MeshPod) -> T) -> BTreeMap<IpAddr, T> {
+        let pods = self.pods_without_sidecar.values().chain(self.pods.values());
+        pods.flat_map(|pod| pod.addresses.iter().map(|address| (*address, part(pod)))).collect()
+    }
+
+    /// The Services in files. An invalid one has no ports.
+    pub fn from_files(objects: &LocalObjects) -> Self {
+        let services = objects.services.iter().filter_map(|(id, service)| {
+            let spec = service.spec.as_ref().filter(|spec| spec.type_.as_deref() != Some("ExternalName"))?;
+            let addresses = spec.cluster_ip.iter().filter_map(|address| address.parse().ok()).collect();
+            let slices = objects.slices.get(id).cloned().unwrap_or_default();
+            let service = MeshService::new(service, addresses, &slices).transpose()?.unwrap_or_default();
+            Some((id.clone(), Arc::new(service)))
+        });
+        Self { services: services.collect(), ..Self::default() }
+    }
+}
+
+/// The kind of a route, with its namespace and name.
+pub type RouteKey = (&'static Resource, ObjectKey);
+
+/// A pod with a sidecar.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MeshPod {
+    /// Its namespace.
+    pub namespace: Namespace,
+    /// The name of its service account.
+    pub service_account: String,
+    /// Its addresses; none while it starts, and after its end.
+    pub addresses: Vec<IpAddr>,
+    /// Its labels.
+    pub labels: Arc<BTreeMap<String, String>>,
+    /// Its workload.
+    pub workload: Arc<WorkloadInfo>,
+    /// The ports whose connections are redirected to the sidecar.
+    pub inbound_ports: PortSet,
+    /// Its node; `None` until it is scheduled.
+    pub node: Option<String>,
+    /// Set for a gateway whose Deployment the user owns.
+    pub gateway: Option<Topology>,
+    /// For the node proxy. `None` without a network namespace of its own.
+    pub network: Option<Arc<PodNetwork>>,
+}
+
+/// A Service.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct MeshService {
+    /// Its cluster IPs; none for a headless one, which only Gateways use.
+    pub addresses: Vec<IpAddr>,
+    /// Its TCP ports.
+    pub ports: Vec<MeshPort>,
+    /// Its UDP ports, which only Gateways use.
+    pub udp: Vec<MeshPort>,
+    /// Whether connections of one client go to the same endpoint.
+    pub sticky: bool,
+    /// Whether clients use only endpoints on their own node (`internalTrafficPolicy: Local`).
+    pub node_local: bool,
+    /// The endpoints that clients prefer (`trafficDistribution`, or topology aware routing).
+    pub hints: TopologyHints,
+}
+
+/// A port of a Service.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MeshPort {
+    /// Its number.
+    pub port: NonZeroU16,
+    /// Its name.
+    pub name: Option<PortName>,
+    /// The application protocol.
+    pub app: AppProtocol,
+    /// The endpoints that may receive traffic.
+    pub endpoints: BTreeSet<SocketAddr>,
+    /// The others.
+    pub unready: BTreeSet<SocketAddr>,
+    /// The zones of the endpoints that have one.
+    pub zones: BTreeMap<IpAddr, Zone>,
+}
+
+impl MeshService {
+    /// A Service with the given cluster IPs; `None` if it has no TCP or UDP port.
+    ///
+    /// # Errors
+    /// If a field of the Service or of its EndpointSlices is invalid.
+    pub fn new(
+        service: &Service,
+        addresses: Vec<IpAddr>,
+        slices: &Slices,
+    ) -> Result<Option<Self>, InvalidExport> {
+        let Some(spec) = service.spec.as_ref() else { return Ok(None) };
+        let all = cluster_ip_ports(spec)?;
+        let ports = |protocol: Protocol| -> Result<Vec<MeshPort>, InvalidExport> {
+            let backends = service_backends(spec, &all, slices, protocol)?;
+            let ports = all.iter().filter(|port| port.protocol == protocol);
+            let addresses = |port, ready| {
+                backends
+                    .iter()
+                    .filter(|it| (it.port, it.ready) == (port, ready))
+                    .map(|it| it.address)
+                    .collect()
+            };
+            let port = |port: &ServicePort| MeshPort {
+                port: port.port,
+                name: port.name.clone(),
+                app: port.application_protocol(),
+                endpoints: addresses(port.port, true),
+                unready: addresses(port.port, false),
+                zones: backends.iter().filter_map(|it| Some((it.address.ip(), it.zone.clone()?))).collect(),
+            };
+            Ok(ports.map(port).collect())
+        };
+        let has_udp = all.iter().any(|port| port.protocol == Protocol::Udp);
+        let udp = if has_udp { ports(Protocol::Udp)? } else { Vec::new() };
+        let ports = ports(Protocol::Tcp)?;
+        let sticky = spec.session_affinity.as_deref() == Some("ClientIP");
+        let node_local = spec.internal_traffic_policy.as_deref() == Some("Local");
+        let has_ports = !(ports.is_empty() && udp.is_empty());
+        Ok(has_ports.then_some(Self {
+            addresses,
+            ports,
+            udp,
+            sticky,
+            node_local,
+            hints: topology::hints(slices),
+        }))
+    }
+}
+
+/// The service ports for sidecars. They use mTLS for endpoints whose sidecar accepts it, and accept only the identity of the
+/// endpoint's service account.
+pub fn ports(
+    objects: &MeshObjects,
+    peers: &Peers,
+    cluster: &ClusterId,
+) -> BTreeMap<ServicePortId, EgressListener> {
+    let mut ports = BTreeMap::new();
+    for (service, MeshService { addresses, ports: of_service, sticky, node_local, .. }) in
+        objects.services.iter().map(|(id, service)| (id, service.as_ref()))
+    {
+        for MeshPort { port, app, endpoints, zones, .. } in of_service {
+            let host = Domain::Cluster.host(service);
+            let target = |address: &SocketAddr| {
+                let via = Via::sidecar(port.get(), &host, peers.identity(address).cloned());
+                Target {
+                    zone: zones.get(&address.ip()).cloned(),
+                    ..Target::new(*address, cluster.clone(), via)
+                }
+            };
+            // All sidecars get the same endpoints, so kube-proxy selects those of the node. It needs the address of the Service.
+            let own_address = addresses.first().map(|address| SocketAddr::new(*address, port.get()));
+            let targets: Vec<Target> = match own_address {
+                Some(address) if *node_local => vec![target(&address)],
+                _ => endpoints.iter().map(target).collect(),
+            };
+            let listener = EgressListener {
+                vip: addresses.clone(),
+                sticky: *sticky,
+                ..EgressListener::new(*app, targets)
+            };
+            ports.insert(ServicePortId { service: service.clone(), port: *port }, listener);
+        }
+    }
+    ports
+}
+
+#[cfg(test)]
+mod tests;

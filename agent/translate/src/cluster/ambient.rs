@@ -1,0 +1,124 @@
+//! Selects the pods for ambient mode. Clients use mTLS only after the node proxy has redirected the connections of a pod, and stop before
+//! it removes the rules.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use agent_data_plane::machine::NAME_PREFIX;
+use agent_data_plane::sidecars::{SidecarPod, Topology};
+use agent_inject::ambient::{NODE_ACCOUNT, is_requested};
+use agent_ir::{AmbientNode, AmbientNodes, NodePod};
+use agent_objects::{ObjectKey, Table};
+use agent_policy::{USE_WAYPOINT, WorkloadEntry};
+use federation_model::Namespace;
+
+use super::{MeshObjects, MeshPod, machines};
+
+/// The settings of ambient mode.
+#[derive(Debug, Clone)]
+pub struct AmbientSettings {
+    /// The system namespace. Node proxies depend on its pods and on those of their own namespace, so these never join.
+    pub system: Namespace,
+    /// Whether Istio's labels apply too.
+    pub reads_istio_label: bool,
+    /// Whether virtual machines can join.
+    pub has_machines: bool,
+}
+
+impl AmbientSettings {
+    /// Fills [`MeshObjects::ambient`], and makes the pods with redirected connections peers.
+    pub fn enroll(&self, objects: &MeshObjects, entries: &Table<WorkloadEntry>) -> MeshObjects {
+        let mut enrolled = objects.clone();
+        let machines = if self.has_machines { machines::as_pods(objects, entries) } else { BTreeMap::new() };
+        for (key, pod) in objects.pods_without_sidecar.iter().chain(&machines) {
+            let Some(network) = pod.network.as_ref().filter(|network| !network.has_proxy) else { continue };
+            // The labels of a namespace are unknown during its deletion, when its pods still need their policies.
+            if network.machine.is_some()
+                || self.selects(pod, objects).unwrap_or_else(|| network.is_redirected())
+            {
+                let pod = self.with_waypoint(pod, objects);
+                enrolled.ambient.insert(key.clone(), Arc::clone(&pod));
+                if network.is_redirected() {
+                    enrolled.pods_without_sidecar.remove(key);
+                    enrolled.pods.insert(key.clone(), pod);
+                }
+            }
+        }
+        enrolled
+    }
+
+    /// Resolves the label [`USE_WAYPOINT`], so that later steps need only the labels of the pod.
+    fn with_waypoint(&self, pod: &Arc<MeshPod>, objects: &MeshObjects) -> Arc<MeshPod> {
+        let named =
+            [&pod.labels].into_iter().chain(objects.namespaces.get(&pod.namespace)).find_map(|labels| {
+                labels
+                    .get(USE_WAYPOINT)
+                    .or_else(|| labels.get("istio.io/use-waypoint").filter(|_| self.reads_istio_label))
+            });
+        let mut resolved = Arc::clone(pod);
+        if let Some(name) = named {
+            let labels = Arc::make_mut(&mut Arc::make_mut(&mut resolved).labels);
+            labels.remove(USE_WAYPOINT);
+            labels.extend((name != "none").then(|| (USE_WAYPOINT.to_owned(), name.clone())));
+        }
+        resolved
+    }
+
+    fn selects(&self, pod: &MeshPod, objects: &MeshObjects) -> Option<bool> {
+        if pod.namespace == self.system || pod.namespace.as_str() == NODE_ACCOUNT.0 {
+            return Some(false);
+        }
+        let of_namespace = || {
+            Some(is_requested(objects.namespaces.get(&pod.namespace)?, self.reads_istio_label) == Some(true))
+        };
+        is_requested(&pod.labels, self.reads_istio_label).or_else(of_namespace)
+    }
+}
+
+/// Groups the pods by the node proxies. `members` has the details of ambient pods by `namespace/name`.
+pub(crate) fn ambient_nodes(
+    objects: &MeshObjects,
+    members: &BTreeMap<String, Arc<SidecarPod>>,
+) -> AmbientNodes {
+    let proxies = objects
+        .pods_without_sidecar
+        .iter()
+        .filter(|(_, pod)| (pod.namespace.as_str(), pod.service_account.as_str()) == NODE_ACCOUNT);
+    let proxies: Vec<_> =
+        proxies.filter_map(|(key, pod)| Some((key.name.to_string(), pod.node.as_deref()?))).collect();
+    let empty = |name: &str| {
+        let zone = objects.zones.get(name).map(|zone| Topology::Zone(zone.to_string()));
+        AmbientNode {
+            topology: [Topology::Node(name.to_owned())].into_iter().chain(zone).collect(),
+            pods: BTreeMap::new(),
+        }
+    };
+    let mut nodes: BTreeMap<_, _> = proxies.iter().map(|(_, name)| (*name, empty(name))).collect();
+    let entry = |key: &ObjectKey, pod: &MeshPod| {
+        let network = pod.network.clone()?;
+        let member = objects.ambient.get(key).and_then(|_| members.get(&key.to_string())).cloned();
+        let (namespace, name) = (pod.namespace.clone(), key.name.to_string());
+        Some((
+            network.uid.clone(),
+            NodePod { namespace, name, addresses: pod.addresses.clone(), network, member },
+        ))
+    };
+    for (key, pod) in objects.pods.iter().chain(&objects.pods_without_sidecar) {
+        if let Some(node) = pod.node.as_deref().and_then(|name| nodes.get_mut(name)) {
+            node.pods.extend(entry(key, pod));
+        }
+    }
+    let machines = objects.ambient.iter().filter(|(key, _)| key.name.starts_with(NAME_PREFIX));
+    let machines = machines.map(|(key, pod)| {
+        (
+            key.to_string(),
+            AmbientNode { topology: Vec::new(), pods: entry(key, pod).into_iter().collect() }.into(),
+        )
+    });
+    let nodes: BTreeMap<_, _> = nodes.into_iter().map(|(name, node)| (name, Arc::new(node))).collect();
+    proxies
+        .into_iter()
+        .filter_map(|(proxy, node)| Some((proxy, Arc::clone(nodes.get(node)?))))
+        .chain(machines)
+        .collect()
+}

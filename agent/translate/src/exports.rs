@@ -1,0 +1,4 @@
+//! DOC
+
+pub mod authorization;
+pub mod subsets;

@@ -1,0 +1,165 @@
+//! Access to exported services whose pods have no sidecar: the gateways decide about clients of other clusters.
+//!
+//! An east-west gateway knows the identity of the client and the port.
+//! Other conditions allow nothing there, and are ignored where they deny,
+//! so that no client gets in that it should not.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU16;
+use std::sync::Arc;
+
+use agent_data_plane::client_rules::{ClientCondition, ClientRule, ClientRules};
+use agent_exports::local::{LocalExport, LocalView};
+use agent_objects::LocalObjects;
+use agent_policy::{
+    Attribute, AuthorizationPolicy, AuthorizationRule, Condition, PolicyAction, SecurityPolicies, Selection,
+    matches_labels, selects_gateways,
+};
+use federation_model::ServicePort;
+use federation_model::export::Protocol;
+
+use crate::security::shared::selector;
+
+/// Adds authorization rules to exports, and warns about rules that the gateways must check but cannot. Exports with sidecars need the
+/// rules too: the gateway terminates mTLS for a client that opens a session with it.
+pub fn add_gateway_access(view: &mut LocalView, objects: &LocalObjects, policies: &SecurityPolicies) {
+    if policies.rules.is_empty() && policies.shared.is_empty() {
+        return;
+    }
+    for (id, own) in &mut view.exports {
+        // Gateways always decrypt datagrams.
+        let is_deciding =
+            !own.gateways_forward || own.export.ports.iter().any(|port| port.protocol == Protocol::Udp);
+        let selector = selector(objects, &own.source);
+        let [local, shared] = [&policies.rules, &policies.shared]
+            .map(|rules| candidates(policies.in_scope(rules, &id.namespace), selector));
+        if local.is_empty() && shared.is_empty() {
+            continue;
+        }
+        let mut unchecked = BTreeSet::new();
+        let clients = own.export.ports.iter().map(|&ServicePort { port: number, .. }| {
+            let backends = own.backends.iter().chain(&own.udp_backends);
+            let of_port = backends.filter(|backend| backend.port == number);
+            let ports = of_port.map(|backend| backend.address.port()).collect();
+            let mut gateway = Gateway { ports, unchecked: &mut unchecked };
+            // Both must allow a client.
+            let [local, shared] = [&local, &shared].map(|candidates| gateway.rules(candidates));
+            let deny = [local.deny, shared.deny].concat();
+            (number, ClientRules { deny, allow: [local.allow, shared.allow].concat() })
+        });
+        let clients: BTreeMap<NonZeroU16, ClientRules> = clients.collect();
+        *own = Arc::new(LocalExport { clients, ..own.as_ref().clone() });
+        if is_deciding && !unchecked.is_empty() {
+            let names = unchecked.into_iter().collect::<Vec<_>>().join(", ");
+            let warning = format!(
+                "east-west gateways deny clients of other clusters because of AuthorizationPolicies that only a sidecar can check: {names}"
+            );
+            let warnings = view.warnings.entry(own.source.clone()).or_default();
+            if warnings.contains(&warning) {
+                continue;
+            }
+            if !warnings.is_empty() {
+                warnings.push_str("; ");
+            }
+            warnings.push_str(&warning);
+        }
+    }
+}
+
+/// A policy, and whether it certainly applies.
+struct Candidate<'a> {
+    name: String,
+    policy: &'a AuthorizationPolicy,
+    is_certain: bool,
+}
+
+/// The policies that can apply to pods with these labels, and possibly more.
+fn candidates<'a>(
+    policies: impl Iterator<Item = (&'a str, &'a str, &'a AuthorizationPolicy)>,
+    known: &BTreeMap<String, String>,
+) -> Vec<Candidate<'a>> {
+    let candidates = policies.filter_map(|(namespace, name, policy)| {
+        let Selection::Pods(selector) = &policy.selection else { return None };
+        let contradicts = |(key, value): (&String, &String)| known.get(key).is_some_and(|own| own != value);
+        let is_relevant = policy.can_deny();
+        let is_certain = matches_labels(selector, known);
+        // A policy for an ingress gateway in a root namespace would otherwise close the exports of all namespaces.
+        let is_for_ingress = !is_certain && selects_gateways(selector);
+        (is_relevant && !is_for_ingress && !selector.iter().any(contradicts)).then(|| Candidate {
+            name: format!("{namespace}/{name}"),
+            policy,
+            is_certain,
+        })
+    });
+    candidates.collect()
+}
+
+/// What a gateway can check.
+struct Gateway<'a> {
+    /// The ports of the pods behind a service port.
+    ports: BTreeSet<u16>,
+    /// The names of policies with other conditions.
+    unchecked: &'a mut BTreeSet<String>,
+}
+
+impl Gateway<'_> {
+    fn rules(&mut self, candidates: &[Candidate<'_>]) -> ClientRules {
+        let (mut certain, mut others) = (None, Vec::new());
+        let mut deny = Vec::new();
+        for Candidate { name, policy, is_certain } in candidates {
+            let grants = policy.action == PolicyAction::Allow;
+            let rules = policy.rules.iter().flat_map(|rule| self.rule(rule, name, grants));
+            let rules: Vec<ClientRule> = rules.collect();
+            match (grants, is_certain) {
+                (false, _) => deny.extend(rules),
+                (true, true) => certain.get_or_insert_with(Vec::new).extend(rules),
+                (true, false) => others.push(rules),
+            }
+            if matches!(policy.action, PolicyAction::Custom(_)) {
+                self.unchecked.insert(name.clone());
+            }
+        }
+        // A client that these allow is allowed with and without the others.
+        let allow = certain.map_or(others, |certain| vec![certain]);
+        ClientRules { deny, allow }
+    }
+
+    /// One rule for each entry of `from`.
+    fn rule(&mut self, rule: &AuthorizationRule, policy: &str, grants: bool) -> Vec<ClientRule> {
+        let Some(AuthorizationRule { mut from, when, .. }) =
+            rule.simplify(|condition| self.value(condition, policy, grants))
+        else {
+            return Vec::new();
+        };
+        from.resize(from.len().max(1), Vec::new());
+        let identity = |Condition { attribute, is_negated }: &Condition| {
+            let Attribute::Identity(clients) = attribute else { return None };
+            Some(ClientCondition { clients: clients.clone(), is_negated: *is_negated })
+        };
+        from.iter().map(|from| when.iter().chain(from).filter_map(identity).collect()).collect()
+    }
+
+    /// The value of a condition; `None` for the identity, which the gateway evaluates for each connection.
+    fn value(
+        &mut self,
+        Condition { attribute, is_negated }: &Condition,
+        policy: &str,
+        grants: bool,
+    ) -> Option<bool> {
+        match attribute {
+            Attribute::Identity(_) => None,
+            Attribute::Port(listed) => {
+                // Pods can have different ports.
+                let matches = |port: &u16| listed.iter().any(|listed| listed.get() == *port) != *is_negated;
+                Some(self.ports.iter().any(matches) && (!grants || self.ports.iter().all(matches)))
+            }
+            _ => {
+                self.unchecked.insert(policy.to_owned());
+                Some(!grants)
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

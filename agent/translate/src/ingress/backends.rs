@@ -1,0 +1,233 @@
+//! Plans ingress gateways, and resolves the destinations of their routes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+use agent_data_plane::{EgressListener, Target, Via};
+use agent_ir::memo::Memo;
+use agent_ir::{
+    Backend, BackendId, ExternalPort, IngressGateway, Origin, Policies, RouteProtocol, Unresolved,
+    WorkloadClass,
+};
+use agent_objects::{LocalObjects, ObjectKey};
+use agent_policy::{
+    Call, Client, Connection, Decrypted, Destination, Domain, Ingress, Semantics, Sent, Targets, TcpPort,
+    TlsHost, TrafficPolicy, Verdict,
+};
+use federation_model::{AppProtocol, Namespace};
+
+use crate::backends::client_tls::Caller;
+use crate::backends::external::preferred;
+use crate::backends::traffic_split;
+use crate::ingress::backend_tls::{TargetPorts, target_ports};
+use crate::ingress::contents::{self, Contents, Reference};
+use crate::ingress::istio::GatewayWorkload;
+use crate::ingress::{self, EnvoyState, Ingresses, NamespaceLabels, PlannedGateway, istio};
+use crate::translator::Context;
+use crate::{Input, MeshSettings};
+
+/// The endpoint for the datagrams of a missing destination. Nothing can listen on port 0.
+const DROP: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 0);
+
+type PlanInput = (
+    LocalObjects,
+    NamespaceLabels,
+    TargetPorts,
+    Arc<Contents>,
+    Arc<BTreeMap<ObjectKey, EnvoyState>>,
+    Vec<GatewayWorkload>,
+);
+
+#[derive(Debug, Default)]
+pub(crate) struct GatewayPlanner(Memo<PlanInput, Ingresses>);
+
+impl GatewayPlanner {
+    /// The Secrets and ConfigMaps in use, and the last plan for which all were read. An unread one would be reported as missing.
+    pub(crate) fn plan(
+        &mut self,
+        input: Input<'_>,
+        settings: &MeshSettings,
+    ) -> (BTreeSet<Reference>, Option<Arc<Ingresses>>) {
+        let Some(system) = &settings.ingress_namespace else {
+            return (BTreeSet::new(), Some(Arc::default()));
+        };
+        let Input { objects, mesh, contents, envoys, .. } = input;
+        let workloads = istio::workloads(objects, mesh, settings, system);
+        let references = &contents::references(objects) | &istio::references(objects, &workloads);
+        if references.iter().all(|reference| contents.has(reference)) {
+            let key = (
+                ingress::relevant(objects),
+                mesh.namespaces.clone(),
+                target_ports(objects, mesh),
+                contents.clone(),
+                envoys.clone(),
+                workloads,
+            );
+            self.0.get(key, |(objects, namespaces, ports, contents, states, workloads)| {
+                let mut planned = ingress::plan(ingress::Input {
+                    objects,
+                    namespaces,
+                    ports,
+                    contents,
+                    states,
+                    exposure: &settings.ingress,
+                });
+                let istio = istio::plan(objects, contents, workloads, settings.semantics);
+                planned.gateways.extend(istio.envoys);
+                Ingresses { problems: istio.problems, ..planned }
+            });
+        }
+        (references, self.0.last().cloned())
+    }
+}
+
+pub(crate) fn class((key, gateway): (&ObjectKey, &PlannedGateway)) -> Option<WorkloadClass> {
+    Some(WorkloadClass::Ingress(key.namespace.parse().ok()?, gateway.target.clone()))
+}
+
+impl Context<'_> {
+    pub(crate) fn ingress_gateways(
+        &self,
+        planned: &Ingresses,
+        external: &[Arc<ExternalPort>],
+        policies: &Policies,
+    ) -> BTreeMap<String, Arc<IngressGateway>> {
+        let gateways = planned.gateways.iter().filter_map(|(key, planned)| {
+            let class = class((key, planned))?;
+            let namespace: Namespace = key.namespace.parse().ok()?;
+            let client = Client { namespace: Some(&namespace), labels: planned.target.labels() };
+            let mut listeners = Arc::clone(&planned.ingress);
+            // Envoy cannot authorize datagrams, so a UDP port is open only if the policies allow all clients.
+            for &port in planned.ingress.udp.keys() {
+                let call = Call { client: None, port, sent: Sent::Tcp, connection: Connection::default() };
+                if policies.get(&class).decide(&self.federation.trust_domain, call).verdict
+                    != Verdict::Allowed
+                {
+                    Arc::make_mut(&mut listeners).udp.remove(&port);
+                }
+            }
+            let resolve = |to, protocol| {
+                let origin =
+                    if protocol == RouteProtocol::Udp { Origin::IngressUdp } else { Origin::Ingress };
+                let id = self.catalog.resolve(to, origin)?;
+                let backend = match id.domain {
+                    Domain::External => {
+                        let port = match self.settings.semantics {
+                            Semantics::Isthmus => external
+                                .iter()
+                                .find(|port| port.backend(&id).is_some())
+                                .or_else(|| preferred(external, &id, &namespace)),
+                            Semantics::Istio => preferred(external, &id, &namespace),
+                        };
+                        port.and_then(|port| {
+                            self.external_backend(id, &port.host, &port.port, client, Caller::Gateway)
+                        })
+                    }
+                    _ => self.ingress_backend(id, protocol, &listeners, client),
+                };
+                backend.map(Arc::new).ok_or(Unresolved::Service)
+            };
+            let backends = destinations(&listeners)
+                .into_iter()
+                .map(|(to, protocol)| ((to.clone(), protocol), resolve(to, protocol)))
+                .collect();
+            let mut gateway = IngressGateway {
+                class,
+                members: planned.members.clone(),
+                listeners,
+                backends,
+                udp: BTreeMap::new(),
+            };
+            gateway.udp = gateway
+                .listeners
+                .udp
+                .iter()
+                .map(|(port, to)| (*port, self.udp_split(&gateway, to)))
+                .collect();
+            Some((format!("{}/{}", key.namespace, planned.deployment), Arc::new(gateway)))
+        });
+        gateways.collect()
+    }
+
+    fn ingress_backend(
+        &self,
+        id: BackendId,
+        protocol: RouteProtocol,
+        listeners: &Ingress,
+        client: Client<'_>,
+    ) -> Option<Backend> {
+        if protocol == RouteProtocol::Udp {
+            let port = self
+                .mesh
+                .services
+                .get(&id.port.service)?
+                .udp
+                .iter()
+                .find(|port| port.port == id.port.port)?;
+            return Some(Backend::new(id, self.udp_endpoints(&port.endpoints), TrafficPolicy::default()));
+        }
+        let tls = listeners
+            .backend_tls
+            .get(&(id.domain, id.port.clone()))
+            .filter(|_| protocol != RouteProtocol::Tls);
+        let mut backend = Backend { tls: tls.cloned(), ..self.backend(id, client, Caller::Gateway)? };
+        // Browsers use HTTP/2, but most services understand only HTTP/1.1.
+        backend.port.app = match (protocol, backend.port.app) {
+            (RouteProtocol::Grpc, _) | (RouteProtocol::Http, AppProtocol::Http2) => AppProtocol::Http2,
+            (RouteProtocol::Http, _) => AppProtocol::Http,
+            _ => AppProtocol::Tcp,
+        };
+        if tls.is_some() {
+            // The sidecar of an endpoint passes ordinary TLS through.
+            backend.port.filter_map_targets(|target| {
+                let has_sidecar = self.workloads.pods.contains_key(&target.address.ip());
+                Some(if has_sidecar { Target { via: Via::Plain, ..target } } else { target })
+            });
+        }
+        Some(backend)
+    }
+
+    fn udp_endpoints(&self, addresses: &BTreeSet<SocketAddr>) -> EgressListener {
+        let target = |&address| Target::new(address, self.federation.cluster.clone(), Via::Plain);
+        EgressListener::new(AppProtocol::Tcp, addresses.iter().map(target).collect())
+    }
+
+    fn udp_split(&self, gateway: &IngressGateway, targets: &Targets) -> EgressListener {
+        let dropped = self.udp_endpoints(&[DROP.into()].into());
+        let destinations = targets.iter().map(|(to, weight)| {
+            let port = to
+                .as_ref()
+                .and_then(|to| gateway.backend(to, RouteProtocol::Udp))
+                .map(|backend| &backend.port);
+            (port.filter(|port| !port.groups.is_empty()).unwrap_or(&dropped).clone(), *weight)
+        });
+        EgressListener { groups: traffic_split(&destinations.collect::<Vec<_>>()), ..dropped }
+    }
+}
+
+fn destinations(listeners: &Ingress) -> BTreeSet<(&Destination, RouteProtocol)> {
+    let mut streams: Vec<_> = listeners.udp.values().map(|targets| (targets, RouteProtocol::Udp)).collect();
+    let mut http = Vec::new();
+    for port in listeners.tcp.values() {
+        match port {
+            TcpPort::Http(hosts) => http.push(hosts),
+            TcpPort::Tcp(targets) => streams.push((targets, RouteProtocol::Tcp)),
+            TcpPort::Tls(hosts) => hosts.values().for_each(|host| match host {
+                TlsHost::Passthrough(targets) => streams.push((targets, RouteProtocol::Tls)),
+                TlsHost::Terminate { then: Decrypted::Tcp(targets), .. }
+                | TlsHost::Mesh(Decrypted::Tcp(targets)) => streams.push((targets, RouteProtocol::Tcp)),
+                TlsHost::Terminate { then: Decrypted::Http(hosts), .. }
+                | TlsHost::Mesh(Decrypted::Http(hosts)) => http.push(hosts),
+            }),
+        }
+    }
+    let streams = streams.into_iter().flat_map(|(targets, protocol)| {
+        targets.iter().filter_map(move |(to, _)| Some((to.as_ref()?, protocol)))
+    });
+    let routes = http.into_iter().flat_map(BTreeMap::values).flat_map(|routes| &routes.0);
+    routes
+        .flat_map(|route| route.action.destinations().map(|to| (to, route.kind.into())))
+        .chain(streams)
+        .collect()
+}

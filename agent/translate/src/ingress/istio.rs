@@ -1,0 +1,151 @@
+//! Istio Gateways: what their Envoys accept.
+//!
+//! Reading order: `workloads` (the pods that a Gateway can select) → [`servers`] → `bindings` (VirtualServices at a Gateway)
+//! → `hosts` → `streams`; `certificates`.
+
+mod bindings;
+mod certificates;
+mod hosts;
+pub(crate) mod servers;
+mod streams;
+mod workloads;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU16;
+use std::sync::Arc;
+
+use agent_objects::source_state::{Reason, Severity};
+use agent_objects::{FieldPath, IstioGateway, Kind, LocalObjects, ObjectKey, ServerKind};
+use agent_policy::{Decrypted, Hostname, Ingress, Semantics, TcpPort, TlsHost};
+
+use self::bindings::Binding;
+use self::certificates::Certificates;
+use self::servers::PlannedServer;
+use super::PlannedGateway;
+use super::contents::Contents;
+use crate::analysis::RouteFinding;
+
+pub use self::certificates::references;
+pub use self::workloads::{GatewayWorkload, workloads};
+
+/// The Envoys for Istio's Gateways.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct IstioGateways {
+    /// By their namespace, and a name that no Kubernetes object can have.
+    pub envoys: BTreeMap<ObjectKey, PlannedGateway>,
+    /// Missing certificates and pods, and conflicts between Gateways with different selectors.
+    pub problems: Vec<RouteFinding>,
+}
+
+/// A server with the VirtualServices of its Gateway.
+#[derive(Debug, Clone, Copy)]
+struct Bound<'a> {
+    server: &'a PlannedServer<'a>,
+    bindings: &'a [Binding<'a>],
+}
+
+/// Plans the Envoys of all Gateways.
+pub fn plan(
+    objects: &LocalObjects,
+    contents: &Contents,
+    workloads: &[GatewayWorkload],
+    semantics: Semantics,
+) -> IstioGateways {
+    let mut planned = IstioGateways::default();
+    let mut unserved: BTreeSet<_> = objects.istio_gateways.keys().collect();
+    // The checks of routing resources report these.
+    let known: Vec<_> =
+        servers::by_selector(&objects.istio_gateways).filter_map(|server| server.finding()).collect();
+    for workload in workloads {
+        let bindings = workload
+            .gateways(objects)
+            .map(|(key, _)| (key, bindings::of_gateway(key, objects, &workload.key.namespace, semantics)));
+        let bindings: BTreeMap<_, _> = bindings.collect();
+        unserved.retain(|key| !bindings.contains_key(key));
+        let servers = servers::plan(workload.gateways(objects).collect(), |port| workload.target_port(port));
+        let mut listeners: BTreeMap<NonZeroU16, (NonZeroU16, Vec<Bound<'_>>)> = BTreeMap::new();
+        for server in servers.iter().filter(|server| server.conflict.is_none()) {
+            let (port, bindings) =
+                (server.server.port, bindings.get(server.gateway).map(Vec::as_slice).unwrap_or_default());
+            listeners
+                .entry(workload.target_port(port))
+                .or_insert_with(|| (port, Vec::new()))
+                .1
+                .push(Bound { server, bindings });
+        }
+        let mut certificates = Certificates::new(contents, objects, workload);
+        let ingress = Ingress {
+            tcp: listeners
+                .values()
+                .map(|(port, servers)| (*port, tcp_port(*port, servers, &mut certificates)))
+                .collect(),
+            certificates: certificates.used,
+            target_ports: workload.target_ports.clone(),
+            topology: workload.topology,
+            ..Ingress::default()
+        };
+        for finding in servers.iter().filter_map(PlannedServer::finding).chain(certificates.problems) {
+            if !known.contains(&finding) && !planned.problems.contains(&finding) {
+                planned.problems.push(finding);
+            }
+        }
+        planned.envoys.insert(workload.key.clone(), workload.planned.clone().with(ingress));
+    }
+    planned.problems.extend(unserved.into_iter().map(|key| RouteFinding {
+kind: &IstioGateway::RESOURCE,
+key: key.clone(),
+field: FieldPath::of(&["spec", "selector"]),
+severity: Severity::Warning,
+reason: Reason::SelectsNothing,
+message: "selects no gateway pod of Isthmus: inject a Deployment with these labels, or add one to the chart value ingress.gateways".to_owned(),
+}));
+    planned
+}
+
+fn tcp_port(port: NonZeroU16, servers: &[Bound<'_>], certificates: &mut Certificates<'_>) -> TcpPort {
+    match servers.first().map(|first| &first.server.server.kind) {
+        Some(ServerKind::Http { .. }) => TcpPort::Http(hosts::of_servers(servers, port)),
+        Some(ServerKind::Tcp) | None => TcpPort::Tcp(streams::tcp(servers, port, None)),
+        _ => {
+            let hosts = servers.iter().flat_map(|bound| tls_hosts(port, *bound, servers, certificates));
+            TcpPort::Tls(hosts.collect())
+        }
+    }
+}
+
+/// What happens to the TLS connections of a server. `all` are those of the port.
+fn tls_hosts(
+    port: NonZeroU16,
+    bound: Bound<'_>,
+    all: &[Bound<'_>],
+    certificates: &mut Certificates<'_>,
+) -> BTreeMap<Hostname, TlsHost> {
+    let only = std::slice::from_ref(&bound);
+    let (tls, http) = match &bound.server.server.kind {
+        ServerKind::Https(tls) => (Some(tls), Some(hosts::of_servers(only, port))),
+        ServerKind::Tls(tls) => (Some(tls), None),
+        ServerKind::Mesh { is_http } => (None, is_http.then(|| hosts::of_servers(only, port))),
+        _ => return streams::passthrough(bound, port, all),
+    };
+    // The name that the client sends (SNI) limits the hosts that it can request on the connection. That of a sidecar is fixed.
+    let then = |sni: &Hostname| match &http {
+        Some(hosts) => {
+            let hosts = hosts.iter().filter(|(host, _)| tls.is_none() || sni.covers(host));
+            Decrypted::Http(hosts.map(|(host, rules)| (host.clone(), Arc::clone(rules))).collect())
+        }
+        None => Decrypted::Tcp(streams::tcp(only, port, Some(sni))),
+    };
+    let hosts = bound.server.server.hosts.iter().map(|host| &host.name);
+    let Some(tls) = tls else { return hosts.map(|host| (host.clone(), TlsHost::Mesh(then(host)))).collect() };
+    let (names, clients) = certificates.of_server(bound.server, tls);
+    let terminate = |host: &Hostname| TlsHost::Terminate {
+        certificates: names.clone(),
+        clients: clients.clone(),
+        options: tls.options.clone(),
+        then: then(host),
+    };
+    hosts.map(|host| (host.clone(), terminate(host))).collect()
+}
+
+#[cfg(test)]
+mod tests;

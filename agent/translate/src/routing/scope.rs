@@ -1,0 +1,119 @@
+//! The clients to which the routes of a resource apply.
+
+use std::collections::BTreeSet;
+use std::num::NonZeroU16;
+use std::sync::Arc;
+
+use agent_objects::{ObjectKey, TlsRule, VirtualService};
+use agent_policy::{Clients, HttpRoutes, RouteKind, ServiceRoutes, StreamRule, TcpRule};
+use federation_model::Namespace;
+
+use crate::MeshSettings;
+
+/// The routes of one resource for one service.
+#[derive(Debug, Clone)]
+pub(crate) struct Attached<'a> {
+    pub(crate) key: &'a ObjectKey,
+    pub(crate) kind: RouteKind,
+    pub(crate) routes: Arc<HttpRoutes>,
+    /// `None`: all.
+    pub(crate) ports: Option<BTreeSet<NonZeroU16>>,
+    pub(crate) streams: Vec<StreamRule>,
+}
+
+impl<'a> Attached<'a> {
+    pub(crate) fn virtual_service(key: &'a ObjectKey, service: &VirtualService, routes: HttpRoutes) -> Self {
+        let tls = service.tls.iter().flat_map(|TlsRule { hosts, port, to }| {
+            hosts.iter().map(|host| {
+                (Some(host.clone()), TcpRule { ports: port.iter().copied().collect(), to: to.clone() })
+            })
+        });
+        let streams = tls.chain(service.tcp.iter().map(|rule| (None, rule.clone())));
+        let streams = streams.map(|(sni, rule)| StreamRule { clients: Clients::All, sni, rule }).collect();
+        Self { key, kind: RouteKind::VirtualService, routes: routes.into(), ports: None, streams }
+    }
+
+    /// Whether it is in the namespace of the service or in a root namespace.
+    fn is_trusted(&self, owner: &str, settings: &MeshSettings) -> bool {
+        *self.key.namespace == *owner || settings.root.contains(&self.key.namespace)
+    }
+
+    fn namespace(&self) -> BTreeSet<Namespace> {
+        self.key.namespace.parse().into_iter().collect()
+    }
+
+    /// Other resources cannot redirect the requests of other namespaces, except with Istio's semantics.
+    fn clients(&self, owner: &str, settings: &MeshSettings) -> Clients {
+        match (self.kind, self.is_trusted(owner, settings)) {
+            (RouteKind::VirtualService, is_trusted) if is_trusted || settings.semantics.is_istio() => {
+                self.routes.clients.clone()
+            }
+            (_, true) => Clients::All,
+            _ => Clients::In(self.namespace()),
+        }
+    }
+}
+
+/// The HTTP routes for a service in the namespace `owner`.
+pub(crate) fn http(resources: &[Attached<'_>], owner: &str, settings: &MeshSettings) -> Vec<ServiceRoutes> {
+    let (mut claimed, mut has_default) = (BTreeSet::new(), false);
+    let scoped = by_precedence(resources).filter(|resource| !resource.routes.rules.is_empty()).filter_map(
+        |resource| {
+            let mut clients = resource.clients(owner, settings);
+            let is_exclusive = resource.kind == RouteKind::VirtualService && settings.semantics.is_istio();
+            // In Istio, a sidecar follows one VirtualService for each host, and prefers that of its namespace.
+            if is_exclusive {
+                let mut namespaces =
+                    if let Clients::In(listed) = &clients { listed.clone() } else { resource.namespace() };
+                namespaces.retain(|namespace| claimed.insert(namespace.clone()));
+                if clients != Clients::All || std::mem::replace(&mut has_default, true) {
+                    clients = Clients::In(Some(namespaces).filter(|namespaces| !namespaces.is_empty())?);
+                }
+            }
+            Some(ServiceRoutes {
+                // In the Gateway API, the routes in the namespace of a client replace those of the service.
+                replaces_others: (is_exclusive || resource.kind != RouteKind::VirtualService)
+                    && clients != Clients::All,
+                clients,
+                ports: resource.ports.clone(),
+                ..ServiceRoutes::new(resource.kind, resource.key, Arc::clone(&resource.routes))
+            })
+        },
+    );
+    scoped.collect()
+}
+
+/// The TCP and TLS routes for an external service, by precedence.
+pub(crate) fn streams(resources: &[Attached<'_>], owner: &str, settings: &MeshSettings) -> Vec<StreamRule> {
+    let scoped = by_precedence(resources).flat_map(|resource| {
+        resource
+            .streams
+            .iter()
+            .map(|rule| StreamRule { clients: resource.clients(owner, settings), ..rule.clone() })
+    });
+    scoped.collect()
+}
+
+/// The same for a Service. With the semantics of Isthmus, they apply to all clients or to none.
+pub(crate) fn service_streams(
+    resources: &[Attached<'_>],
+    owner: &str,
+    settings: &MeshSettings,
+) -> Vec<StreamRule> {
+    if settings.semantics.is_istio() {
+        return streams(resources, owner, settings);
+    }
+    let mut trusted: Vec<_> =
+        resources.iter().filter(|resource| resource.is_trusted(owner, settings)).collect();
+    trusted.sort_by_key(|resource| (&resource.routes.created, resource.key));
+    trusted.into_iter().flat_map(|resource| resource.streams.clone()).collect()
+}
+
+/// Resources with `exportTo` come first, then older ones.
+fn by_precedence<'r, 'a>(resources: &'r [Attached<'a>]) -> impl Iterator<Item = &'r Attached<'a>> {
+    let mut sorted: Vec<_> = resources.iter().collect();
+    sorted.sort_by_key(|resource| {
+        (resource.routes.clients == Clients::All, &resource.routes.created, resource.key)
+    });
+    sorted.into_iter()
+}

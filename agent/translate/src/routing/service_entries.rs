@@ -1,0 +1,170 @@
+//! External services, with the resources that apply to them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use agent_objects::{LocalObjects, ObjectKey, ParentRef, StreamRoute};
+use agent_policy::{
+    Clients, Domain, EntryPort, ExternalHost, Hostname, HttpRoutes, Order, Resolution, RouteKind,
+    ServiceEntry, Sidecars, StreamRule, TcpRule, matches_labels,
+};
+use federation_model::{AppProtocol, ServiceId};
+
+use super::scope;
+use super::scope::Attached;
+use crate::MeshSettings;
+
+/// The ServiceEntries of each host, the oldest first.
+pub(crate) type Entries<'a> = BTreeMap<ServiceId, Vec<(&'a ObjectKey, &'a Hostname, &'a Arc<ServiceEntry>)>>;
+
+pub(crate) fn entries(objects: &LocalObjects) -> Entries<'_> {
+    let mut entries = Entries::new();
+    let mut resources: Vec<_> = objects.service_entries.iter().collect();
+    resources.sort_by_key(|(key, entry)| (&entry.created, *key));
+    for (key, entry) in resources {
+        for host in &entry.hosts {
+            if let Some(id) = host.id() {
+                entries.entry(id).or_default().push((key, host, entry));
+            }
+        }
+    }
+    entries
+}
+
+/// All hosts.
+pub(crate) fn hosts(
+    objects: &LocalObjects,
+    virtual_services: &[Attached<'_>],
+    settings: &MeshSettings,
+) -> BTreeMap<ServiceId, Vec<Arc<ExternalHost>>> {
+    let mut by_host: BTreeMap<ServiceId, Vec<Attached<'_>>> = BTreeMap::new();
+    for resource in virtual_services {
+        for id in resource.routes.parents.iter().filter_map(|parent| parent.service.external_id()) {
+            by_host.entry(id).or_default().push(resource.clone());
+        }
+    }
+    let by_entry = routes_of_entries(objects);
+    let host = |&(key, host, entry): &(&ObjectKey, &Hostname, &Arc<ServiceEntry>)| {
+        let selects = |labels| !entry.selector.is_empty() && matches_labels(&entry.selector, labels);
+        let workloads = objects
+            .workload_entries
+            .iter()
+            .filter(|(other, workload)| other.namespace == key.namespace && selects(&workload.labels));
+        let mut names = host.covering().filter(|name| name == host || settings.semantics.is_istio());
+        let resources = names.find_map(|name| by_host.get(&name.id()?)).into_iter().chain(by_entry.get(key));
+        let resources: Vec<_> = resources.flatten().cloned().collect();
+        Some(Arc::new(ExternalHost {
+            host: host.clone(),
+            namespace: key.namespace.parse().ok()?,
+            entry: Arc::clone(entry),
+            workloads: workloads.map(|(_, workload)| Arc::clone(workload)).collect(),
+            routes: scope::http(&resources, &key.namespace, settings),
+            streams: scope::streams(&resources, &key.namespace, settings),
+        }))
+    };
+    let mut hosts: BTreeMap<_, Vec<_>> = entries(objects)
+        .into_iter()
+        .map(|(id, entries)| (id, entries.iter().filter_map(host).collect()))
+        .collect();
+    for resource in virtual_services.iter().filter(|_| settings.semantics.is_istio()) {
+        for (id, name, entry) in implied_entries(&resource.routes) {
+            hosts.entry(id).or_insert_with(|| host(&(resource.key, &name, &entry)).into_iter().collect());
+        }
+    }
+    hosts
+}
+
+/// In Istio, the HTTP routes for a host that no ServiceEntry declares apply to port 80. The host has no endpoints.
+fn implied_entries(routes: &HttpRoutes) -> impl Iterator<Item = (ServiceId, Hostname, Arc<ServiceEntry>)> {
+    let external = routes
+        .parents
+        .iter()
+        .map(|parent| &parent.service)
+        .filter(|service| service.domain == Some(Domain::External));
+    external.filter(|_| !routes.rules.is_empty()).filter_map(|service| {
+        let (host, number) = (Hostname::try_from(service.to_string()).ok()?, 80.try_into().ok()?);
+        let entry = ServiceEntry {
+            hosts: vec![host.clone()],
+            ports: vec![EntryPort {
+                number,
+                target: number,
+                name: String::new(),
+                app: AppProtocol::Http,
+                tls: false,
+            }],
+            resolution: Resolution::Static,
+            clients: routes.clients.clone(),
+            ..ServiceEntry::default()
+        };
+        Some((service.id.clone(), host, entry.into()))
+    })
+}
+
+/// The routes of the Gateway API, by the ServiceEntries that are their parents.
+fn routes_of_entries(objects: &LocalObjects) -> BTreeMap<ObjectKey, Vec<Attached<'_>>> {
+    let mut all: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    let http =
+        objects.http_routes.iter().map(|(key, it)| (RouteKind::Http, key, &it.routes, &it.service_entries));
+    let grpc =
+        objects.grpc_routes.iter().map(|(key, it)| (RouteKind::Grpc, key, &it.routes, &it.service_entries));
+    for (kind, key, routes, parents) in http.chain(grpc) {
+        for parent in parents {
+            let (routes, ports) = (routes.clone().into(), parent.port.map(|port| [port].into()));
+            all.entry(entry_key(key, parent)).or_default().push(Attached {
+                key,
+                kind,
+                routes,
+                ports,
+                streams: Vec::new(),
+            });
+        }
+    }
+    let tls = objects.tls_routes.iter().map(|(key, route)| (key, &route.0));
+    for (key, route) in tls.chain(objects.tcp_routes.iter().map(|(key, route)| (key, &route.0))) {
+        for parent in &route.service_entries {
+            all.entry(entry_key(key, parent)).or_default().push(stream_route(key, route, parent));
+        }
+    }
+    all
+}
+
+/// The ServiceEntry that a route names.
+pub(crate) fn entry_key(route: &ObjectKey, parent: &ParentRef) -> ObjectKey {
+    let namespace = parent.namespace.as_ref().map_or(&*route.namespace, |other| other.as_str());
+    ObjectKey { namespace: namespace.into(), name: parent.name.as_str().into() }
+}
+
+fn stream_route<'a>(key: &'a ObjectKey, route: &StreamRoute, parent: &ParentRef) -> Attached<'a> {
+    let to = route.to.iter().filter_map(|(to, weight)| Some((to.clone()?, *weight))).collect();
+    let rule = TcpRule { ports: parent.port.into_iter().collect(), to };
+    let names = route.hostnames.iter().cloned().map(Some).chain(route.hostnames.is_empty().then_some(None));
+    let streams = names.map(|sni| StreamRule { clients: Clients::All, sni, rule: rule.clone() }).collect();
+    let (parents, rules, created) = (Vec::new(), Vec::new(), route.created.clone());
+    let routes =
+        HttpRoutes { parents, clients: Clients::All, rules, order: Order::AsWritten, created }.into();
+    Attached { key, kind: RouteKind::Http, routes, ports: None, streams }
+}
+
+/// What sidecars may connect to.
+pub(crate) fn sidecars(objects: &LocalObjects, settings: &MeshSettings) -> Sidecars {
+    let mut sidecars =
+        Sidecars { root: settings.root.clone(), semantics: settings.semantics, ..Sidecars::default() };
+    let mut resources: Vec<_> = objects.sidecars.iter().collect();
+    resources.sort_by_key(|(key, sidecar)| (&sidecar.created, *key));
+    for (key, sidecar) in resources {
+        if let Ok(namespace) = key.namespace.parse() {
+            sidecars.by_namespace.entry(namespace).or_default().push(sidecar.as_ref().clone());
+        }
+    }
+    sidecars
+}
+
+/// The id of an external service, in requests to the agent. `None` if it is not a complete DNS name.
+pub fn host_id(host: &str) -> Option<ServiceId> {
+    Hostname::try_from(host.to_owned()).ok()?.id()
+}
+
+/// The host with this id.
+pub fn host_name(id: &ServiceId) -> String {
+    Domain::External.host(id)
+}

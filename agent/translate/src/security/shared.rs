@@ -1,0 +1,126 @@
+//! AuthorizationPolicies that hold in all clusters (label `isthmus.dev/share: clusterset`).
+//!
+//! A cluster publishes them with its exports, so that they can only affect services that it exports itself. The other clusters apply
+//! them to their own pods of these services. They can deny clients there, but never let one in that a local policy denies.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use agent_exports::local::{LocalExport, LocalView};
+use agent_objects::{Document, LocalObjects};
+use agent_policy::{
+    Attribute, AuthorizationPolicy, AuthorizationRule, ByNamespace, Condition, PolicyAction, Selection,
+};
+use federation_model::export::{MAX_POLICIES, MAX_POLICY_SPEC, SharedPolicy};
+use federation_model::{Cluster, ClusterId, Export, FederationView, ServiceId, TrustDomain};
+use serde_json::{Value, json};
+
+/// Adds the shared policies of the cluster to its exports.
+pub fn share_policies(view: &mut LocalView, objects: &LocalObjects) {
+    let shared = objects
+        .authorization_policies
+        .iter()
+        .filter_map(|(key, policy)| Some((key, policy.selection.labels()?, policy.shared.as_ref()?)));
+    let shared: Vec<_> = shared.collect();
+    if shared.is_empty() {
+        return;
+    }
+    for (id, own) in view.exports.iter_mut().filter(|(id, own)| own.source == **id) {
+        let labels = selector(objects, id);
+        let of_service = shared.iter().filter(|(key, selector, _)| {
+            *key.namespace == *id.namespace.as_str() && merge(selector, labels).is_some()
+        });
+        let (fitting, too_long): (Vec<_>, Vec<_>) =
+            of_service.partition(|(.., spec)| spec.len() <= MAX_POLICY_SPEC);
+        if !too_long.is_empty() || fitting.len() > MAX_POLICIES {
+            let warning = format!(
+                "some AuthorizationPolicies do not hold in other clusters: only {MAX_POLICIES} of at most {MAX_POLICY_SPEC} bytes do"
+            );
+            view.warnings.entry(id.clone()).or_insert(warning);
+        }
+        let policy = |(key, _, spec): &(&agent_objects::ObjectKey, _, &Arc<str>)| SharedPolicy {
+            name: key.name.to_string(),
+            spec: spec.to_string(),
+        };
+        let policies: Vec<SharedPolicy> = fitting.into_iter().take(MAX_POLICIES).map(policy).collect();
+        if !policies.is_empty() {
+            let export = Arc::new(Export { policies, ..own.export.as_ref().clone() });
+            *own = Arc::new(LocalExport { export, ..own.as_ref().clone() });
+        }
+    }
+}
+
+/// The policies of other clusters for the pods of the cluster `own`. Invalid ones deny everything, because it is unknown what
+/// they would deny.
+pub fn shared_policies(
+    view: &FederationView,
+    own: &ClusterId,
+    objects: &LocalObjects,
+) -> ByNamespace<AuthorizationPolicy> {
+    let mut policies = ByNamespace::new();
+    let exports =
+        view.exports.iter().flat_map(|(id, exports)| exports.values().map(move |export| (id, export)));
+    for (id, export) in exports.filter(|(_, export)| !export.policies.is_empty() && export.cluster != *own) {
+        let Some(Cluster { trust_domain, .. }) = view.clusters.get(&export.cluster) else { continue };
+        let Some(labels) = objects.services.contains_key(id).then(|| selector(objects, id)) else { continue };
+        for SharedPolicy { name, spec } in &export.policies {
+            let (policy, selector) = match decode(id, name, spec, trust_domain) {
+                Some(policy) => (policy.clone(), policy.selection.labels().cloned().unwrap_or_default()),
+                None => (deny_all(), BTreeMap::new()),
+            };
+            if let Some(selector) = merge(&selector, labels) {
+                let policy = AuthorizationPolicy { selection: Selection::Pods(selector), ..policy };
+                let name = format!("{name} of {} for {}", export.cluster, id.name);
+                let of_namespace: &mut BTreeMap<_, _> =
+                    policies.entry(id.namespace.as_str().into()).or_default();
+                of_namespace.insert(name.into(), Arc::new(policy));
+            }
+        }
+    }
+    policies
+}
+
+/// The labels of all pods of a Service. Without a selector, they are unknown.
+pub(crate) fn selector<'a>(objects: &'a LocalObjects, id: &ServiceId) -> &'a BTreeMap<String, String> {
+    static NONE: BTreeMap<String, String> = BTreeMap::new();
+    let service = objects.services.get(id);
+    service.and_then(|service| service.spec.as_ref()?.selector.as_ref()).unwrap_or(&NONE)
+}
+
+/// `None` if no pod can have the labels of both.
+fn merge(a: &BTreeMap<String, String>, b: &BTreeMap<String, String>) -> Option<BTreeMap<String, String>> {
+    let is_possible = a.iter().all(|(key, value)| b.get(key).is_none_or(|other| other == value));
+    is_possible.then(|| a.iter().chain(b).map(|(key, value)| (key.clone(), value.clone())).collect())
+}
+
+fn decode(id: &ServiceId, name: &str, spec: &str, origin: &TrustDomain) -> Option<AuthorizationPolicy> {
+    let spec: Value = serde_json::from_str(spec).ok()?;
+    let object = json!({ "metadata": { "namespace": id.namespace, "name": name }, "spec": spec });
+    let document = Document::from_value(&object).ok()?;
+    let mut policy: AuthorizationPolicy = agent_objects::decode(&document).ok()?;
+    let allows = policy.action == PolicyAction::Allow;
+    for rule in &mut policy.rules {
+        let AuthorizationRule { from, to, when } = rule;
+        for Condition { attribute, is_negated } in from.iter_mut().chain(to).flatten().chain(when) {
+            if let Attribute::Identity(clients) = attribute {
+                // `cluster.local` means the cluster of the resource.
+                let grants = allows != *is_negated;
+                *clients = clients.iter().filter_map(|client| client.seen_from(origin, grants)).collect();
+            }
+        }
+    }
+    Some(policy)
+}
+
+fn deny_all() -> AuthorizationPolicy {
+    AuthorizationPolicy {
+        selection: Selection::Pods(BTreeMap::new()),
+        action: PolicyAction::Deny,
+        is_dry_run: false,
+        shared: None,
+        rules: vec![AuthorizationRule::default()],
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,60 @@
+//! The mesh-wide settings of the agent.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use agent_data_plane::sidecars::OutboundTrafficPolicy;
+use agent_inject::gateway::Exposure;
+use agent_objects::LocalObjects;
+use agent_policy::telemetry::Providers;
+use agent_policy::{Authorizer, RootNamespaces, SecurityPolicies, Semantics, TrustDomainAliases};
+use federation_model::{Namespace, TrustDomain};
+
+use crate::cluster::AmbientSettings;
+
+/// The mesh-wide settings of the agent.
+#[derive(Debug, Clone, Default)]
+pub struct MeshSettings {
+    /// The root namespaces.
+    pub root: RootNamespaces,
+    /// The system namespace. `None` disables ingress gateways.
+    pub ingress_namespace: Option<Namespace>,
+    /// The default for connections to unknown destinations.
+    pub outbound: OutboundTrafficPolicy,
+    /// The providers of `CUSTOM` policies.
+    pub authorizers: Arc<BTreeMap<String, Authorizer>>,
+    /// The providers of Telemetries.
+    pub telemetry: Arc<Providers>,
+    /// The settings of ingress gateways.
+    pub ingress: Exposure,
+    /// Selects lookup rules and defaults.
+    pub semantics: Semantics,
+    /// Trust domains that AuthorizationPolicies treat as the local one.
+    pub aliases: TrustDomainAliases,
+    /// The namespaces beside the root namespaces that may have EnvoyFilters, or `*`.
+    pub envoy_filter_namespaces: BTreeSet<String>,
+    /// Whether a Service also has the endpoints that other clusters export under its name.
+    pub cluster_local_failover: bool,
+    /// `None` disables ambient mode.
+    pub ambient: Option<AmbientSettings>,
+}
+
+impl MeshSettings {
+    /// The local security policies. `own` is the local trust domain.
+    pub fn security_policies(&self, objects: &LocalObjects, own: &TrustDomain) -> SecurityPolicies {
+        let mut policies = crate::security::security_policies(objects, &self.root);
+        self.aliases.expand(&mut policies.rules, own);
+        policies
+    }
+
+    pub(crate) fn allows_envoy_filters(&self, namespace: &str) -> bool {
+        self.root.contains(namespace)
+            || [namespace, "*"].iter().any(|name| self.envoy_filter_namespaces.contains(*name))
+    }
+}
+
+impl From<RootNamespaces> for MeshSettings {
+    fn from(root: RootNamespaces) -> Self {
+        Self { root, ..Self::default() }
+    }
+}

@@ -1,0 +1,133 @@
+//! The status of routes: whether sidecars and Gateways follow them, and whether their backends exist.
+
+pub mod conditions;
+mod entry;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU16;
+use std::sync::Arc;
+
+use agent_ir::{Catalog, Origin, Unresolved};
+use agent_objects::{
+    GATEWAY_CONTROLLER, GrpcRoute, Kind, ObjectKey, ROUTE_CONTROLLER, RouteObject, UdpRoute,
+};
+use agent_policy::{Destination, Domain, Parent, ServiceRef};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use serde_json::Value;
+
+use self::conditions::{Cause, with_times};
+use crate::Translation;
+use crate::cluster::RouteKey;
+use crate::ingress::Ingresses;
+
+/// What the status of routes depends on besides the route itself.
+#[derive(Debug)]
+pub struct RouteStatuses<'a> {
+    catalog: &'a Catalog,
+    ingresses: &'a Ingresses,
+    /// The GRPCRoute for a port of a service, by the namespace of the route.
+    grpc: BTreeMap<(&'a Arc<str>, &'a ServiceRef, NonZeroU16), &'a ObjectKey>,
+}
+
+impl<'a> RouteStatuses<'a> {
+    /// The statuses of the routes of a translation.
+    pub fn new(Translation { ir, mesh, ingresses, .. }: &'a Translation) -> Self {
+        let mut statuses = Self { catalog: &ir.catalog, ingresses, grpc: BTreeMap::new() };
+        let mut grpc = BTreeMap::new();
+        let routes = mesh.routes.iter().filter(|((kind, _), _)| **kind == GrpcRoute::RESOURCE);
+        for ((_, key), route) in routes.filter(|(_, route)| route.problem.is_none()) {
+            for (_, parent) in &route.parents {
+                let Some(Parent { service, port }) = parent else { continue };
+                for port in statuses.ports(service, *port).unwrap_or_default() {
+                    grpc.entry((&key.namespace, service, port)).or_insert(key);
+                }
+            }
+        }
+        statuses.grpc = grpc;
+        statuses
+    }
+
+    /// The entries that this controller should have in `status.parents`. `existing` are the ones that it has: they keep the
+    /// times of conditions that have not changed.
+    pub fn entries(&self, key: &RouteKey, route: &RouteObject, existing: &[Value], now: &Time) -> Vec<Value> {
+        // Backend references of the Gateway API name their domain and port, so only the protocol matters.
+        let origin = if *key.0 == UdpRoute::RESOURCE { Origin::IngressUdp } else { Origin::Ingress };
+        let resolved = self.resolve_backends(route, origin);
+        let of_services = route.parents.iter().map(|(parent, service)| {
+            let accepted = self.accept(key, route, service.as_ref());
+            entry::entry(parent, ROUTE_CONTROLLER, (&accepted, &resolved), route.generation)
+        });
+        let by_gateways = self.ingresses.routes.get(key);
+        let refs = by_gateways.and_then(|result| result.refs.clone()).map_or(Ok(()), Err);
+        // An unsupported kind is reported first, because no grant allows it.
+        let refs =
+            if route.backends.is_err() { resolved.clone() } else { refs.and_then(|()| resolved.clone()) };
+        let accepted = by_gateways.map(|result| result.accepted.as_slice()).unwrap_or_default();
+        let of_gateways = accepted.iter().filter(|(parent, _)| route.gateways.contains(parent));
+        let of_gateways = of_gateways.map(|(parent, accepted)| {
+            let problem = route.problem.as_ref().map(|problem| Cause::new("UnsupportedValue", problem));
+            let accepted = problem.map_or_else(|| accepted.clone(), Err);
+            entry::entry(parent, GATEWAY_CONTROLLER, (&accepted, &refs), route.generation)
+        });
+        let entries: Vec<Value> = of_services.chain(of_gateways).collect();
+        match with_times(entries.into(), &existing.into(), now) {
+            Value::Array(entries) => entries,
+            _ => Vec::new(),
+        }
+    }
+
+    /// Whether sidecars follow the route for requests to `parent`.
+    fn accept(&self, key: &RouteKey, route: &RouteObject, parent: Option<&Parent>) -> Result<(), Cause> {
+        if let Some(problem) = &route.problem {
+            return Err(Cause::new("UnsupportedValue", problem.clone()));
+        }
+        let Some(Parent { service, port }) = parent else { return Ok(()) };
+        let ports = self.ports(service, *port);
+        let ports = ports.map_err(|message| Cause::new("NoMatchingParent", message))?;
+        let is_headless =
+            self.catalog.get(Domain::Cluster, &service.id).is_some_and(|found| found.addresses.is_empty());
+        if is_headless && service.domain != Some(Domain::Clusterset) {
+            let message = format!("Service {} has no cluster IP, so clients call its pods", service.id);
+            return Err(Cause::new("NoMatchingParent", message));
+        }
+        let (kind, key) = key;
+        if **kind == GrpcRoute::RESOURCE {
+            return Ok(());
+        }
+        let others = ports.into_iter().map(|port| self.grpc.get(&(&key.namespace, service, port)));
+        match others.collect::<Option<Vec<_>>>().as_deref() {
+            Some([other, ..]) => {
+                Err(Cause::new("Conflicted", format!("GRPCRoute {other} has precedence for the same port")))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn resolve_backends(&self, route: &RouteObject, origin: Origin) -> Result<(), Cause> {
+        let backends = route.backends.as_ref();
+        let backends = backends.map_err(|message| Cause::new("InvalidKind", message.clone()))?;
+        let missing = backends.iter().find_map(|to| self.resolve(to, origin).err());
+        missing.map_or(Ok(()), |message| Err(Cause::new("BackendNotFound", message)))
+    }
+
+    /// The ports of the service that `port` selects; `None` selects all. Errors say what does not exist.
+    fn ports(&self, service: &ServiceRef, port: Option<NonZeroU16>) -> Result<BTreeSet<NonZeroU16>, String> {
+        self.resolve(&Destination { service: service.clone(), port, subset: None }, Origin::Ingress)
+    }
+
+    fn resolve(&self, to: &Destination, origin: Origin) -> Result<BTreeSet<NonZeroU16>, String> {
+        let kind = if to.service.domain == Some(Domain::Clusterset) { "ServiceImport" } else { "Service" };
+        let (id, protocol) = (&to.service.id, if origin == Origin::IngressUdp { "UDP" } else { "TCP" });
+        match (self.catalog.resolve(to, origin), to.port) {
+            (Ok(backend), _) => Ok([backend.port.port].into()),
+            (Err(Unresolved::Port(ports)), None) => Ok(ports),
+            (Err(Unresolved::Port(_)), Some(port)) => {
+                Err(format!("{kind} {id} has no {protocol} port {port}"))
+            }
+            _ => Err(format!("there is no {kind} {id} with a {protocol} port")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,145 @@
+//! LDS: the listeners for local clients.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::time::Duration;
+
+use agent_data_plane::{EgressListener, ServicePortId};
+use agent_envoy_api::envoy::config::core::v3::address::Address as Kind;
+use agent_envoy_api::envoy::config::core::v3::{Address, ExtensionConfigSource, TrafficDirection};
+use agent_envoy_api::envoy::config::listener::v3 as lds;
+use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3 as hcm;
+use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::{
+    TcpProxy, UpstreamConnectMode, tcp_proxy,
+};
+use agent_envoy_api::envoy::r#type::v3::{HashPolicy, hash_policy};
+use federation_model::AppProtocol;
+use prost::{Message, Name};
+
+use super::filter_state;
+use super::messages::{KEEPALIVE, address, ads, any, duration};
+use crate::http;
+use crate::http::rules;
+use crate::security::gate::Stage;
+
+/// The name of the HTTP proxy listener and of its route configuration.
+pub const OUTBOUND_HTTP: &str = "outbound_http";
+
+/// Connection attempts for one client. After two failures, Envoy ejects the target and selects another one.
+const MAX_CONNECT_ATTEMPTS: u32 = 5;
+
+/// The HTTP proxy listener. The `Host` header of a request selects the imported service.
+pub fn outbound_http(listen: SocketAddr, follows_routes: bool) -> lds::Listener {
+    let filters = if follows_routes { rules::filters().into() } else { Vec::new() };
+    let manager = hcm::HttpConnectionManager {
+        route_specifier: Some(http::rds(OUTBOUND_HTTP)),
+        ..http::manager(OUTBOUND_HTTP, Vec::new(), filters)
+    };
+    let filters =
+        vec![filter_state::client(), filter("envoy.filters.network.http_connection_manager", &manager)];
+    single_chain(OUTBOUND_HTTP.to_owned(), listen, TrafficDirection::Outbound, chain("", filters))
+}
+
+/// The listeners `<vip>_<port>` of a service port that is not declared as HTTP. Without `bind` they have no socket, and
+/// serve connections that are redirected to another listener.
+pub fn tcp(id: &ServicePortId, port: &EgressListener, bind: bool) -> Vec<lds::Listener> {
+    let vips = port.vip.iter().filter(|_| matches!(port.app, AppProtocol::Tcp | AppProtocol::Undeclared));
+    let listener = |&vip: &IpAddr| {
+        let client = port.sticky.then(filter_state::client);
+        let filters = client.into_iter().chain([tcp_proxy(&id.envoy_cluster(), port.sticky)]).collect();
+        let (name, listen) = (format!("{vip}_{}", id.port), SocketAddr::new(vip, id.port.get()));
+        let listener = single_chain(name, listen, TrafficDirection::Outbound, chain("", filters));
+        lds::Listener { bind_to_port: Some(bind), ..listener }
+    };
+    vips.map(listener).collect()
+}
+
+/// A listener with one filter chain.
+pub(crate) fn single_chain(
+    name: String,
+    listen: SocketAddr,
+    direction: TrafficDirection,
+    chain: lds::FilterChain,
+) -> lds::Listener {
+    lds::Listener {
+        name,
+        address: Some(address(listen)),
+        filter_chains: vec![chain],
+        traffic_direction: direction.into(),
+        tcp_keepalive: Some(KEEPALIVE),
+        ..lds::Listener::default()
+    }
+}
+
+pub(crate) fn chain(name: &str, filters: Vec<lds::Filter>) -> lds::FilterChain {
+    lds::FilterChain { name: name.to_owned(), filters, ..lds::FilterChain::default() }
+}
+
+/// Forwards connections to a cluster; if `sticky`, those of one client to the same target.
+pub(crate) fn tcp_proxy(cluster: &str, sticky: bool) -> lds::Filter {
+    filter("envoy.filters.network.tcp_proxy", &forward_to(cluster, sticky))
+}
+
+/// The configuration of [`tcp_proxy`].
+pub(crate) fn forward_to(cluster: &str, sticky: bool) -> TcpProxy {
+    let key = filter_state::CLIENT.to_owned();
+    let by_client = hash_policy::PolicySpecifier::FilterState(hash_policy::FilterState { key });
+    let by_client = HashPolicy { policy_specifier: Some(by_client) };
+    TcpProxy {
+        stat_prefix: cluster.to_owned(),
+        cluster_specifier: Some(tcp_proxy::ClusterSpecifier::Cluster(cluster.to_owned())),
+        hash_policy: sticky.then_some(by_client).into_iter().collect(),
+        max_connect_attempts: Some(MAX_CONNECT_ATTEMPTS),
+        // Only the client and the service know how long a connection may be idle.
+        idle_timeout: Some(duration(Duration::ZERO)),
+        ..TcpProxy::default()
+    }
+}
+
+/// Connects upstream only when a gate at `stage` has decided.
+pub(crate) fn after_gate(stage: Stage, proxy: TcpProxy) -> TcpProxy {
+    match stage {
+        Stage::Accept => proxy,
+        Stage::Handshake => TcpProxy {
+            upstream_connect_mode: UpstreamConnectMode::OnDownstreamTlsHandshake.into(),
+            max_early_data_bytes: Some(16 * 1024),
+            ..proxy
+        },
+    }
+}
+
+/// A filter with the configuration `M` that Envoy requests by its name.
+pub(crate) fn discovered<M: Name>(name: &str) -> lds::Filter {
+    let source = ExtensionConfigSource { config_source: Some(ads()), type_urls: vec![M::type_url()] };
+    lds::Filter { name: name.to_owned(), config_type: Some(lds::filter::ConfigType::ConfigDiscovery(source)) }
+}
+
+pub(crate) fn filter<M: Message + Name>(name: &str, config: &M) -> lds::Filter {
+    let config = lds::filter::ConfigType::TypedConfig(any(config));
+    lds::Filter { name: name.to_owned(), config_type: Some(config) }
+}
+
+/// The filter chain for connections that are not allowed.
+pub(crate) const REFUSED: &str = "refused";
+
+/// Closes connections. There is no such cluster, so Envoy counts them in `tcp.refused`.
+pub(crate) fn refuse() -> lds::Filter {
+    tcp_proxy(REFUSED, false)
+}
+
+pub(crate) fn listener_filter<M: Message + Name>(name: &str, config: &M) -> lds::ListenerFilter {
+    lds::ListenerFilter {
+        name: format!("envoy.filters.listener.{name}"),
+        config_type: Some(lds::listener_filter::ConfigType::TypedConfig(any(config))),
+        ..lds::ListenerFilter::default()
+    }
+}
+
+/// All addresses of the pod. `ipv6` includes those of IPv4.
+pub(crate) fn any_address(port: u16, ipv6: bool) -> Address {
+    let ip: IpAddr = if ipv6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() };
+    let mut address = address(SocketAddr::new(ip, port));
+    if let Some(Kind::SocketAddress(socket)) = &mut address.address {
+        socket.ipv4_compat = ipv6;
+    }
+    address
+}

@@ -1,0 +1,77 @@
+//! SDS: the certificate of an Envoy, and the trust bundles for its peers. The secrets have the same names as SPIRE's,
+//! so that an Envoy configured for SPIRE works with the agent, and the reverse.
+
+use agent_data_plane::GatewayConfig;
+use agent_envoy_api::envoy::extensions::transport_sockets::tls::v3 as tls;
+use federation_model::bundle::CaCertificate;
+use federation_model::{Bundle, TrustDomain};
+use federation_trust::bundle_set::bundle_to_pem;
+use federation_trust::{BundleSet, Identity};
+use tls::spiffe_cert_validator_config::TrustDomain as DomainBundle;
+
+use super::messages::{extension, inline};
+
+/// The certificate and key of the Envoy.
+pub const DEFAULT: &str = "default";
+/// The CA certificates of the cluster's own trust domain.
+pub const ROOT_CA: &str = "ROOTCA";
+/// The CA certificates of all trust domains. Each validates only certificates of its own domain.
+pub const ALL: &str = "ALL";
+
+/// The certificate and key of the Envoy, under the names `default` and its SPIFFE id.
+pub fn certificates(identity: &Identity) -> Vec<tls::Secret> {
+    let (chain, key) = identity.to_pem();
+    let certificate = tls::TlsCertificate {
+        certificate_chain: Some(inline(chain)),
+        private_key: Some(inline(key.to_string())),
+        ..tls::TlsCertificate::default()
+    };
+    let named = |name| {
+        let certificate = tls::secret::Type::TlsCertificate(certificate.clone());
+        tls::Secret { name, r#type: Some(certificate) }
+    };
+    [DEFAULT.to_owned(), identity.id().to_string()].map(named).into()
+}
+
+/// The validation contexts of all Envoys: one per trust domain, `ROOTCA` and `ALL`.
+pub fn validation_contexts(config: &GatewayConfig) -> Vec<tls::Secret> {
+    let domains: Vec<DomainBundle> =
+        config.bundles.iter().filter_map(|(domain, bundle)| domain_bundle(domain, bundle)).collect();
+    let mut secrets = Vec::new();
+    for domain in &domains {
+        secrets.push(validation_context(format!("spiffe://{}", domain.name), vec![domain.clone()]));
+        if domain.name == config.trust_domain.as_str() {
+            secrets.push(validation_context(ROOT_CA.to_owned(), vec![domain.clone()]));
+        }
+    }
+    if !domains.is_empty() {
+        // Envoy rejects a validator without trust domains.
+        secrets.push(validation_context(ALL.to_owned(), domains));
+    }
+    secrets
+}
+
+/// Uses the SPIFFE validator, which checks a certificate only against the bundle of its own trust domain. With one list
+/// of trusted CAs, every cluster could issue certificates for all others.
+fn validation_context(name: String, trust_domains: Vec<DomainBundle>) -> tls::Secret {
+    let config =
+        tls::SpiffeCertValidatorConfig { trust_domains, ..tls::SpiffeCertValidatorConfig::default() };
+    let context = tls::CertificateValidationContext {
+        custom_validator_config: Some(extension("envoy.tls.cert_validator.spiffe", &config)),
+        ..tls::CertificateValidationContext::default()
+    };
+    tls::Secret { name, r#type: Some(tls::secret::Type::ValidationContext(context)) }
+}
+
+/// The valid CA certificates of a trust domain; `None` if there are none, so that its certificates are rejected. Envoy
+/// would reject the whole secret for one invalid CA certificate. The agent reports those when it receives the bundle.
+fn domain_bundle(domain: &TrustDomain, bundle: &Bundle) -> Option<DomainBundle> {
+    let with = |authorities| Bundle { authorities, ..bundle.clone() };
+    let is_valid = |ca: &&CaCertificate| BundleSet::from_bundles([&with(vec![(*ca).clone()])]).1.is_empty();
+    let valid: Vec<CaCertificate> = bundle.authorities.iter().filter(is_valid).cloned().collect();
+    (!valid.is_empty()).then(|| DomainBundle {
+        name: domain.to_string(),
+        trust_bundle: Some(inline(bundle_to_pem(&with(valid)))),
+        ..DomainBundle::default()
+    })
+}

@@ -1,0 +1,173 @@
+//! The transport sockets of Envoy: plain TCP, and mTLS with SPIFFE ids.
+
+use std::collections::BTreeMap;
+
+use agent_data_plane::{EgressListener, ExpectedPeer, Target, Via};
+use agent_envoy_api::envoy::config::core::v3::TransportSocket;
+use agent_envoy_api::envoy::config::core::v3::transport_socket::ConfigType;
+use agent_envoy_api::envoy::extensions::transport_sockets::raw_buffer::v3::RawBuffer;
+use agent_envoy_api::envoy::extensions::transport_sockets::tls::v3 as tls;
+use agent_envoy_api::envoy::r#type::matcher::v3::StringMatcher;
+use federation_model::{SpiffeId, TrustDomain};
+use prost::{Message, Name};
+use tls::common_tls_context::{CombinedCertificateValidationContext, ValidationContextType};
+use tls::downstream_tls_context::SessionTicketKeysType;
+use tls::tls_parameters::TlsProtocol;
+
+use super::messages::{ads, any, exact, prefix};
+use super::secret;
+
+/// The key in the metadata of an endpoint that selects its transport socket.
+pub const MATCH_KEY: &str = "tlsMode";
+/// The transport socket without TLS.
+pub const PLAIN: &str = "plain";
+/// ALPN towards gateways: Istio's protocol name for traffic between meshes.
+pub(crate) const ALPN_UPSTREAM: [&str; 1] = ["istio"];
+/// ALPN protocols accepted from clients, the preferred one first.
+const ALPN_DOWNSTREAM: [&str; 3] = ["istio", "h2", "http/1.1"];
+
+/// The mTLS settings for a target.
+#[derive(Debug, Clone, Copy)]
+pub struct Mtls<'a> {
+    sni: &'a str,
+    trust_domain: &'a TrustDomain,
+    expect: &'a ExpectedPeer,
+    /// Whether the hostname of each endpoint replaces the SNI.
+    names_endpoint: bool,
+}
+
+/// The name of the transport socket for a target.
+pub fn mode(modes: &BTreeMap<String, Mtls<'_>>, target: &Target) -> String {
+    let matches = |mtls: &Mtls<'_>| match &target.via {
+        Via::Plain => false,
+        Via::Mtls { sni, trust_domain, expect } => {
+            mtls.sni == sni
+                && mtls.trust_domain == trust_domain
+                && mtls.expect == expect
+                && mtls.names_endpoint == target.remote.is_some()
+        }
+    };
+    modes.iter().find(|(_, mtls)| matches(mtls)).map_or_else(|| PLAIN.to_owned(), |(name, _)| name.clone())
+}
+
+/// The distinct mTLS settings of a port's targets, by the name of their transport socket: `mtls:<trust domain>`, with a
+/// number if a trust domain has several.
+pub fn modes(port: &EgressListener) -> BTreeMap<String, Mtls<'_>> {
+    let mut modes: BTreeMap<String, Mtls<'_>> = BTreeMap::new();
+    for target in port.groups.iter().flat_map(|group| &group.targets) {
+        let Via::Mtls { sni, trust_domain, expect } = &target.via else { continue };
+        if mode(&modes, target) != PLAIN {
+            continue;
+        }
+        let domain = format!("mtls:{trust_domain}");
+        let count = modes.keys().filter(|name| name.split('#').next() == Some(&domain)).count();
+        let name = if count == 0 { domain } else { format!("{domain}#{count}") };
+        modes.insert(name, Mtls { sni, trust_domain, expect, names_endpoint: target.remote.is_some() });
+    }
+    modes
+}
+
+/// Plain TCP.
+pub fn plain() -> TransportSocket {
+    socket("envoy.transport_sockets.raw_buffer", &RawBuffer {})
+}
+
+/// mTLS to a target. Envoy accepts only the expected SPIFFE ids, and only from the trust domain of the target.
+pub fn upstream(mtls: &Mtls<'_>, alpn: &[&str]) -> TransportSocket {
+    let domain = mtls.trust_domain;
+    let mut expected: Vec<_> = match mtls.expect {
+        ExpectedPeer::AnyOfNamespace(ns) => vec![uri(prefix(format!("spiffe://{domain}/ns/{ns}/sa/")))],
+        ExpectedPeer::OneOf(ids) => {
+            let ids = ids.iter().filter(|id| id.trust_domain() == domain);
+            ids.map(|id| uri(exact(id.to_string()))).collect()
+        }
+    };
+    if expected.is_empty() {
+        // Envoy accepts every id if the list is empty. No workload has an id without a path (SPIFFE-ID, section 2.2).
+        expected.push(uri(exact(format!("spiffe://{domain}"))));
+    }
+    // A handshake takes one round trip, but two with TLS 1.2, which Envoy otherwise uses as a client.
+    let tls13 = tls::TlsParameters {
+        tls_minimum_protocol_version: TlsProtocol::TlSv13.into(),
+        tls_maximum_protocol_version: TlsProtocol::TlSv13.into(),
+        cipher_suites: Vec::new(),
+    };
+    let common = tls::CommonTlsContext { tls_params: Some(tls13), ..common(alpn, expected) };
+    let context = tls::UpstreamTlsContext {
+        common_tls_context: Some(common),
+        sni: mtls.sni.to_owned(),
+        auto_host_sni: mtls.names_endpoint,
+        max_session_keys: Some(0),
+        ..tls::UpstreamTlsContext::default()
+    };
+    socket("envoy.transport_sockets.tls", &context)
+}
+
+fn uri(matcher: StringMatcher) -> tls::SubjectAltNameMatcher {
+    tls::SubjectAltNameMatcher {
+        san_type: tls::subject_alt_name_matcher::SanType::Uri.into(),
+        matcher: Some(matcher),
+        ..Default::default()
+    }
+}
+
+/// mTLS from clients of these trust domains. The RBAC filter alone would let others receive what a server sends first.
+pub fn downstream<'a>(domains: impl Iterator<Item = &'a TrustDomain>) -> TransportSocket {
+    // The last one matches no client. An empty list would match all.
+    let expected =
+        domains.map(|domain| prefix(format!("spiffe://{domain}/"))).chain([exact("spiffe://".to_owned())]);
+    server(&ALPN_DOWNSTREAM, expected.map(uri).collect())
+}
+
+/// mTLS from all known trust domains, for connections that are redirected to a sidecar. It negotiates no ALPN protocol, so that Envoy
+/// detects the version of HTTP from the data.
+pub(crate) fn sidecar() -> TransportSocket {
+    server(&[], Vec::new())
+}
+
+/// mTLS from one identity.
+pub(crate) fn from_only(client: &SpiffeId) -> TransportSocket {
+    server(&[], vec![uri(exact(client.to_string()))])
+}
+
+/// mTLS to one identity.
+pub(crate) fn to_only(server: &SpiffeId, sni: &str) -> TransportSocket {
+    let expect = &ExpectedPeer::OneOf([server.clone()].into());
+    upstream(
+        &Mtls { sni, trust_domain: server.trust_domain(), expect, names_endpoint: false },
+        &ALPN_UPSTREAM,
+    )
+}
+
+fn server(alpn: &[&str], expected: Vec<tls::SubjectAltNameMatcher>) -> TransportSocket {
+    let context = tls::DownstreamTlsContext {
+        common_tls_context: Some(common(alpn, expected)),
+        require_client_certificate: Some(true),
+        // A resumed session does not check the client's certificate again.
+        session_ticket_keys_type: Some(SessionTicketKeysType::DisableStatelessSessionResumption(true)),
+        disable_stateful_session_resumption: true,
+        ..tls::DownstreamTlsContext::default()
+    };
+    socket("envoy.transport_sockets.tls", &context)
+}
+
+fn common(alpn: &[&str], expected: Vec<tls::SubjectAltNameMatcher>) -> tls::CommonTlsContext {
+    let secret = |name: &str| tls::SdsSecretConfig { name: name.to_owned(), sds_config: Some(ads()) };
+    let validation = CombinedCertificateValidationContext {
+        default_validation_context: Some(tls::CertificateValidationContext {
+            match_typed_subject_alt_names: expected,
+            ..tls::CertificateValidationContext::default()
+        }),
+        validation_context_sds_secret_config: Some(secret(secret::ALL)),
+    };
+    tls::CommonTlsContext {
+        tls_certificate_sds_secret_configs: vec![secret(secret::DEFAULT)],
+        alpn_protocols: alpn.iter().map(|&name| name.to_owned()).collect(),
+        validation_context_type: Some(ValidationContextType::CombinedValidationContext(validation)),
+        ..tls::CommonTlsContext::default()
+    }
+}
+
+pub(crate) fn socket<M: Message + Name>(name: &str, config: &M) -> TransportSocket {
+    TransportSocket { name: name.to_owned(), config_type: Some(ConfigType::TypedConfig(any(config))) }
+}

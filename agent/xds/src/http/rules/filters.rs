@@ -1,0 +1,92 @@
+//! HTTP filters that only some rules configure.
+
+use std::collections::BTreeMap;
+
+use agent_envoy_api::envoy::extensions::filters::common::fault::v3::FaultDelay;
+use agent_envoy_api::envoy::extensions::filters::common::fault::v3::fault_delay::FaultDelaySecifier;
+use agent_envoy_api::envoy::extensions::filters::http::cors::v3::{Cors as CorsFilter, CorsPolicy};
+use agent_envoy_api::envoy::extensions::filters::http::fault::v3::fault_abort::ErrorType;
+use agent_envoy_api::envoy::extensions::filters::http::fault::v3::{FaultAbort, HttpFault};
+use agent_envoy_api::envoy::extensions::filters::http::header_mutation::v3::{
+    HeaderMutation, HeaderMutationPerRoute, Mutations,
+};
+use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3::HttpFilter;
+use agent_envoy_api::envoy::r#type::v3::FractionalPercent;
+use agent_envoy_api::envoy::r#type::v3::fractional_percent::DenominatorType;
+use agent_policy::{Abort, Cors, Fault, Share};
+use prost_types::Any;
+
+use super::matching::text;
+use crate::common::messages::{any, duration};
+use crate::http::mutation::HeaderAppendAction;
+use crate::http::{http_filter, mutation};
+
+const CORS: &str = "envoy.filters.http.cors";
+const MUTATION: &str = "envoy.filters.http.header_mutation";
+const FAULT: &str = "envoy.filters.http.fault";
+
+/// The filters. They do nothing unless a rule configures them.
+pub(crate) fn filters() -> [HttpFilter; 2] {
+    [http_filter(CORS, &CorsFilter {}), http_filter(FAULT, &HttpFault::default())]
+}
+
+/// The filters of Gateways.
+pub(crate) fn gateway_filters() -> impl Iterator<Item = HttpFilter> {
+    // First, so that it sees the responses of the next one.
+    std::iter::once(http_filter(MUTATION, &HeaderMutation::default())).chain(filters())
+}
+
+/// What a rule configures.
+pub(super) fn settings(fault: &Fault, cors: Option<&Cors>) -> BTreeMap<String, Any> {
+    let fault = (*fault != Fault::default()).then(|| (FAULT.to_owned(), any(&faults(fault))));
+    // For requests with cookies, browsers take `*` for the name of a method or header.
+    let is_literal =
+        |cors: &&Cors| cors.credentials && cors.methods.iter().chain(&cors.headers).any(|name| name == "*");
+    let requested = cors.filter(is_literal).map(|_| (MUTATION.to_owned(), any(&allow_requested())));
+    let cors = cors.map(|cors| (CORS.to_owned(), any(&policy(cors))));
+    fault.into_iter().chain(cors).chain(requested).collect()
+}
+
+pub(crate) fn fraction(share: Share) -> FractionalPercent {
+    FractionalPercent { numerator: share.millionths, denominator: DenominatorType::Million.into() }
+}
+
+/// Replaces the allowed methods and headers in the answer to a preflight request by the requested ones.
+fn allow_requested() -> HeaderMutationPerRoute {
+    let replace = |allowed: &str, requested: &str| {
+        mutation::set(allowed, &format!("%REQ({requested})%"), HeaderAppendAction::OverwriteIfExists)
+    };
+    let response_mutations = vec![
+        replace("access-control-allow-methods", "access-control-request-method"),
+        replace("access-control-allow-headers", "access-control-request-headers"),
+    ];
+    HeaderMutationPerRoute { mutations: Some(Mutations { response_mutations, ..Mutations::default() }) }
+}
+
+fn faults(fault: &Fault) -> HttpFault {
+    let delay = fault.delay.as_ref().map(|delay| FaultDelay {
+        fault_delay_secifier: Some(FaultDelaySecifier::FixedDelay(duration(delay.time))),
+        percentage: Some(fraction(delay.share)),
+    });
+    let abort = fault.abort.as_ref().map(|Abort { share, status, is_grpc }| FaultAbort {
+        error_type: Some(if *is_grpc {
+            ErrorType::GrpcStatus(*status)
+        } else {
+            ErrorType::HttpStatus(*status)
+        }),
+        percentage: Some(fraction(*share)),
+    });
+    HttpFault { delay, abort }
+}
+
+fn policy(cors: &Cors) -> CorsPolicy {
+    CorsPolicy {
+        allow_origin_string_match: cors.origins.iter().map(text).collect(),
+        allow_methods: cors.methods.join(","),
+        allow_headers: cors.headers.join(","),
+        expose_headers: cors.expose.join(","),
+        max_age: cors.max_age.map(|age| age.as_secs().to_string()).unwrap_or_default(),
+        allow_credentials: Some(cors.credentials),
+        forward_not_matching_preflights: Some(cors.forwards_others),
+    }
+}

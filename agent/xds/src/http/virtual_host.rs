@@ -1,0 +1,72 @@
+//! The virtual host of a service port with HTTP routes.
+
+use std::sync::Arc;
+
+use agent_envoy_api::envoy::config::route::v3 as rds;
+use agent_ir::{BackendId, Routes};
+use agent_policy::{Client, PortRoute};
+use rds::route_action::ClusterSpecifier;
+
+use super::rules::RouteContext;
+use super::{route, rules};
+use crate::outbound::capture::host_name;
+use crate::resource::Resource;
+use crate::{telemetry, upstream};
+
+/// The routes to `cluster` or its destinations, from the rules that apply to a client. `name` gives the cluster of a backend.
+pub(crate) fn routes(
+    id: &BackendId,
+    routes: &Routes,
+    cluster: &str,
+    name: fn(&BackendId) -> String,
+    applies: impl Fn(&PortRoute) -> bool,
+) -> Vec<rds::Route> {
+    let context = RouteContext {
+        cluster: Some(cluster),
+        port: id.port.port.get(),
+        tls: false,
+        hash: routes.hash.as_ref(),
+        resolve: &|to| routes.backend(to).map(name),
+    };
+    let mut rules = routes.rules.0.iter().filter(|rule| applies(rule)).peekable();
+    if rules.peek().is_none() {
+        return route::forward_all(
+            String::new(),
+            ClusterSpecifier::Cluster(cluster.to_owned()),
+            context.hash,
+        )
+        .routes;
+    }
+    let hash = |rule: &PortRoute| {
+        context.hash.or_else(|| rule.action.destinations().find_map(|to| routes.destination_hashes.get(to)))
+    };
+    rules
+        .flat_map(|rule| rules::routes(rule, &RouteContext { hash: hash(rule), ..context }))
+        .chain([rules::not_found()])
+        .collect()
+}
+
+/// A virtual host of sidecars (VHDS).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct VirtualHost {
+    pub(crate) id: BackendId,
+    pub(crate) routes: Arc<Routes>,
+    pub(crate) cluster: String,
+    pub(crate) domains: Vec<String>,
+}
+
+impl VirtualHost {
+    /// The resource for one client, or with all rules.
+    pub(crate) fn encode(&self, client: Option<Client<'_>>) -> (String, Resource) {
+        let applies = client.map(|client| self.routes.rules.applicable(client));
+        let applies = |rule: &PortRoute| applies.as_ref().is_none_or(|applies| applies(rule));
+        let host = rds::VirtualHost {
+            name: host_name(&self.cluster),
+            domains: self.domains.clone(),
+            routes: routes(&self.id, &self.routes, &self.cluster, upstream::name, applies),
+            metadata: Some(telemetry::service_metadata(&self.id.host())),
+            ..rds::VirtualHost::default()
+        };
+        (host.name.clone(), Resource::new(&host))
+    }
+}

@@ -1,0 +1,153 @@
+//! The listener of a sidecar for connections to its application, which are redirected to it.
+//!
+//! Peers with a sidecar or gateway send the name of a service port as SNI, in Istio's format. All other connections, with or
+//! without TLS, belong to the application: they are forwarded as they are, unless the port requires mTLS.
+
+mod builder;
+mod chain;
+mod selection;
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use agent_data_plane::sidecars::PortSet;
+use agent_data_plane::{DETECTION_TIME, UNREACHED_HEADER};
+use agent_envoy_api::envoy::config::accesslog::v3::access_log_filter::FilterSpecifier;
+use agent_envoy_api::envoy::config::accesslog::v3::{AccessLogFilter, ResponseFlagFilter};
+use agent_envoy_api::envoy::config::core::v3::{HeaderValue, HeaderValueOption, TrafficDirection};
+use agent_envoy_api::envoy::config::listener::v3 as lds;
+use agent_envoy_api::envoy::config::route::v3 as rds;
+use agent_envoy_api::envoy::extensions::filters::listener::http_inspector::v3::HttpInspector;
+use agent_envoy_api::envoy::extensions::filters::listener::original_dst::v3::OriginalDst;
+use agent_envoy_api::envoy::extensions::filters::listener::tls_inspector::v3::TlsInspector;
+use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3 as hcm;
+use federation_model::AppProtocol;
+use hcm::http_connection_manager::{ForwardClientCertDetails, RouteSpecifier, SetCurrentClientCertDetails};
+use rds::route_action::ClusterSpecifier;
+
+use self::chain::Chain;
+use super::http;
+use super::http::mutation::{self, HeaderAppendAction};
+use crate::common::listener::{REFUSED, any_address, filter, forward_to, listener_filter, refuse};
+use crate::common::messages::{KEEPALIVE, duration};
+use crate::common::{filter_state, tls};
+use crate::http::route;
+use crate::outbound::capture::APPLICATION;
+use crate::security;
+use crate::security::gate::Stage;
+use crate::security::peers;
+
+pub(crate) use self::builder::InboundBuilder;
+
+/// The name of the listener.
+pub(crate) const LISTENER: &str = "inbound";
+/// The port to which connections are redirected.
+const INBOUND_PORT: u16 = 15_006;
+
+/// The ports that require mTLS, the declared protocols, the ports that lead to other addresses, and whether the pod has IPv6.
+type ListenerInput = (PortSet, BTreeMap<u16, AppProtocol>, BTreeMap<u16, SocketAddr>, bool);
+
+/// The listener. Its filter chains depend only on what must close their connections: the first moment at which
+/// all ports require mTLS. [`peers`] and [`access`] have the rules.
+fn listener((required, protocols, forwards, ipv6): &ListenerInput) -> lds::Listener {
+    let refused =
+        lds::FilterChain { name: REFUSED.to_owned(), filters: vec![refuse()], ..lds::FilterChain::default() };
+    let chains = Chain::ALL.into_iter().filter(|chain| chain.is_mtls() || *required != PortSet::all());
+    let filter_chains = chains.map(|chain| filter_chain(chain, forwards)).chain([refused]).collect();
+    lds::Listener {
+        name: LISTENER.to_owned(),
+        tcp_keepalive: Some(KEEPALIVE),
+        address: Some(any_address(INBOUND_PORT, *ipv6)),
+        listener_filters: vec![
+            listener_filter("original_dst", &OriginalDst {}),
+            listener_filter("tls_inspector", &TlsInspector {}),
+            listener_filter("http_inspector", &HttpInspector {}),
+        ],
+        listener_filters_timeout: Some(duration(DETECTION_TIME)),
+        continue_on_listener_filters_timeout: true,
+        filter_chain_matcher: Some(selection::matcher(required, protocols)),
+        filter_chains,
+        traffic_direction: TrafficDirection::Inbound.into(),
+        access_log: vec![security::plain_text_log()],
+        ..lds::Listener::default()
+    }
+}
+
+fn filter_chain(chain: Chain, forwards: &BTreeMap<u16, SocketAddr>) -> lds::FilterChain {
+    let tcp_proxy = |stage| security::authorized_tcp_proxy(stage, forward_to(APPLICATION, false));
+    let mut filters = if chain.is_mtls() { peers::network_filters().into() } else { Vec::new() };
+    filters.extend((!forwards.is_empty()).then(|| filter_state::address_by_port(forwards)));
+    match chain {
+        Chain::MtlsHttp | Chain::PlainHttp => {
+            filters.push(http_proxy(APPLICATION, chain.is_mtls(), Some(peers::http_filter())))
+        }
+        Chain::MtlsTcp => {
+            filters.extend([peers::tcp_gate()].into_iter().chain(tcp_proxy(Stage::Handshake)));
+        }
+        Chain::PlainTcp => filters.extend(tcp_proxy(Stage::Accept)),
+    }
+    lds::FilterChain {
+        name: chain.name().to_owned(),
+        filters,
+        transport_socket: chain.is_mtls().then(tls::sidecar),
+        ..lds::FilterChain::default()
+    }
+}
+
+/// Tells the proxy of the client why the application has not responded, so that it can retry as it would without this sidecar.
+fn mark_failures() -> hcm::LocalReplyConfig {
+    let mark = |flags: &[&str], name: &str, value: &str| {
+        let header = HeaderValue { key: name.to_owned(), value: value.to_owned() };
+        let filter = ResponseFlagFilter { flags: flags.iter().map(ToString::to_string).collect() };
+        hcm::ResponseMapper {
+            filter: Some(AccessLogFilter {
+                filter_specifier: Some(FilterSpecifier::ResponseFlagFilter(filter)),
+            }),
+            headers_to_add: vec![HeaderValueOption { header: Some(header), ..HeaderValueOption::default() }],
+        }
+    };
+    // Envoy's flags for failed connections, closed ones and reset streams.
+    let mappers = vec![
+        mark(&["UF"], UNREACHED_HEADER, "unreachable"),
+        mark(&["UC", "UR"], route::RESET_HEADER, "true"),
+    ];
+    hcm::LocalReplyConfig { mappers }
+}
+
+/// Forwards requests. With mTLS, the header `x-forwarded-client-cert` contains the identity of the client; otherwise it is
+/// removed, because the client could have written anything.
+pub(crate) fn http_proxy(cluster: &str, is_mtls: bool, first: Option<hcm::HttpFilter>) -> lds::Filter {
+    let manager = http_manager(cluster, is_mtls, first.into_iter().chain(security::http_filters()).collect());
+    filter("envoy.filters.network.http_connection_manager", &security::with_logs(manager))
+}
+
+pub(crate) fn http_manager(
+    cluster: &str,
+    is_mtls: bool,
+    filters: Vec<hcm::HttpFilter>,
+) -> hcm::HttpConnectionManager {
+    let mutations = vec![
+        // Envoy would write `https` for the mTLS of a gateway, and applications would redirect to that scheme.
+        mutation::set("x-forwarded-proto", "http", HeaderAppendAction::AddIfAbsent),
+        // CGI and WSGI servers read `_` as `-`.
+        mutation::remove_matching("x[-_]forwarded[-_]client[-_]cert"),
+    ];
+    let routes = rds::RouteConfiguration {
+        name: APPLICATION.to_owned(),
+        virtual_hosts: vec![rds::VirtualHost {
+            domains: vec!["*".to_owned()],
+            ..route::forward_all(APPLICATION.to_owned(), ClusterSpecifier::Cluster(cluster.to_owned()), None)
+        }],
+        ..rds::RouteConfiguration::default()
+    };
+    let certificate =
+        if is_mtls { ForwardClientCertDetails::SanitizeSet } else { ForwardClientCertDetails::Sanitize };
+    hcm::HttpConnectionManager {
+        route_specifier: Some(RouteSpecifier::RouteConfig(routes)),
+        forward_client_cert_details: certificate.into(),
+        local_reply_config: Some(mark_failures()),
+        set_current_client_cert_details: is_mtls
+            .then(|| SetCurrentClientCertDetails { uri: true, ..SetCurrentClientCertDetails::default() }),
+        ..http::manager("inbound", mutations, filters)
+    }
+}

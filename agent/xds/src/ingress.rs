@@ -1,0 +1,85 @@
+//! The resources of a Gateway's Envoys, from its [`Ingress`].
+//!
+//! Changed weights and rules close no connection, because they are outside of the listeners: for HTTP in routes (RDS), for TCP in
+//! a filter (ECDS), for UDP in the endpoints (EDS). Certificates are secrets (SDS).
+//!
+//! Reading order: [`clusters`] → [`routes`] → [`http`] and [`tls`] → [`ports`] (listeners) → [`udp`].
+
+mod clusters;
+mod http;
+mod ports;
+mod routes;
+pub(crate) mod tls;
+mod udp;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use agent_ir::memo::{Memo, MemoTable};
+use agent_ir::{Backend, IngressGateway, Ir, RouteProtocol};
+use agent_policy::Ingress;
+
+use self::clusters::Clusters;
+use self::ports::Ports;
+use crate::common::listener::REFUSED;
+use crate::resource::{Resource, ResourceType, Resources, Snapshot};
+use crate::upstream;
+use crate::upstream::{Proxy, Upstream};
+
+/// Maximum amount of data that Envoy buffers for one connection, in bytes.
+pub(crate) const BUFFER_LIMIT: u32 = 32 * 1024;
+
+/// Encodes what has changed for one ingress gateway.
+#[derive(Debug, Default)]
+pub(crate) struct IngressBuilder {
+    upstreams: MemoTable<String, Arc<Backend>, Upstream>,
+    listeners: Memo<(Arc<Ingress>, Clusters, bool), Snapshot>,
+}
+
+impl IngressBuilder {
+    pub(crate) fn build(&mut self, ir: &Ir, gateway: &IngressGateway, ipv6: bool) -> Snapshot {
+        let snapshot =
+            self.listeners.get((Arc::clone(&gateway.listeners), Clusters::new(gateway), ipv6), listeners);
+        let mut snapshot = snapshot.as_ref().clone();
+        let routed =
+            gateway.backends.iter().filter(|((_, protocol), _)| *protocol != RouteProtocol::Udp).filter_map(
+                |(key, backend)| {
+                    let backend = backend.as_ref().ok()?;
+                    Some((clusters::name(key, &backend.id), Arc::clone(backend)))
+                },
+            );
+        let authorizers = ir
+            .authorizers
+            .values()
+            .filter_map(|id| Some((upstream::name(id), Arc::clone(ir.backends.get(id)?))));
+        let backends: BTreeMap<_, _> = routed.chain(authorizers).collect();
+        let upstreams = self
+            .upstreams
+            .update(backends, |name, backend| Upstream::new(name.clone(), backend, Proxy::Ingress));
+        let others: Vec<_> =
+            gateway.udp.iter().map(udp::upstream).chain([Upstream::without_endpoints(REFUSED)]).collect();
+        let [clusters, endpoints] =
+            upstream::by_type(upstreams.iter().map(|(_, upstream)| upstream.as_ref()).chain(&others));
+        snapshot.share(ResourceType::Cluster, &Resources::shared(clusters));
+        snapshot.share(ResourceType::Endpoint, &Resources::shared(endpoints));
+        snapshot
+    }
+}
+
+/// All resources that do not depend on endpoints.
+fn listeners((ingress, clusters, ipv6): &(Arc<Ingress>, Clusters, bool)) -> Snapshot {
+    let ports = Ports::new(ingress, clusters);
+    let mut snapshot = Snapshot::default();
+    snapshot.add(
+        ResourceType::Listener,
+        ports
+            .listeners(*ipv6)
+            .iter()
+            .map(|listener| (listener.name.clone(), Resource::new(listener)))
+            .collect(),
+    );
+    snapshot.add(ResourceType::Extension, ports.extensions);
+    snapshot.add(ResourceType::Route, ports.routes);
+    snapshot.add(ResourceType::Secret, tls::certificates(ingress));
+    snapshot
+}

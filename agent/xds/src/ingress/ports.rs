@@ -1,0 +1,194 @@
+//! LDS: the listeners, and what their filters refer to.
+
+use std::num::NonZeroU16;
+use std::time::Duration;
+
+use agent_envoy_api::envoy::config::core::v3::TrafficDirection;
+use agent_envoy_api::envoy::config::listener::v3 as lds;
+use agent_envoy_api::envoy::extensions::filters::listener::proxy_protocol::v3::ProxyProtocol;
+use agent_envoy_api::envoy::extensions::filters::listener::tls_inspector::v3::TlsInspector;
+use agent_envoy_api::envoy::extensions::filters::network::set_filter_state::v3::Config as SetFilterState;
+use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
+use agent_ir::RouteProtocol;
+use agent_policy::{Decrypted, Hostname, HttpHosts, Ingress, Targets, TcpPort, TlsHost};
+
+use super::clusters::Clusters;
+use super::http::Peers;
+use super::routes::{self, TlsConnection};
+use super::{BUFFER_LIMIT, http, tls, udp};
+use crate::common::listener::{REFUSED, any_address, discovered, forward_to, listener_filter, refuse};
+use crate::common::messages::{KEEPALIVE, duration, extension};
+use crate::common::{filter_state, tls as mesh_tls};
+use crate::encoder::MESH_CHAIN;
+use crate::outbound::capture::await_tcp_cluster;
+use crate::resource::{ByName, Resource};
+use crate::security;
+use crate::security::gate::Stage;
+use crate::security::peers;
+
+/// How long a TLS handshake may take.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// ALPN protocols for HTTPS, the preferred one first.
+const HTTPS: [&str; 2] = ["h2", "http/1.1"];
+
+/// All ports of a Gateway.
+pub(super) struct Ports<'a> {
+    ingress: &'a Ingress,
+    clusters: &'a Clusters,
+    listeners: Vec<(NonZeroU16, lds::Listener)>,
+    pub(super) routes: ByName,
+    pub(super) extensions: ByName,
+}
+
+impl<'a> Ports<'a> {
+    pub(super) fn new(ingress: &'a Ingress, clusters: &'a Clusters) -> Self {
+        let (listeners, routes, extensions) = Default::default();
+        let mut ports = Self { ingress, clusters, listeners, routes, extensions };
+        for (number, port) in &ingress.tcp {
+            let target = *ingress.target_ports.get(number).unwrap_or(number);
+            let listener = ports.tcp_listener(format!("ingress_{target}"), *number, port);
+            ports.listeners.push((target, listener));
+        }
+        ports
+    }
+
+    /// The listeners for all addresses of the pod.
+    pub(super) fn listeners(&self, ipv6: bool) -> Vec<lds::Listener> {
+        let tcp = self.listeners.iter().map(|(port, listener)| lds::Listener {
+            address: Some(any_address(port.get(), ipv6)),
+            ..listener.clone()
+        });
+        tcp.chain(self.ingress.udp.keys().map(|port| udp::listener(*port, ipv6))).collect()
+    }
+
+    /// Clients connect to the port `number`.
+    fn tcp_listener(&mut self, name: String, number: NonZeroU16, port: &TcpPort) -> lds::Listener {
+        let chain = |filters| lds::FilterChain { name: name.clone(), filters, ..lds::FilterChain::default() };
+        let (mut listener_filters, filter_chains) = match port {
+            TcpPort::Http(hosts) => {
+                (Vec::new(), vec![chain(self.http(&name, number, hosts, None, Peers::Anonymous))])
+            }
+            TcpPort::Tcp(targets) => {
+                (Vec::new(), vec![chain(self.tcp(&name, targets, RouteProtocol::Tcp, Stage::Accept))])
+            }
+            // Envoy would reject a listener without filter chains, and keep the routes that were deleted.
+            TcpPort::Tls(hosts) if hosts.is_empty() => (Vec::new(), vec![chain(vec![refuse()])]),
+            TcpPort::Tls(hosts) => {
+                let all: Vec<&Hostname> = hosts.keys().collect();
+                let chains = hosts
+                    .iter()
+                    .map(|(host, then)| self.tls(&name, number, TlsConnection { host, hosts: &all }, then));
+                (vec![listener_filter("tls_inspector", &TlsInspector {})], chains.collect())
+            }
+        };
+        if self.ingress.topology.proxy_protocol {
+            listener_filters.insert(0, listener_filter("proxy_protocol", &ProxyProtocol::default()));
+        }
+        lds::Listener {
+            name,
+            listener_filters,
+            filter_chains,
+            per_connection_buffer_limit_bytes: Some(BUFFER_LIMIT),
+            traffic_direction: TrafficDirection::Inbound.into(),
+            tcp_keepalive: Some(KEEPALIVE),
+            ..lds::Listener::default()
+        }
+    }
+
+    /// Envoy closes connections without a matching filter chain.
+    fn tls(
+        &mut self,
+        listener: &str,
+        number: NonZeroU16,
+        connection: TlsConnection<'_>,
+        then: &TlsHost,
+    ) -> lds::FilterChain {
+        let prefix = if matches!(then, TlsHost::Mesh(_)) { MESH_CHAIN } else { "" };
+        let name = format!("{prefix}{listener}/{}", connection.host);
+        let (filters, transport_socket) = match then {
+            TlsHost::Passthrough(targets) => {
+                (self.tcp(&name, targets, RouteProtocol::Tls, Stage::Accept), None)
+            }
+            TlsHost::Mesh(then) => {
+                let filters = match then {
+                    Decrypted::Http(hosts) => self.http(&name, number, hosts, None, Peers::Mesh),
+                    Decrypted::Tcp(targets) => [
+                        vec![peers::tcp_gate()],
+                        self.tcp(&name, targets, RouteProtocol::Tcp, Stage::Handshake),
+                    ]
+                    .concat(),
+                };
+                ([peers::network_filters().into(), filters].concat(), Some(mesh_tls::sidecar()))
+            }
+            TlsHost::Terminate { certificates, clients, options, then } => {
+                let exists = |name: &&String| self.ingress.certificates.contains_key(*name);
+                let certificates: Vec<&String> = certificates.iter().filter(exists).collect();
+                let clients = clients.as_ref();
+                let peers = clients.map_or(Peers::Anonymous, |clients| Peers::Certificates(clients.mode));
+                let (filters, alpn) = match then {
+                    // Envoy would wait for a missing certificate, and not open the port.
+                    _ if certificates.is_empty() => (vec![refuse()], [].as_slice()),
+                    Decrypted::Http(hosts) => {
+                        (self.http(&name, number, hosts, Some(connection), peers), HTTPS.as_slice())
+                    }
+                    Decrypted::Tcp(targets) => {
+                        (self.tcp(&name, targets, RouteProtocol::Tcp, Stage::Handshake), [].as_slice())
+                    }
+                };
+                let socket = tls::from_clients(&certificates, clients, options, alpn);
+                (filters, (!certificates.is_empty()).then_some(socket))
+            }
+        };
+        let server_names =
+            if *connection.host == Hostname::any() { Vec::new() } else { vec![connection.host.to_string()] };
+        lds::FilterChain {
+            filter_chain_match: Some(lds::FilterChainMatch {
+                server_names,
+                transport_protocol: "tls".to_owned(),
+                ..lds::FilterChainMatch::default()
+            }),
+            filters,
+            transport_socket,
+            transport_socket_connect_timeout: Some(duration(HANDSHAKE_TIMEOUT)),
+            name,
+            ..lds::FilterChain::default()
+        }
+    }
+
+    fn http(
+        &mut self,
+        name: &str,
+        number: NonZeroU16,
+        hosts: &HttpHosts,
+        tls: Option<TlsConnection<'_>>,
+        clients: Peers,
+    ) -> Vec<lds::Filter> {
+        let routes = routes::configuration(name, number.get(), hosts, tls, self.clusters);
+        self.routes.insert(name.to_owned(), Resource::new(&routes));
+        http::filters(name, clients, self.ingress.topology.trusted_proxies)
+    }
+
+    /// Forwards connections to weighted destinations. Those for a missing one are closed.
+    fn tcp(
+        &mut self,
+        name: &str,
+        targets: &Targets,
+        protocol: RouteProtocol,
+        stage: Stage,
+    ) -> Vec<lds::Filter> {
+        let backend = |(to, weight): &(Option<_>, u32)| {
+            let cluster = to.as_ref().and_then(|to| self.clusters.get(to, protocol));
+            (cluster.map_or(REFUSED, |cluster| &cluster.name), *weight)
+        };
+        let selection = filter_state::weighted_cluster(&targets.iter().map(backend).collect::<Vec<_>>());
+        let backends = format!("{name}/backends");
+        self.extensions.insert(backends.clone(), Resource::new(&extension(&backends, &selection)));
+        let proxy = TcpProxy {
+            stat_prefix: name.to_owned(),
+            on_demand: Some(await_tcp_cluster()),
+            ..forward_to(REFUSED, true)
+        };
+        let first = [filter_state::client_address(), discovered::<SetFilterState>(&backends)];
+        first.into_iter().chain(security::authorized_tcp_proxy(stage, proxy)).collect()
+    }
+}

@@ -1,0 +1,104 @@
+//! RDS: the HTTP routes for a port, or for a host with TLS.
+
+use std::collections::BTreeMap;
+
+use agent_data_plane::UNREACHED_HEADER;
+use agent_envoy_api::envoy::config::route::v3 as rds;
+use agent_policy::{Action, Destination, Hostname, HttpHosts, PortRoute};
+
+use super::clusters::Clusters;
+use crate::http::route::RESET_HEADER;
+use crate::http::rules;
+use crate::http::rules::RouteContext;
+use crate::outbound::capture::MAX_RESPONSE;
+
+/// Maximum number of hosts of a port that are listed for each other one.
+/// With more, all requests for unknown hosts get status 421 instead of 404.
+const MAX_LISTED: usize = 64;
+
+/// The host of a TLS connection.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct TlsConnection<'a> {
+    /// The host that the client sent as SNI.
+    pub(super) host: &'a Hostname,
+    /// All hosts of the port.
+    pub(super) hosts: &'a [&'a Hostname],
+}
+
+/// The routes `name` for requests to `port`.
+pub(super) fn configuration(
+    name: &str,
+    port: u16,
+    hosts: &HttpHosts,
+    tls: Option<TlsConnection<'_>>,
+    clusters: &Clusters,
+) -> rds::RouteConfiguration {
+    let mut domains: BTreeMap<&Hostname, Vec<rds::Route>> = BTreeMap::new();
+    let any = Hostname::any();
+    if let Some(tls) = tls {
+        let are_few = tls.hosts.len() <= MAX_LISTED;
+        let listed = tls.hosts.iter().copied().filter(|host| are_few || tls.host.covers(host));
+        let others = listed.chain((!are_few).then_some(&any));
+        domains.extend(others.map(|host| (host, vec![rules::respond_to_all(421)])));
+        domains.insert(tls.host, Vec::new());
+    }
+    let rules = hosts.iter().filter(|(host, _)| tls.is_none_or(|tls| !tls.misdirects(host)));
+    domains.extend(rules.map(|(host, routes)| {
+        (host, routes.0.iter().flat_map(|rule| converted(rule, port, tls.is_some(), clusters)).collect())
+    }));
+    let virtual_host = |(host, routes): (&Hostname, _)| rds::VirtualHost {
+        name: host.to_string(),
+        domains: vec![host.to_string()],
+        routes,
+        ..rds::VirtualHost::default()
+    };
+    rds::RouteConfiguration {
+        name: name.to_owned(),
+        virtual_hosts: domains.into_iter().map(virtual_host).collect(),
+        ignore_port_in_host_matching: true,
+        response_headers_to_remove: vec![UNREACHED_HEADER.to_owned(), RESET_HEADER.to_owned()],
+        max_direct_response_body_size_bytes: Some(MAX_RESPONSE),
+        ..rds::RouteConfiguration::default()
+    }
+}
+
+impl TlsConnection<'_> {
+    /// Whether requests for `host` belong on a connection with a more specific name. A browser uses one connection for all hosts
+    /// that the certificate has, but each host can demand other certificates of clients (GEP-3567).
+    fn misdirects(&self, host: &Hostname) -> bool {
+        let mut others = self.hosts.iter().filter(|other| **other != self.host);
+        others.any(|other| self.host.covers(other) && other.covers(host))
+    }
+}
+
+fn converted(route: &PortRoute, port: u16, tls: bool, clusters: &Clusters) -> Vec<rds::Route> {
+    let cluster = |to: &Destination| clusters.get(to, route.kind.into());
+    let resolve = |to: &Destination| Some(cluster(to)?.name.clone());
+    let destinations = match route.action.as_ref() {
+        Action::Forward(forward) => forward.to.as_slice(),
+        _ => &[],
+    };
+    let hash = destinations.iter().find_map(|to| cluster(to.to.as_ref()?)?.hash.as_ref());
+    rules::routes(route, &RouteContext { cluster: None, port, tls, hash, resolve: &resolve })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Otherwise, the size of the configuration would grow with the square of the number of hosts.
+    #[test]
+    fn host_of_many_lists_only_those_below_it() {
+        let host = |name: &str| Hostname::try_from(name.to_owned()).unwrap();
+        let names: Vec<Hostname> = (0..100).map(|number| host(&format!("{number}.example.com"))).collect();
+        let (wildcard, any) = (host("*.example.com"), Hostname::any());
+        let all: Vec<&Hostname> = names.iter().chain([&wildcard]).collect();
+        let domains = |host: &Hostname| {
+            let tls = Some(TlsConnection { host, hosts: &all });
+            let routes = configuration("a", 443, &HttpHosts::new(), tls, &Clusters::default());
+            routes.virtual_hosts.into_iter().flat_map(|host| host.domains).collect::<Vec<_>>()
+        };
+        assert_eq!(domains(&names[0]), [any.to_string(), names[0].to_string()]);
+        assert_eq!(domains(&wildcard).len(), names.len() + 2);
+    }
+}

@@ -1,0 +1,206 @@
+//! The resources of a sidecar for the connections of its application.
+
+pub(crate) mod capture;
+mod chains;
+pub(crate) mod destination;
+pub(crate) mod external;
+mod pod_destinations;
+mod scope;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use agent_data_plane::Target;
+use agent_data_plane::sidecars::Topology;
+use agent_ir::memo::{Cache, Memo, MemoTable};
+use agent_ir::{
+    Backend, BackendId, Backends, Catalog, ClientBackends, EgressScope, ExternalPort, Ir, RouteTable,
+};
+use agent_policy::{Client, ClientClass};
+use federation_model::Namespace;
+
+use self::pod_destinations::{PodRanges, range_of};
+use self::scope::Scope;
+use crate::http::virtual_host::VirtualHost;
+use crate::resource::{ByName, Resource, ResourceType, Resources, Snapshot};
+use crate::upstream;
+use crate::upstream::{Upstream, endpoint};
+use crate::used_clusters::MAX_PRELOADED;
+
+pub use self::pod_destinations::PodDestinations;
+
+type ScopeInput = (Arc<Catalog>, Arc<Vec<Arc<ExternalPort>>>, Arc<PodRanges>);
+/// The backends, the names of the clusters that every sidecar needs, and the pods that it gets ahead.
+type ClusterInput = (Arc<Backends>, BTreeSet<String>, Vec<Target>);
+type ClientKey = (Option<Namespace>, BTreeMap<String, String>);
+
+/// Encodes what has changed since the last IR.
+#[derive(Debug, Default)]
+pub(crate) struct OutboundBuilder {
+    last: Option<Arc<Ir>>,
+    /// What all sidecars get.
+    shared: Snapshot,
+    pod_ranges: Arc<PodRanges>,
+    upstreams: MemoTable<BackendId, Arc<Backend>, Vec<Upstream>>,
+    clusters: Memo<ClusterInput, [Resources; 2]>,
+    hosts: MemoTable<(BackendId, String), VirtualHost, (String, Resource)>,
+    all_hosts: Memo<(Arc<Catalog>, Arc<RouteTable>), Resources>,
+    /// The virtual hosts whose routes depend on the client.
+    client_hosts: Arc<Vec<VirtualHost>>,
+    by_client: Cache<Arc<Vec<VirtualHost>>, ClientKey, ByName>,
+    /// The backends whose endpoints depend on where a client runs.
+    hinted: Arc<Vec<Arc<Backend>>>,
+    nearby: Cache<Arc<Vec<Arc<Backend>>>, (usize, Topology), ByName>,
+    /// The clusters and endpoints that differ for a class of clients.
+    own: Cache<Arc<ClientBackends>, (ClientClass, Vec<Topology>), [ByName; 2]>,
+    scopes: Cache<ScopeInput, EgressScope, Scope>,
+}
+
+impl OutboundBuilder {
+    pub(crate) fn build(
+        &mut self,
+        ir: &Arc<Ir>,
+        client: Client<'_>,
+        topology: &[Topology],
+        ipv6: bool,
+        pods: &mut PodDestinations,
+    ) -> Snapshot {
+        if self.last.replace(Arc::clone(ir)).is_none_or(|last| !Arc::ptr_eq(&last, ir)) {
+            let with_rules = ir
+                .backends
+                .values()
+                .filter_map(|backend| backend.pod())
+                .map(|pod| (pod, if pod.is_ipv4() { 32 } else { 128 }));
+            self.pod_ranges = Arc::new(ir.pods.keys().copied().map(range_of).chain(with_rules).collect());
+            self.update_clusters(ir);
+            self.update_routes(ir);
+        }
+        let input = (ir.catalog.clone(), ir.external.clone(), self.pod_ranges.clone());
+        let scope =
+            self.scopes.get(input, ir.egress_scope(client), |scope| Scope::new(ir, scope, &self.pod_ranges));
+        let pods = pods.upstreams(ir, &self.pod_ranges, self.shared.resources(ResourceType::Cluster));
+        let [mut clusters, mut endpoints] =
+            upstream::by_type(pods.iter().map(AsRef::as_ref).chain(&scope.upstreams));
+        endpoints.extend(self.nearby_endpoints(topology));
+        if let Some((class, backends)) = ir.own_backends(client) {
+            let own = self.own.get(ir.client_backends.clone(), (class.clone(), topology.to_vec()), |_| {
+                own_upstreams(backends, topology)
+            });
+            let [own_clusters, own_endpoints] = own.as_ref().clone();
+            clusters.extend(own_clusters);
+            endpoints.extend(own_endpoints);
+        }
+
+        let mut snapshot = self.shared.clone();
+        snapshot.share(ResourceType::Listener, scope.listeners(ipv6));
+        snapshot.resources_mut(ResourceType::Cluster).offer(clusters);
+        snapshot.resources_mut(ResourceType::Endpoint).offer(endpoints);
+        snapshot.add(ResourceType::VirtualHost, scope.virtual_hosts(client));
+        if !self.client_hosts.is_empty() {
+            let key = (client.namespace.cloned(), client.labels.clone());
+            let hosts = self.by_client.get(self.client_hosts.clone(), key, |_| {
+                self.client_hosts.iter().map(|host| host.encode(Some(client))).collect()
+            });
+            snapshot.add(ResourceType::VirtualHost, hosts.as_ref().clone());
+        }
+        snapshot
+    }
+
+    fn update_clusters(&mut self, ir: &Ir) {
+        let fixed = capture::clusters().map(|cluster| (cluster.name.clone(), Resource::new(&cluster)));
+        // Envoy does not request the clusters of mirrors and authorizers on demand.
+        let routes = ir.routes.values().chain(ir.external.iter().filter_map(|port| port.routes.as_ref()));
+        let eager =
+            routes.flat_map(|routes| routes.mirrors()).chain(ir.authorizers.values()).map(upstream::name);
+        let eager = eager.chain(fixed.iter().map(|(name, _)| name.clone())).collect();
+        let room = MAX_PRELOADED.checked_sub(ir.backends.keys().filter(|id| id.subset.is_none()).count());
+        let pods = room.map(|room| pod_destinations::of_headless_services(ir, &self.pod_ranges, room));
+        let input = (ir.backends.clone(), eager, pods.unwrap_or_default());
+        let resources = self.clusters.get(input, |(backends, eager, pods)| {
+            self.hinted = Arc::new(
+                backends
+                    .values()
+                    .filter(|backend| !backend.hints.is_empty() || backend.locality.is_some())
+                    .cloned()
+                    .collect(),
+            );
+            let entries = backends.iter().map(|(id, backend)| (id.clone(), backend.clone()));
+            let upstreams = self.upstreams.update(entries, |_, backend| upstream::for_sidecars(backend));
+            let pods: Vec<_> = pods.iter().map(pod_destinations::upstream).collect();
+            let [mut clusters, endpoints] =
+                upstream::by_type(pods.iter().chain(upstreams.iter().flat_map(|(_, all)| all.iter())));
+            clusters.extend(fixed);
+            let mut eager = if room.is_some() { clusters.keys().cloned().collect() } else { eager.clone() };
+            // Sidecars without the files would reject these clusters.
+            let reads_files = |backend: &&Arc<Backend>| {
+                backend.policy.origination().is_some_and(|tls| tls.files != Box::default())
+            };
+            for name in backends.values().filter(reads_files).flat_map(|backend| upstream::names(backend)) {
+                eager.remove(&name);
+            }
+            [Resources::on_demand(clusters, eager), Resources::on_demand(endpoints, BTreeSet::new())]
+        });
+        let [clusters, endpoints] = resources.as_ref();
+        self.shared.resources_mut(ResourceType::Cluster).advance(clusters);
+        self.shared.resources_mut(ResourceType::Endpoint).advance(endpoints);
+    }
+
+    fn update_routes(&mut self, ir: &Ir) {
+        let hosts = self.all_hosts.get((ir.catalog.clone(), ir.routes.clone()), |_| {
+            // Clients of a headless Service connect to its pods.
+            let ports = ir.routes.iter().filter(|(id, _)| id.address.is_some());
+            let hosts = ports.flat_map(|(id, routes)| {
+                let names = ir.backends.get(id).into_iter().flat_map(|backend| upstream::names(backend));
+                names.map(|cluster| VirtualHost {
+                    id: id.clone(),
+                    routes: routes.clone(),
+                    domains: vec![cluster.clone()],
+                    cluster,
+                })
+            });
+            let (for_all, by_client): (Vec<_>, _) = hosts.partition(|host| host.routes.rules.are_for_all());
+            self.client_hosts = by_client.into();
+            let for_all = for_all.into_iter().map(|host| ((host.id.clone(), host.cluster.clone()), host));
+            let hosts = self
+                .hosts
+                .update(for_all, |_, host| host.encode(None))
+                .into_iter()
+                .map(|(_, host)| host.as_ref().clone());
+            let default = capture::default_host();
+            Resources::shared(hosts.chain([(default.name.clone(), Resource::new(&default))]).collect())
+        });
+        self.shared.resources_mut(ResourceType::VirtualHost).advance(&hosts);
+        let routes = capture::routes();
+        self.shared.share(
+            ResourceType::Route,
+            &Resources::shared([(routes.name.clone(), Resource::new(&routes))].into()),
+        );
+    }
+
+    fn nearby_endpoints(&mut self, client: &[Topology]) -> ByName {
+        let mut endpoints = ByName::new();
+        for (index, backend) in self.hinted.iter().enumerate() {
+            let Some(place) = backend.relevant_place(client) else { continue };
+            let nearby = self
+                .nearby
+                .get(self.hinted.clone(), (index, place.clone()), |_| endpoints_at(backend, place));
+            endpoints.extend(nearby.as_ref().clone());
+        }
+        endpoints
+    }
+}
+
+fn own_upstreams(backends: &Backends, client: &[Topology]) -> [ByName; 2] {
+    let upstreams: Vec<_> = backends.values().flat_map(|backend| upstream::for_sidecars(backend)).collect();
+    let [clusters, mut endpoints] = upstream::by_type(upstreams.iter());
+    let nearby =
+        backends.values().filter_map(|backend| Some(endpoints_at(backend, backend.relevant_place(client)?)));
+    endpoints.extend(nearby.flatten());
+    [clusters, endpoints]
+}
+
+fn endpoints_at(backend: &Backend, place: &Topology) -> ByName {
+    upstream::names(backend)
+        .map(|name| (name.clone(), Resource::new(&endpoint::of_backend(name, backend, Some(place)))))
+        .collect()
+}

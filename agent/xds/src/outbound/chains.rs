@@ -1,0 +1,112 @@
+//! The filter chain for each destination of a sidecar.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+
+use agent_data_plane::sidecars::OutboundTrafficPolicy;
+use agent_envoy_api::envoy::config::listener::v3::FilterChain;
+use agent_ir::{EgressScope, ExternalPort, Ir};
+use agent_policy::{Hostname, Resolution};
+use federation_model::AppProtocol;
+
+use super::destination::{Protocol, Unknown};
+use super::{capture, external};
+
+const ALL_ADDRESSES: [(IpAddr, u8); 2] =
+    [(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0), (IpAddr::V6(Ipv6Addr::UNSPECIFIED), 0)];
+
+pub(super) fn addresses(port: &ExternalPort) -> impl Iterator<Item = SocketAddr> {
+    port.backends
+        .iter()
+        .flat_map(|backend| &backend.port.vip)
+        .map(|address| SocketAddr::new(*address, port.port.number.get()))
+}
+
+/// The filter chains for the addresses of services, and for ports of other addresses.
+pub(super) fn destinations(
+    ir: &Ir,
+    scope: &EgressScope,
+    external: &[&ExternalPort],
+) -> (Vec<(SocketAddr, Protocol)>, Unknown) {
+    let (mut known, mut unknown) = (BTreeMap::new(), Unknown::default());
+    for (id, app, entry) in
+        ir.catalog.ports().filter(|(id, ..)| scope.includes(id, &id.port.service.namespace))
+    {
+        known.extend(entry.addresses.iter().map(|address| {
+            (SocketAddr::new(*address, id.port.port.get()), Protocol::new(entry.spans_clusters, app))
+        }));
+    }
+    let mut oldest_first = external.to_vec();
+    oldest_first.sort_by_key(|port| &port.host.entry.created);
+    for external @ ExternalPort { host, port, .. } in oldest_first {
+        let (number, mut protocol) = (port.number.get(), Protocol::new(false, port.app));
+        let has_routes = scope.streams(external).next().is_some();
+        if port.app != AppProtocol::Tcp {
+            unknown.http.insert(number);
+        } else if port.tls {
+            unknown.tls.insert(number);
+            if has_routes {
+                protocol = Protocol::Declared(external::TLS.into());
+            }
+        } else if let Some(chain) = tcp_chain(scope, external) {
+            let ranges = if host.entry.addresses.is_empty() {
+                ALL_ADDRESSES.as_slice()
+            } else {
+                &host.entry.addresses
+            };
+            for range in ranges {
+                unknown.ranges.entry(number).or_default().entry(*range).or_insert_with(|| chain.name.clone());
+            }
+            if has_routes {
+                protocol = Protocol::Declared(chain.name.clone().into());
+            }
+            unknown.chains.insert(chain.name.clone(), chain);
+        }
+        for address in addresses(external) {
+            known.entry(address).or_insert_with(|| protocol.clone());
+        }
+    }
+    (known.into_iter().collect(), unknown)
+}
+
+/// `None` if the default chain has the same effect. Connections for other hosts on the same port then keep their destination.
+fn tcp_chain(scope: &EgressScope, port: &ExternalPort) -> Option<FilterChain> {
+    let entry = &port.host.entry;
+    let keeps_address = port.is_transparent && entry.resolution == Resolution::Original;
+    let is_single = |(address, bits): &(IpAddr, u8)| *bits == if address.is_ipv4() { 32 } else { 128 };
+    let has_ranges = entry.addresses.is_empty() || !entry.addresses.iter().all(is_single);
+    match scope.outbound {
+        _ if !has_ranges && scope.streams(port).next().is_none() => None,
+        OutboundTrafficPolicy::AllowAny
+            if keeps_address || (port.is_transparent && entry.addresses.is_empty()) =>
+        {
+            None
+        }
+        OutboundTrafficPolicy::RegistryOnly if keeps_address => {
+            Some(capture::to_others(OutboundTrafficPolicy::AllowAny))
+        }
+        _ => Some(external::chain(port, scope.streams(port).find(|route| route.sni.is_none()))),
+    }
+}
+
+/// The chains for TLS by server name and port.
+pub(super) fn tls_chains<'a>(
+    scope: &EgressScope,
+    ports: &[&'a ExternalPort],
+) -> BTreeMap<(&'a Hostname, u16), FilterChain> {
+    let mut chains = BTreeMap::new();
+    for port in ports.iter().filter(|port| port.port.tls) {
+        let (host, number) = (&port.host.host, port.port.number.get());
+        let mut own = BTreeMap::new();
+        for route in scope.streams(port).map(Some).chain([None]) {
+            let name = host.common(route.and_then(|route| route.sni.as_ref()).unwrap_or(host));
+            own.extend(
+                name.filter(|name| !own.contains_key(name)).map(|name| (name, external::chain(port, route))),
+            );
+        }
+        // The routes of a wildcard do not replace the ServiceEntry of a single host.
+        own.retain(|name, _| *name == host || !chains.contains_key(&(*name, number)));
+        chains.extend(own.into_iter().map(|(name, chain)| ((name, number), chain)));
+    }
+    chains
+}

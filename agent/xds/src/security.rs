@@ -1,0 +1,193 @@
+//! The filters that enforce the effective policies of a workload: JWT validation, authorization and rate limits.
+//!
+//! Envoy requests their configurations by name (ECDS), so a changed policy closes no connection and applies to the next request on
+//! it.
+
+mod condition;
+mod ext_authz;
+pub(crate) mod forwarded;
+pub(crate) mod gate;
+pub(crate) mod identity;
+pub(crate) mod jwt;
+mod limits;
+mod log;
+pub(crate) mod logic;
+pub(crate) mod peers;
+mod rules;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use agent_envoy_api::envoy::config::core::v3::TypedExtensionConfig;
+use agent_envoy_api::envoy::config::listener::v3 as lds;
+use agent_envoy_api::envoy::extensions::filters::http::ext_authz::v3::ExtAuthz;
+use agent_envoy_api::envoy::extensions::filters::http::jwt_authn::v3::JwtAuthentication;
+use agent_envoy_api::envoy::extensions::filters::http::local_ratelimit::v3::LocalRateLimit;
+use agent_envoy_api::envoy::extensions::filters::http::ratelimit::v3::RateLimit;
+use agent_envoy_api::envoy::extensions::filters::http::rbac::v3::Rbac as HttpFilter;
+use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3 as hcm;
+use agent_envoy_api::envoy::extensions::filters::network::rbac::v3::Rbac as TcpFilter;
+use agent_envoy_api::envoy::extensions::filters::network::set_filter_state::v3::Config as Gate;
+use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
+use agent_ir::memo::Cache;
+use agent_ir::{BackendId, Ir, WorkloadClass};
+use agent_policy::{EffectivePolicies, SecurityPolicies};
+use prost::Name;
+
+use self::gate::{Stage, gate};
+use super::http;
+use crate::common::listener::{after_gate, discovered, filter};
+use crate::common::messages::extension;
+use crate::resource::{Resource, Resources};
+use crate::role::Role;
+use crate::upstream;
+
+pub(crate) use self::log::{audit_log, plain_text_log, with_logs};
+
+/// The format of the identity of a client whose mTLS this Envoy terminates.
+pub(crate) const PEER: &str = "%DOWNSTREAM_PEER_URI_SAN%";
+
+/// The name of a filter, and the types that its configuration can have.
+type FilterTypes = (&'static str, &'static [fn() -> String]);
+
+/// The filters for HTTP, in their order.
+const HTTP: [FilterTypes; 9] = [
+    (JWT, &[JwtAuthentication::type_url]),
+    (AUDIT, &[HttpFilter::type_url]),
+    (EXT_AUTHZ, &[ExtAuthz::type_url, HttpFilter::type_url]),
+    (DENY, &[HttpFilter::type_url]),
+    (ALLOW, &[HttpFilter::type_url]),
+    (SHARED, &[HttpFilter::type_url]),
+    (LIMITS, &[LocalRateLimit::type_url]),
+    (GLOBAL_LIMITS, &[RateLimit::type_url, HttpFilter::type_url]),
+    (STRICT_LIMITS, &[RateLimit::type_url, HttpFilter::type_url]),
+];
+const JWT: &str = "access_tokens";
+const AUDIT: &str = "access_log";
+const EXT_AUTHZ: &str = "access_ask";
+const DENY: &str = "access_deny";
+const ALLOW: &str = "access_allow";
+const SHARED: &str = "access_allow_shared";
+const LIMITS: &str = "access_limits";
+/// Global rate limits, without and with `onFailure: Refuse`.
+const GLOBAL_LIMITS: &str = "access_common_limits";
+const STRICT_LIMITS: &str = "access_strict_limits";
+/// The same for other connections.
+const TCP: [&str; 4] = ["access_log_tcp", "access_deny_tcp", "access_allow_tcp", "access_allow_shared_tcp"];
+
+/// The filters for HTTP connections.
+pub(crate) fn http_filters() -> impl Iterator<Item = hcm::HttpFilter> {
+    HTTP.into_iter()
+        .map(|(name, types)| http::discovered(name, types.iter().map(|type_url| type_url()).collect()))
+}
+
+/// The name that an HTTP filter has in Istio and in Envoy's documentation.
+pub(crate) fn envoy_name(filter: &str) -> &str {
+    match filter {
+        JWT => "envoy.filters.http.jwt_authn",
+        EXT_AUTHZ => "envoy.filters.http.ext_authz",
+        DENY | ALLOW | SHARED => "envoy.filters.http.rbac",
+        other => other,
+    }
+}
+
+/// Authorizes and forwards other connections, whose client is known at `stage`.
+pub(crate) fn authorized_tcp_proxy(stage: Stage, proxy: TcpProxy) -> impl Iterator<Item = lds::Filter> {
+    tcp_filters(stage).chain([tcp_proxy(stage, proxy)])
+}
+
+pub(crate) fn tcp_filters(stage: Stage) -> impl Iterator<Item = lds::Filter> {
+    TCP.into_iter().map(discovered::<TcpFilter>).chain([discovered::<Gate>(gate_name(stage))])
+}
+
+/// The proxy after [`tcp_filters`].
+pub(crate) fn tcp_proxy(stage: Stage, proxy: TcpProxy) -> lds::Filter {
+    filter("envoy.filters.network.tcp_proxy", &after_gate(stage, log::with_tcp_logs(proxy)))
+}
+
+fn gate_name(stage: Stage) -> &'static str {
+    match stage {
+        Stage::Accept => "access_gate",
+        Stage::Handshake => "access_gate_tls",
+    }
+}
+
+type Input = (Arc<SecurityPolicies>, Arc<BTreeMap<String, BackendId>>);
+
+/// The configurations of all filters, for each class of workloads.
+#[derive(Debug, Default)]
+pub(crate) struct AccessFilters(Cache<Input, Option<WorkloadClass>, Resources>);
+
+impl AccessFilters {
+    pub(crate) fn get(&mut self, ir: &Ir, class: Option<WorkloadClass>) -> Arc<Resources> {
+        let input = (Arc::clone(&ir.policies.all), Arc::clone(&ir.authorizers));
+        self.0.get(input, class, |class| {
+            filters(ir, &class.as_ref().map(|class| ir.policies.get(class)).unwrap_or_default())
+        })
+    }
+}
+
+/// Filters that deny all clients.
+pub(crate) fn deny_all(ir: &Ir, role: &Role<'_>) -> Resources {
+    let policies = EffectivePolicies::deny_all("rejected policies", "Envoy rejected the policies");
+    match role {
+        Role::Waypoint(_, waypoint) => Resources::shared(
+            waypoint.pods.keys().flat_map(|uid| forwarded::filters(ir, &policies, uid)).collect(),
+        ),
+        _ => filters(ir, &policies),
+    }
+}
+
+/// `client` is the format of the key for limits per client.
+fn http_configs(
+    ir: &Ir,
+    policies: &EffectivePolicies,
+    rules: &[HttpFilter; 4],
+    client: &str,
+) -> Vec<TypedExtensionConfig> {
+    let ext_authz = policies.authorizer.as_ref().map(|(name, authorizer)| {
+        // Without a cluster, each check fails.
+        ext_authz::filter(
+            authorizer,
+            &ir.authorizers.get(name).map_or_else(|| "unknown authorizer".to_owned(), upstream::name),
+        )
+    });
+    let mut tokens = jwt::filter(&policies.authentications, &policies.jwks);
+    // The routes of a gateway can depend on claims.
+    tokens.providers.values_mut().for_each(|provider| provider.clear_route_cache = policies.is_ingress);
+    let others = [
+        extension(JWT, &tokens),
+        optional(EXT_AUTHZ, ext_authz.as_ref()),
+        extension(LIMITS, &limits::filter(policies, client)),
+        optional(GLOBAL_LIMITS, limits::global_filter(policies, client, false).as_ref()),
+        optional(STRICT_LIMITS, limits::global_filter(policies, client, true).as_ref()),
+    ];
+    [AUDIT, DENY, ALLOW, SHARED]
+        .into_iter()
+        .zip(rules)
+        .map(|(name, filter)| extension(name, filter))
+        .chain(others)
+        .collect()
+}
+
+fn filters(ir: &Ir, policies: &EffectivePolicies) -> Resources {
+    let (http, tcp) = rules::filters(policies, &ir.federation.trust_domain);
+    let [_audit, enforced @ ..] = &tcp;
+    let gates = [Stage::Accept, Stage::Handshake].map(|stage| {
+        extension(gate_name(stage), &gate(stage, enforced.iter().flat_map(|filter| &filter.rules)))
+    });
+    let client = if policies.is_ingress { "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%" } else { PEER };
+    let http = http_configs(ir, policies, &http, client).into_iter();
+    let tcp = TCP.into_iter().zip(&tcp).map(|(name, filter)| extension(name, filter));
+    Resources::shared(
+        http.chain(tcp).chain(gates).map(|filter| (filter.name.clone(), Resource::new(&filter))).collect(),
+    )
+}
+
+/// Envoy's listener waits for all filters. One that does nothing stands for a missing one.
+fn optional<T: Name>(name: &str, filter: Option<&T>) -> TypedExtensionConfig {
+    filter.map_or_else(|| extension(name, &HttpFilter::default()), |filter| extension(name, filter))
+}
+
+#[cfg(test)]
+mod tests;

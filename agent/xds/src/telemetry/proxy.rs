@@ -1,0 +1,99 @@
+//! Adds telemetry to the resources of one sidecar or ingress gateway. [`crate::telemetry`] encodes it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+
+use agent_ir::memo::{Memo, MemoTable};
+use agent_ir::{Backend, Ir};
+use agent_policy::telemetry::{Collector, Mode};
+use federation_model::SpiffeId;
+
+use super::filters::Pod;
+use super::history::History;
+use super::{Settings, collector, instrument};
+use crate::node::NodeInfo;
+use crate::resource::{ByName, Resource, ResourceType, Resources, Snapshot};
+use crate::role::Role;
+
+/// The version of some listeners, and that of the telemetry to add.
+type Key = (String, Arc<str>);
+
+/// Instrumented listeners, while an Envoy has them. Envoys with the same settings and history share them.
+#[derive(Debug, Default)]
+pub(crate) struct InstrumentedListeners(Mutex<BTreeMap<Key, Weak<Resources>>>);
+
+impl InstrumentedListeners {
+    fn get(&self, listeners: &Resources, history: &History) -> Arc<Resources> {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let key = (listeners.version().to_owned(), history.id());
+        all.get(&key).and_then(Weak::upgrade).unwrap_or_else(|| {
+            let (versions, suffix) = (history.versions(), history.version_suffix());
+            let instrumented = listeners.iter().map(|(name, listener)| {
+                let Resource { version, body } = instrument(listener, &versions);
+                (name.clone(), Resource { version: format!("{version}{suffix}").into(), body })
+            });
+            let instrumented = Arc::new(Resources::shared(instrumented.collect()));
+            all.retain(|_, listeners| listeners.strong_count() > 0);
+            all.insert(key, Arc::downgrade(&instrumented));
+            instrumented
+        })
+    }
+}
+
+/// The telemetry of one Envoy.
+#[derive(Debug, Default)]
+pub(crate) struct ProxyTelemetry {
+    pub(crate) history: History,
+    /// Keeps them in [`InstrumentedListeners`].
+    listeners: Arc<Resources>,
+    filters: Memo<Pod, ByName>,
+    collectors: MemoTable<Collector, Option<Arc<Backend>>, (Resource, Option<Resource>)>,
+}
+
+impl ProxyTelemetry {
+    /// Instruments the listeners of a snapshot, and adds what they refer to.
+    pub(crate) fn apply(
+        &mut self,
+        ir: &Ir,
+        node: &NodeInfo,
+        role: &Role<'_>,
+        shared: &InstrumentedListeners,
+        snapshot: &mut Snapshot,
+    ) {
+        let Some(class) = role.class(node).filter(|_| !matches!(role, Role::Standalone)) else { return };
+        let (namespace, target) = class.target();
+        let (config, workload) = (&ir.federation, role.workload().unwrap_or_default());
+        let [client, server] =
+            [Mode::Client, Mode::Server].map(|mode| ir.telemetry.signals(namespace, target, mode));
+        self.history.propose(Settings::new(client, server, &workload, &config.cluster));
+        self.listeners = shared.get(snapshot.resources(ResourceType::Listener), &self.history);
+        *snapshot.resources_mut(ResourceType::Listener) = Resources::clone(&self.listeners);
+
+        let account = node.meta.service_account.as_deref().unwrap_or_default();
+        let pod = Pod {
+            sidecar: if let Role::Sidecar { pod, .. } = role { Some(Arc::clone(pod)) } else { None },
+            is_waypoint: matches!(role, Role::Waypoint(..)),
+            description: workload.description(&config.cluster),
+            id: SpiffeId::workload(&config.trust_domain, namespace, account).ok(),
+            clusters: config.cluster_domains.clone(),
+        };
+        snapshot.add(ResourceType::Extension, ByName::clone(&self.filters.get(pod, Pod::filters)));
+        self.add_collectors(ir, snapshot);
+    }
+
+    fn add_collectors(&mut self, ir: &Ir, snapshot: &mut Snapshot) {
+        let collectors: BTreeSet<_> =
+            self.history.versions().into_iter().flat_map(Settings::collectors).collect();
+        let backend =
+            |collector: &Collector| ir.backends.get(&ir.catalog.provider(&collector.service)?).cloned();
+        let collectors = collectors.into_iter().map(|collector| (collector.clone(), backend(collector)));
+        for (to, resources) in
+            self.collectors.update(collectors, |to, backend| collector::cluster(to, backend.as_ref()))
+        {
+            let (name, (cluster, endpoints)) = (collector::name(to), resources.as_ref().clone());
+            snapshot
+                .add(ResourceType::Endpoint, endpoints.map(|all| (name.clone(), all)).into_iter().collect());
+            snapshot.add(ResourceType::Cluster, [(name, cluster)].into());
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! CDS and EDS: the cluster of a backend, and its endpoints.
+
+pub(crate) mod cluster;
+mod discovery;
+pub(crate) mod endpoint;
+mod server_tls;
+pub(crate) mod traffic_policy;
+
+use std::net::SocketAddr;
+
+use agent_data_plane::{HTTP_ALPN, ServicePortId};
+use agent_envoy_api::envoy::config::cluster::v3::cluster::DiscoveryType;
+use agent_envoy_api::envoy::config::endpoint::v3::ClusterLoadAssignment;
+use agent_ir::{Backend, BackendId, Discovery};
+use agent_policy::{Domain, TlsMode};
+use federation_model::AppProtocol;
+
+use self::cluster::Path;
+use super::{ingress, telemetry};
+use crate::common::tls;
+use crate::resource::{ByName, Resource};
+
+/// The kind of Envoy that uses a cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Proxy {
+    Sidecar,
+    Ingress,
+    Standalone,
+}
+
+/// A cluster, with its endpoints unless Envoy discovers them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Upstream {
+    pub(crate) name: String,
+    pub(crate) cluster: Resource,
+    pub(crate) endpoints: Option<Resource>,
+}
+
+/// The name that the routes of sidecars use for a backend.
+pub(crate) fn name(id: &BackendId) -> String {
+    let ServicePortId { service, port } = &id.port;
+    let base = match (id.address, id.domain) {
+        (Some(address), _) => SocketAddr::new(address, port.get()).to_string(),
+        (None, Domain::Cluster) => format!("{port}.{}.{}", service.name, service.namespace),
+        (None, _) => format!("{}:{port}", id.host()),
+    };
+    id.subset.iter().fold(base, |base, subset| format!("{base}/{subset}"))
+}
+
+/// That name, and one for each other address: a sidecar requests a cluster by the original destination of a connection.
+pub(crate) fn names(Backend { id, port, .. }: &Backend) -> impl Iterator<Item = String> {
+    let others = port.vip.iter().filter(|address| id.subset.is_none() && Some(**address) != id.address);
+    [name(id)]
+        .into_iter()
+        .chain(others.map(|address| SocketAddr::new(*address, id.port.port.get()).to_string()))
+}
+
+/// The clusters of a sidecar for a backend.
+pub(crate) fn for_sidecars(backend: &Backend) -> Vec<Upstream> {
+    names(backend).map(|name| Upstream::new(name, backend, Proxy::Sidecar)).collect()
+}
+
+/// The clusters and the endpoints.
+pub(crate) fn by_type<'a>(all: impl Iterator<Item = &'a Upstream> + Clone) -> [ByName; 2] {
+    let clusters = all.clone().map(|one| (one.name.clone(), one.cluster.clone()));
+    [clusters.collect(), all.filter_map(|one| Some((one.name.clone(), one.endpoints.clone()?))).collect()]
+}
+
+impl Upstream {
+    /// Envoy closes connections to it. It would ask the agent for a missing cluster.
+    pub(crate) fn without_endpoints(name: &str) -> Self {
+        let mut cluster = cluster::base(name.to_owned(), DiscoveryType::Static);
+        cluster.load_assignment =
+            Some(ClusterLoadAssignment { cluster_name: name.to_owned(), ..Default::default() });
+        Self { name: name.to_owned(), cluster: Resource::new(&cluster), endpoints: None }
+    }
+
+    pub(crate) fn new(name: String, backend: &Backend, proxy: Proxy) -> Self {
+        let Backend { id, port, policy, .. } = backend;
+        let alpn = alpn(backend, proxy);
+        let path = if backend.spans_clusters {
+            Path::of_import(port, backend.has_gateway_target, alpn)
+        } else {
+            Path::Direct
+        };
+        let mut cluster = cluster::service(name.clone(), port, path, alpn);
+        cluster.alt_stat_name = match id.domain {
+            Domain::Clusterset => id.port.to_string(),
+            Domain::Cluster => format!("local/{}", id.port),
+            Domain::External => format!("external/{}:{}", id.host().replace('.', "_"), id.port.port),
+        };
+        cluster.metadata = Some(telemetry::service_metadata(&id.host()));
+        cluster.per_connection_buffer_limit_bytes =
+            (proxy == Proxy::Ingress).then_some(ingress::BUFFER_LIMIT);
+        traffic_policy::apply(policy, port.app, path, &mut cluster);
+        let origination = match (&backend.tls, &policy.tls) {
+            (Some(tls), _) => Some(ingress::tls::to_backend(tls, port.app)),
+            (None, Some(TlsMode::Server(tls))) => Some(server_tls::socket(tls, backend)),
+            _ => None,
+        };
+        if origination.is_some() {
+            let mut sockets = cluster.transport_socket_matches.iter_mut();
+            if let Some(plaintext) = sockets.find(|socket| socket.name == tls::PLAIN) {
+                plaintext.transport_socket = origination;
+            }
+        } else if proxy == Proxy::Sidecar && port.app == AppProtocol::Http && id.domain != Domain::External {
+            // Requests keep their version: many ports with the name `http` also serve gRPC.
+            let limits = policy.limits.clone().unwrap_or_default();
+            cluster.typed_extension_protocol_options =
+                cluster::protocol(AppProtocol::Undeclared, path, &limits);
+        }
+        discovery::apply(backend, &mut cluster);
+        let endpoints = (backend.discovery == Discovery::Static)
+            .then(|| Resource::new(&endpoint::of_backend(name.clone(), backend, None)));
+        Self { name, cluster: Resource::new(&cluster), endpoints }
+    }
+}
+
+/// Tells the sidecar of an endpoint that it gets HTTP.
+fn alpn(backend: &Backend, proxy: Proxy) -> &'static [&'static str] {
+    match (backend.port.app, backend.id.domain) {
+        _ if proxy == Proxy::Standalone => &tls::ALPN_UPSTREAM,
+        (AppProtocol::Http, _) => &["http/1.1", "istio"],
+        (AppProtocol::Http2, _) => &["h2", "istio"],
+        // Envoy names the detected version itself.
+        (AppProtocol::Undeclared, Domain::Cluster) if !backend.spans_clusters => &[],
+        // East-west gateways require a protocol of the mesh. The filter chain for TCP replaces this list.
+        (AppProtocol::Undeclared, Domain::Cluster | Domain::Clusterset) => &[HTTP_ALPN, "istio"],
+        _ => &tls::ALPN_UPSTREAM,
+    }
+}

@@ -1,0 +1,132 @@
+//! EDS: the targets of one imported service port, by priority.
+
+mod remote;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+
+use agent_data_plane::sidecars::Topology;
+use agent_data_plane::{EgressListener, Target, TargetGroup};
+use agent_envoy_api::envoy::config::core::v3::{Address, Locality, Metadata};
+use agent_envoy_api::envoy::config::endpoint::v3 as eds;
+use agent_ir::Backend;
+use agent_policy::Domain;
+use federation_model::ClusterId;
+
+use crate::common::messages::{address, struct_of};
+use crate::common::tls;
+use crate::common::tls::Mtls;
+use crate::telemetry;
+
+/// Largest weight of one endpoint. Envoy rejects an assignment if the sum of the weights exceeds 32 bits.
+const MAX_WEIGHT: u32 = 1 << 20;
+/// Envoy rejects an assignment with a lower priority.
+const MAX_PRIORITY: u32 = 128;
+
+/// The load assignment of a cluster, with one priority per group. Empty groups are skipped, because Envoy rejects gaps between
+/// priorities. Each address appears once, because Envoy ignores duplicates and their weights.
+pub(crate) fn assignment(cluster_name: String, port: &EgressListener) -> eds::ClusterLoadAssignment {
+    reordered(cluster_name, port, &port.groups, None)
+}
+
+/// The same for clients of a backend at a place. Its endpoints name their workloads for metrics.
+pub(crate) fn of_backend(
+    cluster_name: String,
+    backend: &Backend,
+    place: Option<&Topology>,
+) -> eds::ClusterLoadAssignment {
+    let named = (backend.id.domain != Domain::External).then_some(backend);
+    reordered(cluster_name, &backend.port, &backend.preferring(place).groups, named)
+}
+
+/// `groups` can differ from the priorities of the port, from which the transport sockets of the cluster have their names.
+fn reordered(
+    cluster_name: String,
+    port: &EgressListener,
+    groups: &[TargetGroup],
+    backend: Option<&Backend>,
+) -> eds::ClusterLoadAssignment {
+    let modes = tls::modes(port);
+    let mut seen = BTreeSet::new();
+    let groups = groups.iter().map(|group| by_cluster(group, &mut seen)).filter(|group| !group.is_empty());
+    let endpoints = groups
+        .zip(0..=MAX_PRIORITY)
+        .flat_map(|(group, priority)| {
+            let modes = &modes;
+            group
+                .into_iter()
+                .map(move |(cluster, targets)| locality(modes, cluster, targets, priority, backend))
+        })
+        .collect();
+    eds::ClusterLoadAssignment { cluster_name, endpoints, ..Default::default() }
+}
+
+type Weighted<'a> = BTreeMap<SocketAddr, (&'a Target, u32)>;
+
+/// The targets of a group by cluster, without addresses of earlier groups. Adds up the weights of equal addresses.
+fn by_cluster<'a>(
+    group: &'a TargetGroup,
+    seen: &mut BTreeSet<SocketAddr>,
+) -> BTreeMap<&'a ClusterId, Weighted<'a>> {
+    let mut all: Weighted<'a> = BTreeMap::new();
+    for target in group.targets.iter().filter(|target| !seen.contains(&target.address)) {
+        let (_, weight) = all.entry(target.address).or_insert((target, 0));
+        *weight = weight.saturating_add(target.weight).clamp(1, MAX_WEIGHT);
+    }
+    seen.extend(all.keys());
+    let mut clusters: BTreeMap<&ClusterId, Weighted<'a>> = BTreeMap::new();
+    for (address, (target, weight)) in all {
+        clusters.entry(&target.cluster).or_default().insert(address, (target, weight));
+    }
+    clusters
+}
+
+/// The targets in one cluster. The cluster is the zone of the locality, so that Envoy has statistics per cluster.
+fn locality(
+    modes: &BTreeMap<String, Mtls<'_>>,
+    cluster: &ClusterId,
+    targets: Weighted<'_>,
+    priority: u32,
+    backend: Option<&Backend>,
+) -> eds::LocalityLbEndpoints {
+    let endpoint = |(socket_address, (target, weight)): (SocketAddr, (&Target, u32))| {
+        let socket = struct_of(tls::MATCH_KEY, &tls::mode(modes, target));
+        let mut endpoint = eds::LbEndpoint {
+            load_balancing_weight: Some(weight),
+            metadata: Some(Metadata {
+                filter_metadata: [("envoy.transport_socket_match".to_owned(), socket)].into(),
+                ..Metadata::default()
+            }),
+            ..at(address(socket_address))
+        };
+        if let Some(backend) = backend {
+            // Ranges of pods can overlap between clusters, but a remote endpoint has a placeholder as its address.
+            let workload = backend.workloads.get(&socket_address.ip()).map(AsRef::as_ref);
+            let metadata = telemetry::peer_metadata(workload, cluster).filter_metadata;
+            endpoint.metadata.get_or_insert_default().filter_metadata.extend(metadata);
+        }
+        if let Some(remote) = &target.remote {
+            remote::apply(remote, cluster, &mut endpoint);
+        }
+        endpoint
+    };
+    eds::LocalityLbEndpoints {
+        locality: Some(Locality { zone: cluster.to_string(), ..Locality::default() }),
+        lb_endpoints: targets.into_iter().map(endpoint).collect(),
+        priority,
+        ..eds::LocalityLbEndpoints::default()
+    }
+}
+
+/// An endpoint without a weight and metadata.
+pub(crate) fn at(address: Address) -> eds::LbEndpoint {
+    let endpoint = eds::Endpoint { address: Some(address), ..eds::Endpoint::default() };
+    let host_identifier = Some(eds::lb_endpoint::HostIdentifier::Endpoint(endpoint));
+    eds::LbEndpoint { host_identifier, ..eds::LbEndpoint::default() }
+}
+
+/// The load assignment of a cluster that does not use EDS.
+pub(crate) fn inline(cluster_name: String, lb_endpoints: Vec<eds::LbEndpoint>) -> eds::ClusterLoadAssignment {
+    let endpoints = vec![eds::LocalityLbEndpoints { lb_endpoints, ..Default::default() }];
+    eds::ClusterLoadAssignment { cluster_name, endpoints, ..Default::default() }
+}

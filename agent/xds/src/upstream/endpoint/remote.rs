@@ -1,0 +1,22 @@
+//! EDS: a listed endpoint of another cluster.
+//!
+//! Its first address is a placeholder that fails at once. Envoy then tries the east-west gateways one after the other, the next one after
+//! 300 ms without a TLS handshake (Happy Eyeballs). So a failed gateway does not count against the endpoint.
+
+use agent_data_plane::proxy_imports::RemoteEndpoint;
+use agent_envoy_api::envoy::config::endpoint::v3 as eds;
+use federation_model::ClusterId;
+
+use crate::common::messages::{address, struct_of};
+
+/// Adds the gateways and the SNI to an endpoint.
+pub(super) fn apply(remote: &RemoteEndpoint, cluster: &ClusterId, endpoint: &mut eds::LbEndpoint) {
+    if let Some(eds::lb_endpoint::HostIdentifier::Endpoint(host)) = &mut endpoint.host_identifier {
+        let gateway = |gateway: &_| eds::endpoint::AdditionalAddress { address: Some(address(*gateway)) };
+        host.additional_addresses = remote.gateways.iter().map(gateway).collect();
+        host.hostname = remote.sni();
+    }
+    // The placeholder changes with the gateways, but clients must keep their endpoint.
+    let key = struct_of("hash_key", &format!("{cluster}/{}", remote.selector.id));
+    endpoint.metadata.get_or_insert_default().filter_metadata.insert("envoy.lb".to_owned(), key);
+}

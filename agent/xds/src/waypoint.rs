@@ -1,0 +1,111 @@
+//! The resources of a waypoint. It does the work of sidecars for HTTP: `routing` that of a client's, and `pod` that of a server's.
+
+mod pod;
+mod routing;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use agent_envoy_api::envoy::config::listener::v3::Listener;
+use agent_envoy_api::envoy::extensions::filters::listener::tls_inspector::v3::TlsInspector;
+use agent_envoy_api::envoy::extensions::matching::common_inputs::network::v3::ServerNameInput;
+use agent_ir::memo::MemoTable;
+use agent_ir::waypoint::{PORT, Waypoint, pod_name};
+use agent_ir::{Backend, BackendId, Ir, WorkloadClass};
+use agent_policy::EffectivePolicies;
+use federation_model::{Namespace, SpiffeId};
+
+use self::pod::PodResources;
+use crate::common::listener::{any_address, listener_filter};
+use crate::common::matcher::{chain, prefixes, tree};
+use crate::common::messages::KEEPALIVE;
+use crate::resource::{ByName, Resource, ResourceType, Resources, Snapshot};
+use crate::security::forwarded;
+use crate::upstream;
+use crate::upstream::{Proxy, Upstream};
+
+const LISTENER: &str = "waypoint";
+/// The beginning of the name of a pod's listener, and the name of its filter chain.
+pub(crate) const POD: &str = "waypoint_pod";
+/// The beginning of the names of the chains that lead to these listeners.
+pub(crate) const TUNNEL: &str = "waypoint_tunnel";
+
+/// The policies of a pod, and the backends of authorizers.
+type FilterInput = (Arc<EffectivePolicies>, Arc<BTreeMap<String, BackendId>>);
+
+/// Encodes what has changed for one waypoint. Pods are keyed by their UID.
+#[derive(Debug, Default)]
+pub(crate) struct WaypointBuilder {
+    pods: MemoTable<String, SpiffeId, PodResources>,
+    filters: MemoTable<String, FilterInput, ByName>,
+    upstreams: MemoTable<String, Backend, Upstream>,
+}
+
+impl WaypointBuilder {
+    pub(crate) fn build(
+        &mut self,
+        ir: &Ir,
+        namespace: &Namespace,
+        waypoint: &Waypoint,
+        ipv6: bool,
+    ) -> Snapshot {
+        let ids = waypoint.pods.iter().filter_map(|(uid, pod)| {
+            Some((
+                uid.clone(),
+                SpiffeId::workload(&ir.federation.trust_domain, namespace, &pod.service_account).ok()?,
+            ))
+        });
+        let pods = self.pods.update(ids, |uid, id| PodResources::new(uid, id));
+        let policies = waypoint.pods.iter().map(|(uid, pod)| {
+            let class = WorkloadClass::Pods(namespace.clone(), Some(Arc::clone(&pod.labels)));
+            (uid.clone(), (ir.policies.get(&class), Arc::clone(&ir.authorizers)))
+        });
+        let filters =
+            self.filters.update(policies, |uid, (policies, _)| forwarded::filters(ir, policies, uid));
+
+        let authorizers = ir
+            .authorizers
+            .values()
+            .filter_map(|id| Some((upstream::name(id), ir.backends.get(id)?.as_ref().clone())));
+        let backends: BTreeMap<_, _> =
+            routing::backends(ir, namespace, waypoint).chain(authorizers).collect();
+        let upstreams = self
+            .upstreams
+            .update(backends, |name, backend| Upstream::new(name.clone(), backend, Proxy::Sidecar));
+        let [mut clusters, endpoints] =
+            upstream::by_type(upstreams.iter().map(|(_, upstream)| upstream.as_ref()));
+        clusters.extend(pods.iter().flat_map(|(_, pod)| pod.clusters.clone()));
+
+        let by_name = pods
+            .iter()
+            .map(|(uid, pod)| (pod_name(uid), chain(&pod.tunnel.name)))
+            .chain([("outbound_.".to_owned(), chain(routing::NAME))]);
+        let entry = Listener {
+            name: LISTENER.to_owned(),
+            address: Some(any_address(PORT, ipv6)),
+            listener_filters: vec![listener_filter("tls_inspector", &TlsInspector {})],
+            filter_chain_matcher: Some(tree(&ServerNameInput {}, prefixes(by_name), None)),
+            filter_chains: pods.iter().map(|(_, pod)| pod.tunnel.clone()).chain([routing::chain()]).collect(),
+            tcp_keepalive: Some(KEEPALIVE),
+            ..Listener::default()
+        };
+        let listeners = pods
+            .iter()
+            .map(|(_, pod)| pod.listener.clone())
+            .chain([(LISTENER.to_owned(), Resource::new(&entry))]);
+        let resources = [
+            (ResourceType::Listener, listeners.collect()),
+            (
+                ResourceType::Route,
+                [(routing::NAME.to_owned(), Resource::new(&routing::routes(ir, namespace)))].into(),
+            ),
+            (ResourceType::Cluster, clusters),
+            (ResourceType::Endpoint, endpoints),
+            (
+                ResourceType::Extension,
+                filters.iter().flat_map(|(_, filters)| ByName::clone(filters)).collect(),
+            ),
+        ];
+        Snapshot::new(resources.map(|(kind, by_name)| (kind, Resources::shared(by_name))))
+    }
+}
