@@ -98,7 +98,7 @@ groups:
         annotations:
           summary: Requests from {{ $labels.cluster }} to {{ $labels.destination_service }} fail
           description: Over 5 % of the requests fail. `isthmus top --edges --sort failed` shows the clients and servers.
-          runbook: docs/runbooks/mesh.md
+          runbook: docs/runbooks/burn-rate.md
 
       - alert: IsthmusErrorBudgetBurn
         expr: |
@@ -110,7 +110,7 @@ groups:
         annotations:
           summary: Requests from {{ $labels.cluster }} use up the error budget of {{ $labels.destination_service }}
           description: At the error rate of the last hour, the budget of 30 days lasts two days. The errors continue.
-          runbook: docs/runbooks/mesh.md
+          runbook: docs/runbooks/burn-rate.md
 
       - alert: IsthmusLatencyHigh
         expr: isthmus:service_latency_milliseconds:p95_5m > 1000 and isthmus:service_requests:rate5m > 0.1

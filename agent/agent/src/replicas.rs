@@ -13,7 +13,7 @@ pub mod state_backup;
 pub mod unresponsive;
 
 use agent_api::replica::leader_client::LeaderClient;
-use agent_xds::{CallCollector, UsedClusters};
+use agent_xds::{TrafficCollector, UsedClusters};
 use tokio::sync::watch;
 use tonic::transport::Channel;
 
@@ -29,8 +29,8 @@ pub struct DataPlane {
     pub gateways: Gateways,
     /// Their measurements of links.
     pub probes: Probes,
-    /// The calls of clients.
-    pub calls: CallCollector,
+    /// The traffic of clients.
+    pub traffic: TrafficCollector,
     /// The services that workloads use.
     pub used: UsedClusters,
 }

@@ -4,6 +4,7 @@
 //! Reading order: [`gateway`] → [`gateway_config`] → [`node`] → [`replica`].
 
 pub mod gateway_config;
+mod traffic;
 
 pub use generated::{gateway, node, replica};
 

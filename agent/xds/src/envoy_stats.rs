@@ -1,5 +1,7 @@
-//! Receives the statistics of the Envoys (`MetricsService`): open connections, calls to imported services, and the edges of the service
-//! graph.
+//! Receives the statistics of the Envoys (`MetricsService`): open connections and traffic.
+//!
+//! The traffic to imported services comes from the statistics of Envoy's clusters (`imports`), which no Telemetry resource can disable.
+//! The standard metrics (`standard`) add the workloads, and the failures that only they show.
 
 mod imports;
 mod standard;
@@ -9,23 +11,24 @@ use agent_envoy_api::envoy::service::metrics::v3::metrics_service_server::Metric
 use agent_envoy_api::envoy::service::metrics::v3::{StreamMetricsMessage, StreamMetricsResponse};
 use agent_envoy_api::io::prometheus::client::MetricFamily;
 use federation_model::ClusterId;
-use federation_model::edge::{Edge, Edges, Protocol, Security, WorkloadId};
+use federation_model::edge::{Edge, Protocol, Security, WorkloadId};
+use federation_model::traffic::{ImportKey, TrafficKey, TrafficReport, TrafficStats};
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
-use self::standard::EdgeReader;
-use crate::calls::{CallCollector, Calls};
+use self::standard::StandardReader;
 use crate::config::{ConfigReceiver, MeshReceiver};
 use crate::node::NodeInfo;
 use crate::open_connections::OpenConnections;
 use crate::open_connections::report::Report;
 use crate::role::Role;
 use crate::server::account::Workload;
+use crate::traffic::TrafficCollector;
 
 /// The gRPC service. Envoys send counters as differences, see [`crate::bootstrap`].
 #[derive(Debug, Clone)]
 pub struct EnvoyStats {
-    pub(crate) calls: CallCollector,
+    pub(crate) traffic: TrafficCollector,
     pub(crate) connections: OpenConnections,
     pub(crate) config: ConfigReceiver,
     pub(crate) mesh: Option<MeshReceiver>,
@@ -40,7 +43,7 @@ impl MetricsService for EnvoyStats {
     ) -> Result<Response<StreamMetricsResponse>, Status> {
         let workload = request.extensions().get::<Workload>().cloned();
         let mut messages = request.into_inner();
-        let (mut node, mut reader) = (None, EdgeReader::default());
+        let (mut node, mut reader) = (None, StandardReader::default());
         loop {
             let message = tokio::select! {
                 message = messages.message() => message?,
@@ -62,31 +65,29 @@ impl MetricsService for EnvoyStats {
 }
 
 impl EnvoyStats {
-    fn record(&self, node: &NodeInfo, reader: &mut EdgeReader, metrics: &[MetricFamily]) {
+    fn record(&self, node: &NodeInfo, reader: &mut StandardReader, metrics: &[MetricFamily]) {
         self.connections.publish(&node.id, || Report::new(metrics));
         let Some(config) = self.config.current().map(|current| current.config) else { return };
-        let mut calls = imports::calls(metrics);
-        // Any pod can send statistics. Invented names would displace others.
-        calls.retain(|(service, target), _| imports::is_known(&config, service, target.as_ref()));
         let local = self.workload(node, &config.cluster);
-        let edges = if node.has_telemetry {
-            reader.read(metrics, &local, &config)
-        } else {
-            edges_to_imports(&calls, &local)
-        };
-        if !edges.is_empty() {
-            self.calls.edges().add_from(local, edges, false);
+        let mut report = TrafficReport::default();
+        for (import, stats) in imports::read(metrics) {
+            if imports::is_known(&config, &import) {
+                let needs_edge = !node.has_telemetry && stats.calls() > 0;
+                let edge = needs_edge.then(|| edge_to_import(&local, &import, &stats).into());
+                report.record(&TrafficKey { import: Some(import), edge }, &stats);
+            }
         }
-        if !calls.is_empty() {
-            self.calls.add(calls);
+        if node.has_telemetry {
+            reader.read(metrics, &local, &config, &mut report);
         }
+        self.traffic.add_from(local, &report);
     }
 
     /// The service account names a standalone Envoy.
     fn workload(&self, node: &NodeInfo, cluster: &ClusterId) -> WorkloadId {
         let known =
             self.mesh.as_ref().and_then(|mesh| Role::new(&mesh.borrow().as_ref()?.ir, node).workload());
-        let account = node.meta.service_account.as_ref().filter(|_| node.meta.pod_ips.is_none());
+        let account = if node.meta.pod_ips.is_none() { node.meta.service_account.as_ref() } else { None };
         let name = known.as_ref().map(|workload| &workload.name).or(account).map_or("", String::as_str);
         WorkloadId::new(
             Some(cluster.clone()),
@@ -96,13 +97,7 @@ impl EnvoyStats {
     }
 }
 
-fn edges_to_imports(calls: &Calls, source: &WorkloadId) -> Edges {
-    let edges = calls.iter().filter(|(_, stats)| stats.calls() > 0).map(|(call, stats)| {
-        let protocol = if stats.requests > 0 { Protocol::Http } else { Protocol::Tcp };
-        (
-            Edge { security: Security::Unknown, ..Edge::to_import(source.clone(), call, protocol) }.into(),
-            stats.clone(),
-        )
-    });
-    edges.collect()
+fn edge_to_import(source: &WorkloadId, import: &ImportKey, stats: &TrafficStats) -> Edge {
+    let protocol = if stats.requests > 0 { Protocol::Http } else { Protocol::Tcp };
+    Edge { security: Security::Unknown, ..Edge::to_import(source.clone(), import, protocol) }
 }

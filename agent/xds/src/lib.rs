@@ -8,17 +8,15 @@
 //!
 //! Reading order: [`node`] (Envoy's metadata) → [`config`] → [`resource`] (names and versions) → [`build`]
 //! (configuration to resources; pure) → [`session`] (protocol; pure) → [`status`] → [`server`] (streams) →
-//! [`bootstrap`] (Envoy's own configuration). [`envoy_stats`] receives statistics for [`calls`], [`edges`] and [`open_connections`], and
+//! [`bootstrap`] (Envoy's own configuration). [`envoy_stats`] receives statistics for [`traffic`] and [`open_connections`], and
 //! [`plain_text`] connections without mTLS. `telemetry` adds metrics, access logs and traces to the resources of a pod.
 //!
 //! Tests: `build/tests.rs` compares resources with snapshots; `session/*/tests.rs` test the protocol.
 //! `agent/agent/tests` runs the server over gRPC and with a real Envoy.
 
 pub mod bootstrap;
-pub mod calls;
 pub mod common;
 pub mod config;
-pub mod edges;
 pub mod encoder;
 mod envoy_filter;
 pub mod envoy_stats;
@@ -38,17 +36,18 @@ pub mod session;
 mod standalone;
 pub mod status;
 mod telemetry;
+pub mod traffic;
 mod upstream;
 pub mod used_clusters;
 mod waypoint;
 
-pub use calls::CallCollector;
 pub use config::{ConfigReceiver, ConfigSender, MeshReceiver, MeshSender};
 pub use envoy_stats::EnvoyStats;
 pub use node::{Inbound, NodeInfo, NodeMeta};
 pub use resource::{ResourceType, Snapshot};
 pub use server::{AdsService, XdsServer};
 pub use status::{NodeStatus, XdsStatus};
+pub use traffic::TrafficCollector;
 pub use used_clusters::UsedClusters;
 
 pub use self::plaintext::{PlainTextClients, PlainTextLog};

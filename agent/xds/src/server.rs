@@ -13,7 +13,6 @@ use federation_trust::CertificateIssuer;
 use prometheus_client::registry::Registry;
 use tokio_util::sync::CancellationToken;
 
-use crate::calls::CallCollector;
 use crate::config::{ConfigReceiver, MeshReceiver};
 use crate::encoder::Encoder;
 use crate::envoy_stats::EnvoyStats;
@@ -21,6 +20,7 @@ use crate::metrics::{ProxyCollector, XdsMetrics};
 use crate::open_connections::OpenConnections;
 use crate::status::XdsStatus;
 use crate::telemetry::proxy::InstrumentedListeners;
+use crate::traffic::TrafficCollector;
 use crate::used_clusters::UsedClusters;
 
 pub use self::grpc::AdsService;
@@ -69,9 +69,9 @@ impl XdsServer {
     }
 
     /// The service that receives the statistics of the same Envoys.
-    pub fn stats(&self, calls: CallCollector) -> EnvoyStats {
+    pub fn stats(&self, traffic: TrafficCollector) -> EnvoyStats {
         let Self { connections, config, mesh, stop, .. } = self.clone();
-        EnvoyStats { calls, connections, config, mesh, stop }
+        EnvoyStats { traffic, connections, config, mesh, stop }
     }
 
     /// The clusters that workloads have requested.

@@ -14,7 +14,7 @@ tests:
             exp_annotations:
               summary: Requests from east to web fail
               description: Over 5 % of the requests fail. `isthmus top --edges --sort failed` shows the clients and servers.
-              runbook: docs/runbooks/mesh.md
+              runbook: docs/runbooks/burn-rate.md
       - {eval_time: 25m, alertname: IsthmusSuccessRateLow}
 
   - interval: 1m
@@ -29,7 +29,7 @@ tests:
             exp_annotations:
               summary: Requests from east use up the error budget of web
               description: At the error rate of the last hour, the budget of 30 days lasts two days. The errors continue.
-              runbook: docs/runbooks/mesh.md
+              runbook: docs/runbooks/burn-rate.md
       - {eval_time: 25m, alertname: IsthmusErrorBudgetBurn}
 
   - interval: 1m

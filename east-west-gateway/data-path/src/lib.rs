@@ -1,10 +1,9 @@
 //! What the east-west gateway and the node proxy share. It knows no routes or policies.
 //!
-//! In the order of a connection: [`detect`] → [`prefixed`] → [`health`] → [`dial`] → [`link`] → [`tunnel`] → [`copy`] → [`standard_metrics`] and [`calls`]. [`agent`] and [`renewal`] connect
+//! In the order of a connection: [`detect`] → [`prefixed`] → [`health`] → [`dial`] → [`link`] → [`tunnel`] → [`copy`] → [`standard_metrics`] and [`traffic`]. [`agent`] and [`renewal`] connect
 //! to the agent and keep certificates valid.
 
 pub mod agent;
-pub mod calls;
 pub mod copy;
 pub mod detect;
 pub mod dial;
@@ -14,4 +13,5 @@ pub mod memory;
 pub mod prefixed;
 pub mod renewal;
 pub mod standard_metrics;
+pub mod traffic;
 pub mod tunnel;

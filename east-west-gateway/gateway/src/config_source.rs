@@ -11,16 +11,17 @@ use agent_api::{MAX_LOCAL_MESSAGE_BYTES, gateway as wire};
 use agent_data_plane::proxy_timing::GATEWAY_CONNECTION_DURATION;
 use east_west_gateway_data_path::agent::AgentChannel;
 use east_west_gateway_data_path::renewal::RenewalSchedule;
+use east_west_gateway_data_path::traffic::REPORT_INTERVAL;
 use federation_kit::backoff::Backoff;
 use federation_kit::build_info;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::chain;
 use federation_kit::readiness::ReadinessGate;
 use tokio::sync::watch;
+use tokio::time::{MissedTickBehavior, interval, timeout};
 
 pub mod agent_status;
 mod apply;
-mod call_reporter;
 mod certificate;
 mod probe_reporter;
 pub mod store;
@@ -28,7 +29,6 @@ pub mod validate;
 
 pub use agent_status::AgentStatus;
 use agent_status::SessionError;
-use call_reporter::CallReporter;
 pub use east_west_gateway_data_path::agent::AgentEndpoint;
 use probe_reporter::ProbeReporter;
 pub use store::Store;
@@ -182,7 +182,8 @@ impl ConfigSource {
         let mut reported = None;
         let mut probe_reporter =
             ProbeReporter::new(&self.name, &self.links, self.proxy.metrics.peer_traffic.clone());
-        let mut call_reporter = CallReporter::new(&self.proxy);
+        let mut traffic_reports = interval(REPORT_INTERVAL);
+        traffic_reports.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let domain = self.proxy.current().map(|applied| applied.config.trust_domain.clone());
             let renewal_due = self.renewal_due(domain.as_ref());
@@ -200,8 +201,8 @@ impl ConfigSource {
                 () = &mut ca_replaced => return Err(SessionError::CaReplaced),
                 changed = self.egress.changed() => changed.map_err(|_| SessionError::StreamClosed)?,
                 () = probe_reporter.changed() => probe_reporter.report(&mut client).await,
-                () = call_reporter.due() => {
-                    call_reporter.report(&mut client).await;
+                _ = traffic_reports.tick() => {
+                    report_traffic(&self.proxy, &mut client).await;
                     continue;
                 }
             }
@@ -235,10 +236,19 @@ impl ConfigSource {
         }
         // Limited in time, so that a slow agent does not delay the next configuration.
         let timed_out = |_| tonic::Status::deadline_exceeded("the agent did not respond in time");
-        let response =
-            tokio::time::timeout(CALL_TIMEOUT, client.report(request.clone())).await.map_err(timed_out);
+        let response = timeout(CALL_TIMEOUT, client.report(request.clone())).await.map_err(timed_out);
         response.and_then(|response| response).map_err(SessionError::Report)?;
         *reported = Some(request);
         Ok(())
+    }
+}
+
+/// Sends the traffic since the last report. It is lost if the agent does not respond.
+async fn report_traffic(proxy: &ProxyState, agent: &mut AgentClient) {
+    let report = proxy.traffic.take();
+    if !report.is_empty()
+        && let Ok(Err(status)) = timeout(CALL_TIMEOUT, agent.called(wire::CalledRequest::from(&report))).await
+    {
+        tracing::debug!(%status, "the agent did not accept the traffic statistics");
     }
 }

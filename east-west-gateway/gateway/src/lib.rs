@@ -10,7 +10,6 @@
 pub mod admission;
 pub mod app;
 pub mod applied_config;
-pub mod calls;
 pub mod config;
 pub mod config_source;
 pub mod datagrams;

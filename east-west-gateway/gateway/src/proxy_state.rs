@@ -8,12 +8,16 @@ use east_west_gateway_data_path::dial::race::{DialOutcome, race};
 use east_west_gateway_data_path::dial::{self, FirstData};
 use east_west_gateway_data_path::health::{HealthKey, HealthTracker};
 use east_west_gateway_data_path::standard_metrics::{CountedConnection, SeriesKey, StandardMetrics};
+use east_west_gateway_data_path::traffic::TrafficRecorder;
 use east_west_gateway_data_path::tunnel::WindowBudget;
 use east_west_gateway_route::RefusalReason;
 use east_west_gateway_route::health::Failure;
 use east_west_gateway_route::timing::MIN_ATTEMPT_DELAY;
 use federation_kit::exit::chain;
 use federation_kit::tasks::Tasks;
+use federation_model::edge::{Edge, Protocol, WorkloadId};
+use federation_model::traffic::TrafficKey;
+use federation_model::{ClusterId, ServiceId};
 use federation_trust::{BundleSet, SharedBundles, SharedIdentity};
 use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, watch};
@@ -21,7 +25,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::admission::Admission;
 use crate::applied_config::AppliedConfig;
-use crate::calls::CallRecorder;
 use crate::config::Limits;
 use crate::machines::MachineAccess;
 use crate::metrics::Metrics;
@@ -59,8 +62,8 @@ pub struct ProxyState {
     pub peers: Peers,
     /// Connections of other gateways that can move to another session.
     pub moves: Moves,
-    /// Calls of local clients.
-    pub calls: CallRecorder,
+    /// The traffic of local clients.
+    pub traffic: TrafficRecorder,
     /// Metrics.
     pub metrics: Metrics,
     /// Istio's standard metrics, if they are enabled.
@@ -114,7 +117,7 @@ impl ProxyState {
             links: PeerLinks::default(),
             peers: Peers::new(pools, metrics.peer_traffic.clone()),
             moves: Moves::default(),
-            calls: CallRecorder::default(),
+            traffic: TrafficRecorder::default(),
             metrics,
             standard_metrics: None,
             connections: Tasks::new(),
@@ -157,6 +160,18 @@ impl ProxyState {
     /// Identity and bundles for TLS handshakes.
     pub fn credentials(&self) -> Credentials<'_> {
         Credentials { identity: &self.identity, bundles: &self.bundles }
+    }
+
+    /// Where a connection of a local client is counted. There is no `target` if none was reachable.
+    pub fn traffic_key(
+        &self,
+        service: &ServiceId,
+        target: Option<&ClusterId>,
+        protocol: Protocol,
+    ) -> TrafficKey {
+        let client = WorkloadId::unknown(self.current().map(|applied| applied.config.cluster.clone()));
+        let import = (service.clone(), target.cloned());
+        TrafficKey { edge: Some(Edge::to_import(client, &import, protocol).into()), import: Some(import) }
     }
 
     /// Counts a connection in the standard metrics, if they are enabled.

@@ -7,6 +7,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use east_west_gateway_data_path::standard_metrics::CountedConnection;
+use east_west_gateway_data_path::traffic::RecordedConnection;
 use federation_trust::BundleSet;
 use tokio::sync::oneshot;
 
@@ -17,7 +18,6 @@ pub use connection_kind::{CloseReason, ConnectionKind, DatagramSession};
 pub use peer_activity::{PeerActivity, PeerConnection};
 
 use crate::applied_config::AppliedConfig;
-use crate::calls::RecordedCall;
 use crate::metrics::Direction;
 
 /// All open connections of the gateway. Clones share the list.
@@ -58,7 +58,7 @@ impl ConnectionTracker {
         inner.next = inner.next.wrapping_add(1);
         let (close, closed) = oneshot::channel();
         inner.tracked.insert(key, Entry { kind, close: Some(close) });
-        Ok(TrackedConnection { key, closed, tracker: self.clone(), peer: None, call: None, counted: None })
+        Ok(TrackedConnection { key, closed, tracker: self.clone(), peer: None, traffic: None, counted: None })
     }
 
     /// Applies a configuration: closes all connections that it forbids and returns their number.
@@ -108,7 +108,7 @@ pub struct TrackedConnection {
     tracker: ConnectionTracker,
     /// Boxed, because most connections have none.
     peer: Option<Box<PeerConnection>>,
-    call: Option<Arc<RecordedCall>>,
+    traffic: Option<Arc<RecordedConnection>>,
     /// Its series of the standard metrics, until the relay takes it.
     pub counted: Option<CountedConnection>,
 }
@@ -121,16 +121,16 @@ impl TrackedConnection {
         self
     }
 
-    /// Records the traffic of the connection in `call`.
+    /// Records the traffic of the connection.
     #[must_use]
-    pub fn with_call(mut self, call: Arc<RecordedCall>) -> Self {
-        self.call = Some(call);
+    pub fn with_traffic(mut self, traffic: RecordedConnection) -> Self {
+        self.traffic = Some(traffic.into());
         self
     }
 
     /// Where the traffic of the connection is recorded.
-    pub fn call(&self) -> Option<&Arc<RecordedCall>> {
-        self.call.as_ref()
+    pub fn traffic(&self) -> Option<&Arc<RecordedConnection>> {
+        self.traffic.as_ref()
     }
 
     /// Activity of the remote gateway, if it is watched.

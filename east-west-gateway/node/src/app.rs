@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use agent_api::node::NodeReport;
 use east_west_gateway_data_path::agent::AgentEndpoint;
-use east_west_gateway_data_path::calls::CallTable;
 use east_west_gateway_data_path::memory;
 use east_west_gateway_data_path::standard_metrics::StandardMetrics;
+use east_west_gateway_data_path::traffic::TrafficRecorder;
 use federation_kit::admin::AdminServer;
 use federation_kit::build_info;
 use federation_kit::daemon::Process;
@@ -58,7 +58,7 @@ pub(crate) async fn start(settings: Config, process: &Process) -> Result<(), Fai
         }),
         metrics: StandardMetrics::register(&mut registry, "isthmus_node"),
         rejected,
-        traffic: CallTable::default(),
+        traffic: TrafficRecorder::default(),
         connections: Tasks::new(),
     });
     let (drain, page) = (process.drain.clone(), Arc::clone(&node));

@@ -17,6 +17,7 @@ use east_west_gateway_data_path::standard_metrics::{CountedConnection, Reporter,
 use east_west_gateway_route::RefusalReason;
 use federation_kit::netns::Network;
 use federation_model::ServiceId;
+use federation_model::traffic::TrafficKey;
 use federation_trust::verify::VerifiedPeer;
 use socket2::SockRef;
 use tokio::net::{TcpSocket, TcpStream};
@@ -27,7 +28,7 @@ use tokio_util::sync::CancellationToken;
 use crate::session::Sessions;
 use crate::state::{Access, Node, Pod};
 use crate::stream::{self, Client, Server};
-use crate::traffic::{self, TrafficKey};
+use crate::traffic;
 
 /// Timeout of a connection without an alternative. It exceeds that of the kernel, so the timeout of the application decides.
 pub(crate) const NO_TIMEOUT: Duration = Duration::from_secs(180);
@@ -164,7 +165,10 @@ impl<'a> Connection<'a> {
     }
 
     fn traffic_key(&self, is_connected: bool) -> Option<TrafficKey> {
-        traffic::key(self, &self.proxy.pod.access.borrow(), is_connected).filter(|_| !self.is_from_waypoint())
+        if self.is_from_waypoint() {
+            return None;
+        }
+        traffic::key(self, &self.proxy.pod.access.borrow(), is_connected)
     }
 
     fn count(&self, complete: impl FnOnce(SeriesKey) -> SeriesKey) -> Option<CountedConnection> {

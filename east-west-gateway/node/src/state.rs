@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use agent_ambient::{ConnectionPolicy, Federation, Member, NodeConfig};
 use agent_api::node::NodeReport;
-use east_west_gateway_data_path::calls::CallTable;
 use east_west_gateway_data_path::standard_metrics::StandardMetrics;
+use east_west_gateway_data_path::traffic::TrafficRecorder;
 use federation_kit::channel::send_if_changed;
 use federation_kit::tasks::Tasks;
 use federation_trust::{SharedBundles, SharedIdentity};
@@ -15,7 +15,6 @@ use tokio::sync::watch;
 
 use crate::config::Config;
 use crate::machine::Tunnels;
-use crate::traffic::TrafficKey;
 
 #[derive(Debug)]
 pub(crate) struct Node {
@@ -29,7 +28,7 @@ pub(crate) struct Node {
     pub(crate) pods: watch::Sender<BTreeMap<String, Arc<Pod>>>,
     pub(crate) report: watch::Sender<NodeReport>,
     pub(crate) metrics: StandardMetrics,
-    pub(crate) traffic: CallTable<TrafficKey>,
+    pub(crate) traffic: TrafficRecorder,
     /// Connections that a limit or a failed handshake has ended.
     pub(crate) rejected: Counter,
     pub(crate) connections: Tasks,

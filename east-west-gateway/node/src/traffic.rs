@@ -1,25 +1,16 @@
 //! Statistics for the dashboard and the service graph. As with sidecars, the proxy of the client reports a connection if it can.
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::time::Duration;
 
 use agent_api::gateway::CalledRequest;
 use agent_data_plane::workload_info::WorkloadInfo;
-use east_west_gateway_data_path::calls::{CallKey, CallTable};
-use federation_api::convert::edge::edges_to_wire;
-use federation_api::convert::measurements::calls_to_wire;
-use federation_model::calls::CallStats;
-use federation_model::edge::{Edge, Edges, MAX_EDGES, Name, Protocol, Security, WorkloadId};
+use east_west_gateway_data_path::traffic::{REPORT_INTERVAL, TrafficRecorder};
+use federation_model::edge::{Edge, Name, Protocol, Security, WorkloadId, is_reported_by_client};
+use federation_model::traffic::TrafficKey;
 
 use crate::agent::Client;
 use crate::connection::Connection;
 use crate::state::Access;
-
-const INTERVAL: Duration = Duration::from_secs(1);
-
-/// The edge, and the call if it goes to an imported service.
-pub(crate) type TrafficKey = (Edge, Option<CallKey>);
 
 /// `None` if the proxy of the client reports the connection.
 pub(crate) fn key(
@@ -36,40 +27,27 @@ pub(crate) fn key(
     }
     let own =
         WorkloadId::new(Some(federation.cluster.clone()), &member.workload.namespace, &member.workload.name);
-    let other = WorkloadId::new(cluster.clone(), &workload.namespace, &workload.name);
-    let is_import = |host: &str| host.ends_with(".clusterset.local");
+    let other = WorkloadId::new(cluster, &workload.namespace, &workload.name);
     let (source, destination) = match inbound {
         None => (own, other),
-        // An Envoy without telemetry has no description, and reports only its calls to imported services.
-        Some(inbound)
-            if description.is_some()
-                || (id.is_some_and(|id| !id.is_gateway()) && is_import(&inbound.server_name)) =>
-        {
-            return None;
-        }
+        Some(inbound) if is_reported_by_client(id, description, &inbound.server_name) => return None,
         Some(_) => (other, own),
     };
     let security =
         if is_connected { Security::with_peer(id, &federation.trust_domain) } else { Security::Unknown };
     let host = Name::new(service.as_ref().map_or("", |(_, host)| host));
-    let call =
-        service.as_ref().filter(|(_, host)| is_import(host)).map(|(service, _)| (service.clone(), cluster));
-    Some((Edge { source, host, destination, protocol: Protocol::Tcp, security }, call))
+    let edge = Edge { source, host, destination, protocol: Protocol::Tcp, security };
+    let import = if inbound.is_none() { edge.import() } else { None };
+    Some(TrafficKey { import, edge: Some(edge.into()) })
 }
 
 /// Reports periodically. Statistics are lost if the agent does not accept them.
-pub(crate) async fn report(traffic: &CallTable<TrafficKey>, mut agent: Client) -> Infallible {
+pub(crate) async fn report(traffic: &TrafficRecorder, mut agent: Client) -> Infallible {
     loop {
-        tokio::time::sleep(INTERVAL).await;
-        let (mut calls, mut edges) = (BTreeMap::<_, CallStats>::new(), Edges::new());
-        for ((edge, call), stats) in traffic.take().into_iter().take(MAX_EDGES) {
-            call.into_iter().for_each(|call| calls.entry(call).or_default().add(&stats));
-            edges.entry(edge.into()).or_default().add(&stats);
-        }
-        let request =
-            CalledRequest { calls: calls.iter().map(calls_to_wire).collect(), edges: edges_to_wire(&edges) };
-        if !edges.is_empty()
-            && let Err(status) = agent.called(request).await
+        tokio::time::sleep(REPORT_INTERVAL).await;
+        let report = traffic.take();
+        if !report.is_empty()
+            && let Err(status) = agent.called(CalledRequest::from(&report)).await
         {
             tracing::debug!(%status, "the agent did not accept the traffic statistics");
         }

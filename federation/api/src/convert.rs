@@ -4,11 +4,10 @@
 //! sender's identity is not converted: it comes from its certificate.
 //!
 //! Reading order: [`ConvertError`] and `field` → [`service_id`], [`gateway`] → [`cluster`], [`bundle`], [`vip`],
-//! [`export`], [`item`] → [`registration`], [`failover_inputs`], [`policy`] → [`measurements`], [`edge`], [`request_counts`], [`health`].
+//! [`export`], [`item`] → [`registration`], [`failover_inputs`], [`policy`] → [`measurements`], [`traffic`], [`request_counts`], [`health`].
 
 pub mod bundle;
 pub mod cluster;
-pub mod edge;
 mod endpoint_list;
 mod error;
 pub mod export;
@@ -23,6 +22,7 @@ mod recovery;
 pub mod registration;
 pub mod request_counts;
 pub mod service_id;
+pub mod traffic;
 pub mod vip;
 
 pub use error::{ConvertError, Problem};

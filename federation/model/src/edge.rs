@@ -2,22 +2,16 @@
 //!
 //! Exactly one proxy reports a request or connection: the client's Envoy, else the server's sidecar, else the client's east-west gateway.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
 use serde::Serialize;
 use smol_str::SmolStr;
 
-use crate::calls::CallStats;
 use crate::ids::{ClusterId, MAX_LABEL, MAX_WORKLOAD_NAME, ServiceId, is_name_character};
 use crate::spiffe_id::SpiffeId;
+use crate::traffic::ImportKey;
 use crate::trust_domain::TrustDomain;
 
-/// Maximum number of edges in the report of a cluster.
-pub const MAX_EDGES: usize = 2_000;
-
-/// The traffic within an interval. The histories of a server share the keys.
-pub type Edges = BTreeMap<Arc<Edge>, CallStats>;
+/// The end of the host name of an imported service.
+const IMPORT_SUFFIX: &str = ".clusterset.local";
 
 /// What requests or connections have in common.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -115,11 +109,7 @@ impl Security {
 
 impl Edge {
     /// For a proxy that knows only the cluster of the server. The security is that of an east-west gateway.
-    pub fn to_import(
-        source: WorkloadId,
-        (service, target): &(ServiceId, Option<ClusterId>),
-        protocol: Protocol,
-    ) -> Self {
+    pub fn to_import(source: WorkloadId, (service, target): &ImportKey, protocol: Protocol) -> Self {
         let security = match target {
             None => Security::Unknown,
             Some(_) if *target == source.cluster => Security::Plaintext,
@@ -129,10 +119,27 @@ impl Edge {
         Self { source, host, destination, protocol, security }
     }
 
+    /// The imported service and the cluster of the server. `None` for another host.
+    pub fn import(&self) -> Option<ImportKey> {
+        if !self.host.as_str().ends_with(IMPORT_SUFFIX) {
+            return None;
+        }
+        let (namespace, name) = self.service()?;
+        let service = ServiceId { namespace: namespace.parse().ok()?, name: name.parse().ok()? };
+        Some((service, self.destination.cluster.clone()))
+    }
+
     /// The namespace and name of its Service. `None` for an external or unknown one.
     pub fn service(&self) -> Option<(&str, &str)> {
         let (name, rest) = self.host.as_str().split_once('.')?;
         let (namespace, domain) = rest.split_once('.')?;
         domain.starts_with("svc.").then_some((namespace, name))
     }
+}
+
+/// Whether the proxy of a client reports the edge, so that the proxy of the server must not. A client with telemetry has a `description` in its
+/// certificate. An Envoy without telemetry reports only its traffic to imported services.
+pub fn is_reported_by_client(client: Option<&SpiffeId>, description: Option<&str>, host: &str) -> bool {
+    let is_workload = client.is_some_and(|client| !client.is_gateway());
+    description.is_some() || (is_workload && host.ends_with(IMPORT_SUFFIX))
 }

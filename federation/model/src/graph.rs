@@ -10,20 +10,9 @@ use serde::Serialize;
 use self::node::Grouper;
 pub use self::node::{Grouping, Node, NodeKind};
 pub use self::time_range::TimeRange;
-use crate::calls::{CallStats, Figures, Rates};
-use crate::edge::{Edge, Edges, Protocol, Security};
+use crate::edge::{Edge, Protocol, Security};
 use crate::ids::ClusterId;
-
-/// What one cluster has reported within a time range.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct ClusterEdges {
-    /// The time that its reports cover.
-    pub interval_ms: u32,
-    /// Their sum.
-    pub edges: Edges,
-    /// Whether a limit dropped some edges.
-    pub is_truncated: bool,
-}
+use crate::traffic::{Figures, Rates, TrafficReport, TrafficStats};
 
 /// Nodes, and the traffic between them.
 #[derive(Debug, Default)]
@@ -66,7 +55,7 @@ impl Traffic {
         self.rates.figures()
     }
 
-    fn add(&mut self, edge: &Edge, stats: &CallStats, interval_ms: u32) {
+    fn add(&mut self, edge: &Edge, stats: &TrafficStats, interval_ms: u32) {
         self.total += u64::from(stats.calls());
         self.rates.add(stats, interval_ms);
         self.protocols.insert(edge.protocol);
@@ -78,7 +67,7 @@ impl Traffic {
 
 impl<'a> Graph<'a> {
     /// Adds up all edges, or those with an end in one `cluster`.
-    pub fn new(clusters: &'a [ClusterEdges], grouping: Grouping, cluster: Option<&ClusterId>) -> Self {
+    pub fn new(clusters: &'a [TrafficReport], grouping: Grouping, cluster: Option<&ClusterId>) -> Self {
         let grouper = Grouper::new(grouping, all_edges(clusters).map(|(edge, stats, _)| (edge, stats)));
         let mut graph = Self::default();
         for (edge, stats, interval_ms) in all_edges(clusters) {
@@ -100,7 +89,7 @@ impl<'a> Graph<'a> {
 }
 
 /// Each edge with its calls, and the milliseconds that they cover.
-pub fn all_edges(clusters: &[ClusterEdges]) -> impl Iterator<Item = (&Edge, &CallStats, u32)> {
+pub fn all_edges(clusters: &[TrafficReport]) -> impl Iterator<Item = (&Edge, &TrafficStats, u32)> {
     clusters
         .iter()
         .flat_map(|cluster| cluster.edges.iter().map(|(edge, stats)| (&**edge, stats, cluster.interval_ms)))

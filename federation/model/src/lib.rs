@@ -11,9 +11,9 @@
 //! | replicated state | [`command`] → [`state`] or a [`rejection`]; [`session`], [`audit`], [`backup`] |
 //! | what one cluster sees | [`item`], [`view`] |
 //! | importing services | [`import`] merges exports, [`failover`] chooses exporters by [`failover_inputs`]: [`link`], [`round_trip`], [`recovery`], [`policy`] |
-//!  | limits for several clusters | [`request_counts`] |
-//! | health | [`measurements`] and [`calls`] → [`health`], [`link_traffic`] |
-//! | service graph |  [`edge`] → [`graph`] |
+//! | limits for several clusters | [`request_counts`] |
+//! | service graph | [`edge`] → [`graph`] |
+//! | health | [`measurements`] and [`traffic`] → [`health`], [`link_traffic`] |
 //! | texts for operators | [`reported_status`] |
 //! | collections | [`shared_map`], [`sorted_lookup`] |
 //! | sample values for tests | [`testing`] |
@@ -24,7 +24,6 @@ mod app_protocol;
 pub mod audit;
 pub mod backup;
 pub mod bundle;
-pub mod calls;
 pub mod cluster;
 pub mod command;
 pub mod drain;
@@ -60,6 +59,7 @@ pub mod spiffe_id;
 pub mod state;
 pub mod testing;
 pub mod token;
+pub mod traffic;
 pub mod trust_domain;
 pub mod view;
 pub mod vip;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::calls::CallStats;
 use crate::ids::ClusterId;
+use crate::traffic::TrafficStats;
 
 /// The time that reported [`LinkCounters`] cover, in seconds.
 pub const WINDOW_SECONDS: u64 = 60;
@@ -93,7 +93,13 @@ impl Flows {
     }
 
     /// Adds the calls from `caller` to one service in `target` within an interval.
-    pub fn add_calls(&mut self, caller: &ClusterId, target: &ClusterId, calls: &CallStats, interval_ms: u32) {
+    pub fn add_calls(
+        &mut self,
+        caller: &ClusterId,
+        target: &ClusterId,
+        calls: &TrafficStats,
+        interval_ms: u32,
+    ) {
         if caller == target || !calls.has_calls() {
             return;
         }
@@ -132,7 +138,7 @@ mod tests {
         };
         flows.add_link(&east, &west, counters);
         flows.add_link(&west, &east, LinkCounters { received_bytes: 600, ..LinkCounters::default() });
-        let calls = CallStats { bytes_sent: 8, bytes_received: 90, ..CallStats::default() };
+        let calls = TrafficStats { bytes_sent: 8, bytes_received: 90, ..TrafficStats::default() };
         flows.add_calls(&east, &west, &calls, 1_000);
         flows.add_calls(&east, &east, &calls, 1_000);
         assert_eq!(figures(&flows), [(10, Some(30_000)), (100, None)]);

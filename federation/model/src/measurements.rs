@@ -7,19 +7,15 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use crate::calls::CallStats;
-use crate::edge::Edges;
 use crate::failover_inputs::FailoverInputs;
 use crate::ids::{ClusterId, ServiceId, UnixMillis};
 use crate::link_traffic::LinkCounters;
+use crate::traffic::{TrafficReport, TrafficStats};
 
 /// Maximum number of gateways in a report.
 pub const MAX_GATEWAYS: usize = 64;
 /// Maximum number of agent replicas in a report.
 pub const MAX_AGENTS: usize = 16;
-/// Maximum number of services and target clusters in a report.
-pub const MAX_CALLS: usize = 20_000;
-
 /// Maximum number of Envoys in a report.
 pub const MAX_PROXIES: usize = 200;
 /// Maximum number of pods without a sidecar in a report.
@@ -42,14 +38,8 @@ pub struct Measurements {
     pub gateways: BTreeMap<String, GatewayState>,
     /// Number of connected Envoys.
     pub envoys: u32,
-    /// The period that `calls` covers, in milliseconds.
-    pub interval_ms: u32,
-    /// Calls by service and target cluster, where the target is known.
-    pub calls: BTreeMap<(ServiceId, Option<ClusterId>), CallStats>,
-    /// The traffic between workloads within the same period.
-    pub edges: Edges,
-    /// Whether edges were dropped, because there were too many.
-    pub has_more_edges: bool,
+    /// The traffic since the last report.
+    pub traffic: TrafficReport,
     /// The clusters that have recently accepted no connection to a service, and for how long, in milliseconds.
     pub failing_targets: BTreeMap<(ServiceId, ClusterId), u64>,
     /// Connected Envoys, by the pod (`namespace/name`) or node id. At most [`MAX_PROXIES`]; those with a problem have
@@ -134,7 +124,7 @@ pub struct ClusterSignals {
     /// Whether it has gateways, but none is connected to its agent.
     pub gateways_stopped: bool,
     /// The last calls to each service that had failures.
-    pub failing_calls: BTreeMap<ServiceId, CallStats>,
+    pub failing_calls: BTreeMap<ServiceId, TrafficStats>,
     /// The exporting clusters of each service that accept no connection, and since when. Calls may use other clusters.
     pub failing_targets: BTreeMap<ServiceId, BTreeMap<ClusterId, UnixMillis>>,
     /// Envoys that reject their configuration, with their errors.
@@ -149,14 +139,5 @@ impl Measurements {
     /// Whether the cluster has gateways, but none is connected.
     pub fn gateways_stopped(&self) -> bool {
         !self.gateways.is_empty() && self.gateways.values().all(|gateway| !gateway.connected)
-    }
-
-    /// The calls to each service, to all targets together.
-    pub fn calls_by_service(&self) -> BTreeMap<&ServiceId, CallStats> {
-        let mut services: BTreeMap<&ServiceId, CallStats> = BTreeMap::new();
-        for ((service, _), stats) in &self.calls {
-            services.entry(service).or_default().add(stats);
-        }
-        services
     }
 }

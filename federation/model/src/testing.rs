@@ -20,7 +20,9 @@ use crate::export::{
     SessionAffinity,
 };
 use crate::ids::{Generation, InstanceId, UnixMillis};
+use crate::measurements::Measurements;
 use crate::recovery::Recovery;
+use crate::traffic::{ImportKey, TrafficReport, TrafficStats};
 
 /// Parses an id, an address or another value. Panics if `text` is invalid.
 pub fn parse<T: FromStr<Err: fmt::Debug>>(text: &str) -> T {
@@ -142,4 +144,14 @@ pub fn edge(source: &str, host: &str, destination: &str) -> Edge {
         protocol: edge::Protocol::Http,
         security: Security::Mtls,
     }
+}
+
+/// Measurements with only the traffic to imported services, within five seconds.
+pub fn measured_imports(imports: impl IntoIterator<Item = (ImportKey, TrafficStats)>) -> Measurements {
+    let traffic = TrafficReport {
+        interval_ms: 5_000,
+        imports: imports.into_iter().collect(),
+        ..TrafficReport::default()
+    };
+    Measurements { traffic, ..Measurements::default() }
 }

@@ -52,7 +52,7 @@ impl History {
     /// Records the links and calls of one report.
     pub(crate) fn add(&self, cluster: &ClusterId, measurements: &Measurements, now: UnixMillis) {
         self.links().add(cluster, measurements, now);
-        self.rates().add(cluster, measurements, now);
+        self.rates().add(cluster, &measurements.traffic, now);
         self.failovers().add(cluster, measurements, now);
         self.recent_calls().add(cluster, measurements);
     }

@@ -138,7 +138,7 @@ impl Agent {
             tasks.spawn("routing checks", checks.run(drain.clone()));
         }
         tasks.spawn_fallible("dns", self.dns.run(drain.signaled()));
-        let (probes, calls) = (self.local_api.probes(), self.local_api.calls());
+        let (probes, traffic) = (self.local_api.probes(), self.local_api.traffic());
         tasks.spawn_fallible("local api", self.local_api.run(drain.signaled()));
         let distributed_cas = self.kubernetes.as_ref().and_then(KubernetesTasks::distributed_cas);
         let (mut kubernetes, updates) = match self.kubernetes {
@@ -247,7 +247,7 @@ impl Agent {
             gateways: self.status.gateways.clone(),
             xds: self.status.xds.clone(),
             probes,
-            calls,
+            traffic,
             pods_without_sidecar: self
                 .status
                 .kubernetes

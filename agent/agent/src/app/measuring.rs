@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use agent_kubernetes::apply::validation_errors::ProblemFeeds;
 use agent_xds::status::Nodes;
-use agent_xds::{CallCollector, MeshReceiver, NodeStatus, XdsStatus};
+use agent_xds::{MeshReceiver, NodeStatus, TrafficCollector, XdsStatus};
 use federation_kit::build_info;
 use federation_kit::drain::DrainWatcher;
 use federation_model::measurements::{GatewayState, MAX_PODS, MAX_PROXIES, Measurements, ProxyState};
+use federation_model::traffic::TrafficReport;
 use federation_model::{FailoverInputs, Link};
 use tokio::sync::mpsc::error::SendTimeoutError;
 use tokio::sync::{mpsc, watch};
@@ -34,7 +35,7 @@ pub(super) struct Measuring {
     pub(super) gateways: Gateways,
     pub(super) xds: XdsStatus,
     pub(super) probes: Probes,
-    pub(super) calls: CallCollector,
+    pub(super) traffic: TrafficCollector,
     /// On Kubernetes only.
     pub(super) pods_without_sidecar: Option<watch::Receiver<BTreeSet<String>>>,
     /// For the routes and policies that the dashboard shows.
@@ -55,7 +56,7 @@ impl Measuring {
                 () = sleep_until(last + INTERVAL) => {}
                 Ok(()) = self.failover_inputs.changed() => {}
                 () = self.gateways.wait_for(|statuses| connections(statuses) != connected) => {}
-                () = self.calls.failures_changed() => {}
+                () = self.traffic.failures_changed() => {}
                 () = drain.wait() => return,
             }
             sleep(DELAY).await;
@@ -65,11 +66,10 @@ impl Measuring {
             last = Instant::now();
             let earlier =
                 std::mem::replace(&mut inputs, Arc::clone(&self.failover_inputs.borrow_and_update()));
-            inputs.recovered(&earlier).for_each(|cluster| self.calls.recovered(cluster));
+            inputs.recovered(&earlier).for_each(|cluster| self.traffic.recovered(cluster));
             let nodes = self.xds.nodes();
             let missing = self.pods_without_sidecar.as_ref().map(|pods| pods.borrow().clone());
             let ir = self.ir.as_ref().and_then(|mesh| Some(mesh.borrow().clone()?.ir));
-            let (edges, has_more_edges) = self.calls.edges().take();
             let mut links = link_samples(&self.probes, Instant::now());
             for (cluster, sample) in &mut links {
                 // The dashboard shows an outage only when failover has confirmed it.
@@ -82,11 +82,8 @@ impl Measuring {
                 links,
                 gateways: gateway_states(&statuses),
                 envoys: u32::try_from(nodes.len()).unwrap_or(u32::MAX),
-                interval_ms,
-                failing_targets: self.calls.failing_targets(),
-                calls: self.calls.take(),
-                edges,
-                has_more_edges,
+                failing_targets: self.traffic.failing_targets(),
+                traffic: TrafficReport { interval_ms, ..self.traffic.take() },
                 proxies: proxy_states(nodes),
                 policy_problems: policy_problems(&self.problems),
                 pods_without_sidecar: missing.into_iter().flatten().take(MAX_PODS).collect(),

@@ -10,7 +10,7 @@ use agent_envoy_api::envoy::service::accesslog::v3::access_log_service_server::A
 use agent_envoy_api::envoy::service::metrics::v3::metrics_service_server::MetricsServiceServer;
 use agent_envoy_api::envoy::service::ratelimit::v3::rate_limit_service_server::RateLimitServiceServer;
 use agent_xds::{
-    AdsService, CallCollector, ConfigReceiver, MeshReceiver, PlainTextClients, PlainTextLog, UsedClusters,
+    AdsService, ConfigReceiver, MeshReceiver, PlainTextClients, PlainTextLog, TrafficCollector, UsedClusters,
     XdsServer, XdsStatus,
 };
 use federation_kit::bind::BindError;
@@ -132,8 +132,8 @@ impl LocalApi {
     }
 
     /// The request statistics that gateways and Envoys report.
-    pub fn calls(&self) -> CallCollector {
-        self.reports.calls.clone()
+    pub fn traffic(&self) -> TrafficCollector {
+        self.reports.traffic.clone()
     }
 
     /// Clients that send plaintext to sidecars.
@@ -152,7 +152,7 @@ impl LocalApi {
     /// If a listener fails.
     pub async fn run(self, stop: impl Future<Output = ()> + Send) -> Result<(), LocalApiError> {
         let Self { incoming, tls, limits, xds, control, stop: streams, reports, plaintext, status } = self;
-        let envoy_stats = xds.stats(reports.calls.clone());
+        let envoy_stats = xds.stats(reports.traffic.clone());
         let stopping = async {
             stop.await;
             // Both servers watch this token. Their shutdown waits for the streams, which end with it.
@@ -160,7 +160,7 @@ impl LocalApi {
             futures::future::pending::<()>().await;
         };
         let plaintext = PlainTextLog::new(plaintext, streams.child_token());
-        let (xds_for_pods, stats_of_pods) = (xds.clone(), (reports.calls, plaintext.clone()));
+        let (xds_for_pods, stats_of_pods) = (xds.clone(), (reports.traffic, plaintext.clone()));
         let local = Server::builder()
             .add_service(AdsService::new(xds, MAX_LOCAL_MESSAGE_BYTES))
             .add_optional_service(limits.map(RateLimitServiceServer::new))

@@ -5,14 +5,9 @@ use std::sync::Arc;
 
 use agent_api::gateway as wire;
 use agent_data_plane::GatewayConfig;
-use agent_xds::calls::Calls;
-use agent_xds::{CallCollector, ConfigReceiver};
-use federation_api::convert::ConvertError;
-use federation_api::convert::edge::edges_from_wire;
-use federation_api::convert::measurements::calls_from_wire;
+use agent_xds::{ConfigReceiver, TrafficCollector};
 use federation_model::CaId;
-use federation_model::edge::MAX_EDGES;
-use federation_model::measurements::MAX_CALLS;
+use federation_model::traffic::TrafficReport;
 use federation_trust::{CertificateIssuer, csr, infra};
 use futures::future::BoxFuture;
 use futures::{FutureExt, Stream, future, stream};
@@ -44,7 +39,7 @@ pub struct GatewayReports {
     /// Their measurements of links to other clusters.
     pub probes: Probes,
     /// The request statistics of their clients.
-    pub calls: CallCollector,
+    pub traffic: TrafficCollector,
 }
 
 impl GatewayControlService {
@@ -190,15 +185,8 @@ impl GatewayControl for GatewayControlService {
         &self,
         request: Request<wire::CalledRequest>,
     ) -> Result<Response<wire::CalledResponse>, Status> {
-        let wire::CalledRequest { calls, edges } = request.into_inner();
-        let too_many = || Status::invalid_argument(format!("calls: more than {MAX_CALLS}"));
-        let calls = (calls.len() <= MAX_CALLS).then_some(calls).ok_or_else(too_many)?;
-        let calls: Result<Calls, ConvertError> = calls.into_iter().map(calls_from_wire).collect();
-        let calls = calls.map_err(|error| Status::invalid_argument(format!("calls: {error}")))?;
-        let has_more = edges.len() >= MAX_EDGES;
-        let edges = edges_from_wire(edges).map_err(|error| Status::invalid_argument(error.to_string()))?;
-        self.reports.calls.edges().add(edges, has_more);
-        self.reports.calls.add(calls);
+        let report = TrafficReport::try_from(request.into_inner());
+        self.reports.traffic.add(&report.map_err(|error| Status::invalid_argument(error.to_string()))?);
         Ok(Response::new(wire::CalledResponse {}))
     }
 }

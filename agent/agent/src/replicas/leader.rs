@@ -102,11 +102,7 @@ impl FollowerStream {
         self.registration.set_trusted(Revision(update.trusted_revision));
         match update.measurements.map(Measurements::try_from) {
             Some(Ok(mut measurements)) => {
-                self.plane.calls.add(std::mem::take(&mut measurements.calls));
-                self.plane
-                    .calls
-                    .edges()
-                    .add(std::mem::take(&mut measurements.edges), measurements.has_more_edges);
+                self.plane.traffic.add(&std::mem::take(&mut measurements.traffic));
                 self.registration.set_measurements(measurements);
             }
             Some(Err(error)) => {

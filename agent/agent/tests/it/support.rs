@@ -143,7 +143,7 @@ pub struct LocalApiServer {
     pub config: ConfigSender,
     pub status: XdsStatus,
     pub gateways: Gateways,
-    pub calls: agent_xds::CallCollector,
+    pub traffic: agent_xds::TrafficCollector,
     pub stop: CancellationToken,
     pub task: JoinHandle<()>,
     pub dir: TempDir,
@@ -170,11 +170,11 @@ impl LocalApiServer {
 
     /// Runs an API that is bound to the [`socket`] in `dir`.
     pub fn run(api: LocalApi, config: ConfigSender, dir: TempDir) -> Self {
-        let (status, gateways, calls) = (api.xds_status(), api.gateways(), api.calls());
+        let (status, gateways, traffic) = (api.xds_status(), api.gateways(), api.traffic());
         let stop = CancellationToken::new();
         let stopped = stop.clone().cancelled_owned();
         let task = tokio::spawn(async move { api.run(stopped).await.unwrap() });
-        Self { address: socket(&dir), config, status, gateways, calls, stop, task, dir }
+        Self { address: socket(&dir), config, status, gateways, traffic, stop, task, dir }
     }
 }
 

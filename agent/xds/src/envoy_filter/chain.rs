@@ -7,9 +7,9 @@ use agent_envoy_api::envoy::extensions::filters::network::http_connection_manage
 use agent_policy::envoy_filter::{Extension, Operation, Patch, Position, RouteMatch};
 
 use super::{json, routes};
-use crate::telemetry::edit;
-use crate::security;
 use crate::outbound::external;
+use crate::security;
+use crate::telemetry::edit;
 
 /// The chain with the patches that match it.
 pub(super) fn patched(chain: &FilterChain, patches: &[&Patch]) -> FilterChain {

@@ -12,13 +12,13 @@ use agent_envoy_api::xds::r#type::matcher::v3::Matcher;
 use agent_policy::envoy_filter::Patch;
 
 use super::{chain, insert_listener_filters, matching};
+use crate::common::listener;
 use crate::common::listener::REFUSED;
-use crate::outbound::capture::default_host;
 use crate::common::listener::refuse;
+use crate::common::matcher;
 use crate::common::messages::address;
 use crate::common::messages::any;
-use crate::common::listener;
-use crate::common::matcher;
+use crate::outbound::capture::default_host;
 use crate::resource::{Resource, Resources};
 
 /// The beginning of their names. It sorts before those of other listeners, so a truncated error has it.

@@ -1,21 +1,23 @@
-//! Reads the calls to imported services from the statistics of Envoy's clusters.
+//! Reads the traffic to imported services from the statistics of Envoy's clusters.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 
 use agent_data_plane::{GatewayConfig, ServicePortId};
 use agent_envoy_api::io::prometheus::client::{Metric, MetricFamily, Summary};
-use federation_model::calls::CallStats;
-use federation_model::{ClusterId, ServiceId};
+use federation_model::ClusterId;
+use federation_model::traffic::{ImportKey, TrafficStats};
 
 use super::values::{latencies, to_u32, to_u64};
-use crate::calls::Calls;
 
-/// Whether the cluster imports the service, and the target exists.
-pub(super) fn is_known(config: &GatewayConfig, service: &ServiceId, target: Option<&ClusterId>) -> bool {
+/// Whether the cluster imports the service, and the target exists. Any pod can send statistics, and invented names would displace others.
+pub(super) fn is_known(config: &GatewayConfig, (service, target): &ImportKey) -> bool {
     let first = ServicePortId { service: service.clone(), port: NonZeroU16::MIN };
     let imported = config.egress.range(first..).next().is_some_and(|(port, _)| port.service == *service);
-    imported && target.is_none_or(|target| config.cluster_domains.values().any(|cluster| cluster == target))
+    imported
+        && target
+            .as_ref()
+            .is_none_or(|target| config.cluster_domains.values().any(|cluster| cluster == target))
 }
 
 /// The requests to one service, in total or to one cluster.
@@ -28,15 +30,15 @@ struct Requests {
 
 #[derive(Debug, Default)]
 struct ServiceStats {
-    connections: CallStats,
+    connections: TrafficStats,
     /// Those of them that are for requests.
     http_connections: u32,
     all: Requests,
     by_cluster: BTreeMap<ClusterId, Requests>,
 }
 
-/// The calls in one flush of an Envoy's statistics.
-pub(super) fn calls(metrics: &[MetricFamily]) -> Calls {
+/// The traffic in one flush of an Envoy's statistics.
+pub(super) fn read(metrics: &[MetricFamily]) -> BTreeMap<ImportKey, TrafficStats> {
     let mut services: BTreeMap<ServicePortId, ServiceStats> = BTreeMap::new();
     for family in metrics {
         let Some((service, stat)) =
@@ -48,7 +50,7 @@ pub(super) fn calls(metrics: &[MetricFamily]) -> Calls {
             record(services.entry(service.clone()).or_default(), stat, metric);
         }
     }
-    let mut calls = Calls::new();
+    let mut traffic = BTreeMap::<_, TrafficStats>::new();
     for (ServicePortId { service, .. }, ServiceStats { connections, http_connections, all, by_cluster }) in
         services
     {
@@ -57,14 +59,17 @@ pub(super) fn calls(metrics: &[MetricFamily]) -> Calls {
             // Envoy has no connections and bytes by zone, so they are divided in proportion to the requests.
             let mut stats = part(&connections, requests.completed.into(), served);
             requests.add_to(&mut stats);
-            calls.entry((service.clone(), Some(cluster.clone()))).or_default().add(&stats);
+            traffic.entry((service.clone(), Some(cluster.clone()))).or_default().add(&stats);
         }
         let failed = connections.failed_connections;
         let mut rest = if served == 0 {
             // Their requests count when they complete.
-            CallStats { connections: connections.connections.saturating_sub(http_connections), ..connections }
+            TrafficStats {
+                connections: connections.connections.saturating_sub(http_connections),
+                ..connections
+            }
         } else {
-            CallStats { connections: failed, failed_connections: failed, ..CallStats::default() }
+            TrafficStats { connections: failed, failed_connections: failed, ..TrafficStats::default() }
         };
         let of_clusters =
             |count: fn(&Requests) -> u32| by_cluster.values().map(count).fold(0_u32, u32::saturating_add);
@@ -72,24 +77,24 @@ pub(super) fn calls(metrics: &[MetricFamily]) -> Calls {
         let unserved = Requests {
             completed: all.completed.saturating_sub(of_clusters(|requests| requests.completed)),
             failed: all.failed.saturating_sub(of_clusters(|requests| requests.failed)),
-            time: all.time.filter(|_| by_cluster.is_empty()),
+            time: if by_cluster.is_empty() { all.time } else { None },
         };
         unserved.add_to(&mut rest);
-        calls.entry((service, None)).or_default().add(&rest);
+        traffic.entry((service, None)).or_default().add(&rest);
     }
-    calls.retain(|_, stats| !stats.is_empty());
-    calls
+    traffic.retain(|_, stats| !stats.is_empty());
+    traffic
 }
 
 /// The part `requests` of `all` requests of the successful connections and their bytes.
-fn part(connections: &CallStats, requests: u64, all: u64) -> CallStats {
+fn part(connections: &TrafficStats, requests: u64, all: u64) -> TrafficStats {
     let part = |value: u64| value.saturating_mul(requests).checked_div(all).unwrap_or(0);
     let successful = connections.connections.saturating_sub(connections.failed_connections);
-    CallStats {
+    TrafficStats {
         connections: u32::try_from(part(successful.into())).unwrap_or(u32::MAX),
         bytes_sent: part(connections.bytes_sent),
         bytes_received: part(connections.bytes_received),
-        ..CallStats::default()
+        ..TrafficStats::default()
     }
 }
 
@@ -143,7 +148,7 @@ impl Requests {
         }
     }
 
-    fn add_to(&self, stats: &mut CallStats) {
+    fn add_to(&self, stats: &mut TrafficStats) {
         stats.requests = self.completed;
         stats.failed_requests = self.failed;
         if let Some(time) = &self.time {
@@ -174,7 +179,7 @@ mod tests {
 
     #[test]
     fn requests_are_attributed_to_the_cluster_that_served_them() {
-        let calls = calls(&[
+        let traffic = read(&[
             counter("cluster.demo/echo_80.upstream_cx_total", 2.0),
             counter("cluster.demo/echo_80.upstream_cx_tx_bytes_total", 5e9),
             counter("cluster.demo/echo_80.upstream_rq_completed", 10.0),
@@ -193,13 +198,13 @@ mod tests {
             counter("cluster.demo/slow_80.upstream_cx_http1_total", 1.0),
             counter("http.admin.rq_total", 1.0),
         ]);
-        let keys: Vec<String> = calls
+        let keys: Vec<String> = traffic
             .keys()
             .map(|(service, target)| format!("{service} {}", target.as_ref().map_or("", ClusterId::as_str)))
             .collect();
         assert_eq!(keys, ["demo/echo ", "demo/echo west"]);
         let [rest, west] =
-            [None, Some(testing::parse("west"))].map(|to| &calls[&(testing::parse("demo/echo"), to)]);
+            [None, Some(testing::parse("west"))].map(|to| &traffic[&(testing::parse("demo/echo"), to)]);
         assert_eq!((west.connections, west.bytes_sent, west.requests), (2, 5_000_000_000, 9));
         assert_eq!((rest.connections, rest.requests, rest.failed_requests), (0, 1, 1));
         assert!(west.latencies.percentile(50).unwrap().abs_diff(5_000) < 400, "{west:?}");
@@ -209,7 +214,7 @@ mod tests {
     fn invalid_numbers_are_ignored() {
         let time =
             summary("cluster.demo/echo_80.upstream_rq_time", &[(f64::NAN, f64::NAN), (1.0, f64::INFINITY)]);
-        let calls = calls(&[counter("cluster.demo/echo_80.upstream_rq_completed", f64::NAN), time]);
-        assert!(calls.is_empty());
+        let traffic = read(&[counter("cluster.demo/echo_80.upstream_rq_completed", f64::NAN), time]);
+        assert!(traffic.is_empty());
     }
 }

@@ -1,4 +1,4 @@
-//! Reads the edges of the service graph from the standard metrics. `build/telemetry/metrics.rs` has the format of their key.
+//! Reads traffic from the standard metrics. `build/telemetry/metrics.rs` has the format of their key.
 
 use std::sync::Arc;
 
@@ -6,19 +6,19 @@ use agent_data_plane::GatewayConfig;
 use agent_data_plane::workload_info::WorkloadInfo;
 use agent_envoy_api::io::prometheus::client::{Metric, MetricFamily};
 use federation_model::SpiffeId;
-use federation_model::calls::CallStats;
-use federation_model::edge::{Edge, Edges, Name, Protocol, Security, WorkloadId};
+use federation_model::edge::{Edge, Name, Protocol, Security, WorkloadId, is_reported_by_client};
+use federation_model::traffic::failure::{NO_RESPONSE, is_failed_request};
+use federation_model::traffic::{Edges, TrafficKey, TrafficReport, TrafficStats};
 
+use super::imports::is_known;
 use super::values::{latencies, to_u32, to_u64};
 
-/// The gRPC statuses that OpenTelemetry counts as errors of the server. `deploy/alerts/mesh.yaml` has them too.
-const GRPC_ERRORS: [&str; 6] = ["2", "4", "12", "13", "14", "15"];
 /// Envoy's response flags for a connection that was not established.
 const NOT_CONNECTED: [&str; 6] = ["UF", "UH", "UO", "URX", "NR", "NC"];
 
 /// The state of one Envoy's stream.
 #[derive(Debug, Default)]
-pub(super) struct EdgeReader {
+pub(super) struct StandardReader {
     /// The bytes of open connections at the last flush. Envoy reports totals for them, and counts them again at their end.
     open: Option<Edges>,
 }
@@ -27,31 +27,39 @@ pub(super) struct EdgeReader {
 struct Key<'a> {
     is_source: bool,
     flags: &'a str,
-    status: &'a str,
-    grpc_status: &'a str,
+    status: Option<u16>,
+    grpc_status: Option<u8>,
     host: &'a str,
     peer: Option<SpiffeId>,
     description: Option<&'a str>,
 }
 
-impl EdgeReader {
-    /// The edges in one flush that the Envoy of `local` is responsible for.
+impl StandardReader {
+    /// Records the traffic in one flush that the Envoy of `local` is responsible for.
     pub(super) fn read(
         &mut self,
         metrics: &[MetricFamily],
         local: &WorkloadId,
         config: &GatewayConfig,
-    ) -> Edges {
+        report: &mut TrafficReport,
+    ) {
         let (mut edges, mut open) = (Edges::new(), Edges::new());
         for family in metrics {
             // Most series are idle.
             let Some(metric) = family.metric.first().filter(|metric| value(metric) > 0.0) else { continue };
             let Some((name, key)) = family.name.as_deref().and_then(parse_name) else { continue };
-            if !key.is_source && key.is_reported_by_peer() {
+            if !key.is_source && is_reported_by_client(key.peer.as_ref(), key.description, key.host) {
                 continue;
             }
             let (sum, name) = name.strip_suffix("_open").map_or((&mut edges, name), |name| (&mut open, name));
             let edge = key.edge(name.starts_with("tcp_"), local, config);
+            if key.is_source
+                && name == "requests_total"
+                && let Some(failures) = key.failures_beyond_cluster_stats(to_u32(value(metric)))
+            {
+                let import = edge.import().filter(|import| is_known(config, import));
+                report.record(&TrafficKey { import, edge: None }, &failures);
+            }
             sum.entry(Arc::new(edge)).or_default().add(&key.stats(name, metric));
         }
         // Another agent has counted the bytes until the first flush.
@@ -64,8 +72,9 @@ impl EdgeReader {
             }
         }
         self.open = Some(open);
-        edges.retain(|_, stats| !stats.is_empty());
-        edges
+        for (edge, stats) in edges.into_iter().filter(|(_, stats)| !stats.is_empty()) {
+            report.record(&TrafficKey { import: None, edge: Some(edge) }, &stats);
+        }
     }
 }
 
@@ -87,14 +96,20 @@ fn parse_name(name: &[u8]) -> Option<(&str, Key<'_>)> {
     let fields: Vec<&str> = key.splitn(8, ';').collect();
     let [reporter, _overridden, flags, status, grpc_status, host, peer, subject] = fields.try_into().ok()?;
     let (peer, description) = (peer.parse().ok(), subject.strip_prefix("description="));
+    let (status, grpc_status) = (status.parse().ok(), grpc_status.parse().ok());
     Some((metric, Key { is_source: reporter == "s", flags, status, grpc_status, host, peer, description }))
 }
 
 impl Key<'_> {
-    /// A client with telemetry has a description. An Envoy without it reports only its calls to imported services.
-    fn is_reported_by_peer(&self) -> bool {
-        let is_envoy = self.peer.as_ref().is_some_and(|peer| !peer.is_gateway());
-        self.description.is_some() || (is_envoy && self.host.ends_with(".clusterset.local"))
+    /// The failures of `count` requests that the statistics of Envoy's clusters lack. These count only response headers, by their HTTP status.
+    fn failures_beyond_cluster_stats(&self, count: u32) -> Option<TrafficStats> {
+        let requests = match self.status? {
+            NO_RESPONSE => count,
+            // With flags, Envoy has made the gRPC status from an HTTP status, which the cluster has counted.
+            ..500 if self.flags == "-" && is_failed_request(self.status, self.grpc_status) => 0,
+            _ => return None,
+        };
+        Some(TrafficStats { requests, failed_requests: count, ..TrafficStats::default() })
     }
 
     fn is_connected(&self) -> bool {
@@ -114,22 +129,20 @@ impl Key<'_> {
         };
         let protocol = match self.grpc_status {
             _ if is_tcp => Protocol::Tcp,
-            "" => Protocol::Http,
-            _ => Protocol::Grpc,
+            None => Protocol::Http,
+            Some(_) => Protocol::Grpc,
         };
         let (source, destination) =
             if self.is_source { (local.clone(), peer) } else { (peer, local.clone()) };
         Edge { source, host: Name::new(self.host), destination, protocol, security }
     }
 
-    fn stats(&self, name: &str, metric: &Metric) -> CallStats {
-        let (mut stats, count) = (CallStats::default(), to_u32(value(metric)));
+    fn stats(&self, name: &str, metric: &Metric) -> TrafficStats {
+        let (mut stats, count) = (TrafficStats::default(), to_u32(value(metric)));
         let bytes = to_u64(metric.summary.as_ref().map_or_else(|| value(metric), |sizes| sizes.sample_sum()));
         match (name, &metric.summary) {
             ("requests_total", _) => {
-                let has_failed = self.status == "0"
-                    || self.status.starts_with('5')
-                    || GRPC_ERRORS.contains(&self.grpc_status);
+                let has_failed = is_failed_request(self.status, self.grpc_status);
                 (stats.requests, stats.failed_requests) = (count, if has_failed { count } else { 0 });
             }
             ("request_duration_milliseconds", Some(times)) => stats.latencies = latencies(times, count),

@@ -1,7 +1,7 @@
 //! Converts the numbers in Envoy's statistics.
 
 use agent_envoy_api::io::prometheus::client::Summary;
-use federation_model::calls::Latencies;
+use federation_model::traffic::Latencies;
 
 /// The nearest integer; zero for NaN.
 #[expect(clippy::cast_possible_truncation, reason = "`as` saturates")]

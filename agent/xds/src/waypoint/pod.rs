@@ -16,27 +16,27 @@ use agent_ir::waypoint::{Record, pod_name};
 use federation_model::SpiffeId;
 
 use super::{POD, TUNNEL};
-use crate::security::gate::Stage;
-use crate::security::audit_log;
-use crate::security::forwarded;
-use crate::http::mutation;
-use crate::http::mutation::HeaderAppendAction;
-use crate::inbound::http_manager;
-use crate::security::peers;
+use crate::common::filter_state;
 use crate::common::listener::after_gate;
 use crate::common::listener::chain;
 use crate::common::listener::filter;
 use crate::common::listener::forward_to;
 use crate::common::messages::duration;
+use crate::common::tls;
+use crate::http::mutation;
+use crate::http::mutation::HeaderAppendAction;
+use crate::inbound::http_manager;
+use crate::outbound::capture;
+use crate::resource::Resource;
+use crate::security::audit_log;
+use crate::security::forwarded;
+use crate::security::gate::Stage;
+use crate::security::peers;
 use crate::telemetry::filters::PRINCIPAL;
 use crate::telemetry::filters::SERVICE;
 use crate::telemetry::filters::SUBJECT;
-use crate::outbound::capture;
 use crate::upstream::cluster;
 use crate::upstream::endpoint;
-use crate::common::filter_state;
-use crate::common::tls;
-use crate::resource::Resource;
 
 const CERTIFICATE: &str = "x-forwarded-client-cert";
 /// The key of each record in the metadata and in the filter state.

@@ -121,7 +121,7 @@ async fn run(
         Ok((server, tracked)) => super::relay(&proxy, Direction::Egress, [client, server], tracked).await,
         Err(reason) => {
             proxy.metrics.connection_refused(reason);
-            proxy.calls.failed(&port.service, Protocol::Udp);
+            proxy.traffic.failed(proxy.traffic_key(&port.service, None, Protocol::Udp));
             tracing::debug!(service = %port.service, port = port.port, reason = reason.label(), "datagrams rejected");
         }
     }
@@ -148,15 +148,16 @@ async fn connect(
             proxy.health.record_success(None, target.address);
         }
         let Some((server, peer)) = opened else {
-            proxy.calls.attempt_failed(&port.service, &target.cluster);
+            proxy.traffic.attempt_failed(&port.service, &target.cluster);
             continue;
         };
         let session =
             DatagramSession { direction: Direction::Egress, port: port.clone(), peer, to: target.address };
         let tracked =
             proxy.tracker.register(ConnectionKind::Datagrams(Box::new(session))).map_err(refusal)?;
-        let call = proxy.calls.connected(&port.service, &target.cluster, Some(Protocol::Udp), started, 0);
-        return Ok((server, tracked.with_peer(watch_peer(proxy, target)).with_call(call)));
+        let key = proxy.traffic_key(&port.service, Some(&target.cluster), Protocol::Udp);
+        let traffic = proxy.traffic.connected(key, started, 0);
+        return Ok((server, tracked.with_peer(watch_peer(proxy, target)).with_traffic(traffic)));
     }
     Err(RefusalReason::Unreachable)
 }

@@ -39,7 +39,7 @@ pub(super) async fn handle(proxy: Arc<ProxyState>, accepted: Accepted, port: Ser
         Err(reason) => {
             proxy.metrics.connection_refused(reason);
             if matches!(reason, RefusalReason::Unreachable | RefusalReason::NoEndpoint) {
-                proxy.calls.failed(&port.service, Protocol::Tcp);
+                proxy.traffic.failed(proxy.traffic_key(&port.service, None, Protocol::Tcp));
                 proxy.count(|| SeriesKey::new(Reporter::Source, &port.service, None).failed(reason));
             }
             tracing::debug!(service = %port.service, port = port.port, reason = reason.label(), "outbound connection refused");
@@ -97,17 +97,18 @@ async fn connect(
                     .counted
                     .iter()
                     .for_each(|counted| counted.moved(relay::Direction::ToServer, buffered.len()));
+                let mut key = proxy.traffic_key(&port.service, Some(&target.cluster), Protocol::Tcp);
                 // A sidecar with telemetry reports this connection for the graph, and knows its requests.
-                let edge =
-                    server.peer().is_none_or(|peer| peer.description.is_none()).then_some(Protocol::Tcp);
-                let call =
-                    proxy.calls.connected(&port.service, &target.cluster, edge, accepted_at, buffered.len());
-                return Ok(ConnectedUpstream { server, tracked: tracked.with_call(call) });
+                if server.peer().is_some_and(|peer| peer.description.is_some()) {
+                    key.edge = None;
+                }
+                let traffic = proxy.traffic.connected(key, accepted_at, buffered.len());
+                return Ok(ConnectedUpstream { server, tracked: tracked.with_traffic(traffic) });
             }
             ConnectReply::Unreachable => {
                 let service_key = HealthKey { address: target.address, port: Some(port.clone()) };
                 proxy.health.record_failure(service_key, Failure::Refused);
-                proxy.calls.attempt_failed(&port.service, &target.cluster);
+                proxy.traffic.attempt_failed(&port.service, &target.cluster);
             }
             ConnectReply::Refused => {
                 tracing::debug!(address = %target.address, "the gateway refused the connection");

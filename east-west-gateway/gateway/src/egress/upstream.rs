@@ -74,7 +74,7 @@ pub(crate) async fn connect_first<'a, U, F: Future<Output = Result<U, DialError>
                 (_, Some(failure)) => record_failure(proxy, target, failure),
                 (_, None) => {}
             }
-            proxy.calls.attempt_failed(&port.service, &target.cluster);
+            proxy.traffic.attempt_failed(&port.service, &target.cluster);
             let error = chain(&error);
             tracing::debug!(address = %target.address, cluster = %target.cluster, %error, "target unreachable");
         }

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use east_west_gateway_data_path::copy::Direction;
 use east_west_gateway_data_path::standard_metrics::CountedConnection;
+use east_west_gateway_data_path::traffic::RecordedConnection;
 use prometheus_client::metrics::counter::Counter;
 use tokio::time::Instant;
 
 use super::{RelayLimits, RelayOutcome};
-use crate::calls::RecordedCall;
 use crate::tracker::{PeerActivity, TrackedConnection};
 
 /// Time of the last traffic in either direction.
@@ -28,23 +28,23 @@ pub struct Activity {
 #[derive(Debug)]
 struct Statistics {
     /// Only if a local client made the connection.
-    call: Option<Arc<RecordedCall>>,
+    traffic: Option<Arc<RecordedConnection>>,
     counted: Option<CountedConnection>,
 }
 
 impl Activity {
     /// Starts the idle timeout.
     pub fn new(connection: &mut TrackedConnection) -> Self {
-        let (call, counted) = (connection.call().cloned(), connection.counted.take());
+        let (traffic, counted) = (connection.traffic().cloned(), connection.counted.take());
         let statistics =
-            (call.is_some() || counted.is_some()).then(|| Box::new(Statistics { call, counted }));
+            (traffic.is_some() || counted.is_some()).then(|| Box::new(Statistics { traffic, counted }));
         let peer_activity = connection.peer_activity().cloned();
         Self { start: Instant::now(), last: AtomicU64::new(0), peer_activity, statistics }
     }
 
     fn touch(&self, direction: Direction, bytes: usize) {
-        if let Some(Statistics { call, counted }) = self.statistics.as_deref() {
-            call.iter().for_each(|call| call.moved(direction, bytes));
+        if let Some(Statistics { traffic, counted }) = self.statistics.as_deref() {
+            traffic.iter().for_each(|traffic| traffic.moved(direction, bytes));
             counted.iter().for_each(|counted| counted.moved(direction, bytes));
         }
         let millis = u64::try_from(self.start.elapsed().as_millis()).unwrap_or(u64::MAX);

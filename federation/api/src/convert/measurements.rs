@@ -3,27 +3,23 @@
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
-use federation_model::calls::{CallStats, Latencies};
 use federation_model::failover_inputs::MAX_LINKS;
 use federation_model::link_traffic::LinkCounters;
 use federation_model::measurements::{
-    AgentReplica, GatewayState, LinkSample, MAX_AGENTS, MAX_CALLS, MAX_GATEWAYS, MAX_PODS, MAX_PROXIES,
-    MAX_RULES, Measurements, ProxyState, RouteRule,
+    AgentReplica, GatewayState, LinkSample, MAX_AGENTS, MAX_GATEWAYS, MAX_PODS, MAX_PROXIES, MAX_RULES,
+    Measurements, ProxyState, RouteRule,
 };
+use federation_model::traffic::MAX_IMPORTS;
 use federation_model::{ClusterId, ServiceId};
 
-use super::edge::{edges_from_wire, edges_to_wire};
-use super::{ConvertError, Problem, field};
+use super::traffic::{edges_to_wire, import_to_wire, report_from_wire};
+use super::{ConvertError, field};
 use crate::federation as wire;
 
 /// Maximum length of a gateway's name, version or problem, in bytes.
 const MAX_TEXT_BYTES: usize = 2_048;
 /// Maximum number of problems of a gateway.
 const MAX_PROBLEMS: usize = 64;
-/// Number of different latency buckets.
-const MAX_BUCKETS: usize = 256;
-
-type CallsOfService = ((ServiceId, Option<ClusterId>), CallStats);
 
 impl TryFrom<wire::Measurements> for Measurements {
     type Error = ConvertError;
@@ -35,11 +31,8 @@ impl TryFrom<wire::Measurements> for Measurements {
             links: field::map("links", from.links, MAX_LINKS, link_from_wire)?,
             gateways: field::map("gateways", from.gateways, MAX_GATEWAYS, gateway_state)?,
             envoys: from.envoys,
-            interval_ms: from.interval_millis,
-            calls: field::map("calls", from.calls, MAX_CALLS, calls_from_wire)?,
-            edges: edges_from_wire(from.edges)?,
-            has_more_edges: from.has_more_edges,
-            failing_targets: field::map("failing_targets", from.failing_targets, MAX_CALLS, |target| {
+            traffic: report_from_wire(from.interval_millis, from.calls, from.edges, from.has_more_edges)?,
+            failing_targets: field::map("failing_targets", from.failing_targets, MAX_IMPORTS, |target| {
                 let service = field::nested("service", target.service)?;
                 Ok(((service, field::parse("cluster", &target.cluster)?), target.failing_millis))
             })?,
@@ -106,10 +99,10 @@ impl From<&Measurements> for wire::Measurements {
             links: from.links.iter().map(link_to_wire).collect(),
             gateways: from.gateways.iter().map(gateway).collect(),
             envoys: from.envoys,
-            interval_millis: from.interval_ms,
-            calls: from.calls.iter().map(calls_to_wire).collect(),
-            edges: edges_to_wire(&from.edges),
-            has_more_edges: from.has_more_edges,
+            interval_millis: from.traffic.interval_ms,
+            calls: from.traffic.imports.iter().map(import_to_wire).collect(),
+            edges: edges_to_wire(&from.traffic.edges),
+            has_more_edges: from.traffic.is_truncated,
             failing_targets: from.failing_targets.iter().map(failing).collect(),
             proxies: from.proxies.iter().map(proxy).collect(),
             policy_problems: from.policy_problems.clone(),
@@ -187,63 +180,4 @@ fn gateway_state(from: wire::GatewayState) -> Result<(String, GatewayState), Con
         problems: field::list("problems", from.problems, MAX_PROBLEMS, |problem| text("", problem))?,
     };
     Ok((text("name", from.name)?, state))
-}
-
-/// Converts the calls to one service.
-///
-/// # Errors
-/// If a name or the histogram is invalid.
-pub fn calls_from_wire(mut from: wire::Calls) -> Result<CallsOfService, ConvertError> {
-    let key = (
-        field::nested("service", from.service.take())?,
-        field::optional("target_cluster", &from.target_cluster)?,
-    );
-    Ok((key, stats_from_wire(from)?))
-}
-
-pub(super) fn stats_from_wire(from: wire::Calls) -> Result<CallStats, ConvertError> {
-    let (buckets, counts) = (from.latency_buckets, from.latency_counts);
-    if buckets.len() != counts.len() || buckets.len() > MAX_BUCKETS {
-        let problem = Problem::Contradiction("not one bucket for each count");
-        return Err(ConvertError::new("latency_buckets", problem));
-    }
-    Ok(CallStats {
-        connections: from.connections,
-        failed_connections: from.failed_connections,
-        requests: from.requests,
-        failed_requests: from.failed_requests,
-        opaque_connections: [from.opaque_connections, from.failed_opaque_connections],
-        failed_attempts: from.failed_attempts,
-        bytes_sent: from.bytes_sent,
-        bytes_received: from.bytes_received,
-        latencies: Latencies::from_buckets(buckets.into_iter().zip(counts)),
-    })
-}
-
-/// Converts the calls to one service.
-pub fn calls_to_wire(
-    ((service, target), stats): (&(ServiceId, Option<ClusterId>), &CallStats),
-) -> wire::Calls {
-    let target_cluster = field::text_or_empty(target.as_ref());
-    wire::Calls { service: Some(service.into()), target_cluster, ..stats_to_wire(stats) }
-}
-
-pub(super) fn stats_to_wire(stats: &CallStats) -> wire::Calls {
-    let (latency_buckets, latency_counts) = stats.latencies.buckets().unzip();
-    let [opaque_connections, failed_opaque_connections] = stats.opaque_connections;
-    wire::Calls {
-        service: None,
-        target_cluster: String::new(),
-        opaque_connections,
-        failed_opaque_connections,
-        connections: stats.connections,
-        failed_connections: stats.failed_connections,
-        requests: stats.requests,
-        failed_requests: stats.failed_requests,
-        failed_attempts: stats.failed_attempts,
-        bytes_sent: stats.bytes_sent,
-        bytes_received: stats.bytes_received,
-        latency_buckets,
-        latency_counts,
-    }
 }

@@ -6,7 +6,6 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use federation_model::bundle::CaCertificate;
-use federation_model::calls::{CallStats, Latencies};
 use federation_model::command::Registration;
 use federation_model::endpoint_list::{EndpointClass, EndpointState, ListedEndpoint};
 use federation_model::export::{InternalTrafficPolicy, Locality, Protocol, SessionAffinity, SharedPolicy};
@@ -18,6 +17,7 @@ use federation_model::measurements::{
 use federation_model::policy::{Order, Scope};
 use federation_model::recovery::RampUp;
 use federation_model::rotation::{Progress, RotationTarget, Step};
+use federation_model::traffic::{Latencies, TrafficReport, TrafficStats};
 use federation_model::*;
 use proptest::collection::{btree_map, btree_set, vec};
 use proptest::option;
@@ -345,14 +345,14 @@ pub(crate) fn item() -> impl Strategy<Value = Item> {
     ]
 }
 
-fn call_stats() -> impl Strategy<Value = CallStats> {
+fn call_stats() -> impl Strategy<Value = TrafficStats> {
     (any::<[u32; 5]>(), any::<[u64; 2]>(), vec((any::<u8>(), 1..9_u32), 0..4)).prop_map(
         |(
             [connections, failed_connections, requests, failed_requests, failed_attempts],
             [sent, received],
             buckets,
         )| {
-            CallStats {
+            TrafficStats {
                 connections,
                 failed_connections,
                 requests,
@@ -410,8 +410,12 @@ pub(crate) fn measurements() -> impl Strategy<Value = Measurements> {
         |(inputs, (gateways, proxies), (calls, failing_targets), links, [envoys, interval_ms])| {
             let edge = testing::edge("demo/a@east", "b.demo.svc.cluster.local", "@west");
             Measurements {
-                edges: calls.values().map(|stats| (edge.clone().into(), stats.clone())).collect(),
-                has_more_edges: envoys % 2 == 0,
+                traffic: TrafficReport {
+                    interval_ms,
+                    edges: calls.values().map(|stats| (edge.clone().into(), stats.clone())).collect(),
+                    imports: calls,
+                    is_truncated: envoys % 2 == 0,
+                },
                 links,
                 version: "2".to_owned(),
                 agents: [("a".to_owned(), AgentReplica { version: "3".to_owned(), is_leader: true, envoys })]
@@ -419,8 +423,6 @@ pub(crate) fn measurements() -> impl Strategy<Value = Measurements> {
                 inputs: Arc::new(inputs),
                 gateways,
                 envoys,
-                interval_ms,
-                calls,
                 failing_targets,
                 proxies: proxies.0,
                 policy_problems: proxies.1.iter().rev().cloned().collect(),

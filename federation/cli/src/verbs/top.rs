@@ -5,7 +5,8 @@ use std::io::IsTerminal;
 use std::time::Duration;
 
 use federation_model::edge::Security;
-use federation_model::graph::{ClusterEdges, Graph, Node, Traffic};
+use federation_model::graph::{Graph, Node, Traffic};
+use federation_model::traffic::TrafficReport;
 use serde::Serialize;
 
 use crate::arguments::{Format, TopArgs, TopOrder};
@@ -41,7 +42,7 @@ pub(super) async fn run(client: &Client, arguments: &TopArgs, format: Format) ->
     let clears = arguments.watch && format == Format::Table && std::io::stdout().is_terminal();
     loop {
         let clusters = client.call(client.admin.graph(arguments.range)).await?;
-        let clusters: Result<Vec<_>, _> = clusters.into_iter().map(ClusterEdges::try_from).collect();
+        let clusters: Result<Vec<_>, _> = clusters.into_iter().map(TrafficReport::try_from).collect();
         let clusters = clusters.map_err(|error| Failure::new(Kind::Refused, error.to_string()))?;
         let top = Top::new(&clusters, arguments);
         let is_open = print_frame(&top, format, clears)?;
@@ -59,7 +60,7 @@ pub(super) async fn run(client: &Client, arguments: &TopArgs, format: Format) ->
 
 impl<'a> Top<'a> {
     /// Creates the report from the response of a server.
-    pub fn new(clusters: &'a [ClusterEdges], arguments: &TopArgs) -> Self {
+    pub fn new(clusters: &'a [TrafficReport], arguments: &TopArgs) -> Self {
         let TopArgs { namespace, cluster, .. } = arguments;
         let graph = Graph::new(clusters, arguments.grouping, cluster.as_ref());
         let mut rows: Vec<Row<'a>> = if arguments.edges {

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use federation_api::convert::measurements::calls_from_wire;
+use federation_api::convert::traffic::import_from_wire;
 use federation_api::federation::{CallerTraffic, Flow, TrafficRequest, TrafficResponse};
-use federation_model::calls::{CallStats, whole_per_minute};
+use federation_model::traffic::{TrafficStats, whole_per_minute};
 use federation_model::{ClusterId, ServiceId};
 use serde::Serialize;
 
@@ -80,7 +80,7 @@ pub async fn fetch(
 pub fn report(TrafficResponse { callers, flows }: TrafficResponse) -> Result<Traffic, Failure> {
     let mut calls = Vec::new();
     for CallerTraffic { caller, interval_millis, calls: of_caller } in callers {
-        let of_caller: Result<BTreeMap<_, _>, _> = of_caller.into_iter().map(calls_from_wire).collect();
+        let of_caller: Result<BTreeMap<_, _>, _> = of_caller.into_iter().map(import_from_wire).collect();
         let of_caller = of_caller.map_err(|error| Failure::new(Kind::Refused, error.to_string()))?;
         let successful = of_caller.iter().filter(|(_, stats)| stats.has_calls());
         calls.extend(successful.map(|((service, target), stats)| {
@@ -100,7 +100,7 @@ fn row(
     from: &str,
     service: &ServiceId,
     served_by: Option<&ClusterId>,
-    stats: &CallStats,
+    stats: &TrafficStats,
     interval_ms: u32,
 ) -> TrafficRow {
     let per_second = |bytes: u64| bytes.saturating_mul(1_000).div_ceil(interval_ms.into());

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use federation_api::convert::measurements::calls_to_wire;
+use federation_api::convert::traffic::import_to_wire;
 use federation_api::federation::{
     CallerTraffic, ExpiredCluster, Flow, Member, MemberRole, StatusResponse, TrafficResponse,
 };
@@ -19,9 +19,9 @@ use federation_cli::verbs::token::CreatedToken;
 use federation_cli::verbs::version::Version;
 use federation_cli::verbs::{clusters, dns, services, simulate, traffic};
 use federation_model::MtlsMode;
-use federation_model::calls::{CallStats, Latencies};
 use federation_model::export::Protocol;
 use federation_model::health::{Finding, Problem};
+use federation_model::traffic::{Latencies, TrafficStats};
 
 use crate::sample::{catalog, service, visible_to};
 
@@ -291,19 +291,19 @@ fn version_does_not_need_a_server() {
 fn traffic_shows_rates_and_latencies() {
     let mut latencies = Latencies::default();
     [470, 4_700, 47_000].into_iter().for_each(|micros| latencies.record(micros, 1));
-    let gateway = CallStats {
+    let gateway = TrafficStats {
         connections: 12,
         failed_connections: 3,
         bytes_sent: 90_000,
         latencies,
-        ..CallStats::default()
+        ..TrafficStats::default()
     };
     let envoy =
-        CallStats { requests: 600, connections: 2, bytes_received: 60_000_000, ..CallStats::default() };
-    let retried = CallStats { failed_attempts: 4, ..CallStats::default() };
+        TrafficStats { requests: 600, connections: 2, bytes_received: 60_000_000, ..TrafficStats::default() };
+    let retried = TrafficStats { failed_attempts: 4, ..TrafficStats::default() };
     let calls = [(Some("west"), gateway), (None, envoy), (Some("south"), retried)];
     let calls = calls.map(|(target, stats)| {
-        calls_to_wire((&(service("demo/echo"), target.map(|target| target.parse().unwrap())), &stats))
+        import_to_wire((&(service("demo/echo"), target.map(|target| target.parse().unwrap())), &stats))
     });
     let east = CallerTraffic { caller: "east".to_owned(), interval_millis: 5_000, calls: calls.into() };
     let flow = |from: &str, to: &str, bytes_per_second, retransmitted_ppm| Flow {

@@ -4,9 +4,9 @@ use clap::Parser;
 use federation_cli::arguments::{Arguments, Verb};
 use federation_cli::output::Report;
 use federation_cli::verbs::top::Top;
-use federation_model::calls::{CallStats, Latencies};
-use federation_model::graph::ClusterEdges;
 use federation_model::testing::edge;
+use federation_model::traffic::TrafficReport;
+use federation_model::traffic::{Latencies, TrafficStats};
 
 #[test]
 fn top_groups_filters_and_sorts() {
@@ -19,10 +19,10 @@ fn top_groups_filters_and_sorts() {
         let latencies = Latencies::from_buckets([(Latencies::bucket(micros), requests)]);
         (
             edge(client, host, server).into(),
-            CallStats { requests, failed_requests, latencies, ..CallStats::default() },
+            TrafficStats { requests, failed_requests, latencies, ..TrafficStats::default() },
         )
     });
-    let clusters = [ClusterEdges { interval_ms: 120_000, edges: edges.into(), is_truncated: false }];
+    let clusters = [TrafficReport { interval_ms: 120_000, edges: edges.into(), ..TrafficReport::default() }];
     let outputs = ["", "services", "--edges -n data --sort failed", "-n other", "--cluster west -o json"]
         .map(|flags| {
             let command = format!("isthmus top {flags}");

@@ -6,9 +6,9 @@ use std::str::FromStr;
 
 use serde::Serialize;
 
-use crate::calls::CallStats;
 use crate::edge::{Edge, WorkloadId};
 use crate::ids::ClusterId;
+use crate::traffic::TrafficStats;
 
 /// What a node stands for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -116,7 +116,7 @@ pub(super) struct Grouper<'a> {
 }
 
 impl<'a> Grouper<'a> {
-    pub(super) fn new(grouping: Grouping, edges: impl Iterator<Item = (&'a Edge, &'a CallStats)>) -> Self {
+    pub(super) fn new(grouping: Grouping, edges: impl Iterator<Item = (&'a Edge, &'a TrafficStats)>) -> Self {
         let mut calls: BTreeMap<(Node<'a>, Node<'a>), u64> = BTreeMap::new();
         for (edge, stats) in edges.take_while(|_| grouping == Grouping::Service) {
             let [server, service] =

@@ -2,9 +2,9 @@ use super::*;
 use crate::edge::Name;
 use crate::testing::{edge, parse};
 
-fn clusters() -> [ClusterEdges; 2] {
+fn clusters() -> [TrafficReport; 2] {
     let requests =
-        |requests, failed_requests| CallStats { requests, failed_requests, ..CallStats::default() };
+        |requests, failed_requests| TrafficStats { requests, failed_requests, ..TrafficStats::default() };
     let plaintext = |edge| Edge { security: Security::Plaintext, ..edge };
     let east = [
         (edge("shop/ingress@east", "web.shop.svc.cluster.local", "shop/web-v1@east"), requests(60, 0)),
@@ -15,10 +15,10 @@ fn clusters() -> [ClusterEdges; 2] {
         (plaintext(edge("", "db.data.svc.cluster.local", "data/db@west")), requests(30, 0)),
         (edge("data/db@west", "backup.example.com", "@west"), requests(1, 0)),
     ];
-    let report = |interval_ms, edges: Vec<(Edge, CallStats)>| ClusterEdges {
+    let report = |interval_ms, edges: Vec<(Edge, TrafficStats)>| TrafficReport {
         interval_ms,
         edges: edges.into_iter().map(|(edge, stats)| (edge.into(), stats)).collect(),
-        is_truncated: false,
+        ..TrafficReport::default()
     };
     [report(60_000, east.into()), report(30_000, west.into())]
 }

@@ -48,8 +48,10 @@ impl Failovers {
     /// Adds the calls of one report.
     pub(super) fn add(&mut self, client: &ClusterId, report: &Measurements, now: UnixMillis) {
         let mut served: BTreeMap<&ServiceId, (BTreeSet<ClusterId>, u32)> = BTreeMap::new();
-        for ((service, target), stats) in &report.calls {
-            if let Some(target) = target.as_ref().filter(|_| stats.calls() > 0) {
+        for ((service, target), stats) in &report.traffic.imports {
+            if let Some(target) = target
+                && stats.calls() > 0
+            {
                 let (clusters, calls) = served.entry(service).or_default();
                 clusters.insert(target.clone());
                 *calls = calls.saturating_add(stats.calls());
@@ -111,8 +113,8 @@ impl Targets {
 
 #[cfg(test)]
 mod tests {
-    use federation_model::calls::CallStats;
-    use federation_model::testing::parse;
+    use federation_model::testing::{measured_imports, parse};
+    use federation_model::traffic::TrafficStats;
 
     use super::*;
 
@@ -121,13 +123,9 @@ mod tests {
         let (mut failovers, east, west) = (Failovers::default(), parse("east"), parse("west"));
         for (at, requests) in (0..).zip(reports) {
             let calls = ["west", "south"].into_iter().zip(*requests).map(|(target, requests)| {
-                ((parse("demo/a"), Some(parse(target))), CallStats { requests, ..CallStats::default() })
+                ((parse("demo/a"), Some(parse(target))), TrafficStats { requests, ..TrafficStats::default() })
             });
-            failovers.add(
-                &east,
-                &Measurements { calls: calls.collect(), ..Measurements::default() },
-                UnixMillis(at),
-            );
+            failovers.add(&east, &measured_imports(calls), UnixMillis(at));
         }
         failovers.between(&east, &west).map(|it| format!("{} {}", it.at.0, it.to.first().unwrap())).collect()
     }

@@ -109,10 +109,9 @@ impl HistoryFiles {
 
 #[cfg(test)]
 mod tests {
-    use federation_model::calls::CallStats;
     use federation_model::health::Problem;
-    use federation_model::measurements::Measurements;
     use federation_model::testing;
+    use federation_model::traffic::TrafficStats;
 
     use super::super::traffic::{RecentCalls, TrafficHistory};
     use super::*;
@@ -130,9 +129,9 @@ mod tests {
         assert_eq!(files.load_incidents(), Incidents::default());
 
         let mut recent = RecentCalls::default();
-        let stats = CallStats { connections: 3, ..CallStats::default() };
-        let calls = [((testing::parse("demo/a"), None), stats)].into();
-        recent.add(&testing::parse("east"), &Measurements { calls, ..Measurements::default() });
+        let stats = TrafficStats { connections: 3, ..TrafficStats::default() };
+        let calls = [((testing::parse("demo/a"), None), stats)];
+        recent.add(&testing::parse("east"), &testing::measured_imports(calls));
         let periods = TrafficHistory::default().close_minute(recent, now);
         files.append_traffic(&periods, now);
         let mut file = OpenOptions::new().append(true).open(files.traffic("minutes", 100)).unwrap();

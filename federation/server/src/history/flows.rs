@@ -20,8 +20,8 @@ pub(crate) fn between(
         for (peer, link) in live.of(cluster).iter().flat_map(|measurements| &measurements.links) {
             flows.add_link(cluster, peer, link.last_minute);
         }
-        let Some(sum) = history.rates().calls(cluster, now, |_| true) else { continue };
-        for ((_, target), calls) in &sum.calls {
+        let Some(sum) = history.rates().imports(cluster, now, |_| true) else { continue };
+        for ((_, target), calls) in &sum.imports {
             if let Some(target) = target {
                 flows.add_calls(cluster, target, calls, sum.interval_ms);
             }

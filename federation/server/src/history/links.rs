@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use federation_model::calls::Latencies;
 use federation_model::measurements::{LinkSample, Measurements};
+use federation_model::traffic::Latencies;
 use federation_model::{ClusterId, UnixMillis};
 
 use super::{DAY_MILLIS, push_exact};
@@ -79,7 +79,7 @@ impl LinkHistory {
     /// always are.
     pub(crate) fn add(&mut self, from: &ClusterId, measurements: &Measurements, now: UnixMillis) {
         let interval = self.interval();
-        for ((_, to), calls) in &measurements.calls {
+        for ((_, to), calls) in &measurements.traffic.imports {
             if let Some(samples) = to.as_ref().and_then(|to| self.0.get_mut(&(from.clone(), to.clone()))) {
                 samples.latencies.add(&calls.latencies);
             }

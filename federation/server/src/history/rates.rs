@@ -3,74 +3,78 @@
 //! A single report is no measure: it can cover 100 ms, and an Envoy contributes only every 5 seconds.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use federation_model::edge::{Edge, MAX_EDGES};
-use federation_model::graph::{ClusterEdges, TimeRange};
-use federation_model::measurements::{MAX_CALLS, Measurements};
-use federation_model::{ClusterId, ServiceId, UnixMillis};
+use federation_model::graph::TimeRange;
+use federation_model::traffic::{ImportKey, MAX_EDGES, TrafficReport};
+use federation_model::{ClusterId, UnixMillis};
 
-use super::window::{Sum, Window};
+use super::window::Window;
 
 /// Maximum number of edges of all clusters. Each cluster has an equal part.
 const MAX_TOTAL_EDGES: usize = 10_000;
 
-/// An imported service, and the cluster that served it if that is known.
-pub(crate) type CallKey = (ServiceId, Option<ClusterId>);
-
 /// The windows of each reporting cluster.
 #[derive(Debug, Default)]
-pub(crate) struct RateWindows(BTreeMap<ClusterId, ClusterWindows>);
-
-#[derive(Debug)]
-struct ClusterWindows {
-    calls: Window<CallKey>,
-    edges: BTreeMap<TimeRange, Window<Arc<Edge>>>,
-}
+pub(crate) struct RateWindows(BTreeMap<ClusterId, BTreeMap<TimeRange, Window>>);
 
 impl RateWindows {
-    /// Adds one report.
-    pub(super) fn add(&mut self, cluster: &ClusterId, report: &Measurements, now: UnixMillis) {
+    /// Adds one report. Only the shortest window keeps its imports, because [`super::traffic`] has their history.
+    pub(super) fn add(&mut self, cluster: &ClusterId, report: &TrafficReport, now: UnixMillis) {
         let max_edges = MAX_EDGES.min(MAX_TOTAL_EDGES / self.0.len().max(1));
-        let windows = self.0.entry(cluster.clone()).or_insert_with(|| ClusterWindows {
-            calls: Window::new(TimeRange::MINUTE),
-            edges: TimeRange::ALL.map(|range| (range, Window::new(range))).into(),
-        });
-        windows.calls.current(now).add(report.interval_ms, &report.calls, MAX_CALLS);
-        for period in windows.edges.values_mut().map(|window| window.current(now)) {
-            period.add(report.interval_ms, &report.edges, max_edges);
-            period.is_truncated |= report.has_more_edges;
+        let windows = self.0.entry(cluster.clone()).or_default();
+        for range in TimeRange::ALL {
+            let period = windows.entry(range).or_insert_with(|| Window::new(range)).current(now);
+            period.interval_ms = period.interval_ms.saturating_add(report.interval_ms);
+            period.add_edges(report, max_edges);
+            if range == TimeRange::MINUTE {
+                period.add_imports(report, |_| true);
+            }
         }
     }
 
     /// Forgets the clusters that no longer report.
     pub(super) fn expire(&mut self, now: UnixMillis) {
-        self.0.retain(|_, windows| {
-            windows.calls.expire(now) || windows.edges.values_mut().any(|window| window.expire(now))
-        });
+        self.0.retain(|_, windows| windows.values_mut().any(|window| window.expire(now)));
     }
 
-    /// The selected calls of a cluster's clients to imported services, within the last minute.
-    pub(crate) fn calls(
+    /// The selected traffic of a cluster's clients to imported services, within the last minute.
+    pub(crate) fn imports(
         &self,
         cluster: &ClusterId,
         now: UnixMillis,
-        select: impl Fn(&CallKey) -> bool,
-    ) -> Option<Sum<CallKey>> {
-        Some(self.0.get(cluster)?.calls.sum(now, MAX_CALLS, select)).filter(|sum| sum.interval_ms > 0)
+        select: impl Fn(&ImportKey) -> bool,
+    ) -> Option<TrafficReport> {
+        let window = self.0.get(cluster)?.get(&TimeRange::MINUTE)?;
+        let sum = window.sum(now, |sum, period| sum.add_imports(period, &select));
+        (sum.interval_ms > 0).then_some(sum)
     }
 
-    /// The edges of all clusters.
-    pub(crate) fn edges(&self, range: TimeRange, now: UnixMillis) -> Vec<ClusterEdges> {
-        let sums = self
-            .0
-            .values()
-            .filter_map(|windows| Some(windows.edges.get(&range)?.sum(now, MAX_EDGES, |_| true)));
-        sums.map(|Sum { interval_ms, calls, is_truncated }| ClusterEdges {
-            interval_ms,
-            edges: calls,
-            is_truncated,
-        })
-        .collect()
+    /// The edges of each cluster.
+    pub(crate) fn edges(&self, range: TimeRange, now: UnixMillis) -> Vec<TrafficReport> {
+        let windows = self.0.values().filter_map(|windows| windows.get(&range));
+        windows.map(|window| window.sum(now, |sum, period| sum.add_edges(period, MAX_EDGES))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use federation_model::testing::{measured_imports, parse};
+    use federation_model::traffic::TrafficStats;
+
+    use super::*;
+
+    #[test]
+    fn window_keeps_traffic_after_an_empty_report_until_its_range_ends() {
+        let (mut windows, east) = (RateWindows::default(), parse("east"));
+        let stats = TrafficStats { requests: 7, ..TrafficStats::default() };
+        let report = measured_imports([((parse("demo/a"), None), stats)]).traffic;
+        let empty = TrafficReport { interval_ms: 100, ..TrafficReport::default() };
+        windows.add(&east, &report, UnixMillis(19_000));
+        windows.add(&east, &empty, UnixMillis(21_000));
+        let sum = |millis| windows.imports(&east, UnixMillis(millis), |_| true);
+        assert_eq!(sum(79_000), Some(TrafficReport { interval_ms: 5_100, ..report }));
+        assert_eq!((sum(80_000), sum(100_000)), (Some(empty), None));
+        windows.expire(UnixMillis(u64::MAX));
+        assert!(windows.0.is_empty());
     }
 }

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use federation_model::calls::{CallStats, Latencies};
 use federation_model::measurements::Measurements;
+use federation_model::traffic::{Latencies, TrafficStats};
 use federation_model::{ClusterId, ServiceId, UnixMillis};
 use serde::{Deserialize, Serialize};
 
@@ -26,7 +26,7 @@ type Pair = (ServiceId, Option<ClusterId>);
 pub(crate) struct Point {
     /// The first minute, since 1970.
     pub(crate) minute: u32,
-    /// See [`CallStats::calls`].
+    /// See [`TrafficStats::calls`].
     pub(crate) calls_per_minute: f32,
     /// Failed calls in thousandths.
     pub(crate) failed: u16,
@@ -67,14 +67,14 @@ struct Series {
 
 /// Calls since the last full minute. Apart from the history, so that reports never wait while a minute ends.
 #[derive(Debug, Default)]
-pub(super) struct RecentCalls(BTreeMap<Pair, CallStats>);
+pub(super) struct RecentCalls(BTreeMap<Pair, TrafficStats>);
 
 /// The history of all pairs.
 #[derive(Debug, Default)]
 pub(crate) struct TrafficHistory {
     series: BTreeMap<Pair, Series>,
     /// Calls since the last full quarter.
-    quarter: BTreeMap<Pair, CallStats>,
+    quarter: BTreeMap<Pair, TrafficStats>,
 }
 
 impl StoredPoint {
@@ -94,7 +94,7 @@ impl StoredPoint {
 impl RecentCalls {
     /// Adds the calls of one report.
     pub(super) fn add(&mut self, caller: &ClusterId, measurements: &Measurements) {
-        for (service, stats) in measurements.calls_by_service() {
+        for (service, stats) in measurements.traffic.by_service() {
             let pair = (service.clone(), Some(caller.clone()));
             let has_room = self.0.len() < MAX_PAIRS || self.0.contains_key(&pair);
             let pair = if has_room { pair } else { (pair.0, None) };
@@ -107,7 +107,7 @@ impl TrafficHistory {
     /// Adds the calls of a full minute. Returns the periods that are complete.
     pub(super) fn close_minute(&mut self, recent: RecentCalls, now: UnixMillis) -> Vec<Period> {
         let minute = minute_of(now).saturating_sub(1);
-        let mut calls: BTreeMap<Pair, CallStats> = BTreeMap::new();
+        let mut calls: BTreeMap<Pair, TrafficStats> = BTreeMap::new();
         for (pair, stats) in recent.0 {
             let has_room = self.series.len() < MAX_PAIRS || self.series.contains_key(&pair);
             let pair = if has_room { pair } else { (pair.0, None) };
@@ -171,7 +171,7 @@ impl TrafficHistory {
 }
 
 impl Period {
-    fn new(minute: u32, length: u32, calls: &BTreeMap<Pair, CallStats>) -> Self {
+    fn new(minute: u32, length: u32, calls: &BTreeMap<Pair, TrafficStats>) -> Self {
         let mut pairs: BTreeMap<String, BTreeMap<String, _>> = BTreeMap::new();
         for ((service, caller), stats) in calls {
             let caller = caller.as_ref().map(ToString::to_string).unwrap_or_default();
@@ -194,7 +194,7 @@ impl Period {
 }
 
 /// Calls, failed calls in thousandths, and sizes.
-fn summary(stats: &CallStats) -> (u32, u16, Sizes) {
+fn summary(stats: &TrafficStats) -> (u32, u16, Sizes) {
     let kilobytes = stats.bytes_sent.saturating_add(stats.bytes_received).div_ceil(1_000);
     let kilobytes = u32::try_from(kilobytes).unwrap_or(u32::MAX);
     let percentile =
@@ -219,8 +219,8 @@ mod tests {
     }
 
     fn calls(service: &str, connections: u32) -> Measurements {
-        let stats = CallStats { connections, ..CallStats::default() };
-        Measurements { calls: [((testing::parse(service), None), stats)].into(), ..Measurements::default() }
+        let stats = TrafficStats { connections, ..TrafficStats::default() };
+        testing::measured_imports([((testing::parse(service), None), stats)])
     }
 
     /// Minutes and rounded calls per minute.

@@ -1,13 +1,13 @@
 //! `Traffic` and `Graph`: the figures of the dashboard, for `isthmus traffic` and `isthmus top`.
 
-use federation_api::convert::measurements::calls_to_wire;
+use federation_api::convert::traffic::import_to_wire;
 use federation_api::federation as wire;
 use federation_model::{ClusterId, ServiceId};
 use tonic::{Code, Status};
 
 use super::{Context, ResponseStream};
 use crate::history::flows;
-use crate::history::rates::CallKey;
+use federation_model::traffic::ImportKey;
 
 pub(super) fn traffic(
     context: &Context,
@@ -22,12 +22,12 @@ pub(super) fn traffic(
     let clusters: Vec<ClusterId> =
         context.node.read(|state, _| state.clusters().map(|cluster| cluster.id.clone()).collect());
     let traffic = |cluster: ClusterId| {
-        let select = |(of, _): &CallKey| service.as_ref().is_none_or(|service| service == of);
-        let sum = context.health.history.rates().calls(&cluster, context.node.now(), select)?;
+        let select = |(of, _): &ImportKey| service.as_ref().is_none_or(|service| service == of);
+        let sum = context.health.history.rates().imports(&cluster, context.node.now(), select)?;
         Some(wire::CallerTraffic {
             caller: cluster.to_string(),
             interval_millis: sum.interval_ms,
-            calls: sum.calls.iter().map(calls_to_wire).collect(),
+            calls: sum.imports.iter().map(import_to_wire).collect(),
         })
     };
     // The gateways do not count by service.

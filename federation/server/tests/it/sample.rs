@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use federation_api::federation::MeasureRequest;
-use federation_model::calls::{CallStats, Latencies};
 use federation_model::command::Registration;
 use federation_model::edge::{Edge, Security};
 use federation_model::link::Percentiles;
 use federation_model::measurements::Measurements;
 use federation_model::testing;
+use federation_model::traffic::{Latencies, TrafficStats};
 use federation_model::{
     Bundle, Command, Export, FailoverInputs, Gateway, InstanceId, Link, Recovery, RoundTrip, ServicePort,
     SessionNumber,
@@ -147,28 +147,25 @@ impl SampleClusterset {
         let workload = |service| format!("{}@{}", self.service(service), self.cluster(home(service)));
         let inside = (width..self.services).map(|n| ((n / width - 1) / 4 * width + n % width, n));
         let across = (1..width).map(|n| ((n - 1) / 3 + width, n));
-        let mut report = Measurements {
-            inputs: self.measured_links(cluster),
-            interval_ms: 5_000,
-            ..Measurements::default()
-        };
+        let mut report =
+            Measurements { inputs: self.measured_links(cluster), ..testing::measured_imports([]) };
         for (client, server) in inside.chain(across).filter(|(client, _)| home(*client) == cluster) {
             let service: federation_model::ServiceId = testing::parse(&self.service(server));
             let requests = 10 + u32::try_from(2_000 / server).unwrap();
             let millis =
                 ROUND_TRIP_MILLIS[cluster % REGIONS.len()][home(server) % REGIONS.len()] + 10 + requests % 9;
             let latencies = Latencies::from_buckets([(Latencies::bucket(millis * 1_100), requests)]);
-            let stats = CallStats {
+            let stats = TrafficStats {
                 requests,
                 failed_requests: u32::from(server % 50 == 32) * 9,
                 latencies,
-                ..CallStats::default()
+                ..TrafficStats::default()
             };
             let security = if server % 30 == 10 { Security::Plaintext } else { Security::Mtls };
             let edge =
                 Edge { security, ..testing::edge(&workload(client), &service.host(), &workload(server)) };
-            report.edges.insert(edge.into(), stats.clone());
-            report.calls.insert((service, self.cluster(home(server)).parse().ok()), stats);
+            report.traffic.edges.insert(edge.into(), stats.clone());
+            report.traffic.imports.insert((service, self.cluster(home(server)).parse().ok()), stats);
         }
         MeasureRequest { instance: instance().to_string(), measurements: Some((&report).into()) }
     }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use federation_model::calls::{CallStats, Latencies};
 use federation_model::measurements::{LinkSample, Measurements};
-use federation_model::{ClusterId, ServiceId};
+use federation_model::traffic::{Latencies, TrafficStats};
+use federation_model::{ClusterId, ServiceId, testing};
 use tokio::sync::mpsc;
 use tokio::time::{interval, sleep};
 
@@ -38,7 +38,8 @@ impl CalledServices {
         let calls = (seed..).zip(&self.services).map(|(seed, (service, cluster))| {
             let mut latencies = Latencies::default();
             (0..CALLS).for_each(|call| latencies.record(300 + (seed * 31 + call * call * 7) % 20_000, 1));
-            let calls = CallStats { connections: 1, requests: CALLS, latencies, ..CallStats::default() };
+            let calls =
+                TrafficStats { connections: 1, requests: CALLS, latencies, ..TrafficStats::default() };
             ((service.clone(), Some(cluster.clone())), calls)
         });
         let sample = LinkSample {
@@ -49,9 +50,7 @@ impl CalledServices {
         };
         Measurements {
             links: self.services.iter().map(|(_, cluster)| (cluster.clone(), sample.clone())).collect(),
-            interval_ms: 5_000,
-            calls: calls.collect(),
-            ..Measurements::default()
+            ..testing::measured_imports(calls)
         }
     }
 }

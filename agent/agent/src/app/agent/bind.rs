@@ -138,7 +138,7 @@ impl Agent {
                 let plane = DataPlane {
                     gateways: local_api.gateways(),
                     probes: local_api.probes(),
-                    calls: local_api.calls(),
+                    traffic: local_api.traffic(),
                     used: local_api.used_clusters(),
                 };
                 let (data, leadership, trust, limits) =

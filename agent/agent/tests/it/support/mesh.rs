@@ -12,7 +12,8 @@ use agent_envoy_api::envoy::service::metrics::v3::metrics_service_server::Metric
 use agent_envoy_api::envoy::service::ratelimit::v3::rate_limit_service_server::RateLimitServiceServer;
 use agent_translate::{Translation, Translator};
 use agent_xds::{
-    AdsService, CallCollector, MeshReceiver, MeshSender, PlainTextClients, PlainTextLog, XdsServer, XdsStatus,
+    AdsService, MeshReceiver, MeshSender, PlainTextClients, PlainTextLog, TrafficCollector, XdsServer,
+    XdsStatus,
 };
 use axum::Router;
 use axum::extract::Request;
@@ -73,19 +74,19 @@ impl Mesh {
         let registry = &mut Registry::default();
         let limits = request_limits(&mesh_seen, registry);
         let xds = XdsServer::new(receiver, east.issuer(), status.clone(), stop.clone(), registry);
-        let (xds, calls) = (xds.with_standalone_mesh(mesh_seen), CallCollector::default());
+        let (xds, traffic) = (xds.with_standalone_mesh(mesh_seen), TrafficCollector::default());
         let incoming = LocalIncoming::bind(&address).await.unwrap();
         let plain_text = PlainTextClients::default();
         let log = PlainTextLog::new(plain_text.clone(), stop.clone());
         let server = Server::builder()
-            .add_service(MetricsServiceServer::new(xds.stats(calls.clone())))
+            .add_service(MetricsServiceServer::new(xds.stats(traffic.clone())))
             .add_service(AdsService::new(xds, usize::MAX))
             .add_service(AccessLogServiceServer::new(log))
             .add_service(RateLimitServiceServer::new(limits));
         let serving = server.serve_with_incoming_shutdown(incoming, stop.clone().cancelled_owned());
         let task = tokio::spawn(async move { serving.await.unwrap() });
         let gateways = Gateways::default();
-        let agent = LocalApiServer { address, config: sender, status, gateways, calls, stop, task, dir };
+        let agent = LocalApiServer { address, config: sender, status, gateways, traffic, stop, task, dir };
         let (report, received) = mpsc::unbounded_channel();
         // No sidecar runs in front of the servers.
         let plaintext = json!({"selector": {"matchLabels": {"app": "server"}}, "mtls": {"mode": "DISABLE"}});

@@ -1,16 +1,23 @@
 //! The edges of the service graph that the agent reads from the statistics of a sidecar.
 
+use std::time::Duration;
+
+use axum::Router;
+use axum::extract::Path;
+use axum::routing::any;
 use federation_kit::testing::eventually;
-use federation_model::calls::CallStats;
-use federation_model::edge::{Edge, Edges, Protocol, Security};
+use federation_model::AppProtocol;
+use federation_model::edge::{Edge, Protocol, Security};
 use federation_model::testing::edge;
+use federation_model::traffic::{Edges, TrafficReport, TrafficStats};
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::{apply, get, start, telemetry};
+use crate::support::mesh::PORT;
 use crate::support::sidecar::Sidecar;
-use crate::support::{DEADLINE, unused_address};
+use crate::support::{DEADLINE, egress, plain_target, port, unused_address};
 
 fn to(service: &str, server: &str, protocol: Protocol, security: Security) -> Edge {
     Edge {
@@ -21,9 +28,14 @@ fn to(service: &str, server: &str, protocol: Protocol, security: Security) -> Ed
 }
 
 /// Adds reports to `sum` until an edge meets a condition.
-async fn wait_edge(sidecar: &Sidecar, sum: &mut Edges, edge: &Edge, condition: impl Fn(&CallStats) -> bool) {
+async fn wait_edge(
+    sidecar: &Sidecar,
+    sum: &mut Edges,
+    edge: &Edge,
+    condition: impl Fn(&TrafficStats) -> bool,
+) {
     let waited = eventually(DEADLINE, async || {
-        for (edge, stats) in sidecar.agent.calls.edges().take().0 {
+        for (edge, stats) in sidecar.agent.traffic.take().edges {
             sum.entry(edge).or_default().add(&stats);
         }
         sum.get(edge).is_some_and(&condition)
@@ -41,7 +53,7 @@ async fn edges_have_requests_failures_and_latencies() {
         get(&sidecar, path, &[("x-user", b"$;\xff")]).await;
     }
     let web = to("web", "demo/web-0@east", Protocol::Http, Security::Plaintext);
-    let samples = |stats: &CallStats| stats.latencies.buckets().map(|(_, count)| count).sum::<u32>();
+    let samples = |stats: &TrafficStats| stats.latencies.buckets().map(|(_, count)| count).sum::<u32>();
     wait_edge(&sidecar, &mut sum, &web, |stats| samples(stats) == 3).await;
     // A later flush repeats nothing.
     sidecar.get("empty", "/").await;
@@ -72,4 +84,45 @@ async fn edge_counts_the_bytes_of_an_open_connection_once() {
         (stats.calls(), stats.failed_calls(), stats.bytes_sent) == (1, 0, 120)
     })
     .await;
+}
+
+#[tokio::test]
+async fn imports_and_edges_have_the_same_failures() {
+    let grpc = async |Path(code): Path<String>| {
+        [("content-type", "application/grpc".to_owned()), ("grpc-status", code)]
+    };
+    let router = Router::new()
+        .route("/grpc/{code}", any(grpc))
+        .route("/error", any(axum::http::StatusCode::INTERNAL_SERVER_ERROR))
+        .route("/slow", any(std::future::pending::<()>));
+    let listener = TcpListener::bind((unused_address(), 0)).await.unwrap();
+    let targets = vec![plain_target(listener.local_addr().unwrap())];
+    tokio::spawn(axum::serve(listener, router).into_future());
+    let mut sidecar = start().await;
+    let refusing = vec![plain_target((unused_address(), 1).into())];
+    for (name, targets) in [("api", targets), ("down", refusing)] {
+        let import = egress(&unused_address().to_string(), AppProtocol::Http, [targets]);
+        sidecar.addresses.insert(name.to_owned(), import.vip[0]);
+        sidecar.gateways.egress.insert(port(&format!("demo/{name}"), PORT), import);
+    }
+    sidecar.agent.config.set(sidecar.gateways.clone());
+    apply(&mut sidecar, &[]).await;
+
+    // NOT_FOUND blames the client, INTERNAL the server.
+    for (service, path) in [("api", "/grpc/0"), ("api", "/grpc/5"), ("api", "/grpc/13"), ("down", "/grpc/0")]
+    {
+        sidecar.send("POST", service, path, &[("content-type", "application/grpc")]).await;
+    }
+    sidecar.get("api", "/error").await;
+    sidecar.request("GET", "api", "/slow", &[]).timeout(Duration::from_secs(1)).send().await.unwrap_err();
+
+    let mut sum = TrafficReport::default();
+    let count = |(all, failed), stats: &TrafficStats| (all + stats.requests, failed + stats.failed_requests);
+    let waited = eventually(DEADLINE, async || {
+        sum.add(&sidecar.agent.traffic.take());
+        sum.edges.values().fold((0, 0), count) == (6, 4)
+    });
+    assert!(waited.await.is_ok(), "{sum:#?}");
+    assert_eq!(sum.imports.values().fold((0, 0), count), (6, 4), "{sum:#?}");
+    assert!(sum.imports.values().all(|stats| stats.failed_requests <= stats.requests), "{sum:#?}");
 }

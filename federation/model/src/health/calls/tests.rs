@@ -1,9 +1,9 @@
 use std::sync::Arc;
 
 use super::*;
-use crate::calls::CallStats;
 use crate::link::Link;
 use crate::testing;
+use crate::traffic::TrafficStats;
 
 /// Clusters `east`, `south` and `west`, and an export of `demo/echo` by the last two.
 struct Setup {
@@ -80,7 +80,7 @@ fn drained_exporter_is_a_problem_only_if_no_other_remains() {
 #[test]
 fn measured_failures_count_even_if_all_exporters_look_healthy() {
     let mut setup = Setup::new();
-    let calls = CallStats { connections: 4, failed_connections: 4, ..CallStats::default() };
+    let calls = TrafficStats { connections: 4, failed_connections: 4, ..TrafficStats::default() };
     setup.signals("east").failing_calls.insert(testing::parse("demo/echo"), calls);
     assert_eq!(setup.health(), (HealthState::Down, Some(Cause::ConnectionsFail), String::new(), None));
 }

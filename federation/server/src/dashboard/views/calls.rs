@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use federation_model::calls::{CallStats, Figures, Rates, whole_per_minute};
+use federation_model::traffic::{Figures, Rates, TrafficStats, whole_per_minute};
 use federation_model::{ClusterId, ServiceId};
 use serde::Serialize;
 
 use crate::dashboard::snapshot::DashboardSnapshot;
-use crate::history::rates::CallKey;
+use federation_model::traffic::ImportKey;
 
 /// Calls from one cluster to one service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -53,7 +53,7 @@ pub(super) fn rates(
 /// Adds up the calls with the same key. Calls without a key are left out.
 pub(super) fn sums<K: Ord>(
     snapshot: &DashboardSnapshot,
-    key: impl Fn(&ClusterId, &CallKey) -> Option<K>,
+    key: impl Fn(&ClusterId, &ImportKey) -> Option<K>,
 ) -> BTreeMap<K, Figures> {
     let mut sums: BTreeMap<K, Rates> = BTreeMap::new();
     let all = |_: &_, _: &_, _: Option<&_>| true;
@@ -69,15 +69,15 @@ pub(super) fn sums<K: Ord>(
 fn for_each(
     snapshot: &DashboardSnapshot,
     select: impl Fn(&ClusterId, &ServiceId, Option<&ClusterId>) -> bool,
-    mut visit: impl FnMut(&ClusterId, &CallKey, &CallStats, u32),
+    mut visit: impl FnMut(&ClusterId, &ImportKey, &TrafficStats, u32),
 ) {
     for from in snapshot.state.clusters().map(|cluster| &cluster.id) {
         let sum = snapshot
             .past
             .rates()
-            .calls(from, snapshot.now, |(service, to)| select(from, service, to.as_ref()));
+            .imports(from, snapshot.now, |(service, to)| select(from, service, to.as_ref()));
         let Some(sum) = sum else { continue };
-        for (call, stats) in sum.calls.iter().filter(|(_, stats)| stats.has_calls()) {
+        for (call, stats) in sum.imports.iter().filter(|(_, stats)| stats.has_calls()) {
             visit(from, call, stats, sum.interval_ms);
         }
     }

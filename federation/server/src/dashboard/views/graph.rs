@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use federation_model::ClusterId;
 use federation_model::edge::Security;
-use federation_model::graph::{ClusterEdges, Graph, Grouping, Node, TimeRange, Traffic};
+use federation_model::graph::{Graph, Grouping, Node, TimeRange, Traffic};
+use federation_model::traffic::TrafficReport;
 use serde::Serialize;
 
 /// With more edges between services, the unfiltered page starts with namespaces.
@@ -98,7 +99,7 @@ impl Query {
     }
 
     /// Nodes keep the figures of all their edges.
-    fn select<'a>(&self, reports: &'a [ClusterEdges], grouping: Grouping) -> Graph<'a> {
+    fn select<'a>(&self, reports: &'a [TrafficReport], grouping: Grouping) -> Graph<'a> {
         let mut graph = Graph::new(reports, grouping, self.cluster.as_ref());
         graph.edges.retain(|(from, to), traffic| {
             self.show.includes(traffic) && (self.matches(from) || self.matches(to))
@@ -107,7 +108,7 @@ impl Query {
     }
 }
 
-pub(super) fn graph<'a>(reports: &'a [ClusterEdges], query: &Query) -> GraphPage<'a> {
+pub(super) fn graph<'a>(reports: &'a [TrafficReport], query: &Query) -> GraphPage<'a> {
     let mut by = query.grouping.unwrap_or(Grouping::Service);
     let mut graph = query.select(reports, by);
     let namespaces: BTreeSet<&str> =

@@ -1,8 +1,8 @@
 //! Latency between the clusters: the round trips of their gateways, and the latency of calls.
 
-use federation_model::calls::Figures;
 use federation_model::link::Percentiles;
 use federation_model::measurements::LinkSample;
+use federation_model::traffic::Figures;
 use federation_model::{Cluster, ClusterId, Recovery};
 use serde::Serialize;
 

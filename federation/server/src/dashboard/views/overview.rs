@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use federation_model::calls::{Figures, Rates};
 use federation_model::cluster::LEASE_MILLIS;
 use federation_model::edge::Security;
-use federation_model::graph::{ClusterEdges, TimeRange};
+use federation_model::graph::TimeRange;
 use federation_model::health::{HealthState, Severity};
+use federation_model::traffic::TrafficReport;
+use federation_model::traffic::{Figures, Rates};
 use federation_model::{Cluster, ClusterId, Lease, Traffic};
 use serde::Serialize;
 
@@ -187,7 +188,7 @@ struct Totals<'a> {
 }
 
 impl<'a> Totals<'a> {
-    fn new(clusters: &'a [ClusterEdges]) -> Self {
+    fn new(clusters: &'a [TrafficReport]) -> Self {
         let mut totals = Self::default();
         for (edge, stats, interval_ms) in federation_model::graph::all_edges(clusters) {
             totals.all.add(stats, interval_ms);

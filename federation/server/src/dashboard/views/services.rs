@@ -1,7 +1,7 @@
 //! The list of services: filtered, sorted and paged.
 
-use federation_model::calls::Figures;
 use federation_model::health::HealthState;
+use federation_model::traffic::Figures;
 use federation_model::{ClusterId, Export, ServiceId};
 use serde::Serialize;
 

@@ -5,15 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use federation_kit::long_link::stall_time;
-use federation_model::calls::CallStats;
 use federation_model::measurements::{ClusterSignals, Measurements};
+use federation_model::traffic::TrafficStats;
+use federation_model::traffic::failure::FAILURE_LIFETIME;
 use federation_model::{Cluster, ClusterId, FailoverInputs, Lease, ServerId, ServiceId, State, UnixMillis};
 use tokio::time::Instant;
 
 /// Measurements are ignored after this time. Agents report at least every 5 seconds.
 const MEASUREMENT_LIFETIME: Duration = Duration::from_secs(20);
-/// How long the last failed calls to a service count if no further calls are made.
-const FAILURE_LIFETIME: Duration = Duration::from_secs(60);
 /// A target that accepts connections again within this time is not reported: its endpoints were replaced.
 const TARGET_GRACE: Duration = Duration::from_secs(1);
 /// On a LAN, an agent may be disconnected for this time without being reported, because it changes to another server.
@@ -39,7 +38,7 @@ pub(super) struct LiveCluster {
     pub(super) measurements: Arc<Measurements>,
     pub(super) received_at: Instant,
     /// The last calls to each service, if they had failures.
-    pub(super) failing_calls: BTreeMap<ServiceId, (CallStats, Instant)>,
+    pub(super) failing_calls: BTreeMap<ServiceId, (TrafficStats, Instant)>,
 }
 
 impl Live {
@@ -52,10 +51,10 @@ impl Live {
         let before = self.clusters.remove(cluster).filter(|before| !has_recovered(before));
         let mut failing_calls = before.map(|before| before.failing_calls).unwrap_or_default();
         failing_calls.retain(|_, (_, at)| now.duration_since(*at) < FAILURE_LIFETIME);
-        for (service, calls) in measurements.calls_by_service() {
+        for (service, calls) in measurements.traffic.by_service() {
             if calls.failure().is_some() {
                 failing_calls.insert(service.clone(), (calls, now));
-            } else if calls.connections > 0 || calls.requests > 0 {
+            } else if calls.calls() > 0 {
                 failing_calls.remove(service);
             }
         }

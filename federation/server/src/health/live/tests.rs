@@ -1,7 +1,7 @@
-use federation_model::calls::CallStats;
 use federation_model::health::Cause;
 use federation_model::link::{Link, Percentiles};
 use federation_model::recovery::Recovery;
+use federation_model::traffic::{TrafficReport, TrafficStats};
 use federation_model::{ServiceId, testing};
 
 use super::state::RECONNECT_GRACE;
@@ -9,8 +9,8 @@ use super::*;
 use crate::dashboard::test_state::TestState;
 
 fn calls(connections: u32, failed_connections: u32) -> Measurements {
-    let stats = CallStats { connections, failed_connections, ..CallStats::default() };
-    Measurements { calls: [((testing::parse("demo/a"), None), stats)].into(), ..Measurements::default() }
+    let stats = TrafficStats { connections, failed_connections, ..TrafficStats::default() };
+    testing::measured_imports([((testing::parse("demo/a"), None), stats)])
 }
 
 fn update(server: u64, connected: &[&str]) -> Vec<u8> {
@@ -66,7 +66,7 @@ async fn failed_calls_count_until_calls_succeed() {
     let (east, service) = (testing::parse("east"), testing::parse::<ServiceId>("demo/a"));
     let failure = || {
         let signals = live.signals(&state, UnixMillis(0), true);
-        signals[&east].failing_calls.get(&service).and_then(CallStats::failure)
+        signals[&east].failing_calls.get(&service).and_then(TrafficStats::failure)
     };
     live.record(&east, calls(2, 2), UnixMillis(0));
     assert_eq!(failure(), Some((Cause::ConnectionsFail, true)));
@@ -82,7 +82,11 @@ async fn failed_calls_count_until_calls_succeed() {
     };
     live.record(&east, link(Recovery::Down { since: UnixMillis(0) }), UnixMillis(0));
     assert_eq!(failure(), Some((Cause::ConnectionsFail, true)));
-    live.record(&east, Measurements { calls: BTreeMap::new(), ..link(Recovery::Stable) }, UnixMillis(0));
+    live.record(
+        &east,
+        Measurements { traffic: TrafficReport::default(), ..link(Recovery::Stable) },
+        UnixMillis(0),
+    );
     assert_eq!(failure(), None, "the link has recovered");
 }
 

@@ -3,22 +3,23 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
-use federation_model::calls::{CallStats, Latencies};
+use federation_model::traffic::{Latencies, TrafficKey, TrafficReport, TrafficStats};
 use federation_model::{ClusterId, ServiceId};
 use tokio::time::Instant;
 
 use crate::copy::Direction;
 
-/// An imported service, and the cluster that served the call; `None` if no target was reachable.
-pub type CallKey = (ServiceId, Option<ClusterId>);
+/// Interval of the reports to the agent, while there is traffic.
+pub const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Counters by key.
-#[derive(Debug)]
-pub struct CallTable<K>(Mutex<BTreeMap<K, Arc<CallCounters>>>);
+/// The counters of a proxy.
+#[derive(Debug, Default)]
+pub struct TrafficRecorder(Mutex<BTreeMap<TrafficKey, Arc<Counters>>>);
 
 #[derive(Debug, Default)]
-struct CallCounters {
+struct Counters {
     connections: AtomicU32,
     failed_connections: AtomicU32,
     failed_attempts: AtomicU32,
@@ -29,43 +30,38 @@ struct CallCounters {
 
 /// A connection whose traffic is counted.
 #[derive(Debug)]
-pub struct RecordedCall {
-    counters: Arc<CallCounters>,
+pub struct RecordedConnection {
+    counters: Arc<Counters>,
     accepted_at: Instant,
     /// When the client sent its first data, in microseconds since `accepted_at`, plus one. Zero before that.
     sent_at: AtomicU64,
     answered: AtomicBool,
 }
 
-impl<K> Default for CallTable<K> {
-    fn default() -> Self {
-        Self(Mutex::default())
-    }
-}
-
-impl<K: Ord + Clone> CallTable<K> {
-    fn counters(&self, key: K) -> Arc<CallCounters> {
+impl TrafficRecorder {
+    fn counters(&self, key: TrafficKey) -> Arc<Counters> {
         Arc::clone(self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(key).or_default())
     }
 
     /// Records a connection that reached no endpoint.
-    pub fn failed(&self, key: K) {
+    pub fn failed(&self, key: TrafficKey) {
         let counters = self.counters(key);
         counters.connections.fetch_add(1, Ordering::Relaxed);
         counters.failed_connections.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Records a failure after which another target is tried.
-    pub fn attempt_failed(&self, key: K) {
+    /// Records that the endpoints in `cluster` did not accept a connection, so that another target is tried.
+    pub fn attempt_failed(&self, service: &ServiceId, cluster: &ClusterId) {
+        let key = TrafficKey { import: Some((service.clone(), Some(cluster.clone()))), edge: None };
         self.counters(key).failed_attempts.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Records a connection over which `sent` bytes of the client were already sent.
-    pub fn connected(&self, key: K, accepted_at: Instant, sent: usize) -> RecordedCall {
+    pub fn connected(&self, key: TrafficKey, accepted_at: Instant, sent: usize) -> RecordedConnection {
         let counters = self.counters(key);
         counters.connections.fetch_add(1, Ordering::Relaxed);
         counters.bytes_sent.fetch_add(sent as u64, Ordering::Relaxed);
-        RecordedCall {
+        RecordedConnection {
             counters,
             accepted_at,
             sent_at: AtomicU64::new(u64::from(sent > 0)),
@@ -74,35 +70,37 @@ impl<K: Ord + Clone> CallTable<K> {
     }
 
     /// Removes and returns the statistics since the last time.
-    pub fn take(&self) -> Vec<(K, CallStats)> {
-        let mut taken = Vec::new();
+    pub fn take(&self) -> TrafficReport {
+        let mut report = TrafficReport::default();
         self.0.lock().unwrap_or_else(PoisonError::into_inner).retain(|key, counters| {
             let stats = counters.take();
             let is_idle = stats.is_empty();
-            taken.extend((!is_idle).then(|| (key.clone(), stats)));
+            if !is_idle {
+                report.record(key, &stats);
+            }
             // Open connections continue to use their counters.
             !is_idle || Arc::strong_count(counters) > 1
         });
-        taken
+        report
     }
 }
 
-impl CallCounters {
-    fn take(&self) -> CallStats {
+impl Counters {
+    fn take(&self) -> TrafficStats {
         let latencies = &mut *self.latencies.lock().unwrap_or_else(PoisonError::into_inner);
-        CallStats {
+        TrafficStats {
             connections: self.connections.swap(0, Ordering::Relaxed),
             failed_connections: self.failed_connections.swap(0, Ordering::Relaxed),
             failed_attempts: self.failed_attempts.swap(0, Ordering::Relaxed),
             bytes_sent: self.bytes_sent.swap(0, Ordering::Relaxed),
             bytes_received: self.bytes_received.swap(0, Ordering::Relaxed),
             latencies: std::mem::take(latencies),
-            ..CallStats::default()
+            ..TrafficStats::default()
         }
     }
 }
 
-impl RecordedCall {
+impl RecordedConnection {
     /// Records transferred bytes. The first response determines the latency of the connection.
     pub fn moved(&self, direction: Direction, bytes: usize) {
         let elapsed = || u64::try_from(self.accepted_at.elapsed().as_micros()).unwrap_or(u64::MAX);
@@ -129,15 +127,44 @@ impl RecordedCall {
 
 #[cfg(test)]
 mod tests {
+    use federation_model::testing::{edge, parse};
+
     use super::*;
+
+    fn key() -> TrafficKey {
+        TrafficKey {
+            import: Some((parse("demo/a"), Some(parse("west")))),
+            edge: Some(edge("", "a", "").into()),
+        }
+    }
 
     #[test]
     fn idle_counters_are_removed_after_their_last_connection() {
-        let table = CallTable::default();
-        let call = table.connected("echo", Instant::now(), 0);
-        let take = || (table.take().len(), table.0.lock().unwrap().len());
+        let recorder = TrafficRecorder::default();
+        let connection = recorder.connected(key(), Instant::now(), 0);
+        let take = || (recorder.take().imports.len(), recorder.0.lock().unwrap().len());
         assert_eq!([take(), take()], [(1, 1), (0, 1)]);
-        drop(call);
-        assert_eq!(take(), (0, 0));
+        connection.moved(Direction::ToClient, 5);
+        drop(connection);
+        assert_eq!([take(), take()], [(1, 1), (0, 0)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn latency_is_the_time_until_the_first_response() {
+        let recorder = TrafficRecorder::default();
+        let connection = recorder.connected(key(), Instant::now(), 0);
+        tokio::time::advance(Duration::from_secs(5)).await;
+        connection.moved(Direction::ToServer, 10);
+        tokio::time::advance(Duration::from_millis(80)).await;
+        connection.moved(Direction::ToClient, 20);
+        recorder.failed(key());
+        let report = recorder.take();
+        assert!(report.imports.values().eq(report.edges.values()));
+        let stats = report.imports.values().next().unwrap();
+        assert_eq!(
+            (stats.connections, stats.failed_connections, stats.bytes_sent, stats.bytes_received),
+            (2, 1, 10, 20)
+        );
+        assert!(stats.latencies.percentile(99).unwrap().abs_diff(80_000) < 6_000, "{stats:?}");
     }
 }

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::{CallStats, Latencies};
+use super::{Latencies, TrafficStats};
 
 /// A sum of calls per minute.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -28,7 +28,7 @@ pub struct Figures {
 
 impl Rates {
     /// Adds the calls within an interval.
-    pub fn add(&mut self, stats: &CallStats, interval_ms: u32) {
+    pub fn add(&mut self, stats: &TrafficStats, interval_ms: u32) {
         let minutes = f64::from(interval_ms.max(1)) / 60_000.0;
         self.calls += f64::from(stats.calls()) / minutes;
         self.failed += f64::from(stats.failed_calls()) / minutes;
@@ -60,5 +60,5 @@ impl Figures {
 
 /// The rate of any count within an interval, rounded as by [`Figures::whole_per_minute`].
 pub fn whole_per_minute(count: u32, interval_ms: u32) -> u64 {
-    CallStats { requests: count, ..CallStats::default() }.figures(interval_ms).whole_per_minute()
+    TrafficStats { requests: count, ..TrafficStats::default() }.figures(interval_ms).whole_per_minute()
 }

@@ -1,0 +1,173 @@
+//! Collects the traffic that the proxies of the cluster report, and detects when it begins or ceases to fail.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use federation_model::edge::WorkloadId;
+use federation_model::health::Cause;
+use federation_model::traffic::failure::FAILURE_LIFETIME;
+use federation_model::traffic::{ImportKey, MAX_IMPORTS, TrafficReport, TrafficStats};
+use federation_model::{ClusterId, ServiceId};
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+/// The traffic since it was last taken. Clones share it.
+#[derive(Debug, Clone, Default)]
+pub struct TrafficCollector {
+    collected: Arc<Mutex<Collected>>,
+    failures_changed: Arc<Notify>,
+}
+
+#[derive(Debug, Default)]
+struct Collected {
+    by_reporter: BTreeMap<WorkloadId, TrafficReport>,
+    /// The imports whose last traffic failed. A key without a cluster stands for all clusters together.
+    failing: BTreeMap<ImportKey, Failing>,
+}
+
+#[derive(Debug)]
+struct Failing {
+    failure: (Cause, bool),
+    since: Instant,
+    last: Instant,
+}
+
+impl TrafficCollector {
+    /// Adds the report of an east-west gateway, a node proxy or another replica.
+    pub fn add(&self, report: &TrafficReport) {
+        self.add_from(WorkloadId::default(), report);
+    }
+
+    pub(crate) fn add_from(&self, reporter: WorkloadId, report: &TrafficReport) {
+        if report.is_empty() {
+            return;
+        }
+        let (mut collected, mut changed) = (self.lock(), false);
+        collected.by_reporter.entry(reporter).or_default().add(report);
+        collected.failing.retain(|_, failing| failing.last.elapsed() < FAILURE_LIFETIME);
+        for (service, stats) in report.by_service() {
+            changed |= collected.track((service.clone(), None), &stats, stats.failure());
+        }
+        for (import, stats) in report.imports.iter().filter(|((_, target), _)| target.is_some()) {
+            let failure = stats.is_refused().then_some((Cause::ConnectionsFail, true));
+            changed |= collected.track(import.clone(), stats, failure);
+        }
+        if changed {
+            self.failures_changed.notify_one();
+        }
+    }
+
+    /// Removes and returns all traffic. Reporters with few edges come first, so that a pod that invents peers does not displace them.
+    pub fn take(&self) -> TrafficReport {
+        let mut reports: Vec<_> = std::mem::take(&mut self.lock().by_reporter).into_values().collect();
+        reports.sort_by_key(|report| report.edges.len());
+        let mut sum = TrafficReport::default();
+        reports.iter().for_each(|report| sum.add(report));
+        sum
+    }
+
+    /// The targets that have accepted no connection, and for how long, in milliseconds.
+    pub fn failing_targets(&self) -> BTreeMap<(ServiceId, ClusterId), u64> {
+        let collected = self.lock();
+        let current =
+            collected.failing.iter().filter(|(_, failing)| failing.last.elapsed() < FAILURE_LIFETIME);
+        let targets = current.filter_map(|((service, target), failing)| {
+            let millis = u64::try_from(failing.since.elapsed().as_millis()).unwrap_or(u64::MAX);
+            Some(((service.clone(), target.clone()?), millis))
+        });
+        targets.take(MAX_IMPORTS).collect()
+    }
+
+    /// Forgets earlier failures, because the east-west gateways of `cluster` are reachable again.
+    pub fn recovered(&self, cluster: &ClusterId) {
+        self.lock().failing.retain(|(_, target), _| target.as_ref().is_some_and(|target| target != cluster));
+    }
+
+    /// Waits until the failures change. For one waiting task.
+    pub async fn failures_changed(&self) {
+        self.failures_changed.notified().await;
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Collected> {
+        self.collected.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Collected {
+    /// Returns whether the state of the import has changed. Only new traffic ends a failure.
+    fn track(&mut self, import: ImportKey, stats: &TrafficStats, failure: Option<(Cause, bool)>) -> bool {
+        let Some(failure) = failure else {
+            return stats.calls() > 0 && self.failing.remove(&import).is_some();
+        };
+        let now = Instant::now();
+        let since = self.failing.get(&import).map_or(now, |before| before.since);
+        let before = self.failing.insert(import, Failing { failure, since, last: now });
+        before.is_none_or(|before| before.failure != failure)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use federation_model::testing::{self, edge};
+    use federation_model::traffic::MAX_EDGES;
+    use tokio::time::timeout;
+
+    use super::*;
+
+    #[test]
+    fn reporter_with_too_many_edges_displaces_no_other() {
+        let collector = TrafficCollector::default();
+        for (client, hosts) in [("demo/a", MAX_EDGES + 1), ("demo/b", 1)] {
+            let edges =
+                (0..hosts).map(|host| (edge(client, &host.to_string(), "").into(), TrafficStats::default()));
+            let report = TrafficReport { edges: edges.collect(), ..TrafficReport::default() };
+            collector.add_from(edge(client, "", "").source, &report);
+        }
+        let sum = collector.take();
+        assert_eq!((sum.edges.len(), sum.is_truncated), (MAX_EDGES, true));
+        assert!(sum.edges.contains_key(&edge("demo/b", "0", "")));
+        assert_eq!(collector.take(), TrafficReport::default());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn change_between_success_and_failure_is_announced_once() {
+        let collector = TrafficCollector::default();
+        let key = (testing::parse::<ServiceId>("demo/a"), None);
+        for (failed_connections, expected) in [(0, false), (1, true), (1, false), (0, true)] {
+            let stats = TrafficStats { connections: 1, failed_connections, ..TrafficStats::default() };
+            collector.add(&testing::measured_imports([(key.clone(), stats)]).traffic);
+            let announced = timeout(Duration::from_millis(1), collector.failures_changed()).await.is_ok();
+            assert_eq!(announced, expected);
+        }
+        assert_eq!(collector.take().imports[&key].connections, 4);
+        assert!(collector.take().is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn target_fails_until_it_accepts_a_connection() {
+        let collector = TrafficCollector::default();
+        let (service, west) = (testing::parse::<ServiceId>("demo/a"), testing::parse::<ClusterId>("west"));
+        let report = |connections, failed_attempts| {
+            let stats = TrafficStats { connections, failed_attempts, ..TrafficStats::default() };
+            collector
+                .add(&testing::measured_imports([((service.clone(), Some(west.clone())), stats)]).traffic);
+            collector.failing_targets().into_values().collect::<Vec<_>>()
+        };
+        assert_eq!(report(3, 0), [0_u64; 0]);
+        assert_eq!(report(0, 1), [0]);
+        tokio::time::advance(Duration::from_secs(2)).await;
+        assert_eq!(report(0, 1), [2_000]);
+        assert_eq!(report(1, 0), [0_u64; 0]);
+        let errors = TrafficStats { requests: 9, failed_requests: 9, ..TrafficStats::default() };
+        collector.add(&testing::measured_imports([((service.clone(), Some(west.clone())), errors)]).traffic);
+        assert_eq!(collector.failing_targets(), [].into(), "requests that fail have reached the target");
+        report(0, 1);
+        collector.recovered(&west);
+        assert_eq!(collector.failing_targets(), [].into());
+        report(0, 1);
+        tokio::time::advance(FAILURE_LIFETIME).await;
+        assert_eq!(collector.failing_targets(), [].into(), "no calls since");
+    }
+}

@@ -1,0 +1,94 @@
+//! What counts as a failure, for health, the dashboard and the CLI.
+//!
+//! A connection fails if it reaches no endpoint. [`is_failed_request`] decides about a request.
+
+use std::time::Duration;
+
+use super::TrafficStats;
+use crate::health::Cause;
+
+/// How long the last failures count if there is no further traffic.
+pub const FAILURE_LIFETIME: Duration = Duration::from_secs(60);
+/// The HTTP status of a request without a response.
+pub const NO_RESPONSE: u16 = 0;
+
+/// The gRPC statuses that OpenTelemetry counts as errors of the server.
+const GRPC_SERVER_ERRORS: [u8; 6] = [2, 4, 12, 13, 14, 15];
+/// Fewer failures do not make a service unhealthy if they are requests, nor down if other traffic succeeds.
+const MIN_FAILURES: u32 = 5;
+/// Percentage of failures from which a service is down.
+const DOWN_PERCENT: u64 = 50;
+/// Percentage of failures from which a service is degraded.
+const DEGRADED_PERCENT: u64 = 5;
+
+/// Whether a request got no response, a 5xx status, or a gRPC status that blames the server. An unknown status is `None`.
+pub fn is_failed_request(status: Option<u16>, grpc_status: Option<u8>) -> bool {
+    matches!(status, Some(NO_RESPONSE | 500..=599))
+        || grpc_status.is_some_and(|code| GRPC_SERVER_ERRORS.contains(&code))
+}
+
+impl TrafficStats {
+    /// Whether the target cluster accepted no connection. Its failed requests are no reason: they reached it.
+    pub fn is_refused(&self) -> bool {
+        self.failed_attempts > 0 && self.calls() == 0
+    }
+
+    /// Which kind of failure makes this traffic unhealthy, and whether most of it fails.
+    pub fn failure(&self) -> Option<(Cause, bool)> {
+        let of_connections = judge(Cause::ConnectionsFail, self.failed_connections, self.connections);
+        if of_connections.is_some() || self.failed_requests < MIN_FAILURES {
+            return of_connections;
+        }
+        judge(Cause::RequestsFail, self.failed_requests, self.requests)
+    }
+}
+
+fn judge(cause: Cause, failed: u32, all: u32) -> Option<(Cause, bool)> {
+    let percent = (u64::from(failed) * 100).checked_div(all.into())?;
+    let is_down = percent >= DOWN_PERCENT && (failed >= MIN_FAILURES || failed >= all);
+    (percent >= DEGRADED_PERCENT).then_some((cause, is_down))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn alerts_count_the_same_requests_as_failed() {
+        let rules = include_str!("../../../../deploy/alerts/mesh.yaml");
+        let grpc = GRPC_SERVER_ERRORS.map(|code| code.to_string()).join("|");
+        assert!(rules.contains(&format!("grpc_response_status=~\"{grpc}\"")));
+        assert!(rules.contains("response_code=~\"0|5..\""));
+        let failed = (0..1_000).filter(|status| is_failed_request(Some(*status), None));
+        assert!(failed.eq([0].into_iter().chain(500..600)));
+    }
+
+    #[test]
+    fn single_failed_request_is_no_problem_and_failed_connection_is() {
+        let connections = |failed_connections, connections| TrafficStats {
+            connections,
+            failed_connections,
+            ..TrafficStats::default()
+        };
+        let requests =
+            |failed_requests, requests| TrafficStats { requests, failed_requests, ..connections(0, 1) };
+        for (stats, expected, failed_share) in [
+            (TrafficStats::default(), None, None),
+            (TrafficStats { failed_attempts: 1, ..connections(0, 1) }, None, Some(0)),
+            // The client may have given up, or the next target may answer just now.
+            (TrafficStats { failed_attempts: 1, ..connections(0, 0) }, None, None),
+            (connections(0, 9), None, Some(0)),
+            (connections(1, 1), Some((Cause::ConnectionsFail, true)), Some(1_000)),
+            // The first attempt of a client, and its successful retry.
+            (connections(1, 2), Some((Cause::ConnectionsFail, false)), Some(500)),
+            (connections(5, 9), Some((Cause::ConnectionsFail, true)), Some(555)),
+            (connections(1, 10), Some((Cause::ConnectionsFail, false)), Some(100)),
+            (connections(1, 100), None, Some(10)),
+            (requests(1, 1), None, Some(1_000)),
+            (requests(5, 9), Some((Cause::RequestsFail, true)), Some(555)),
+            (requests(5, 100), Some((Cause::RequestsFail, false)), Some(50)),
+        ] {
+            assert_eq!((stats.failure(), stats.failed_share()), (expected, failed_share), "{stats:?}");
+        }
+    }
+}
