@@ -295,7 +295,7 @@ gateway:
 # Sidecars for pods: mTLS between them, and an identity for each workload. Namespaces opt in with the label
 # isthmus.dev/inject=enabled. Guide: docs/guides/sidecars.md.
 sidecars:
-  # Runs the webhook that adds sidecars.
+  # Runs the webhook that adds sidecars. Ambient mode, ingress.enabled and sidecars.readSecrets imply it.
   enabled: false
   # Image with Envoy 1.40.
   image: envoyproxy/envoy:distroless-v1.40.0
@@ -316,6 +316,8 @@ sidecars:
   trustDomainAliases: []
   # Whether the cluster.local name of a Service also reaches the clusters that export it. Local endpoints come first.
   clusterLocalFailover: false
+  # Lets the agent read Secrets by name in all namespaces, for the credentialName of DestinationRules. ingress.enabled implies it.
+  readSecrets: false
   # Whether pods with a sidecar can connect to other destinations than Services and pods: ALLOW_ANY or
   # REGISTRY_ONLY.
   outboundTrafficPolicy: ALLOW_ANY
@@ -329,10 +331,12 @@ sidecars:
 # Ambient mode (alpha): mTLS and an identity for pods without a sidecar. Namespaces opt in with the label
 # isthmus.dev/dataplane-mode=ambient. Guide: docs/guides/ambient.md.
 ambient:
-  # Runs the node proxy on each node. Requires sidecars.enabled. Remove all labels before you disable it.
+  # Runs the node proxy on each node. ambient.waypoints and ambient.machines imply it. Remove all labels before you disable it.
   enabled: false
   # Whether the labels istio.io/dataplane-mode and istio.io/use-waypoint apply too. Remove Istio's ambient mode first.
   istioLabel: false
+  # Runs waypoints, and lets the agent create Deployments in all namespaces. In ambient mode, ingress.enabled implies it.
+  waypoints: false
   # Lets virtual machines join. The east-west gateways then forward their connections to the agent, and the agent may read Secrets by name.
   machines: false
   # How long a replaced node proxy serves its open connections.
@@ -356,7 +360,7 @@ ambient:
 
 # Metrics, access logs and traces of sidecars and ingress gateways. Reference: docs/reference/telemetry.md.
 telemetry:
-  # New pods report Istio's standard metrics, and follow Telemetry resources. Restarts the east-west gateways. Requires sidecars.enabled.
+  # New pods report Istio's standard metrics, and follow Telemetry resources. Restarts the east-west gateways. Requires sidecars, ambient mode or ingress gateways.
   enabled: false
   # Providers by their name in Telemetry resources, beside the built-in prometheus, envoy and envoy-json. For example:
   #   jaeger: {protocol: otlp-grpc, service: "observability/jaeger:4317"}
@@ -370,7 +374,7 @@ telemetry:
     # At most one.
     tracing: []
 
-# Envoys for the Gateways of the Gateway API, whose GatewayClass is isthmus. Requires sidecars.enabled, and lets the agent create
+# Envoys for the Gateways of the Gateway API, whose GatewayClass is isthmus. Lets the agent create
 # Deployments and read Secrets by name in all namespaces. Guide: docs/guides/ingress.md.
 ingress:
   # Runs Envoys for Gateways.

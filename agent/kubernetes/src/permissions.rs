@@ -9,7 +9,7 @@ use k8s_openapi::api::authorization::v1::{
 use kube::api::PostParams;
 use kube::{Api, Client};
 
-use self::Scope::{Cluster, Ingress, KubeSystem, OwnNamespace, Replicas, Sidecars};
+use self::Scope::{Cluster, Ingress, KubeSystem, OwnNamespace, Replicas, Secrets, Sidecars};
 use crate::connect::ApiServerError;
 
 /// Maximum number of concurrent access reviews.
@@ -48,6 +48,8 @@ pub enum Scope {
     Sidecars,
     /// In all namespaces, if the agent runs Gateways: a ClusterRole of its own.
     Ingress,
+    /// In all namespaces, if Gateways or DestinationRules can name Secrets: a rule in the ClusterRole of that feature.
+    Secrets,
 }
 
 /// The Secret with the agent's identity.
@@ -246,7 +248,13 @@ pub const RULES: &[Rule] = &[
         &["get", "create", "patch", "delete"],
         "gives the Envoys of Gateways an identity",
     ),
-    rule(Ingress, "", "secrets", &["get"], "reads the certificates that Gateways refer to"),
+    rule(
+        Secrets,
+        "",
+        "secrets",
+        &["get"],
+        "reads the certificates that Gateways and DestinationRules refer to",
+    ),
     rule(Ingress, "", "configmaps", &["get"], "reads the CA certificates that Gateways refer to"),
     rule(KubeSystem, "", "configmaps", &["create"], "creates coredns-custom if the Corefile imports it"),
     rule(KubeSystem, "", "configmaps", &["get", "patch"], "adds the stub zone to the Corefile")
@@ -311,7 +319,7 @@ impl std::fmt::Display for Rule {
             write!(f, " {name}")?;
         }
         let place = match self.scope {
-            Cluster | Sidecars | Ingress => "the whole cluster",
+            Cluster | Sidecars | Ingress | Secrets => "the whole cluster",
             OwnNamespace | Replicas => "the agent's namespace",
             KubeSystem => "kube-system",
         };
@@ -336,7 +344,7 @@ pub async fn missing_permissions(
 ) -> Result<Vec<MissingPermission>, ApiServerError> {
     let applies = |scope: Scope| match scope {
         Cluster | OwnNamespace => true,
-        Replicas | KubeSystem | Sidecars | Ingress => optional.contains(&scope),
+        Replicas | KubeSystem | Sidecars | Ingress | Secrets => optional.contains(&scope),
     };
     let rules = RULES.iter().filter(|rule| applies(rule.scope));
     let reviews = futures::stream::iter(rules.map(|rule| missing_verbs(client, own, rule)));
@@ -369,7 +377,7 @@ async fn is_allowed(
         None => (rule.resource, None),
     };
     let namespace = match rule.scope {
-        Cluster | Sidecars | Ingress => None,
+        Cluster | Sidecars | Ingress | Secrets => None,
         OwnNamespace | Replicas => Some(own.to_string()),
         KubeSystem => Some("kube-system".to_owned()),
     };

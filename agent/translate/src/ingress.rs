@@ -148,6 +148,19 @@ pub fn relevant(objects: &LocalObjects) -> LocalObjects {
     }
 }
 
+/// The objects that [`plan`] uses if ingress gateways are disabled.
+pub(crate) fn only_waypoints(objects: &LocalObjects) -> LocalObjects {
+    let classes = objects.gateway_classes.iter().filter(|(key, _)| WAYPOINT_CLASSES.contains(&&*key.name));
+    LocalObjects {
+        gateway_classes: classes.map(|(key, class)| (key.clone(), Arc::clone(class))).collect(),
+        gateways: objects.gateways.clone(),
+        http_routes: objects.http_routes.clone(),
+        grpc_routes: objects.grpc_routes.clone(),
+        reference_grants: objects.reference_grants.clone(),
+        ..LocalObjects::default()
+    }
+}
+
 /// Plans all Gateways.
 pub fn plan(input: Input<'_>) -> Ingresses {
     let Input { objects, namespaces, ports, contents, states, exposure } = input;

@@ -17,7 +17,7 @@ use crate::cluster::AmbientSettings;
 pub struct MeshSettings {
     /// The root namespaces.
     pub root: RootNamespaces,
-    /// The system namespace. `None` disables ingress gateways.
+    /// The system namespace. `None` disables ingress gateways and waypoints.
     pub ingress_namespace: Option<Namespace>,
     /// The default for connections to unknown destinations.
     pub outbound: OutboundTrafficPolicy,
@@ -27,6 +27,8 @@ pub struct MeshSettings {
     pub telemetry: Arc<Providers>,
     /// The settings of ingress gateways.
     pub ingress: Exposure,
+    /// Whether DestinationRules can name Secrets even without ingress gateways.
+    pub read_secrets: bool,
     /// Selects lookup rules and defaults.
     pub semantics: Semantics,
     /// Trust domains that AuthorizationPolicies treat as the local one.
@@ -45,6 +47,11 @@ impl MeshSettings {
         let mut policies = crate::security::security_policies(objects, &self.root);
         self.aliases.expand(&mut policies.rules, own);
         policies
+    }
+
+    /// Whether the agent reads the Secrets that resources name.
+    pub fn may_read_secrets(&self) -> bool {
+        self.read_secrets || (self.ingress_namespace.is_some() && self.ingress.enabled)
     }
 
     pub(crate) fn allows_envoy_filters(&self, namespace: &str) -> bool {

@@ -198,7 +198,9 @@ impl Translator {
             external,
             policies,
         };
-        references.extend(client_tls::references(&ir).filter(|_| settings.ingress_namespace.is_some()));
+        if settings.may_read_secrets() {
+            references.extend(client_tls::references(&ir));
+        }
         self.has_secrets |= references.iter().all(|reference| contents.has(reference));
         ir.ingresses.take_if(|_| !self.has_secrets);
         Translation { ir: ir.into(), ingresses: planned.unwrap_or_default(), mesh: mesh.clone(), references }

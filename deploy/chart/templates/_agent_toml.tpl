@@ -58,7 +58,7 @@ listen = "{{ .Values.listenAddress }}:15013"
 listen = "{{ .Values.listenAddress }}:15012"
 gateway_accounts = ["{{ .Release.Namespace }}/isthmus-gateway"]
 
-{{- if .Values.sidecars.enabled }}
+{{- if include "isthmus.hasSidecars" . }}
 
 [sidecars]
 proxy_image = {{ .Values.sidecars.image | toJson }}
@@ -82,20 +82,23 @@ root_namespaces = {{ toJson . }}
 {{- if eq (toString .Values.semantics) "istio" }}
 semantics = "istio"
 {{- end }}
-{{- range $key, $value := pick .Values.sidecars "envoyFilterNamespaces" "trustDomainAliases" "clusterLocalFailover" }}
+{{- range $key, $value := pick .Values.sidecars "envoyFilterNamespaces" "trustDomainAliases" "clusterLocalFailover" "readSecrets" }}
 {{- if $value }}
 {{ snakecase $key }} = {{ toJson $value }}
 {{- end }}
 {{- end }}
 outbound_traffic_policy = {{ .Values.sidecars.outboundTrafficPolicy | toJson }}
 webhook = "{{ .Values.listenAddress }}:{{ int .Values.sidecars.webhookPort }}"
-{{- if dig "ambient" "enabled" false .Values.AsMap }}
+{{- if include "isthmus.hasAmbient" . }}
 ambient = { image = {{ include "isthmus.image" . | toJson }}, istio_label = {{ .Values.ambient.istioLabel }}
 {{- if dig "ambient" "machines" false .Values.AsMap }}, machines = "{{ .Values.listenAddress }}:15016"{{ end }} }
 {{- end }}
-{{- if .Values.ingress.enabled }}
+{{- if include "isthmus.deploysEnvoys" . }}
 
 [sidecars.ingress]
+{{- if not .Values.ingress.enabled }}
+enabled = false
+{{- end }}
 service_type = {{ .Values.ingress.serviceType | toJson }}
 replicas = {{ dig "replicas" 1 .Values.ingress }}
 {{- with include "isthmus.priorityClass" . }}
@@ -104,7 +107,7 @@ priority_class = {{ toJson . }}
 {{- if .Values.ingress.istioClass }}
 istio_class = true
 {{- end }}
-{{- if dig "ambient" "enabled" false $.Values.AsMap }}
+{{- if include "isthmus.hasAmbient" . }}
 waypoints = true
 {{- end }}
 {{- range $key, $value := .Values.ingress.topology }}

@@ -26,7 +26,7 @@ spec:
     {{- if dig "ambient" "machines" false .Values.AsMap }}
     - {name: machines, port: 15016}
     {{- end }}
-    {{- if .Values.sidecars.enabled }}
+    {{- if include "isthmus.hasSidecars" . }}
     - {name: webhook, port: 443, targetPort: webhook}
     {{- end }}
 ---
@@ -128,7 +128,7 @@ spec:
             - {name: dns, containerPort: 15053, protocol: UDP}
             - {name: dns-tcp, containerPort: 15053, protocol: TCP}
             - {name: http, containerPort: 15014}
-            {{- if .Values.sidecars.enabled }}
+            {{- if include "isthmus.hasSidecars" . }}
             - {name: webhook, containerPort: {{ int .Values.sidecars.webhookPort }}}
             {{- end }}
           {{- include "isthmus.probes" "http" | nindent 10 }}

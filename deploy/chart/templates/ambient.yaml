@@ -11,13 +11,7 @@ lock_dir = "/run/isthmus-node"
 cni = {conf_dir = "/cni/conf", bin_dir = "/cni/bin"}
 {{- end }}
 {{- end }}
-{{- if and (dig "ambient" "machines" false .Values.AsMap) (not .Values.ambient.enabled) }}
-{{- fail "ambient.machines requires ambient.enabled" }}
-{{- end }}
-{{- if and .Values.agent.enabled (dig "ambient" "enabled" false .Values.AsMap) }}
-{{- if not .Values.sidecars.enabled }}
-{{- fail "ambient.enabled requires sidecars.enabled, which adds no sidecar to a pod without the label for it" }}
-{{- end }}
+{{- if and .Values.agent.enabled (include "isthmus.hasAmbient" .) }}
 {{- $hasAppArmorField := semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version }}
 # No permissions: the node proxy only uses the token to authenticate to the agent. In kube-system, because the baseline and
 # restricted pod security standards do not allow its pods.

@@ -1,4 +1,4 @@
-{{- if and .Values.agent.enabled .Values.sidecars.enabled (eq .Values.sidecars.capture "node") }}
+{{- if and .Values.agent.enabled (include "isthmus.hasSidecars" .) (eq .Values.sidecars.capture "node") }}
 {{- $hasAppArmorField := semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version }}
 # Redirects the connections of pods to their sidecars, so that the pods need no privileges. In kube-system, because the
 # baseline and restricted pod security standards do not allow it.

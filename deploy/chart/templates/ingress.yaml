@@ -1,8 +1,5 @@
-{{- if and .Values.agent.enabled .Values.ingress.enabled }}
-{{- if not .Values.sidecars.enabled }}
-{{- fail "ingress.enabled requires sidecars.enabled" }}
-{{- end }}
-# The agent runs the Envoys of Gateways in the namespaces of these.
+{{- if and .Values.agent.enabled (include "isthmus.deploysEnvoys" .) }}
+# The agent runs the Envoys of ingress gateways and waypoints in the namespaces of their Gateways.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -24,7 +21,7 @@ rules:
   - {apiGroups: [apps], resources: [deployments], verbs: [get, list, create, patch, delete]}
   - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [get, create, patch, delete]}
   - {apiGroups: [""], resources: [serviceaccounts], verbs: [get, create, patch, delete]}
-  - {apiGroups: [""], resources: [secrets, configmaps], verbs: [get]}
+  - {apiGroups: [""], resources: [{{ if .Values.ingress.enabled }}secrets, {{ end }}configmaps], verbs: [get]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

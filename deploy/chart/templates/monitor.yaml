@@ -10,7 +10,7 @@ metadata:
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
-  {{- if dig "ambient" "enabled" false .Values.AsMap }}
+  {{- if include "isthmus.hasAmbient" . }}
   namespaceSelector: {matchNames: [{{ .Release.Namespace }}, kube-system]}
   {{- end }}
   selector:

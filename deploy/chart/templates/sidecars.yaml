@@ -1,4 +1,4 @@
-{{- if and .Values.agent.enabled .Values.sidecars.enabled }}
+{{- if and .Values.agent.enabled (include "isthmus.hasSidecars" .) }}
 # The agent sets the certificates of the webhooks. `Fail` affects only pods that should have a sidecar: their controllers
 # retry until the agent responds.
 apiVersion: admissionregistration.k8s.io/v1
@@ -71,7 +71,7 @@ webhooks:
   {{- end }}
   {{- end }}
   {{- end }}
-  {{- if dig "ambient" "enabled" false .Values.AsMap }}
+  {{- if include "isthmus.hasAmbient" . }}
   {{- /* Last, because a sidecar has priority. */}}
   {{- range $domain := ternary (list "isthmus.dev" "istio.io") (list "isthmus.dev") .Values.ambient.istioLabel }}
   {{- range $scope := list "namespaces" "pods" }}
@@ -96,11 +96,13 @@ metadata:
     {{- include "isthmus.labels" . | nindent 4 }}
 rules:
   - {apiGroups: [""], resources: [pods], verbs: [get, list, watch]}
-  {{- if dig "ambient" "enabled" false .Values.AsMap }}
+  {{- if include "isthmus.hasAmbient" . }}
   - {apiGroups: [""], resources: [pods/status], verbs: [patch]}
   {{- end }}
   {{- if dig "ambient" "machines" false .Values.AsMap }}
   - {apiGroups: [networking.istio.io], resources: [workloadentries], verbs: [patch]}
+  {{- end }}
+  {{- if or .Values.sidecars.readSecrets (dig "ambient" "machines" false .Values.AsMap) }}
   - {apiGroups: [""], resources: [secrets], verbs: [get]}
   {{- end }}
   - {apiGroups: [gateway.networking.k8s.io], resources: [httproutes/status, grpcroutes/status], verbs: [patch]}

@@ -1,4 +1,4 @@
-{{- if and .Values.agent.enabled .Values.sidecars.enabled }}
+{{- if and .Values.agent.enabled (include "isthmus.hasSidecars" .) }}
 # The agent sets the certificate. With `Ignore`, a missing agent blocks nothing: an invalid policy that gets in fails closed.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration

@@ -1,10 +1,9 @@
-//! Deploys the Envoys of ingress gateways, and reads the Secrets that they need.
+//! Deploys the Envoys of ingress gateways and waypoints, and reads the Secrets that Gateways and DestinationRules name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use agent_inject::Settings;
-use agent_inject::ambient::WAYPOINT_CLASSES;
 use agent_inject::gateway::Exposure;
 use agent_kubernetes::apply::gateway_pods::{self, GatewayObjects};
 use agent_kubernetes::{Client, references};
@@ -36,8 +35,8 @@ pub(super) struct IngressTask {
     pub(super) translations: Translations,
     pub(super) inputs: IngressInputs,
     pub(super) settings: Settings,
-    /// How clients reach the ingress gateways.
-    pub(super) exposure: Exposure,
+    /// How clients reach the ingress gateways. `None`: the agent deploys no Envoys.
+    pub(super) exposure: Option<Exposure>,
 }
 
 impl IngressTask {
@@ -49,16 +48,19 @@ impl IngressTask {
             "ingress certificates",
             references::run(client.clone(), references.subscribe(), contents, drain.clone()),
         );
-        let (desired, source) = (pods.subscribe(), self.source.clone());
-        let classes: &[&str] = match (self.exposure.istio_class, self.exposure.waypoints) {
-            (false, false) => &["isthmus"],
-            (true, false) => &["isthmus", "istio"],
-            (false, true) => &["isthmus", WAYPOINT_CLASSES[0]],
-            (true, true) => &["isthmus", "istio", WAYPOINT_CLASSES[0], WAYPOINT_CLASSES[1]],
-        };
-        leadership.spawn_writer(process, "ingress pods", move |drain| {
-            gateway_pods::run(client.clone(), classes, desired.clone(), source.clone(), envoys.clone(), drain)
-        });
+        if let Some(exposure) = self.exposure.clone() {
+            let (desired, source) = (pods.subscribe(), self.source.clone());
+            leadership.spawn_writer(process, "ingress pods", move |drain| {
+                gateway_pods::run(
+                    client.clone(),
+                    exposure.classes(),
+                    desired.clone(),
+                    source.clone(),
+                    envoys.clone(),
+                    drain,
+                )
+            });
+        }
         tasks.spawn("ingress gateways", self.follow(references, pods, drain.clone()));
     }
 

@@ -96,12 +96,12 @@ impl SidecarTasks {
             registry,
         );
         let webhook = webhook.await?;
-        let ingress = sidecars.ingress.clone().map(|exposure| IngressTask {
+        let ingress = (sidecars.ingress.is_some() || sidecars.read_secrets).then(|| IngressTask {
             source: source.clone(),
             translations: mesh.translations.clone(),
             inputs: mesh.ingress.clone(),
             settings: settings.clone(),
-            exposure,
+            exposure: sidecars.ingress.clone(),
         });
         Ok(Self {
             system: kubernetes.namespace.clone(),

@@ -78,6 +78,7 @@ impl KubernetesConfig {
             root,
             ingress_namespace: sidecars.ingress.is_some().then(|| self.namespace.clone()),
             ingress: sidecars.ingress.unwrap_or_default(),
+            read_secrets: sidecars.read_secrets,
             outbound: sidecars.outbound_traffic_policy,
             authorizers: sidecars.authorizers,
             telemetry: sidecars.telemetry.unwrap_or_default(),

@@ -35,6 +35,8 @@ pub struct SidecarConfig {
     pub webhook: SocketAddr,
     /// How clients reach the Gateways of the Gateway API. `None`: the agent ignores them.
     pub ingress: Option<Exposure>,
+    /// Whether DestinationRules can name Secrets even without ingress gateways.
+    pub read_secrets: bool,
     /// The root namespaces beside that of the agent.
     pub root_namespaces: Vec<Namespace>,
     /// Services that AuthorizationPolicies with the action `CUSTOM` can name.
@@ -87,8 +89,11 @@ pub(super) struct RawSidecars {
     outbound_traffic_policy: OutboundTrafficPolicy,
     /// Listen address of the admission webhooks. Default: `0.0.0.0:15017`.
     webhook: Option<String>,
-    /// Enables ingress gateways.
+    /// Enables ingress gateways or waypoints.
     ingress: Option<Exposure>,
+    /// Whether the agent reads the Secrets that DestinationRules name. Ingress gateways imply it.
+    #[serde(default)]
+    read_secrets: bool,
     /// Namespaces whose policies apply to the whole mesh, beside the system namespace.
     #[serde(default)]
     root_namespaces: Vec<Namespace>,
@@ -139,6 +144,7 @@ pub(super) fn parse(raw: RawSidecars, problems: &mut Problems) -> Option<Sidecar
         outbound_traffic_policy: raw.outbound_traffic_policy,
         webhook: webhook?,
         ingress: raw.ingress,
+        read_secrets: raw.read_secrets,
         root_namespaces: raw
             .root_namespaces
             .into_iter()

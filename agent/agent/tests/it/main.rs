@@ -14,6 +14,7 @@ mod envoy_inbound;
 mod fake_api;
 #[path = "../../../../federation/client/tests/support/fake_federation.rs"]
 mod fake_federation;
+mod features;
 mod gateway_control;
 mod gateway_control_tls;
 mod golden;

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{DeclaredGateway, GatewayPods, MAX_NAME};
+use crate::ambient::WAYPOINT_CLASSES;
 use crate::istio::Topology;
 
 /// In Istio, the Service maps these ports to others. Gateways name the latter.
@@ -35,6 +36,8 @@ pub enum ServiceType {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Exposure {
+    /// Whether the agent runs ingress gateways. Without them, the other settings apply only to waypoints. Default: true.
+    pub enabled: bool,
     /// The type of their Services.
     pub service_type: ServiceType,
     /// The ports of Istio Gateways that are reachable from outside of the cluster.
@@ -56,6 +59,7 @@ pub struct Exposure {
 impl Default for Exposure {
     fn default() -> Self {
         Self {
+            enabled: true,
             service_type: ServiceType::default(),
             published_ports: [80, 443].into(),
             replicas: NonZeroU16::MIN,
@@ -69,6 +73,22 @@ impl Default for Exposure {
 }
 
 impl Exposure {
+    /// The GatewayClasses that the agent creates.
+    pub fn classes(&self) -> Vec<&'static str> {
+        let mut classes = Vec::new();
+        for (is_enabled, [own, of_istio]) in
+            [(self.enabled, ["isthmus", "istio"]), (self.waypoints, WAYPOINT_CLASSES)]
+        {
+            if is_enabled {
+                classes.push(own);
+            }
+            if is_enabled && self.istio_class {
+                classes.push(of_istio);
+            }
+        }
+        classes
+    }
+
     /// The published ports of a gateway, with those of its pods.
     pub fn ports_of(&self, gateway: &DeclaredGateway) -> BTreeMap<NonZeroU16, NonZeroU16> {
         let default = |port: &u16| {

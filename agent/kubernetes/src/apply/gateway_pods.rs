@@ -57,7 +57,7 @@ struct Applied {
 /// cluster.
 pub async fn run<T>(
     client: Client,
-    classes: &'static [&'static str],
+    classes: Vec<&'static str>,
     mut desired: watch::Receiver<Option<Arc<GatewayObjects>>>,
     mut cluster: watch::Receiver<T>,
     states: watch::Sender<Arc<BTreeMap<ObjectKey, EnvoyState>>>,
@@ -97,7 +97,7 @@ pub async fn run<T>(
                 send_if_changed(&states, Arc::new(next));
                 if search_at <= Instant::now() {
                     search_at = Instant::now() + INTERVAL;
-                    for class in classes {
+                    for class in &classes {
                         if let Err(message) = apply_class(&client, class).await {
                             tracing::warn!(
                                 class,

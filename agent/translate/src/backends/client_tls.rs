@@ -79,8 +79,8 @@ impl Context<'_> {
     }
 
     fn credentials(&self, tls: &ServerTls, secret: &ObjectKey) -> Result<Credentials, String> {
-        if self.settings.ingress_namespace.is_none() {
-            return Err("the agent reads Secrets only with the chart value ingress.enabled".to_owned());
+        if !self.settings.may_read_secrets() {
+            return Err("the agent reads Secrets only with the chart value sidecars.readSecrets".to_owned());
         }
         let certificate = tls.is_mutual.then(|| first_valid(&self.contents.certificates, [secret.clone()]));
         let authorities = (!tls.is_unverified)

@@ -53,7 +53,11 @@ impl GatewayPlanner {
             return (BTreeSet::new(), Some(Arc::default()));
         };
         let Input { objects, mesh, contents, envoys, .. } = input;
-        let workloads = istio::workloads(objects, mesh, settings, system);
+        let (objects, workloads) = if settings.ingress.enabled {
+            (objects, istio::workloads(objects, mesh, settings, system))
+        } else {
+            (&ingress::only_waypoints(objects), Vec::new())
+        };
         let references = &contents::references(objects) | &istio::references(objects, &workloads);
         if references.iter().all(|reference| contents.has(reference)) {
             let key = (

@@ -68,7 +68,10 @@ pub(crate) async fn wait_for_node_proxies(
     values: &Value,
     progress: &Progress,
 ) -> Result<(), Failure> {
-    if !values.is_true("/ambient/enabled") {
+    if !["/ambient/enabled", "/ambient/waypoints", "/ambient/machines"]
+        .iter()
+        .any(|path| values.is_true(path))
+    {
         return Ok(());
     }
     let (mut cluster, (namespace, name)) = (cluster.clone(), NODE_ACCOUNT);

@@ -27,7 +27,7 @@ pub(super) async fn token(connection: &ConnectionArgs, arguments: &MachineTokenA
         .iter()
         .any(|port| port.text("/name") == "machines")
     {
-        let next = "isthmus upgrade --set sidecars.enabled=true,ambient.enabled=true,ambient.machines=true";
+        let next = "isthmus upgrade --set ambient.machines=true";
         return Err(Failure::new(Kind::Refused, format!("{} accepts no machines", system.context)).hint(next));
     }
     let group = get(&cluster, "workloadgroup", group).await?;

@@ -48,6 +48,8 @@ impl Rule {
         let mut permissions = Vec::new();
         for group in &self.api_groups {
             for resource in &self.resources {
+                let scope =
+                    if scope == Scope::Ingress && resource == "secrets" { Scope::Secrets } else { scope };
                 for name in &names {
                     for verb in &self.verbs {
                         permissions.push((

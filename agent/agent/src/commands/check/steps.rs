@@ -32,6 +32,7 @@ pub(super) async fn permissions(client: &Client, config: &KubernetesConfig, repo
         .into_iter()
         .chain(sidecars)
         .chain(ingress)
+        .chain(config.mesh_settings().may_read_secrets().then_some(Scope::Secrets))
         .chain(config.replica.as_ref().map(|_| Scope::Replicas))
         .collect();
     match permissions::missing_permissions(client, &config.namespace, &optional).await {

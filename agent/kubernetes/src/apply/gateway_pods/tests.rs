@@ -16,7 +16,7 @@ fn start(fake: &FakeApiServer, cluster: watch::Receiver<()>) -> (Desired, States
     let (desired, desired_seen) = watch::channel(None);
     let (states, states_seen) = watch::channel(Arc::default());
     let (trigger, watcher) = drain::channel();
-    tokio::spawn(run(fake.client(), &["isthmus"], desired_seen, cluster, states, watcher));
+    tokio::spawn(run(fake.client(), vec!["isthmus"], desired_seen, cluster, states, watcher));
     (desired, states_seen, trigger)
 }
 

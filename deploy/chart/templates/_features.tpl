@@ -1,0 +1,15 @@
+{{- /* A feature enables the features that it needs. Each template is "true" or empty. With --reuse-values, newer values can be absent. */}}
+
+{{- define "isthmus.hasAmbient" -}}
+{{- $ambient := .Values.ambient | default dict }}
+{{- if or $ambient.enabled $ambient.waypoints $ambient.machines }}true{{ end }}
+{{- end }}
+
+{{- define "isthmus.hasSidecars" -}}
+{{- if or .Values.sidecars.enabled .Values.sidecars.readSecrets .Values.ingress.enabled (include "isthmus.hasAmbient" .) }}true{{ end }}
+{{- end }}
+
+{{- /* ambient.enabled is not enough: the permission to create Deployments gives access to Secrets. */}}
+{{- define "isthmus.deploysEnvoys" -}}
+{{- if or .Values.ingress.enabled (dig "ambient" "waypoints" false .Values.AsMap) }}true{{ end }}
+{{- end }}
