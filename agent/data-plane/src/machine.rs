@@ -8,8 +8,7 @@ use sha2::{Digest, Sha256};
 
 /// The SNI that an east-west gateway forwards to the agent.
 pub const AGENT_NAME: &str = "agent.machines.isthmus.internal";
-/// The SNI of a tunnel to an endpoint. The machine sends one byte with a length and then `<key> <address> <is TLS>`. Without TLS, the
-/// gateway replies in one byte.
+/// The SNI of a tunnel to an endpoint. `docs/design/protocols.md` has its header.
 pub const TUNNEL_NAME: &str = "tunnel.machines.isthmus.internal";
 /// Precedes the name of a machine where pods are listed too. No pod has such a name.
 pub const NAME_PREFIX: &str = "machine:";

@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use agent_data_plane::{DETECTION_TIME, ExpectedPeer, HTTP_ALPN};
 use east_west_gateway_route::ClientKey;
-use east_west_gateway_route::decide::{GATEWAY_ALPN, TUNNEL_ALPN};
+use east_west_gateway_route::decide::{PREAMBLE_ALPN, TUNNEL_ALPN};
 use east_west_gateway_route::health::Failure;
 use federation_model::trust_domain::TrustDomain;
 use federation_trust::tls::{ClientTls, ServerAuth, client_config};
@@ -33,7 +33,7 @@ pub use self::authorizer::PeerRecorder;
 use crate::link::{PeerPath, PeerStream};
 
 /// ALPN protocols that the gateway offers. Workloads that terminate TLS themselves know the last one.
-const OFFERED_ALPN: [&str; 3] = [TUNNEL_ALPN, GATEWAY_ALPN, "istio"];
+const OFFERED_ALPN: [&str; 3] = [TUNNEL_ALPN, PREAMBLE_ALPN, "istio"];
 /// Idle time before a TCP keepalive probe, and between two. Connection tracking forgets a half-closed connection after 60 s.
 const KEEPALIVE: Duration = Duration::from_secs(30);
 

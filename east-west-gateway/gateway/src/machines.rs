@@ -1,7 +1,6 @@
 //! Connects the virtual machines of this cluster to the agent, and to the endpoints of Services, to which they have no route.
 
 use std::convert::Infallible;
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,10 +11,11 @@ use agent_data_plane::machine::hash;
 use east_west_gateway_data_path::agent::AgentChannel;
 use east_west_gateway_data_path::copy::copy;
 use east_west_gateway_data_path::dial::{FirstData, set_socket_options};
+use east_west_gateway_data_path::machine_tunnel::TunnelRequest;
+use east_west_gateway_data_path::preamble;
 use east_west_gateway_data_path::prefixed::PrefixedIo;
 use east_west_gateway_route::RefusalReason;
-use east_west_gateway_route::decide::CONNECTED;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{sleep, timeout};
@@ -26,7 +26,7 @@ use crate::listen::ingress::refusal;
 use crate::metrics::{Direction, Mode};
 use crate::proxy_state::ProxyState;
 use crate::relay;
-use crate::tls::{self, ClientTlsStream, InboundConnection, RequestedAccess};
+use crate::tls::{self, InboundConnection, RequestedAccess};
 use crate::tracker::ConnectionKind;
 
 /// Maximum number of connections to the agent. The gateway cannot authenticate them, so they must not use up its other limit.
@@ -88,20 +88,24 @@ impl MachineAccess {
         let limit = Duration::from_secs(proxy.limits.handshake_seconds);
         let (mut client, caller) =
             tls::accept(inbound, applied, RequestedAccess::Session, proxy.credentials(), limit).await?;
-        let Ok(Ok((key_hash, endpoint, is_tls))) = timeout(limit, read_request(&mut client)).await else {
+        let Ok(Ok(TunnelRequest { key, endpoint, is_tls })) =
+            timeout(limit, TunnelRequest::read(&mut client)).await
+        else {
             return Err(RefusalReason::HandshakeFailed);
         };
+        let (key_hash, address) = (hash(&key), endpoint.to_string());
         let (id, mut directory) = (caller.id.to_string(), self.directory.subscribe());
         let is_denied = |all: &Machines| {
             all.machines
                 .get(&key_hash)
-                .is_none_or(|machine| machine.identity != id || machine.denied.contains(&endpoint))
+                .is_none_or(|machine| machine.identity != id || machine.denied.contains(&address))
         };
         if is_denied(&directory.borrow()) {
             return Err(RefusalReason::PolicyDenied);
         }
-        let endpoint =
-            endpoint.parse().ok().filter(|_| directory.borrow().endpoints.binary_search(&endpoint).is_ok());
+        if directory.borrow().endpoints.binary_search(&address).is_err() {
+            return Err(RefusalReason::NoEndpoint);
+        }
         let mut tracked = proxy.tracker.register(ConnectionKind::Machine(caller.into())).map_err(refusal)?;
         // A pod waits only briefly for the ClientHello of a peer, so the gateway connects when it has that.
         let first = if is_tls {
@@ -110,13 +114,13 @@ impl MachineAccess {
             Vec::new()
         };
         let mut server = proxy
-            .dial_endpoint(endpoint.as_slice(), if is_tls { FirstData::Ours } else { FirstData::Unknown })
+            .dial_endpoint(&[endpoint], if is_tls { FirstData::Ours } else { FirstData::Unknown })
             .await?;
         // The relay notices if one side has disconnected.
         let _disconnected = if is_tls {
             server.write_all(&first).await
         } else {
-            client.write_u8(CONNECTED).await.and(client.flush().await)
+            preamble::send_reply(&mut client, true).await
         };
 
         let _open = proxy.metrics.connection_opened(Direction::Ingress, Mode::Terminate);
@@ -131,15 +135,5 @@ impl MachineAccess {
         };
         proxy.metrics.connection_closed(outcome);
         Ok(())
-    }
-}
-
-/// The hash of the machine's key, the endpoint, and whether a ClientHello follows.
-async fn read_request(client: &mut ClientTlsStream) -> io::Result<(String, String, bool)> {
-    let mut request = vec![0; client.read_u8().await?.into()];
-    client.read_exact(&mut request).await?;
-    match Vec::from_iter(String::from_utf8_lossy(&request).split(' ')).as_slice() {
-        &[key, endpoint, is_tls] => Ok((hash(key), endpoint.to_owned(), is_tls == "true")),
-        _ => Err(io::ErrorKind::InvalidData.into()),
     }
 }

@@ -9,13 +9,14 @@ use agent_ambient::{Hop, Member};
 use agent_data_plane::{DETECTION_TIME, HTTP_ALPN};
 use east_west_gateway_data_path::detect::detect_http;
 use east_west_gateway_data_path::dial::PeerRecorder;
+use east_west_gateway_data_path::preamble;
 use east_west_gateway_data_path::prefixed::PrefixedIo;
 use east_west_gateway_route::client_hello::MAX_WIRE;
-use east_west_gateway_route::decide::{CONNECTED, GATEWAY_ALPN, UNREACHABLE};
+use east_west_gateway_route::decide::PREAMBLE_ALPN;
 use east_west_gateway_route::{ClientHello, HelloParser, Progress};
 use federation_trust::tls::{ClientAuth, ServerTls, server_config};
 use federation_trust::verify::VerifiedPeer;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
@@ -96,12 +97,12 @@ pub(crate) async fn accept(
         client_auth: ClientAuth::Required,
         authorize: recorder.clone(),
         // Envoy must not select a version of HTTP by the result.
-        alpn: [SESSION_ALPN, GATEWAY_ALPN].into_iter().filter(offers).map(Vec::from).collect(),
+        alpn: [SESSION_ALPN, PREAMBLE_ALPN].into_iter().filter(offers).map(Vec::from).collect(),
     });
     let mut stream =
         TlsAcceptor::from(config.map_err(io::Error::other)?).accept(PrefixedIo::new(bytes, stream)).await?;
-    if stream.get_ref().1.alpn_protocol() == Some(GATEWAY_ALPN.as_bytes()) {
-        let _client_key = stream.read_u64().await?;
+    if preamble::is_negotiated(stream.get_ref().1) {
+        let _client_key = preamble::read_key(&mut stream).await?;
     }
     let peer = recorder.peer().cloned().ok_or(io::ErrorKind::PermissionDenied)?;
     let client = Either::Right(Either::Left(stream.into()));
@@ -135,15 +136,16 @@ pub(crate) async fn reply(client: &mut Client, is_connected: bool) -> io::Result
         Either::Right(Either::Left(envoy)) if envoy.get_ref().1.alpn_protocol().is_none() => return Ok(()),
         Either::Right(_) => {}
     }
-    client.write_u8(if is_connected { CONNECTED } else { UNREACHABLE }).await?;
     if !is_connected {
         close_client(client);
     }
-    client.flush().await
+    preamble::send_reply(client, is_connected).await
 }
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::AsyncWriteExt;
+
     use super::*;
 
     #[tokio::test(start_paused = true)]

@@ -12,15 +12,14 @@ use east_west_gateway_data_path::detect::detect_http;
 use east_west_gateway_data_path::dial::race::{DialOutcome, race};
 use east_west_gateway_data_path::dial::{DialError, FirstData, MtlsTarget, handshake_with_workload};
 use east_west_gateway_data_path::health::HealthKey;
+use east_west_gateway_data_path::preamble;
 use east_west_gateway_data_path::prefixed::PrefixedIo;
-use east_west_gateway_route::decide::{CONNECTED, GATEWAY_ALPN, UNREACHABLE};
 use east_west_gateway_route::health::{Failure, TargetHealth};
 use east_west_gateway_route::pick::{self, Choice};
 use east_west_gateway_route::{ClientKey, RefusalReason};
 use federation_kit::exit::chain;
 use federation_model::AppProtocol;
 use federation_trust::verify::VerifiedPeer;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 use tokio_util::either::Either;
 
@@ -168,20 +167,19 @@ impl Dialer<'_> {
         // A denied connection ends without a reply. It must not fail over, so the relay passes the error on.
         match timeout(STEP_TIMEOUT, self.read_reply(&mut server)).await {
             Err(_elapsed) => Err(DialError::TimedOut(STEP_TIMEOUT)),
-            Ok(Ok(UNREACHABLE)) => Err(DialError::Connect(io::ErrorKind::ConnectionRefused.into())),
+            Ok(Ok(false)) => Err(DialError::Connect(io::ErrorKind::ConnectionRefused.into())),
             Ok(_) => Ok((Either::Right(server), Some(peer))),
         }
     }
 
     /// Whether the application has accepted. An Envoy does not tell.
-    async fn read_reply(&self, server: &mut Mtls<TlsServer>) -> io::Result<u8> {
+    async fn read_reply(&self, server: &mut Mtls<TlsServer>) -> io::Result<bool> {
         if let Either::Left(single) = server {
-            if single.get_ref().1.alpn_protocol() != Some(GATEWAY_ALPN.as_bytes()) {
-                return Ok(CONNECTED);
+            if !preamble::is_negotiated(single.get_ref().1) {
+                return Ok(true);
             }
-            single.write_all(&ClientKey::to_bytes(self.key)).await?;
-            single.flush().await?;
+            preamble::send_key(single, self.key).await?;
         }
-        server.read_u8().await
+        preamble::read_reply(server).await
     }
 }

@@ -168,6 +168,7 @@ pub(crate) async fn serve(
 
 #[cfg(test)]
 mod tests {
+    use federation_kit::testing::fixtures;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::sync::mpsc;
     use tokio::time::advance;
@@ -214,5 +215,18 @@ mod tests {
             1_000_000,
             "a slow reader gets all data"
         );
+    }
+
+    #[tokio::test]
+    async fn request_is_that_of_the_previous_release() {
+        let (near, far) = tokio::io::duplex(4_096);
+        let (requests, session) = client_options().handshake(near).await.unwrap();
+        tokio::spawn(session);
+        tokio::spawn(open(requests, ADDRESS));
+        let mut server = h2::server::handshake(far).await.unwrap();
+        let (request, _) = server.accept().await.unwrap().unwrap();
+        let text =
+            format!("{SESSION_ALPN}\n{} {} {:?}\n", request.method(), request.uri(), request.headers());
+        fixtures::assert_unchanged("node-session.txt", text);
     }
 }

@@ -7,13 +7,14 @@ use std::time::Duration;
 use agent_ambient::{Inbound, PodWaypoint, Record};
 use east_west_gateway_data_path::dial::DialError;
 use federation_kit::exit::chain;
+use federation_model::SpiffeId;
+use federation_trust::verify::VerifiedPeer;
 use ppp::v2::{Builder, Command, Protocol, Version};
 use tokio::io::AsyncWriteExt;
 use tokio::time::{Instant, sleep};
 
 use crate::connection::{Connection, PodProxy};
 use crate::outbound::Dialer;
-use crate::state::Access;
 use crate::stream::Server;
 
 /// How long failed handshakes are repeated. The waypoint can learn of a pod later than the node proxy.
@@ -39,40 +40,63 @@ pub(crate) async fn connect(
         }
     };
     let send = async {
-        server.write_all(&header(&access, connection, inbound, source_port)?).await?;
+        let workload = access.member.workload.description(&access.federation.cluster);
+        let (peer, host) = (connection.peer.as_ref(), connection.service.as_ref().map(|(_, host)| &**host));
+        server.write_all(&header(&access.member.id, &workload, peer, host, inbound, source_port)?).await?;
         server.flush().await
     };
     send.await.map_err(|error| format!("waypoint {name}: {error}"))?;
     Ok(server)
 }
 
-/// The PROXY header that describes the client.
+/// The PROXY header that describes the client. `workload` is the description of the `pod`, and `host` the name of its first Service.
 fn header(
-    Access { member, federation }: &Access,
-    Connection { peer, service, .. }: &Connection<'_>,
+    pod: &SpiffeId,
+    workload: &str,
+    peer: Option<&VerifiedPeer>,
+    host: Option<&str>,
     inbound: &Inbound,
     source_port: u16,
 ) -> io::Result<Vec<u8>> {
     let client = inbound.client.as_ref();
     // After routing, the peer is the waypoint.
     let description =
-        peer.as_ref().filter(|peer| Some(&peer.id) == client).and_then(|peer| peer.description.as_deref());
-    let workloads = format!(
-        "description={}|{}|description={}",
-        member.workload.description(&federation.cluster),
-        member.id,
-        description.unwrap_or_default()
-    );
+        peer.filter(|peer| Some(&peer.id) == client).and_then(|peer| peer.description.as_deref());
+    let workloads = format!("description={workload}|{pod}|description={}", description.unwrap_or_default());
     let named = inbound.service.as_ref().and_then(|_| inbound.server_name.rsplit("_.").next());
     let records = [
         (Record::Identity, client.map(ToString::to_string)),
-        (Record::Certificate, client.map(|client| format!("By={};URI={client}", member.id))),
+        (Record::Certificate, client.map(|client| format!("By={pod};URI={client}"))),
         (Record::ServerName, client.map(|_| inbound.server_name.clone())),
-        (Record::Service, named.or_else(|| Some(&service.as_ref()?.1)).map(str::to_ascii_lowercase)),
+        (Record::Service, named.or(host).map(str::to_ascii_lowercase)),
         (Record::Workloads, Some(workloads)),
     ];
     let addresses = (SocketAddr::new(inbound.source, source_port), inbound.destination);
     let start = Builder::with_addresses(Version::Two | Command::Proxy, Protocol::Stream, addresses);
     let mut present = records.into_iter().filter_map(|(record, value)| Some((record as u8, value?)));
     present.try_fold(start, |header, (record, value)| header.write_tlv(record, value.as_bytes()))?.build()
+}
+
+#[cfg(test)]
+mod tests {
+    use agent_ambient::Hop;
+    use federation_kit::testing::fixtures;
+    use federation_model::testing::parse;
+
+    use super::*;
+
+    #[test]
+    fn proxy_header_is_that_of_the_previous_release() {
+        let inbound = Inbound {
+            client: Some(parse("spiffe://west.lab/ns/demo/sa/client")),
+            source: parse("10.0.0.7"),
+            destination: parse("10.0.0.1:8080"),
+            server_name: "outbound_.80_._.web.demo.svc.clusterset.local".to_owned(),
+            service: Some(parse("demo/web:80")),
+            hop: Hop::ToWaypoint,
+        };
+        let pod = parse("spiffe://east.lab/ns/demo/sa/web");
+        let header = header(&pod, "web:demo:::web:latest:east:", None, None, &inbound, 4_711);
+        fixtures::assert_unchanged("waypoint-proxy-header.bin", header.unwrap());
+    }
 }

@@ -21,21 +21,14 @@ use crate::sni;
 /// The ALPN protocol between gateways: HTTP/2, in which each connection is a `CONNECT` request.
 pub const TUNNEL_ALPN: &str = "isthmus/3";
 
-/// The ALPN protocol between gateways if one of them has an older release. It is like `istio` with a preamble: the client
-/// gateway sends the [`ClientKey`](crate::ClientKey) in eight bytes, and the server gateway answers in one byte whether it
-/// reached an endpoint. Without one it has forwarded nothing, so that the call can be retried elsewhere.
-pub const GATEWAY_ALPN: &str = "isthmus/2";
-
-/// The reply of [`GATEWAY_ALPN`] if an endpoint has accepted the connection.
-pub const CONNECTED: u8 = 1;
-
-/// The reply if none has.
-pub const UNREACHABLE: u8 = 0;
+/// The ALPN protocol of a single connection with a preamble. Node proxies use it with east-west gateways in both directions, and with each
+/// other outside of sessions.
+pub const PREAMBLE_ALPN: &str = "isthmus/2";
 
 /// ALPN protocols accepted from mesh clients: ours and those of Istio's gateways (`allIstioMtlsALPNs`), by
 /// preference.
 pub const MESH_ALPN: [&str; 6] =
-    [GATEWAY_ALPN, "istio", "istio-peer-exchange", "istio-http/1.0", "istio-http/1.1", "istio-h2"];
+    [PREAMBLE_ALPN, "istio", "istio-peer-exchange", "istio-http/1.0", "istio-http/1.1", "istio-h2"];
 
 /// The server name for health checks between gateways. No service has it.
 pub const PROBE_NAME: &str = "probe.isthmus.internal";

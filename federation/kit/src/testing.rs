@@ -1,4 +1,6 @@
-//! Test helper that waits for a condition instead of sleeping.
+//! Test helpers: waiting for a condition instead of sleeping, and the [`fixtures`] of protocols.
+
+pub mod fixtures;
 
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! Ingress gateways, waypoints and the Secrets of DestinationRules are enabled separately.
 
-use agent_plan::translate::Translator;
+use agent_translate::Translator;
 use serde_json::{Value, json};
 
 use crate::support::resources::{Resources, pod, resource, service, settings};

@@ -75,6 +75,7 @@ fn number(from: &mut &[u8]) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
+    use federation_kit::testing::fixtures;
     use proptest::prelude::*;
 
     use super::*;
@@ -119,5 +120,12 @@ mod tests {
             let (whole, parts) = (decode(&stream, 200), decode(&stream, 1));
             prop_assert_eq!(whole.ok(), parts.ok());
         }
+    }
+
+    #[test]
+    fn capsule_is_that_of_the_previous_release() {
+        let capsule = encode(b"query");
+        fixtures::assert_unchanged("datagram-capsule.bin", &capsule);
+        assert_eq!(decode(&capsule, 1).unwrap(), ["query"]);
     }
 }

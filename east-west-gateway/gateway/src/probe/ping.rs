@@ -132,3 +132,17 @@ pub async fn respond(mut stream: impl AsyncRead + AsyncWrite + Unpin) {
     // The other gateway evaluates the result.
     let _: Result<io::Result<()>, _> = timeout(RESPOND_TIMEOUT, responses).await;
 }
+
+#[cfg(test)]
+mod tests {
+    use federation_kit::testing::fixtures;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn gateway_returns_whole_messages_as_the_previous_release() {
+        let mut response = Vec::new();
+        respond(tokio::io::join(&b"message1message2message3partial"[..], &mut response)).await;
+        fixtures::assert_unchanged("probe-echo.bin", response);
+    }
+}

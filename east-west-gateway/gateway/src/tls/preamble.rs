@@ -1,14 +1,10 @@
-//! The preamble between two gateways if one of them has an older release: the client key is sent, and the connect result is returned.
-//!
-//! In TLS 1.3 a client is connected before the server has authorized it or reached an endpoint. The connect result
-//! tells the calling gateway whether an endpoint received the data. If not, it can safely send the same data to another
-//! target.
+//! The beginning of a connection outside of a session: with the [`preamble`] if the peer supports it, as node proxies do.
 
 use std::io;
 use std::time::Duration;
 
 use east_west_gateway_data_path::link::PeerStream;
-use east_west_gateway_route::decide::{CONNECTED, GATEWAY_ALPN, UNREACHABLE};
+use east_west_gateway_data_path::preamble;
 use east_west_gateway_route::{ClientKey, RefusalReason};
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -22,12 +18,12 @@ const MAX_BUFFERED: usize = 64 * 1024;
 /// Size of one read from the client.
 const READ_SIZE: usize = 4 * 1024;
 
-/// Reports the connect result to the client: gateways get the reply byte, other clients an HTTP response on failure.
+/// Reports the connect result to the client: with the reply of the preamble, or else with an HTTP response on failure.
 pub async fn send_reply<S>(
     mut client: ClientTlsStream,
     server: Result<S, RefusalReason>,
 ) -> Result<(ClientTlsStream, S), RefusalReason> {
-    if client.get_ref().1.alpn_protocol() != Some(GATEWAY_ALPN.as_bytes()) {
+    if !preamble::is_negotiated(client.get_ref().1) {
         return match server {
             Ok(server) => Ok((client, server)),
             Err(reason) => {
@@ -36,10 +32,9 @@ pub async fn send_reply<S>(
             }
         };
     }
-    let reply = if server.is_ok() { CONNECTED } else { UNREACHABLE };
-    match (write(&mut client, &[reply]).await, server) {
+    match (preamble::send_reply(&mut client, server.is_ok()).await, server) {
         (Ok(()), Ok(server)) => Ok((client, server)),
-        // The calling gateway has disconnected.
+        // The client has disconnected.
         (Err(_), Ok(_)) => Err(RefusalReason::HandshakeFailed),
         (_, Err(reason)) => {
             // Unread data would cause a reset, which could discard the reply.
@@ -50,18 +45,17 @@ pub async fn send_reply<S>(
     }
 }
 
-/// Returns the key for session affinity: the one that a gateway sends, or `seen` for other clients.
+/// Returns the key for session affinity: the key in the preamble, or `seen` for other clients.
 pub async fn read_client_key(
     caller: &mut ClientTlsStream,
     seen: Option<ClientKey>,
     limit: Duration,
 ) -> Result<Option<ClientKey>, RefusalReason> {
-    if caller.get_ref().1.alpn_protocol() != Some(GATEWAY_ALPN.as_bytes()) {
+    if !preamble::is_negotiated(caller.get_ref().1) {
         return Ok(seen);
     }
-    let mut key = [0; 8];
-    match timeout(limit, caller.read_exact(&mut key)).await {
-        Ok(Ok(_)) => Ok(ClientKey::from_bytes(key)),
+    match timeout(limit, preamble::read_key(caller)).await {
+        Ok(Ok(key)) => Ok(key),
         Ok(Err(_)) => Err(RefusalReason::HandshakeFailed),
         Err(_elapsed) => Err(RefusalReason::SlowHandshake),
     }
@@ -87,17 +81,17 @@ pub async fn connect_endpoint(server: &mut (impl AsyncWrite + Unpin), buffered: 
     server.write_all(buffered).await.map_or_else(ConnectReply::Failed, |()| ConnectReply::Connected)
 }
 
-/// Sends the client key and the buffered data to another gateway, and forwards new data until the reply arrives.
+/// Sends the client key and the buffered data to a peer, and forwards new data until the reply arrives.
 pub async fn connect_gateway(
     client: &mut TcpStream,
     key: Option<ClientKey>,
     server: &mut PeerStream,
     buffered: &mut Vec<u8>,
 ) -> ConnectReply {
-    let is_gateway = server.get_ref().1.alpn_protocol() == Some(GATEWAY_ALPN.as_bytes());
+    let has_preamble = preamble::is_negotiated(server.get_ref().1);
     let (mut from_gateway, mut to_gateway) = tokio::io::split(server);
-    let (mut sent, mut client_open, mut reply) = (0, true, [0]);
-    if is_gateway && let Err(error) = write(&mut to_gateway, &ClientKey::to_bytes(key)).await {
+    let (mut sent, mut client_open) = (0, true);
+    if has_preamble && let Err(error) = preamble::send_key(&mut to_gateway, key).await {
         return ConnectReply::Failed(error);
     }
     loop {
@@ -108,14 +102,14 @@ pub async fn connect_gateway(
             }
             sent = buffered.len();
         }
-        if !is_gateway {
+        if !has_preamble {
             return ConnectReply::Connected;
         }
         buffered.reserve(READ_SIZE);
         tokio::select! {
-            result = from_gateway.read_exact(&mut reply) => return match result {
-                Ok(_) if reply == [CONNECTED] => ConnectReply::Connected,
-                Ok(_) => ConnectReply::Unreachable,
+            result = preamble::read_reply(&mut from_gateway) => return match result {
+                Ok(true) => ConnectReply::Connected,
+                Ok(false) => ConnectReply::Unreachable,
                 Err(error) => ConnectReply::Failed(error),
             },
             // After the end of the client's data, the relay will read the end again.

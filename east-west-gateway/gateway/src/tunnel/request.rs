@@ -149,6 +149,8 @@ pub(super) fn status(reason: RefusalReason) -> StatusCode {
 
 #[cfg(test)]
 mod tests {
+    use federation_kit::testing::fixtures;
+
     use super::*;
 
     #[test]
@@ -179,5 +181,25 @@ mod tests {
             assert_eq!(read(Method::CONNECT, uri), Err(RefusalReason::InvalidName), "{uri}");
         }
         assert!(read(Method::GET, "http://echo.demo.svc.clusterset.local:80/").is_err());
+    }
+
+    #[test]
+    fn requests_and_refusals_are_those_of_the_previous_release() {
+        let mut text = String::new();
+        for transport in [Transport::Tcp, Transport::Udp] {
+            let sni = "outbound_.80_.v2_.echo.demo.svc.clusterset.local";
+            let request = ConnectRequest::of_sni(sni, transport, "[fd00::1]:4711".parse().ok()).unwrap();
+            let http = request.to_http().unwrap();
+            let protocol = http.extensions().get::<Protocol>().map_or("-", Protocol::as_str);
+            text += &format!("{} {} {protocol}\n", http.method(), http.uri());
+            for (name, value) in http.headers() {
+                text += &format!("{name}: {}\n", value.to_str().unwrap());
+            }
+            assert_eq!(ConnectRequest::from_http(&http), Ok(request));
+        }
+        for reason in [RefusalReason::NoEndpoint, RefusalReason::Unreachable, RefusalReason::PolicyDenied] {
+            text += &format!("{}: {}\n", reason.label(), status(reason).as_u16());
+        }
+        fixtures::assert_unchanged("gateway-session.txt", text);
     }
 }

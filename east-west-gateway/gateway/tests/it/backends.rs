@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use east_west_gateway_route::decide::GATEWAY_ALPN;
+use east_west_gateway_route::decide::PREAMBLE_ALPN;
 use federation_trust::authorize::AllowAll;
 use federation_trust::tls::{ClientAuth, ServerTls, server_config};
 use federation_trust::{Identity, SharedBundles};
@@ -68,7 +68,7 @@ pub(crate) async fn tls_after_end(name: &'static str, identity: Identity, bundle
 
 /// Stands for a gateway of an older release with a backend: it reads a client key, and answers that it has connected.
 pub(crate) async fn old_gateway(identity: Identity, bundles: SharedBundles) -> Backend {
-    tls("old", identity, bundles, GATEWAY_ALPN).await
+    tls("old", identity, bundles, PREAMBLE_ALPN).await
 }
 
 async fn tls(name: &'static str, identity: Identity, bundles: SharedBundles, alpn: &'static str) -> Backend {
@@ -86,7 +86,7 @@ async fn tls(name: &'static str, identity: Identity, bundles: SharedBundles, alp
             let acceptor = acceptor.clone();
             tokio::spawn(async move {
                 if let Ok(mut stream) = acceptor.accept(stream).await {
-                    if alpn == GATEWAY_ALPN {
+                    if alpn == PREAMBLE_ALPN {
                         stream.read_exact(&mut [0; 8]).await.unwrap();
                         stream.write_all(&[1]).await.unwrap();
                     }

@@ -10,9 +10,10 @@ use agent_inject::ambient::rules::TO_PEER;
 use east_west_gateway_data_path::dial::race::{DialOutcome, race};
 use east_west_gateway_data_path::dial::{DialError, FirstData, MtlsTarget, handshake};
 use east_west_gateway_data_path::link::PeerPath;
+use east_west_gateway_data_path::machine_tunnel::TunnelRequest;
+use east_west_gateway_data_path::preamble;
 use federation_trust::infra::gateway_id;
 use rand::seq::SliceRandom;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::lookup_host;
 use tokio::time::{Instant, timeout};
 use tokio_util::either::Either;
@@ -83,15 +84,13 @@ impl Tunnels {
             first_error.into_inner().unwrap_or_else(|| failed("no east-west gateway has an address"))
         })?;
 
-        let request = format!("{} {endpoint} {is_tls}", self.key);
+        let request = TunnelRequest { key: self.key.clone(), endpoint, is_tls };
         let exchange = async {
-            let length = u8::try_from(request.len()).map_err(io::Error::other)?;
-            tunnel.write_all(&[&[length], request.as_bytes()].concat()).await?;
-            tunnel.flush().await?;
-            if is_tls { Ok(()) } else { tunnel.read_u8().await.map(drop) }
+            request.send(&mut tunnel).await?;
+            if is_tls { Ok(true) } else { preamble::read_reply(&mut tunnel).await }
         };
         match timeout(STEP_TIMEOUT, exchange).await {
-            Ok(Ok(())) => Ok(Either::Right(tunnel.into())),
+            Ok(Ok(true)) => Ok(Either::Right(tunnel.into())),
             _ => Err(failed("the east-west gateway has not connected to the endpoint")),
         }
     }

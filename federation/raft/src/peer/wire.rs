@@ -187,6 +187,9 @@ pub(crate) enum TakeOverResponse {
 }
 
 #[cfg(test)]
+mod previous_release;
+
+#[cfg(test)]
 mod tests {
     use super::*;
     use crate::store::codec::{decode, encode};
