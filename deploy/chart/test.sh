@@ -104,7 +104,8 @@ refuse --set servers=
 refuse --set server.enabled=true
 # enables VALUES FEATURES: the values enable exactly these features and permissions.
 enables() {
-    "$bin/helm" template isthmus "$here" --values "$here/ci/print-values.yaml" --set "$1" >features.yaml
+    "$bin/helm" template isthmus "$here" --values "$here/ci/print-values.yaml" --set "$1" >features.yaml 2>render ||
+        problem "$1: helm template: $(cat render)"
     found=''
     for feature in 'sidecars=name: isthmus-sidecars' 'ambient=name: isthmus-node' 'waypoints=waypoints = true' \
         'deployments=name: isthmus-ingress' 'secrets=resources: \[secrets[a-z, ]*\], verbs: \[get\]'; do
