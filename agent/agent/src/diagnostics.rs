@@ -1,6 +1,6 @@
-//! `/routes/NAMESPACE/SERVICE`: the HTTP routes for a service, and where the sidecars of the cluster connect to.
-//! With [parameters](request) for a request: what happens to it. [`gateway`] answers this for Gateways, and [`access`] evaluates
-//! authorization policies.
+//! The pages behind `isthmus explain` and `isthmus authz`. They read the same IR as the proxies.
+//!
+//! Reading order: `request` (the parameters) → `service` and `gateway` (routes and endpoints) → `access` and `enforcement` (authorization).
 
 mod access;
 mod enforcement;
@@ -8,16 +8,16 @@ mod evaluation;
 mod gateway;
 mod plaintext;
 mod request;
+mod service;
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
-use agent_data_plane::{ExpectedPeer, ServicePortId, Target, Via};
 use agent_inject::gateway::resource_name;
-use agent_ir::{Backend, BackendId, Discovery, ExternalPort, Ir, Routes};
-use agent_policy::{Client, Domain, PortRoute};
+use agent_ir::Ir;
+use agent_policy::{Client, Domain};
 use agent_xds::{MeshReceiver, PlainTextClients};
 use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
@@ -67,26 +67,9 @@ async fn service_page(
     Query(parameters): Parameters,
 ) -> Page {
     let ir = &current(&mesh)?;
-    let request = ClientRequest::parse(&parameters, &ir.pods).map_err(invalid)?;
+    let request = ClientRequest::parse(&parameters, &ir.workloads).map_err(invalid)?;
     let Ok(service) = format!("{namespace}/{name}").parse::<ServiceId>() else { return Ok(Json(json!([]))) };
-    let client = request.as_ref().and_then(|request| request.client().namespace);
-    // Local ports come before imported ones.
-    let mut ports: Vec<_> = ir.catalog.ports().filter(|(id, ..)| id.port.service == service).collect();
-    ports.sort_by_key(|(id, ..)| id.domain != Domain::Cluster);
-    let ports = ports.into_iter().map(|(id, app, entry)| {
-        let routes = ir.routes.get(&id).filter(|_| app != AppProtocol::Tcp);
-        render_port(ir, &id, (json!(entry.addresses), app.to_string()), routes, request.as_ref())
-    });
-    let external = ir.catalog.get(Domain::External, &service).into_iter().flat_map(|entry| entry.tcp.keys());
-    let external = external.filter_map(|&port| {
-        let ExternalPort { id, host, port, routes, .. } =
-            ir.external_port(&ServicePortId { service: service.clone(), port }, client)?.as_ref();
-        let addresses =
-            host.entry.addresses.iter().map(|(address, length)| format!("{address}/{length}")).collect();
-        let protocol = if port.tls { "TLS".to_owned() } else { port.app.to_string() };
-        Some(render_port(ir, id, (addresses, protocol), routes.as_ref(), request.as_ref()))
-    });
-    Ok(Json(ports.chain(external).collect()))
+    Ok(Json(service::render(ir, &service, request.as_ref()).into()))
 }
 
 async fn gateway_page(
@@ -95,7 +78,7 @@ async fn gateway_page(
     Query(parameters): Parameters,
 ) -> Page {
     let ir = current(&mesh)?;
-    let request = ClientRequest::parse(&parameters, &ir.pods).map_err(invalid)?.unwrap_or_default();
+    let request = ClientRequest::parse(&parameters, &ir.workloads).map_err(invalid)?.unwrap_or_default();
     let host = request.host().ok_or_else(|| invalid("add the host of the request: header=host: NAME"))?;
     // The Envoys of Istio Gateways are known by the name of their Deployment.
     let gateway = [&resource_name(&name), &name, &format!("{name}-istio")]
@@ -118,7 +101,7 @@ async fn access_page(
     let source = take(&mut parameters, "address").pop().map(|address| address.parse()).transpose();
     let source = source.map_err(|_| invalid("address is not an IP address"))?;
     let is_tcp = !take(&mut parameters, "tcp").is_empty();
-    let request = ClientRequest::parse(&parameters, &ir.pods).map_err(invalid)?;
+    let request = ClientRequest::parse(&parameters, &ir.workloads).map_err(invalid)?;
     access::check(&ir, &service, &client, Traffic { request: request.as_ref(), source, is_tcp })
         .map(Json)
         .map_err(invalid)
@@ -141,7 +124,7 @@ pub fn reported(ir: &Ir) -> BTreeMap<(ServiceId, NonZeroU16), Vec<RouteRule>> {
     for (id, ..) in
         ir.catalog.ports().filter(|(id, app, _)| id.domain == Domain::Clusterset && *app != AppProtocol::Tcp)
     {
-        let Some(routes) = ir.routes.get(&id) else { continue };
+        let Some(routes) = ir.for_client(Client::UNKNOWN).routes().get(&id) else { continue };
         let rules: Vec<_> = routes.rules.0.iter().take(room).collect();
         room -= rules.len();
         let rules = rules.into_iter().map(|rule| RouteRule {
@@ -156,100 +139,4 @@ pub fn reported(ir: &Ir) -> BTreeMap<(ServiceId, NonZeroU16), Vec<RouteRule>> {
         }
     }
     reported
-}
-
-fn render_port(
-    ir: &Ir,
-    id: &BackendId,
-    (addresses, protocol): (Value, String),
-    routes: Option<&Arc<Routes>>,
-    request: Option<&ClientRequest>,
-) -> Value {
-    let (routes, host) = (routes.cloned().unwrap_or_default(), id.host());
-    let backend = |id: &BackendId| {
-        ir.backend(id, request.map_or(Client::UNKNOWN, ClientRequest::client)).map(AsRef::as_ref)
-    };
-    let evaluate = |request: &ClientRequest| {
-        evaluation::evaluate(
-            &routes.rules,
-            request.client(),
-            &request.to(&host, id.port.port),
-            backend(id),
-            |to, _| backend(routes.backend(to)?),
-        )
-    };
-    let mut page = json!({
-        "host": host,
-        "port": id.port.port,
-        "addresses": addresses,
-        "protocol": protocol,
-        "targets": backend(id).map(render_targets),
-        "rules": routes.rules.0.iter().map(render_rule).collect::<Vec<_>>(),
-        "request": request.map(evaluate),
-    });
-    if let Some((page, waypoint)) =
-        page.as_object_mut().zip(backend(id).and_then(|backend| ir.routing_waypoint(backend)))
-    {
-        page.insert("waypoint".to_owned(), waypoint.deployment.clone().into());
-    }
-    page
-}
-
-fn render_rule(rule: &PortRoute) -> Value {
-    json!({
-        "source": rule.source,
-        "clients": rule.clients.to_string(),
-        "conditions": rule.matching.to_string(),
-        "action": rule.action.to_string(),
-    })
-}
-
-fn render_targets(backend @ Backend { id, discovery, .. }: &Backend) -> Vec<Value> {
-    let port = backend.preferring(None);
-    let hosts = match discovery {
-        Discovery::Static => &[],
-        Discovery::Socket(path) => {
-            return vec![render_target(0, &format!("unix://{path}"), 1, "outside", &Via::Plain)];
-        }
-        Discovery::Dns { hosts, .. } => hosts.as_slice(),
-        Discovery::OriginalDestination(port) => {
-            return vec![render_target(
-                0,
-                &format!("ORIGINAL-DESTINATION:{port}"),
-                1,
-                "outside",
-                &Via::Plain,
-            )];
-        }
-    };
-    let targets = port
-        .groups
-        .iter()
-        .enumerate()
-        .flat_map(|(priority, group)| group.targets.iter().map(move |target| (priority, target)));
-    let targets = targets.enumerate().map(
-        |(index, (priority, Target { address, weight, cluster, via, remote, .. }))| {
-            let address = match (hosts.get(index), remote) {
-                (Some(host), _) => format!("{host}:{}", address.port()),
-                (None, Some(remote)) => remote.to_string(),
-                (None, None) => address.to_string(),
-            };
-            let cluster = if id.domain == Domain::External { "outside" } else { cluster.as_str() };
-            render_target(priority, &address, *weight, cluster, via)
-        },
-    );
-    targets.collect()
-}
-
-fn render_target(priority: usize, address: &str, weight: u32, cluster: &str, via: &Via) -> Value {
-    let accepts = match via {
-        Via::Plain => None,
-        Via::Mtls { expect: ExpectedPeer::OneOf(ids), .. } => {
-            Some(ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "))
-        }
-        Via::Mtls { trust_domain, expect: ExpectedPeer::AnyOfNamespace(namespace), .. } => {
-            Some(format!("spiffe://{trust_domain}/ns/{namespace}/*"))
-        }
-    };
-    json!({ "priority": priority, "address": address, "weight": weight, "cluster": cluster, "mtls": accepts })
 }

@@ -4,13 +4,18 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use agent_data_plane::sidecars::MeshPeer;
 use agent_ir::waypoint::Waypoint;
-use agent_ir::{AmbientNode, Backend, Ir};
-use agent_policy::USE_WAYPOINT;
+use agent_ir::{AmbientNode, Backend, ClientView, Ir, Workload};
+use agent_policy::{Client, USE_WAYPOINT};
 use serde::{Deserialize, Serialize};
 
 use crate::{Federation, Member, NodeConfig, Peer, PodConfig, Route};
+
+/// The newest version of [`Changes`]. Version 2 adds the routes of classes. `docs/design/protocols.md` has the rules for a new one.
+pub const PROTOCOL_VERSION: u32 = 2;
+
+/// A backend, and the waypoint that routes its requests.
+type Routed<'a> = (&'a Arc<Backend>, Option<&'a Arc<Waypoint>>);
 
 /// New and changed entries. `None` removes one.
 type Patch<K, V> = Vec<(K, Option<V>)>;
@@ -24,37 +29,43 @@ pub struct Changes {
     routes: Patch<SocketAddr, Arc<Route>>,
     peers: Patch<IpAddr, Peer>,
     pods: Patch<String, Arc<PodConfig>>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    classes: Patch<String, Arc<str>>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    class_routes: Patch<(Arc<str>, SocketAddr), Arc<Route>>,
 }
 
 impl Changes {
     /// The changes since `last` for the node proxy in the pod `proxy`. `None` while the IR lacks that pod.
     pub fn between(last: Option<&Ir>, ir: &Ir, proxy: &str) -> Option<Self> {
         let node = ir.nodes.get(proxy)?;
-        let known = last
-            .and_then(|last| Some((last, last.nodes.get(proxy)?)))
-            .filter(|(_, last)| last.topology == node.topology);
-        let last = known.map(|(last, _)| last);
-        let federation = |ir: &Ir| Federation::from(ir.federation.as_ref());
-        let is_federation_new =
-            last.is_none_or(|last| last.federation != ir.federation && federation(last) != federation(ir));
-        let peer = |pod: &MeshPeer| Peer {
-            id: pod.id.clone(),
-            mtls: pod.mtls.clone(),
-            reads_http: !pod.is_ambient || pod.labels.contains_key(USE_WAYPOINT),
+        let last = last.and_then(|last| Some((last, last.nodes.get(proxy)?)));
+        // The order of all endpoints depends on the topology.
+        let last = last.filter(|(_, last)| last.topology == node.topology);
+        let (old, new) =
+            (last.map(|(ir, node)| NodeView::new(ir, node)).unwrap_or_default(), NodeView::new(ir, node));
+        let route = |&(backend, waypoint): &Routed<'_>| {
+            Route::new(backend, waypoint, &node.topology, &ir.trust().cluster).into()
         };
         Some(Self {
             is_complete: last.is_none(),
-            federation: is_federation_new.then(|| federation(ir).into()),
-            routes: diff(last.map(backends).as_ref(), &backends(ir), |(backend, waypoint)| {
-                let route = Route::new(backend, &node.topology);
-                Arc::new(match waypoint {
-                    Some(waypoint) => route.through(waypoint, &backend.id, &ir.federation.cluster),
-                    None => route,
-                })
+            federation: if old.federation == new.federation { None } else { new.federation },
+            routes: diff(&old.routes, &new.routes, route),
+            peers: diff(&old.peers, &new.peers, |pod| Peer {
+                id: pod.id.clone(),
+                mtls: pod.mtls_accepted.clone(),
+                reads_http: !pod.mode.is_ambient() || pod.labels.contains_key(USE_WAYPOINT),
             }),
-            peers: diff(last.map(|last| last.pods.as_ref()), &ir.pods, peer),
-            pods: diff(known.map(|(last, node)| pods(last, node)).as_ref(), &pods(ir, node), Arc::clone),
+            pods: diff(&old.pods, &new.pods, Arc::clone),
+            classes: diff(&old.classes, &new.classes, Arc::clone),
+            class_routes: diff(&old.class_routes, &new.class_routes, route),
         })
+    }
+
+    /// Leaves out what a node proxy with an earlier [`PROTOCOL_VERSION`] cannot read.
+    #[must_use]
+    pub fn in_version(self, version: u32) -> Self {
+        if version < 2 { Self { classes: Vec::new(), class_routes: Vec::new(), ..self } } else { self }
     }
 
     /// Updates the configuration.
@@ -66,40 +77,83 @@ impl Changes {
         patch(&mut config.routes, self.routes);
         patch(&mut config.peers, self.peers);
         patch(&mut config.pods, self.pods);
+        patch(&mut config.classes, self.classes);
+        patch(&mut config.class_routes, self.class_routes);
     }
 }
 
-fn backends(ir: &Ir) -> BTreeMap<SocketAddr, (&Arc<Backend>, Option<&Arc<Waypoint>>)> {
-    let ports = ir.backends.values().filter(|backend| backend.id.subset.is_none());
-    ports
-        .flat_map(|backend| {
-            backend.port.vip.iter().map(move |vip| {
-                ((*vip, backend.id.port.port.get()).into(), (backend, ir.routing_waypoint(backend)))
-            })
-        })
-        .collect()
+/// The entries of a [`NodeConfig`] in one version of the IR. Routes and peers are encoded only if they have changed.
+#[derive(Default)]
+struct NodeView<'a> {
+    federation: Option<Arc<Federation>>,
+    routes: BTreeMap<SocketAddr, Routed<'a>>,
+    peers: BTreeMap<IpAddr, &'a Arc<Workload>>,
+    pods: BTreeMap<String, Arc<PodConfig>>,
+    classes: BTreeMap<String, Arc<str>>,
+    class_routes: BTreeMap<(Arc<str>, SocketAddr), Routed<'a>>,
 }
 
-fn pods(ir: &Ir, node: &AmbientNode) -> BTreeMap<String, Arc<PodConfig>> {
-    let pods = node.pods.iter().map(|(uid, pod)| {
-        let config = PodConfig {
-            name: format!("{}/{}", pod.namespace, pod.name),
-            addresses: pod.addresses.clone(),
-            network: Arc::clone(&pod.network),
-            member: Member::new(ir, pod).map(Arc::new),
+impl<'a> NodeView<'a> {
+    fn new(ir: &'a Ir, node: &'a AmbientNode) -> Self {
+        let mut view = Self {
+            federation: Some(Federation::new(&ir.clusterset).into()),
+            routes: by_address(ir, ir.for_client(Client::UNKNOWN).backends()).collect(),
+            peers: ir.workloads.peers().collect(),
+            ..Self::default()
         };
-        (uid.clone(), config.into())
-    });
-    pods.collect()
+        let mut classes = BTreeMap::new();
+        for (uid, pod) in &node.pods {
+            let Some(network) = pod.network.clone() else { continue };
+            let member = Member::new(ir, pod).map(Arc::new);
+            view.pods.insert(
+                uid.clone(),
+                PodConfig { name: pod.key(), addresses: pod.addresses.clone(), network, member }.into(),
+            );
+            let client = ir.for_workload(pod);
+            if pod.mode.is_ambient()
+                && let Some((class, _)) = client.layers().own
+            {
+                let name = Arc::from(class.to_string());
+                if *classes.entry(class).or_insert_with(|| view.add_class_routes(ir, &name, client)) {
+                    view.classes.insert(pod.key(), name);
+                }
+            }
+        }
+        view
+    }
+
+    /// Returns whether there are any. Many DestinationRules have only settings that node proxies ignore.
+    fn add_class_routes(&mut self, ir: &'a Ir, class: &Arc<str>, client: ClientView<'a>) -> bool {
+        let differs = |own: &&Arc<Backend>| {
+            let common = client.layers().common.get(&own.id);
+            common.is_some_and(|common| {
+                (&common.port, &common.hints, &common.locality) != (&own.port, &own.hints, &own.locality)
+            })
+        };
+        let before = self.class_routes.len();
+        let routes = by_address(ir, client.own_backends().filter(differs));
+        self.class_routes.extend(routes.map(|(address, routed)| ((Arc::clone(class), address), routed)));
+        self.class_routes.len() > before
+    }
+}
+
+fn by_address<'a>(
+    ir: &'a Ir,
+    backends: impl Iterator<Item = &'a Arc<Backend>>,
+) -> impl Iterator<Item = (SocketAddr, Routed<'a>)> {
+    backends.filter(|backend| backend.id.subset.is_none()).flat_map(|backend| {
+        let routed = (backend, ir.routing_waypoint(&backend.id));
+        backend.port.vip.iter().map(move |vip| (SocketAddr::new(*vip, backend.id.port.port.get()), routed))
+    })
 }
 
 fn diff<K: Ord + Clone, V: Eq, T>(
-    last: Option<&BTreeMap<K, V>>,
+    last: &BTreeMap<K, V>,
     next: &BTreeMap<K, V>,
     convert: impl Fn(&V) -> T,
 ) -> Patch<K, T> {
-    let removed = last.into_iter().flat_map(BTreeMap::keys).filter(|key| !next.contains_key(key));
-    let changed = next.iter().filter(|(key, value)| last.and_then(|last| last.get(key)) != Some(value));
+    let removed = last.keys().filter(|key| !next.contains_key(key));
+    let changed = next.iter().filter(|(key, value)| last.get(key) != Some(value));
     removed
         .map(|key| (key.clone(), None))
         .chain(changed.map(|(key, value)| (key.clone(), Some(convert(value)))))

@@ -1,19 +1,23 @@
 //! The part of the IR that a node proxy gets, and its decisions about connections. Pure.
 //!
-//! These types are sent as JSON between releases, so a new field needs a default.
+//! The JSON of these types is a protocol between releases: see [`PROTOCOL_VERSION`] and the fixtures in `tests/`.
 //!
 //! Reading order: [`NodeConfig`] → [`Route`] → [`Member`] → [`ConnectionPolicy`] → [`PodWaypoint`] → [`Changes`].
 
 mod changes;
 mod config;
+mod federation;
 mod member;
 mod policy;
+mod route;
 mod waypoint;
 
 pub use agent_ir::PodNetwork;
 pub use agent_ir::waypoint::Record;
-pub use changes::Changes;
-pub use config::{Federation, NodeConfig, Peer, PodConfig, Route};
+pub use changes::{Changes, PROTOCOL_VERSION};
+pub use config::{NodeConfig, Peer, PodConfig};
+pub use federation::Federation;
 pub use member::{Inbound, Member};
 pub use policy::ConnectionPolicy;
+pub use route::Route;
 pub use waypoint::{Hop, PodWaypoint};

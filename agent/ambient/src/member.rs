@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use agent_data_plane::ServicePortId;
 use agent_data_plane::workload_info::WorkloadInfo;
-use agent_ir::{Ir, NodePod, WorkloadClass};
-use agent_policy::{Call, Connection, Domain, Sent, Verdict};
+use agent_ir::{Ir, Workload};
+use agent_policy::{Call, Connection, ConnectionChecks, Domain, PolicyStage, Sent, Verdict};
 use federation_model::{AppProtocol, ServiceId, SpiffeId};
 use serde::{Deserialize, Serialize};
 
@@ -50,62 +50,57 @@ pub struct Inbound {
 
 impl Member {
     /// `None` for a pod outside of ambient mode.
-    pub fn new(ir: &Ir, of_node @ NodePod { namespace, member, .. }: &NodePod) -> Option<Self> {
-        let pod = member.as_ref()?;
-        let policies =
-            ir.policies.get(&WorkloadClass::Pods(namespace.clone(), Some(Arc::clone(&pod.labels))));
+    pub fn new(ir: &Ir, pod: &Workload) -> Option<Self> {
+        if !pod.mode.is_ambient() {
+            return None;
+        }
+        let ConnectionChecks { mtls_required, policies, .. } = ir.checks(pod);
         let tcp_ports =
             pod.protocols.iter().filter(|(_, app)| **app == AppProtocol::Tcp).map(|(port, _)| *port);
         let with_host = |id: &ServiceId| (id.clone(), Domain::Cluster.host(id).into());
         Some(Self {
-            id: SpiffeId::workload(&ir.federation.trust_domain, namespace, &pod.service_account).ok()?,
-            workload: Arc::clone(&pod.workload),
-            policy: ConnectionPolicy::new(&policies, pod.required.clone(), tcp_ports.collect()),
-            waypoint: PodWaypoint::new(ir, of_node, &policies),
-            services: pod.services.clone(),
+            id: pod.id.clone(),
+            workload: Arc::clone(&pod.info),
+            policy: ConnectionPolicy::new(&policies, mtls_required, tcp_ports.collect()),
+            waypoint: PodWaypoint::new(ir, pod, &policies),
+            services: ir.services_of(pod).cloned().collect(),
             port_services: pod.port_services.iter().map(|(port, id)| (*port, with_host(id))).collect(),
         })
     }
 
-    /// Checks the scope of the export, and then the policies.
+    /// The checks of the node proxy for connections that take `hop`.
+    pub fn checks(&self, federation: &Federation, hop: Hop) -> ConnectionChecks<impl PolicyStage> {
+        let hop = if self.waypoint.is_some() { hop } else { Hop::Direct };
+        ConnectionChecks {
+            trust: Arc::clone(&federation.trust),
+            exports: Arc::clone(&federation.exports),
+            mtls_required: self.policy.required.clone(),
+            policies: crate::policy::AtHop(&self.policy, hop),
+        }
+    }
+
+    /// Decides about a new or open connection.
     ///
     /// # Errors
     /// With the reason for the denial.
     pub fn authorize(&self, federation: &Federation, inbound: &Inbound) -> Result<(), String> {
-        let own = &federation.trust_domain;
         if inbound.hop == Hop::FromWaypoint {
-            return inbound
-                .is_from(self.waypoint.as_ref())
-                .then_some(())
-                .ok_or_else(|| "the client is not the waypoint of the pod".to_owned());
-        }
-        // The node proxy has no certificate of a client that a waypoint names.
-        if inbound.client.as_ref().is_some_and(|client| federation.revokes(client)) {
-            return Err("the identity of the client is revoked".to_owned());
-        }
-        if let Some(domain) =
-            inbound.client.as_ref().map(SpiffeId::trust_domain).filter(|domain| *domain != own)
-        {
-            let cluster = federation
-                .clusters
-                .get(domain)
-                .ok_or_else(|| format!("no cluster has the trust domain {domain}"))?;
-            let scope = inbound.service.as_ref().and_then(|port| federation.exports.get(port));
-            if !scope.is_some_and(|scope| scope.includes(&federation.cluster, cluster)) {
-                return Err(format!("the service is not exported to {cluster}"));
+            if inbound.is_from(self.waypoint.as_ref()) {
+                return Ok(());
             }
+            return Err("the client is not the waypoint of the pod".to_owned());
         }
-        let hop = if self.waypoint.is_some() { inbound.hop } else { Hop::Direct };
-        let decision = self.policy.decide(own, inbound.call(), hop);
+        let decision = self.checks(federation, inbound.hop).decide(inbound.service.as_ref(), inbound.call());
         if decision.verdict == Verdict::Allowed { Ok(()) } else { Err(decision.reason) }
     }
 
     /// Whether the waypoint denies all new requests on a connection.
     pub fn denies_all_requests(&self, federation: &Federation, inbound: &Inbound) -> bool {
-        let waypoint = self.waypoint.as_ref().filter(|_| inbound.hop == Hop::ToWaypoint);
-        waypoint.is_some_and(|waypoint| {
-            waypoint.rules.decide(&federation.trust_domain, inbound.call(), true).verdict == Verdict::Denied
-        })
+        inbound.hop == Hop::ToWaypoint
+            && self.waypoint.as_ref().is_some_and(|waypoint| {
+                waypoint.rules.decide(&federation.trust.trust_domain, inbound.call(), true).verdict
+                    == Verdict::Denied
+            })
     }
 }
 
@@ -119,6 +114,7 @@ impl Inbound {
                 source: Some(self.source),
                 destination: Some(self.destination.ip()),
                 server_name: Some(&self.server_name),
+                serial: None,
             },
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use agent_data_plane::sidecars::PortSet;
-use agent_policy::{Authorization, Call, Decision, EffectivePolicies, Sent, Verdict};
+use agent_policy::{Authorization, Call, Decision, EffectivePolicies, PolicyStage, Sent, Verdict};
 use federation_model::TrustDomain;
 use serde::{Deserialize, Serialize};
 
@@ -36,25 +36,28 @@ impl ConnectionPolicy {
             tcp_ports,
         }
     }
+}
 
-    /// Decides about a connection, whatever the client sends on it. `own` is the local trust domain.
-    pub fn decide(&self, own: &TrustDomain, call: Call<'_>, hop: Hop) -> Decision {
-        let denied = |reason| Decision { verdict: Verdict::Denied, reason };
-        if call.is_plaintext(own) && self.required.contains(call.port.get()) {
-            return denied("a PeerAuthentication requires mTLS".to_owned());
-        }
+/// Decides about a connection that takes one hop, whatever the client sends on it.
+pub(crate) struct AtHop<'a>(pub(crate) &'a ConnectionPolicy, pub(crate) Hop);
+
+impl PolicyStage for AtHop<'_> {
+    fn evaluate(&self, own: &TrustDomain, call: Call<'_>) -> Decision {
+        let Self(policy, hop) = *self;
         if hop == Hop::ToWaypoint {
             return Decision { verdict: Verdict::Allowed, reason: "the waypoint decides".to_owned() };
         }
-        if let Some(policy) = self
-            .http_policy
-            .as_ref()
-            .filter(|_| hop == Hop::Direct && !self.tcp_ports.contains(&call.port.get()))
+        if let Some(name) = &policy.http_policy
+            && hop == Hop::Direct
+            && !policy.tcp_ports.contains(&call.port.get())
         {
-            return denied(format!("{policy} needs a waypoint or a sidecar"));
+            return Decision {
+                verdict: Verdict::Denied,
+                reason: format!("{name} needs a waypoint or a sidecar"),
+            };
         }
-        let mut decision = self.rules.decide(own, Call { sent: Sent::Tcp, ..call }, true);
-        if decision.verdict == Verdict::Denied && self.has_http_rules && hop == Hop::Direct {
+        let mut decision = policy.rules.decide(own, Call { sent: Sent::Tcp, ..call }, true);
+        if decision.verdict == Verdict::Denied && policy.has_http_rules && hop == Hop::Direct {
             decision.reason.push_str("; conditions on HTTP requests need a waypoint or a sidecar");
         }
         decision

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use agent_ir::waypoint::{CLIENT_ALPN, pod_name};
-use agent_ir::{Ir, NodePod};
+use agent_ir::{Ir, Workload};
 use agent_policy::{Authorization, EffectivePolicies, USE_WAYPOINT};
 use federation_model::{AppProtocol, SpiffeId};
 use serde::{Deserialize, Serialize};
@@ -44,20 +44,17 @@ pub enum Hop {
 }
 
 impl PodWaypoint {
-    pub(crate) fn new(ir: &Ir, pod: &NodePod, policies: &EffectivePolicies) -> Option<Self> {
-        let member = pod.member.as_ref()?;
-        let waypoint = ir.waypoint(&pod.namespace, &member.labels);
+    pub(crate) fn new(ir: &Ir, pod: &Workload, policies: &EffectivePolicies) -> Option<Self> {
+        let name = pod.labels.get(USE_WAYPOINT)?.clone();
+        let (waypoint, server_name) = (ir.waypoint(pod), pod_name(&pod.network.as_ref()?.uid));
+        let envoys =
+            waypoint.iter().flat_map(|waypoint| waypoint.envoys(server_name.clone(), &ir.trust().cluster));
         Some(Self {
-            name: member.labels.get(USE_WAYPOINT)?.clone(),
+            name,
             id: waypoint.map(|waypoint| waypoint.id.clone()),
-            route: Route::to(
-                waypoint
-                    .iter()
-                    .flat_map(|waypoint| waypoint.targets(pod_name(&pod.network.uid), &ir.federation.cluster))
-                    .collect(),
-            ),
-            server_name: pod_name(&pod.network.uid),
-            protocols: member.protocols.clone(),
+            route: Route::to(envoys.map(|envoy| (&envoy).into()).collect()),
+            server_name,
+            protocols: pod.protocols.clone(),
             addresses: pod.addresses.clone(),
             rules: policies.http.clone(),
         })

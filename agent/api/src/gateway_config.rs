@@ -9,7 +9,7 @@ pub mod patch;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use agent_data_plane::{EgressListener, GatewayConfig, IngressRoute, ServicePortId};
+use agent_data_plane::{EgressListener, GatewayConfig, IngressRoute, ServicePortId, Trust};
 use federation_api::convert::{ConvertError, Problem, bundle, field};
 use federation_model::cluster::MAX_GATEWAYS;
 use federation_model::{Bundle, ClusterId, ServiceId, TrustDomain};
@@ -20,16 +20,22 @@ impl TryFrom<wire::GatewayConfig> for GatewayConfig {
     type Error = ConvertError;
     fn try_from(from: wire::GatewayConfig) -> Result<Self, ConvertError> {
         Ok(Self {
-            cluster: field::parse("cluster", &from.cluster)?,
-            trust_domain: field::parse("trust_domain", &from.trust_domain)?,
-            bundles: field::map("bundles", from.bundles, usize::MAX, trust_bundle)?,
-            cluster_domains: field::map("cluster_domains", from.cluster_domains, usize::MAX, cluster_domain)?,
+            trust: Trust {
+                cluster: field::parse("cluster", &from.cluster)?,
+                trust_domain: field::parse("trust_domain", &from.trust_domain)?,
+                bundles: field::map("bundles", from.bundles, usize::MAX, trust_bundle)?,
+                cluster_domains: field::map(
+                    "cluster_domains",
+                    from.cluster_domains,
+                    usize::MAX,
+                    cluster_domain,
+                )?,
+            },
             peers: field::map("peers", from.peers, usize::MAX, peer)?,
             ingress: field::map("ingress", from.ingress, usize::MAX, ingress_route)?,
             egress: field::map("egress", from.egress, usize::MAX, egress_listener)?,
             udp_ingress: field::map("udp_ingress", from.udp_ingress, usize::MAX, ingress_route)?,
             udp_egress: field::map("udp_egress", from.udp_egress, usize::MAX, egress_listener)?,
-            proxies: Default::default(),
         })
     }
 }
@@ -40,9 +46,9 @@ impl From<&GatewayConfig> for wire::GatewayConfig {
         Self {
             version: String::new(),
             base_version: String::new(),
-            cluster: from.cluster.to_string(),
-            trust_domain: from.trust_domain.to_string(),
-            bundles: from.bundles.values().map(Into::into).collect(),
+            cluster: from.trust.cluster.to_string(),
+            trust_domain: from.trust.trust_domain.to_string(),
+            bundles: from.trust.bundles.values().map(Into::into).collect(),
             ingress: from.ingress.iter().map(Into::into).collect(),
             egress: from.egress.iter().map(Into::into).collect(),
             udp_ingress: from.udp_ingress.iter().map(Into::into).collect(),
@@ -56,6 +62,7 @@ impl From<&GatewayConfig> for wire::GatewayConfig {
                 })
                 .collect(),
             cluster_domains: from
+                .trust
                 .cluster_domains
                 .iter()
                 .map(|(domain, cluster)| wire::ClusterDomain {

@@ -4,28 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use federation_model::bundle::Bundle;
+use federation_model::SpiffeId;
 use federation_model::export::ExportScope;
 use federation_model::ids::ClusterId;
-use federation_model::trust_domain::TrustDomain;
 use serde::{Deserialize, Serialize};
 
 use crate::client_rules::ClientRules;
 use crate::endpoint_selector::TraitsByAddress;
-use crate::proxy_imports::ProxyImports;
-use crate::{EgressListener, ServicePortId};
+use crate::{Admission, Denial, EgressListener, ServicePortId, Trust};
 
 /// The configuration of a gateway.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GatewayConfig {
-    /// The cluster of the gateway.
-    pub cluster: ClusterId,
-    /// The trust domain of the gateway.
-    pub trust_domain: TrustDomain,
-    /// The CA bundles of all trust domains.
-    pub bundles: BTreeMap<TrustDomain, Bundle>,
-    /// The cluster of each trust domain: it identifies clients by their certificate.
-    pub cluster_domains: BTreeMap<TrustDomain, ClusterId>,
+    /// The local cluster, and the trust domains of all clusters.
+    #[serde(flatten)]
+    pub trust: Trust,
     /// Gateways of other clusters, for health checks.
     #[serde(default)]
     pub peers: BTreeMap<ClusterId, BTreeSet<SocketAddr>>,
@@ -39,9 +32,6 @@ pub struct GatewayConfig {
     /// Like `egress`, for UDP. The application protocol and the connect timeout have no meaning.
     #[serde(default)]
     pub udp_egress: BTreeMap<ServicePortId, EgressListener>,
-    /// What only Envoys get.
-    #[serde(skip)]
-    pub proxies: ProxyImports,
 }
 
 /// A port of a local service that other clusters may call through the gateway.
@@ -71,6 +61,15 @@ pub struct IngressRoute {
 }
 
 impl IngressRoute {
+    /// Authorizes a client whose mTLS the gateway terminates.
+    ///
+    /// # Errors
+    /// With the first check that fails.
+    pub fn authorize(&self, trust: &Trust, client: &SpiffeId) -> Result<(), Denial> {
+        trust.admit(Admission { client: Some(client), scope: Some(&self.scope), ..Admission::default() })?;
+        if self.clients.allow(client, &trust.trust_domain) { Ok(()) } else { Err(Denial::GatewayPolicy) }
+    }
+
     /// Whether the gateway forwards TLS to this endpoint, instead of terminating mTLS.
     pub fn is_end_to_end(&self, endpoint: &SocketAddr) -> bool {
         self.traits.get(endpoint).map_or(self.end_to_end, |traits| traits.end_to_end)

@@ -8,15 +8,16 @@ pub mod endpoint_selector;
 mod gateway;
 pub mod machine;
 mod protocol;
-pub mod proxy_imports;
 pub mod proxy_timing;
 mod service_port;
 pub mod sidecars;
 mod target;
 pub mod testing;
+mod trust;
 pub mod workload_info;
 
 pub use gateway::{GatewayConfig, IngressRoute};
 pub use protocol::{DETECTION_TIME, HTTP_ALPN, HTTP_DETECTION, HTTP_POOL_ALPN, UNREACHED_HEADER};
-pub use service_port::{InvalidServicePortId, ServicePortId};
+pub use service_port::{InvalidServicePortId, SNI_PREFIX, ServicePortId, sni};
 pub use target::{DEFAULT_CONNECT_TIMEOUT, EgressListener, ExpectedPeer, Target, TargetGroup, Via};
+pub use trust::{Admission, Denial, Trust};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use federation_model::round_trip::RoundTrip;
 
-use crate::{DEFAULT_CONNECT_TIMEOUT, EgressListener};
+use crate::DEFAULT_CONNECT_TIMEOUT;
 
 /// Time after which an HTTP connection through a gateway gets no more requests. A proxy does not learn that a gateway behind a load
 /// balancer stops, so this must be shorter than the gateway's drain time, which is 30 s by default.
@@ -30,9 +30,9 @@ pub fn connect_timeout(round_trip: Option<RoundTrip>) -> Duration {
     Duration::from_secs((needed.as_secs() + 1).next_power_of_two())
 }
 
-/// Whether an imported port has an exporter in a distant cluster.
-pub fn is_distant(port: &EgressListener) -> bool {
-    port.connect_timeout > DEFAULT_CONNECT_TIMEOUT
+/// Whether an imported port with this [`connect_timeout`] has an exporter in a distant cluster.
+pub fn is_distant(connect_timeout: Duration) -> bool {
+    connect_timeout > DEFAULT_CONNECT_TIMEOUT
 }
 
 #[cfg(test)]

@@ -7,6 +7,14 @@ use std::str::FromStr;
 use federation_model::ids::{InvalidServiceId, ServiceId};
 use serde::{Deserialize, Serialize};
 
+/// The beginning of the SNI of all mTLS connections to services and pods.
+pub const SNI_PREFIX: &str = "outbound_.";
+
+/// The SNI for a port of a host, in Istio's format. An empty subset stands for all endpoints.
+pub fn sni(port: u16, subset: &str, host: impl fmt::Display) -> String {
+    format!("{SNI_PREFIX}{port}_.{subset}_.{host}")
+}
+
 /// A port of a service. Written as `namespace/name:port`, also when serialized, so that it can be a map key in every
 /// format.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -27,7 +35,14 @@ impl ServicePortId {
 
     /// The same for a subset of the endpoints.
     pub fn subset_sni(&self, subset: &str) -> String {
-        format!("outbound_.{}_.{subset}_.{}", self.port, self.service.host())
+        sni(self.port.get(), subset, self.service.host())
+    }
+
+    /// What precedes and what follows the subset in the SNI.
+    pub fn sni_affixes(&self) -> (String, String) {
+        let name = self.subset_sni("*");
+        let (start, end) = name.split_once('*').unwrap_or((&name, &name));
+        (start.to_owned(), end.to_owned())
     }
 
     /// The name of its Envoy cluster, in Istio's format without a subset: `outbound|<port>||<host>`.

@@ -1,15 +1,8 @@
 //! How sidecars reach each other.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
-use std::sync::Arc;
+use std::collections::BTreeSet;
 
-use federation_model::spiffe_id::SpiffeId;
-use federation_model::{AppProtocol, ServiceId};
 use serde::{Deserialize, Serialize};
-
-use crate::ServicePortId;
-use crate::workload_info::WorkloadInfo;
 
 /// Some of the ports of a pod. The default has none.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -50,54 +43,6 @@ pub enum OutboundTrafficPolicy {
     AllowAny,
     /// Close them.
     RegistryOnly,
-}
-
-/// What the sidecar of a pod must know about it.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct SidecarPod {
-    /// The name of its service account.
-    pub service_account: String,
-    /// Its labels.
-    pub labels: Arc<BTreeMap<String, String>>,
-    /// Its workload.
-    pub workload: Arc<WorkloadInfo>,
-    /// The ports that accept only mTLS.
-    pub required: PortSet,
-    /// The protocols that Services declare for its ports. `Undeclared` if they contradict each other.
-    pub protocols: BTreeMap<u16, AppProtocol>,
-    /// The service ports of which it is an endpoint, ready or not.
-    pub services: BTreeSet<ServicePortId>,
-    /// The first Service for each of its ports.
-    pub port_services: BTreeMap<u16, ServiceId>,
-    /// Where it runs, the node before the zone.
-    pub topology: Vec<Topology>,
-}
-
-/// Where a client runs, as in the hints of an EndpointSlice.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Topology {
-    /// On this node.
-    Node(String),
-    /// In this zone.
-    Zone(String),
-}
-
-/// The endpoints of a Service that clients prefer, by where they run.
-pub type TopologyHints = BTreeMap<Topology, BTreeSet<IpAddr>>;
-
-/// A pod with a sidecar, or in ambient mode.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MeshPeer {
-    /// Its identity.
-    pub id: SpiffeId,
-    /// The ports that accept mTLS.
-    pub mtls: PortSet,
-    /// The ports that accept only mTLS.
-    pub required: PortSet,
-    /// Whether the node proxy serves it.
-    pub is_ambient: bool,
-    /// The labels of the pod.
-    pub labels: Arc<BTreeMap<String, String>>,
 }
 
 #[cfg(test)]

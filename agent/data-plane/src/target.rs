@@ -8,12 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use federation_model::AppProtocol;
-use federation_model::ids::{ClusterId, Namespace, Zone};
+use federation_model::ids::{ClusterId, Namespace};
 use federation_model::spiffe_id::SpiffeId;
 use federation_model::trust_domain::TrustDomain;
 use serde::{Deserialize, Serialize};
-
-use crate::proxy_imports::RemoteEndpoint;
 
 /// A port of an imported service that local clients may call.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,33 +50,9 @@ impl EgressListener {
         }
     }
 
-    /// Changes or removes each target. Priorities without a target are removed.
-    pub fn filter_map_targets(&mut self, change: impl Fn(Target) -> Option<Target>) {
-        let groups = self.groups.iter().map(|group| TargetGroup {
-            targets: group.targets.iter().cloned().filter_map(&change).collect(),
-        });
-        self.groups = Arc::new(groups.filter(|group| !group.targets.is_empty()).collect());
-    }
-
     /// The targets of all priorities.
     pub fn targets(&self) -> impl Iterator<Item = &Target> {
         self.groups.iter().flat_map(|group| &group.targets)
-    }
-
-    /// Whether a target is an east-west gateway that selects the endpoint itself. `local` is the cluster of the client.
-    pub fn has_gateway_target(&self, local: &ClusterId) -> bool {
-        self.targets().any(|target| target.cluster != *local && target.remote.is_none())
-    }
-
-    /// Moves targets behind all others, so that they are used only if no other one is reachable.
-    pub fn demote(&mut self, is_demoted: impl Fn(&Target) -> bool) {
-        if !self.targets().any(&is_demoted) {
-            return;
-        }
-        let split = |group: &TargetGroup| group.targets.iter().cloned().partition(&is_demoted);
-        let (last, first): (Vec<Vec<_>>, Vec<Vec<_>>) = self.groups.iter().map(split).unzip();
-        let groups = first.into_iter().chain(last).filter(|targets| !targets.is_empty());
-        self.groups = Arc::new(groups.map(|targets| TargetGroup { targets }).collect());
     }
 }
 
@@ -107,26 +81,12 @@ pub struct Target {
     pub cluster: ClusterId,
     /// How to connect to it.
     pub via: Via,
-    /// The zone of an endpoint. Only for Envoys.
-    #[serde(skip)]
-    pub zone: Option<Zone>,
-    /// Set for a listed endpoint of another cluster, whose `address` is a placeholder. Only for Envoys.
-    #[serde(skip)]
-    pub remote: Option<Arc<RemoteEndpoint>>,
 }
 
 impl Target {
     /// A target with weight 1.
     pub fn new(address: SocketAddr, cluster: ClusterId, via: Via) -> Self {
-        Self { address, weight: 1, cluster, via, zone: None, remote: None }
-    }
-
-    /// What a client connects to: its address, or the gateways of a listed endpoint.
-    pub fn addresses(&self) -> &[SocketAddr] {
-        match &self.remote {
-            Some(remote) => &remote.gateways,
-            None => std::slice::from_ref(&self.address),
-        }
+        Self { address, weight: 1, cluster, via }
     }
 }
 
@@ -151,11 +111,7 @@ impl Via {
     pub fn sidecar(port: u16, host: impl fmt::Display, ids: impl IntoIterator<Item = SpiffeId>) -> Self {
         let ids: BTreeSet<_> = ids.into_iter().collect();
         let Some(trust_domain) = ids.first().map(|id| id.trust_domain().clone()) else { return Self::Plain };
-        Self::Mtls {
-            sni: format!("outbound_.{port}_._.{host}"),
-            trust_domain,
-            expect: ExpectedPeer::OneOf(ids),
-        }
+        Self::Mtls { sni: crate::sni(port, "", host), trust_domain, expect: ExpectedPeer::OneOf(ids) }
     }
 
     /// Whether the proxy of a workload can terminate mTLS, and not only a gateway.

@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use agent_ir::memo::MemoTable;
+use agent_ir::{Workload, Workloads};
 use federation_model::endpoint_list::{
     EndpointClass, EndpointId, EndpointList, ListedEndpoint, MAX_ENDPOINT_LABELS, MAX_LISTED_ENDPOINTS,
 };
@@ -19,37 +20,25 @@ use crate::local::{Backend, LocalExport, LocalView};
 /// Maximum size of a list in memory. It leaves room for the rest of an export in a message.
 const MAX_LIST_BYTES: usize = 1024 * 1024;
 
-/// What is known of the pod behind a port of an endpoint.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct EndpointPod {
-    /// The identity of its sidecar, if that accepts mTLS on this port.
-    pub identity: Option<SpiffeId>,
-    /// Whether a node proxy takes the place of that sidecar.
-    pub is_ambient: bool,
-    /// Its labels.
-    pub labels: Option<Arc<BTreeMap<String, String>>>,
-}
+/// The pod or virtual machine of each local endpoint, if it is known.
+type Pods = Vec<Option<Arc<Workload>>>;
 
 /// Completes successive views. Unchanged exports keep their pointer.
 #[derive(Debug, Default)]
 pub struct EndpointLister {
     /// Whether all east-west gateways of this cluster keep the idle HTTP/1.1 connections of Envoys.
     pub gateways_keep_connections: bool,
-    listed: MemoTable<ServiceId, (Arc<LocalExport>, Vec<EndpointPod>, bool), LocalExport>,
+    listed: MemoTable<ServiceId, (Arc<LocalExport>, Pods, bool), LocalExport>,
 }
 
 impl EndpointLister {
-    /// Adds the lists and mTLS modes to the exports. `pod` describes the pod of a backend.
-    pub fn apply(
-        &mut self,
-        view: &mut LocalView,
-        domain: &TrustDomain,
-        pod: impl Fn(&Backend) -> EndpointPod,
-    ) {
+    /// Adds the lists and mTLS modes to the exports.
+    pub fn apply(&mut self, view: &mut LocalView, domain: &TrustDomain, workloads: &Workloads) {
+        let pod = |backend: &Backend| workloads.at(backend.address.ip()).cloned();
         let with_vip = view.exports.iter().filter(|(_, own)| own.export.kind == ExportKind::ClusterSetIp);
         let keep = self.gateways_keep_connections;
         let inputs = with_vip
-            .map(|(id, own)| (id.clone(), (Arc::clone(own), own.backends.iter().map(&pod).collect(), keep)));
+            .map(|(id, own)| (id.clone(), (Arc::clone(own), own.backends.iter().map(pod).collect(), keep)));
         let listed = self.listed.update(inputs, |_, (own, pods, keep)| with_list(own, pods, domain, *keep));
         view.exports.extend(listed.into_iter().map(|(id, own)| (id.clone(), Arc::clone(own))));
     }
@@ -74,18 +63,11 @@ pub fn keep_published<'a>(view: &mut LocalView, published: impl Fn(&ServiceId) -
     }
 }
 
-fn with_list(
-    own: &LocalExport,
-    pods: &[EndpointPod],
-    domain: &TrustDomain,
-    gateways_keep: bool,
-) -> LocalExport {
+fn with_list(own: &LocalExport, pods: &Pods, domain: &TrustDomain, gateways_keep: bool) -> LocalExport {
     let mut own = own.clone();
-    let sidecars = own
-        .backends
-        .iter()
-        .zip(pods)
-        .filter_map(|(backend, pod)| Some((backend.address, pod.identity.clone()?)));
+    let sidecars = own.backends.iter().zip(pods).filter_map(|(backend, pod)| {
+        Some((backend.address, pod.as_ref()?.mtls_identity(backend.address.port())?.clone()))
+    });
     let sidecars: BTreeMap<SocketAddr, SpiffeId> = sidecars.collect();
     let identities: BTreeSet<SpiffeId> =
         sidecars.values().cloned().chain(SpiffeId::gateway(domain)).collect();
@@ -102,22 +84,26 @@ fn with_list(
 }
 
 /// `None` if the list would exceed its limits, or no other cluster would get it.
-fn list(own: &LocalExport, pods: &[EndpointPod], gateways_keep: bool) -> Option<EndpointList> {
-    own.export.visible_to_other_clusters().then_some(())?;
-    let mut by_id: BTreeMap<EndpointId, Vec<(&Backend, &EndpointPod)>> = BTreeMap::new();
-    for (backend, pod) in own.backends.iter().zip(pods) {
-        by_id.entry(backend.id).or_default().push((backend, pod));
+fn list(own: &LocalExport, pods: &Pods, gateways_keep: bool) -> Option<EndpointList> {
+    if !own.export.visible_to_other_clusters() {
+        return None;
     }
-    (by_id.len() <= MAX_LISTED_ENDPOINTS).then_some(())?;
+    let mut by_id: BTreeMap<EndpointId, Vec<(&Backend, Option<&Workload>)>> = BTreeMap::new();
+    for (backend, pod) in own.backends.iter().zip(pods) {
+        by_id.entry(backend.id).or_default().push((backend, pod.as_deref()));
+    }
+    if by_id.len() > MAX_LISTED_ENDPOINTS {
+        return None;
+    }
     let endpoints = by_id.into_iter().filter_map(|(id, ports)| {
         let (best, pod) = ports.iter().min_by_key(|(backend, _)| backend.state)?;
         let mut class = EndpointClass {
             identity: ports.iter().find_map(|(backend, _)| own.sidecars.get(&backend.address)).cloned(),
-            labels: listed_labels(own, pod),
+            labels: listed_labels(own, *pod),
             ports: ports.iter().map(|(backend, _)| backend.port).collect(),
         };
         class.set_keeps_connections(
-            gateways_keep && ports.iter().all(|(backend, pod)| has_http_proxy(own, backend, pod)),
+            gateways_keep && ports.iter().all(|(backend, pod)| has_http_proxy(own, backend, *pod)),
         );
         let Backend { state, zone, hostname, .. } = (*best).clone();
         Some((id, ListedEndpoint { state, zone, hostname, class: class.into() }))
@@ -126,12 +112,16 @@ fn list(own: &LocalExport, pods: &[EndpointPod], gateways_keep: bool) -> Option<
 }
 
 /// Whether a sidecar or a gateway terminates mTLS for a backend. A node proxy or an unknown proxy forwards each close of the application.
-fn has_http_proxy(own: &LocalExport, backend: &Backend, pod: &EndpointPod) -> bool {
-    if own.sidecars.contains_key(&backend.address) { !pod.is_ambient } else { !own.gateways_forward }
+fn has_http_proxy(own: &LocalExport, backend: &Backend, pod: Option<&Workload>) -> bool {
+    if own.sidecars.contains_key(&backend.address) {
+        pod.is_some_and(|pod| !pod.mode.is_ambient())
+    } else {
+        !own.gateways_forward
+    }
 }
 
-fn listed_labels(own: &LocalExport, pod: &EndpointPod) -> BTreeMap<String, String> {
-    let labels = pod.labels.iter().flat_map(|labels| labels.iter()).filter(|(key, value)| {
+fn listed_labels(own: &LocalExport, pod: Option<&Workload>) -> BTreeMap<String, String> {
+    let labels = pod.iter().flat_map(|pod| pod.labels.iter()).filter(|(key, value)| {
         let is_valid = (1..=MAX_QUALIFIED_NAME).contains(&key.len()) && value.len() <= MAX_LABEL_VALUE;
         is_valid && own.listed_labels.as_ref().is_none_or(|listed| listed.contains(*key))
     });

@@ -1,10 +1,10 @@
-//! Listeners for local clients: one for each imported port, with its targets in failover order.
+//! The imported ports of a service, with their endpoints in failover order.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_data_plane::proxy_imports::ProxyPort;
-use agent_data_plane::{EgressListener, ServicePortId, Target, TargetGroup, proxy_timing};
+use agent_data_plane::{ServicePortId, proxy_timing};
+use agent_ir::{Endpoint, ImportedPort, PortEndpoints, Priority};
 use federation_model::export::Protocol;
 use federation_model::failover::{RankedExporter, Ranking};
 use federation_model::{ClusterId, ServicePort, Traffic, UnixMillis};
@@ -45,23 +45,11 @@ pub(crate) fn ports<'a>(
 }
 
 impl RankedPort<'_> {
-    /// A port without a usable exporter keeps its listener, without target groups: connections are refused at once, and the listener
+    /// A port without a usable exporter keeps its listener, without endpoints: connections are refused at once, and the listener
     /// does not come and go with the readiness of other clusters.
-    pub(crate) fn for_gateways(&self) -> EgressListener {
-        EgressListener {
-            vip: self.service.vip().map(|vip| self.context.vip_view.addresses(vip)).unwrap_or_default(),
-            listen_port: None,
-            app: self.port.application_protocol(),
-            connect_timeout: self.connect_timeout(),
-            sticky: self.service.import.session_affinity.is_client_ip(),
-            groups: self.target_groups(|_, gateways| gateways),
-        }
-    }
-
-    /// The port for Envoys, in which listed endpoints replace the gateways of their cluster.
-    pub(crate) fn for_proxies(&self) -> ProxyPort {
+    pub(crate) fn import(&self) -> ImportedPort {
         let Self { id, service, context, ranking, .. } = self;
-        let groups = self.target_groups(|cluster, gateways| {
+        let priorities = self.priorities(|cluster, gateways| {
             match service.export_of(cluster).and_then(|export| export.endpoint_list.as_ref()) {
                 Some(list) => remote_endpoints::targets(list, id, &gateways, context),
                 None => gateways,
@@ -73,8 +61,16 @@ impl RankedPort<'_> {
                 || exporter.ramp_up != Traffic::ALL
                 || traffic != Some(Traffic::ALL)
         };
-        ProxyPort {
-            groups,
+        let port = PortEndpoints {
+            vip: service.vip().map(|vip| context.vip_view.addresses(vip)).unwrap_or_default(),
+            app: self.port.application_protocol(),
+            connect_timeout: self.connect_timeout(),
+            sticky: service.import.session_affinity.is_client_ip(),
+            priorities,
+        };
+        ImportedPort {
+            port,
+            by_gateway: self.priorities(|_, gateways| gateways),
             has_failover_policy: ranking.policy.is_some(),
             prefers_zone: service
                 .import
@@ -93,34 +89,31 @@ impl RankedPort<'_> {
     /// The first group holds all exporters with a share of the traffic. One group follows for each tier of the others, to
     /// be tried if no target before it can be reached. Exporters that are drained, not allowed, or without ready
     /// endpoints or a known gateway have no targets. `remote` returns the targets of another cluster, given its gateways.
-    fn target_groups(
-        &self,
-        remote: impl Fn(&ClusterId, Vec<Target>) -> Vec<Target>,
-    ) -> Arc<Vec<TargetGroup>> {
+    fn priorities(&self, remote: impl Fn(&ClusterId, Vec<Endpoint>) -> Vec<Endpoint>) -> Arc<Vec<Priority>> {
         let (sharing, others): (Vec<_>, Vec<_>) = self.ranking.exporters.iter().partition(|it| it.share > 0);
-        let groups = std::iter::once(sharing.as_slice()).chain(others.chunk_by(|a, b| a.tier == b.tier));
-        let groups = groups.map(|exporters| {
-            let mut targets: Vec<Target> =
+        let priorities = std::iter::once(sharing.as_slice()).chain(others.chunk_by(|a, b| a.tier == b.tier));
+        let priorities = priorities.map(|exporters| {
+            let mut targets: Vec<Endpoint> =
                 exporters.iter().filter_map(|it| self.targets(it, &remote)).flatten().collect();
             targets::reduce_weights(&mut targets);
-            TargetGroup { targets }
+            Priority { endpoints: targets }
         });
-        let groups = Arc::new(groups.filter(|group| !group.targets.is_empty()).collect());
+        let priorities = Arc::new(priorities.filter(|group| !group.endpoints.is_empty()).collect());
         let mut port =
-            EgressListener { groups, ..EgressListener::new(self.port.application_protocol(), Vec::new()) };
+            PortEndpoints { priorities, ..PortEndpoints::new(self.port.application_protocol(), Vec::new()) };
         if self.port.protocol == Protocol::Tcp {
             port.demote(|target| {
                 target.addresses().iter().all(|address| self.context.unreachable.contains(address))
             });
         }
-        port.groups
+        port.priorities
     }
 
     fn targets(
         &self,
         RankedExporter { cluster, share, reason, .. }: &RankedExporter,
-        remote: impl Fn(&ClusterId, Vec<Target>) -> Vec<Target>,
-    ) -> Option<Vec<Target>> {
+        remote: impl Fn(&ClusterId, Vec<Endpoint>) -> Vec<Endpoint>,
+    ) -> Option<Vec<Endpoint>> {
         let Self { service, port, context, .. } = self;
         let ready = reason.ready_endpoints()?;
         let targets = if cluster == &context.cluster {

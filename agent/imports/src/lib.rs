@@ -21,10 +21,10 @@ use std::net::SocketAddr;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
-use agent_data_plane::proxy_imports::ClusterLocality;
-use agent_data_plane::{GatewayConfig, ServicePortId};
+use agent_data_plane::ServicePortId;
 use agent_exports::local::LocalView;
 use agent_ir::dns::DnsTable;
+use agent_ir::{ClusterLocality, Clusterset};
 use federation_model::cluster::MAX_GATEWAYS;
 use federation_model::{
     Bundle, Cluster, ClusterId, FailoverInputs, FederationView, Namespace, TrustDomain, UnixMillis,
@@ -39,8 +39,8 @@ pub use vip_view::VipView;
 pub struct DesiredState {
     /// The records of the DNS server. The pointer stays the same while no record changes.
     pub dns: Arc<DnsTable>,
-    /// The configuration of the gateways. Envoys get the same egress by xDS.
-    pub gateway: GatewayConfig,
+    /// Trust domains, exports and imports.
+    pub clusterset: Clusterset,
     /// When to plan again without new input: a recovering cluster then gets more traffic.
     pub next_change_at: Option<UnixMillis>,
 }
@@ -63,12 +63,6 @@ pub struct PlanConfig {
     /// The namespaces of this cluster. Names of services in other namespaces do not resolve, because Kubernetes cannot
     /// have a ServiceImport there. `None` if clients reach all services.
     pub namespaces: Option<BTreeSet<Namespace>>,
-}
-
-impl PlanConfig {
-    fn listen_port(&self, id: &ServicePortId) -> Option<NonZeroU16> {
-        self.listen_ports.as_ref()?.get(id).copied()
-    }
 }
 
 /// What failover depends on, besides the state of the other clusters.

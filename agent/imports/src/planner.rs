@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use agent_data_plane::proxy_imports::ProxyImports;
-use agent_data_plane::{EgressListener, GatewayConfig, ServicePortId};
+use agent_data_plane::Trust;
 use agent_exports::local::LocalView;
+use agent_ir::Clusterset;
 use agent_ir::dns::DnsTable;
 use federation_model::sorted_lookup::SortedLookup;
 use federation_model::{ClusterId, FederationView, Namespace, ServiceId, UnixMillis};
@@ -21,6 +21,7 @@ use crate::DesiredState;
 pub struct Planner {
     context: Option<PlanContext>,
     services: BTreeMap<ServiceId, PlannedService>,
+    trust: Option<Arc<Trust>>,
     dns: Arc<DnsTable>,
     /// The namespaces that `dns` was built for.
     namespaces: Option<BTreeSet<Namespace>>,
@@ -67,27 +68,25 @@ impl Planner {
             self.update_dns();
         }
         let plans = || self.services.values().map(|service| &service.plan);
-        let with_port = |(id, listener): &(ServicePortId, EgressListener)| {
-            (id.clone(), EgressListener { listen_port: config.listen_port(id), ..listener.clone() })
-        };
         let cluster_domains = cluster_domains(view, config);
-        let gateway = GatewayConfig {
+        let trust = Trust {
             cluster: config.cluster.clone(),
             trust_domain: config.trust_domain.clone(),
             bundles: bundles(view, config, &cluster_domains),
-            peers: peers(view, config),
             cluster_domains,
-            ingress: plans().flat_map(|plan| plan.ingress.iter().cloned()).collect(),
-            egress: plans().flat_map(|plan| plan.egress.iter().map(with_port)).collect(),
-            udp_ingress: plans().flat_map(|plan| plan.udp_ingress.iter().cloned()).collect(),
-            udp_egress: plans().flat_map(|plan| plan.udp_egress.iter().map(with_port)).collect(),
-            proxies: ProxyImports {
-                ports: plans().flat_map(|plan| plan.proxy_ports.iter().cloned()).collect(),
-                localities: localities(view).into(),
-            },
+        };
+        let clusterset = Clusterset {
+            trust: Arc::clone(self.trust.insert(agent_ir::memo::reuse(self.trust.as_ref(), trust))),
+            gateways: peers(view, config),
+            localities: localities(view).into(),
+            exports: plans().flat_map(|plan| plan.exports.iter().cloned()).collect(),
+            udp_exports: plans().flat_map(|plan| plan.udp_exports.iter().cloned()).collect(),
+            imports: plans().flat_map(|plan| plan.imports.iter().cloned()).collect(),
+            udp_imports: plans().flat_map(|plan| plan.udp_imports.iter().cloned()).collect(),
+            listen_ports: config.listen_ports.clone().unwrap_or_default(),
         };
         let next_change_at = plans().filter_map(|plan| plan.next_change_at).min();
-        DesiredState { dns: Arc::clone(&self.dns), gateway, next_change_at }
+        DesiredState { dns: Arc::clone(&self.dns), clusterset, next_change_at }
     }
 
     /// Builds the DNS table anew.

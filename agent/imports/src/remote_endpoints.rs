@@ -2,9 +2,9 @@
 
 use std::net::SocketAddr;
 
+use agent_data_plane::ServicePortId;
 use agent_data_plane::endpoint_selector::EndpointSelector;
-use agent_data_plane::proxy_imports::RemoteEndpoint;
-use agent_data_plane::{ServicePortId, Target};
+use agent_ir::{Endpoint, RemoteEndpoint};
 use federation_model::endpoint_list::{EndpointId, EndpointList, ListedEndpoint, stable_hash};
 
 use super::context::PlanContext;
@@ -16,9 +16,9 @@ const MAX_GATEWAYS: usize = 4;
 pub(crate) fn targets(
     list: &EndpointList,
     port: &ServicePortId,
-    gateways: &[Target],
+    gateways: &[Endpoint],
     context: &PlanContext,
-) -> Vec<Target> {
+) -> Vec<Endpoint> {
     let Some(gateway) = gateways.first() else { return Vec::new() };
     let is_trusted = |(_, endpoint): &(&EndpointId, &ListedEndpoint)| {
         endpoint.class.identity.as_ref().is_none_or(|identity| !context.revoked.contains(identity))
@@ -34,16 +34,16 @@ pub(crate) fn targets(
             class,
             is_outdated: context.is_outdated(&gateway.cluster),
         };
-        let target = Target::new(remote.placeholder(), gateway.cluster.clone(), gateway.via.clone());
-        Target { zone, remote: Some(remote.into()), ..target }
+        let target = Endpoint::new(remote.placeholder(), gateway.cluster.clone(), gateway.via.clone());
+        Endpoint { zone, remote: Some(remote.into()), ..target }
     };
     list.serving(port.port).filter(is_trusted).map(target).collect()
 }
 
 /// Each gateway comes first for a share of the endpoints that follows its weight, unless it is unreachable. A change of one gateway
 /// moves only the endpoints that it gains or loses (weighted rendezvous hashing).
-fn order(gateways: &[Target], endpoint: EndpointId, context: &PlanContext) -> Vec<SocketAddr> {
-    let distance = |gateway: &Target| {
+fn order(gateways: &[Endpoint], endpoint: EndpointId, context: &PlanContext) -> Vec<SocketAddr> {
+    let distance = |gateway: &Endpoint| {
         let hash =
             stable_hash(&[context.cluster.as_str(), &endpoint.to_string(), &gateway.address.to_string()]);
         let chance = (f64::from(u32::try_from(hash >> 32).unwrap_or(0)) + 1.0) / 4_294_967_296.0;

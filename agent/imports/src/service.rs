@@ -85,7 +85,7 @@ impl<'a> VisibleService<'a> {
 
     /// The VIP, once the federation has assigned it. A headless service has none.
     pub(crate) fn vip(&self) -> Option<&Vip> {
-        self.vip.filter(|_| self.import.kind == ExportKind::ClusterSetIp)
+        if self.import.kind == ExportKind::ClusterSetIp { self.vip } else { None }
     }
 
     /// Whether the federation has assigned a VIP, even if the service is headless in this cluster's merge.

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use agent_data_plane::proxy_imports::ProxyPort;
-use agent_data_plane::{EgressListener, IngressRoute, ServicePortId};
+use agent_data_plane::{IngressRoute, ServicePortId};
+use agent_ir::ImportedPort;
 use agent_ir::dns::DnsService;
 use federation_model::export::Protocol;
 use federation_model::{ServiceId, UnixMillis};
@@ -14,15 +14,14 @@ use super::service::{ServiceInputs, VisibleService};
 use crate::imported_ports::RankedPort;
 use crate::{exported_ports, imported_ports};
 
-/// What one service adds to the desired state. The planner adds the listen ports of the gateways.
+/// What one service adds to the desired state.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ServicePlan {
     pub(crate) dns: Option<Arc<DnsService>>,
-    pub(crate) ingress: Vec<(ServicePortId, IngressRoute)>,
-    pub(crate) egress: Vec<(ServicePortId, EgressListener)>,
-    pub(crate) udp_ingress: Vec<(ServicePortId, IngressRoute)>,
-    pub(crate) udp_egress: Vec<(ServicePortId, EgressListener)>,
-    pub(crate) proxy_ports: Vec<(ServicePortId, Arc<ProxyPort>)>,
+    pub(crate) exports: Vec<(ServicePortId, IngressRoute)>,
+    pub(crate) imports: Vec<(ServicePortId, Arc<ImportedPort>)>,
+    pub(crate) udp_exports: Vec<(ServicePortId, IngressRoute)>,
+    pub(crate) udp_imports: Vec<(ServicePortId, Arc<ImportedPort>)>,
     /// When the plan changes without new input.
     pub(crate) next_change_at: Option<UnixMillis>,
 }
@@ -37,16 +36,15 @@ impl ServicePlan {
         let Some(service) = VisibleService::new(id, inputs, &context.cluster) else { return Self::default() };
         let [tcp, udp] = [Protocol::Tcp, Protocol::Udp]
             .map(|protocol| imported_ports::ports(&service, protocol, context, now));
-        let listeners = |ports: &[RankedPort<'_>]| {
-            ports.iter().map(|port| (port.id.clone(), port.for_gateways())).collect()
+        let imports = |ports: &[RankedPort<'_>]| {
+            ports.iter().map(|port| (port.id.clone(), port.import().into())).collect()
         };
         Self {
             dns: dns::records(&service, context).map(Arc::new),
-            ingress: exported_ports::routes(&service, Protocol::Tcp, context),
-            egress: listeners(&tcp),
-            udp_ingress: exported_ports::routes(&service, Protocol::Udp, context),
-            udp_egress: listeners(&udp),
-            proxy_ports: tcp.iter().map(|port| (port.id.clone(), port.for_proxies().into())).collect(),
+            exports: exported_ports::routes(&service, Protocol::Tcp, context),
+            imports: imports(&tcp),
+            udp_exports: exported_ports::routes(&service, Protocol::Udp, context),
+            udp_imports: imports(&udp),
             next_change_at: tcp.iter().chain(&udp).filter_map(|port| port.ranking.next_change_at).min(),
         }
     }

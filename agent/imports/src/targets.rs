@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use agent_data_plane::{ExpectedPeer, ServicePortId, Target, Via};
+use agent_data_plane::{ExpectedPeer, ServicePortId, Via};
 use agent_exports::local::{Backend, LocalExport};
+use agent_ir::Endpoint;
 use federation_model::export::Protocol;
 use federation_model::{Cluster, Export, MtlsMode, ServicePort, SpiffeId, TrustDomain};
 
@@ -24,7 +25,7 @@ pub(crate) fn ready_backends<'a>(
 
 /// Ready endpoints of this cluster, with equal weights. Endpoints that terminate mTLS from other clusters also get it from local
 /// clients, and may reject plaintext connections.
-pub(crate) fn local(own: &LocalExport, port: &ServicePort, context: &PlanContext) -> Vec<Target> {
+pub(crate) fn local(own: &LocalExport, port: &ServicePort, context: &PlanContext) -> Vec<Endpoint> {
     let is_tcp = port.protocol == Protocol::Tcp;
     let for_all = (is_tcp && own.gateways_forward)
         .then(|| mtls(&own.export, port, &context.trust_domain, &context.revoked));
@@ -38,12 +39,12 @@ pub(crate) fn local(own: &LocalExport, port: &ServicePort, context: &PlanContext
             },
             (None, _) => Via::Plain,
         };
-        Some(Target {
+        Some(Endpoint {
             zone: backend.zone.clone(),
-            ..Target::new(backend.address, context.cluster.clone(), via)
+            ..Endpoint::new(backend.address, context.cluster.clone(), via)
         })
     };
-    let mut targets: Vec<Target> = ready_backends(own, port).filter_map(target).collect();
+    let mut targets: Vec<Endpoint> = ready_backends(own, port).filter_map(target).collect();
     targets.sort_by_key(|target| target.address);
     targets
 }
@@ -55,15 +56,15 @@ pub(crate) fn remote(
     port: &ServicePort,
     cluster: &Cluster,
     revoked: &BTreeSet<SpiffeId>,
-) -> Vec<Target> {
+) -> Vec<Endpoint> {
     let Some(via) = mtls(export, port, &cluster.trust_domain, revoked) else { return Vec::new() };
     let target =
-        |(address, weight)| Target { weight, ..Target::new(address, cluster.id.clone(), via.clone()) };
+        |(address, weight)| Endpoint { weight, ..Endpoint::new(address, cluster.id.clone(), via.clone()) };
     cluster.gateway_weights().into_iter().map(target).collect()
 }
 
 /// Scales the weights of one cluster's targets so that together they have `weight` in their group.
-pub(crate) fn distribute_weight(weight: u32, mut targets: Vec<Target>) -> Vec<Target> {
+pub(crate) fn distribute_weight(weight: u32, mut targets: Vec<Endpoint>) -> Vec<Endpoint> {
     let total = targets.iter().fold(0_u64, |sum, target| sum.saturating_add(target.weight.into())).max(1);
     for target in &mut targets {
         let scaled = (u64::from(weight) * SCALE).saturating_mul(target.weight.into()) / total;
@@ -73,7 +74,7 @@ pub(crate) fn distribute_weight(weight: u32, mut targets: Vec<Target>) -> Vec<Ta
 }
 
 /// Divides the weights of a group by their greatest common divisor.
-pub(crate) fn reduce_weights(targets: &mut [Target]) {
+pub(crate) fn reduce_weights(targets: &mut [Endpoint]) {
     let divisor = targets.iter().fold(0, |divisor, target| gcd(divisor, target.weight)).max(1);
     for target in targets {
         target.weight = (target.weight / divisor).max(1);

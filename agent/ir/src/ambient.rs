@@ -1,15 +1,12 @@
 //! The pods that node proxies serve.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use agent_data_plane::machine::Registration;
-use agent_data_plane::sidecars::{MeshPeer, SidecarPod, Topology};
-use federation_model::Namespace;
 use serde::{Deserialize, Serialize};
 
-use crate::Ir;
+use crate::{Ir, Topology, Workload};
 
 /// The host in the SNI of a connection that names no service.
 pub const POD_HOST: &str = "pod";
@@ -23,22 +20,7 @@ pub struct AmbientNode {
     /// Its name and its zone.
     pub topology: Vec<Topology>,
     /// Its pods by UID, also those outside of the mesh, which can still have rules.
-    pub pods: BTreeMap<String, NodePod>,
-}
-
-/// A pod with a network namespace of its own.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NodePod {
-    /// Its namespace.
-    pub namespace: Namespace,
-    /// Its name.
-    pub name: String,
-    /// Its addresses.
-    pub addresses: Vec<IpAddr>,
-    /// What its rules depend on.
-    pub network: Arc<PodNetwork>,
-    /// Set if its labels ask for ambient mode.
-    pub member: Option<Arc<SidecarPod>>,
+    pub pods: BTreeMap<String, Arc<Workload>>,
 }
 
 /// What the redirection of a pod depends on.
@@ -62,17 +44,16 @@ pub struct PodNetwork {
 
 impl Ir {
     /// The virtual machine `namespace/machine:name`.
-    pub fn machine(&self, name: &str) -> Option<(&NodePod, &Registration)> {
+    pub fn machine(&self, name: &str) -> Option<(&Workload, &Registration)> {
         let pod = self.nodes.get(name)?.pods.values().next()?;
-        Some((pod, pod.network.machine.as_ref()?))
+        Some((pod, pod.network.as_ref()?.machine.as_ref()?))
     }
 
     /// The ambient pods (`namespace/name`) without the init container that waits for the rules.
     pub fn ambient_pods_without_wait(&self) -> BTreeSet<String> {
         let pods = self.nodes.values().flat_map(|node| node.pods.values());
-        pods.filter(|pod| pod.member.is_some() && !pod.network.waits_for_rules)
-            .map(|pod| format!("{}/{}", pod.namespace, pod.name))
-            .collect()
+        let waits = |pod: &Workload| pod.network.as_ref().is_some_and(|network| network.waits_for_rules);
+        pods.filter(|pod| pod.mode.is_ambient() && !waits(pod)).map(|pod| pod.key()).collect()
     }
 }
 
@@ -84,6 +65,6 @@ impl PodNetwork {
 }
 
 /// The host in the SNI for a pod, if `host` can be an address or a wildcard. Unlike Envoy, rustls rejects these.
-pub fn server_name(pod: Option<&MeshPeer>, host: impl ToString) -> String {
-    if pod.is_some_and(|pod| pod.is_ambient) { POD_HOST.to_owned() } else { host.to_string() }
+pub fn server_name(pod: Option<&Arc<Workload>>, host: impl ToString) -> String {
+    if pod.is_some_and(|pod| pod.mode.is_ambient()) { POD_HOST.to_owned() } else { host.to_string() }
 }

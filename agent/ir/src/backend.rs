@@ -5,18 +5,14 @@ use std::net::IpAddr;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
-use agent_data_plane::sidecars::{Topology, TopologyHints};
-use agent_data_plane::workload_info::WorkloadInfo;
-use agent_data_plane::{EgressListener, ServicePortId};
-use agent_policy::{BackendTls, Certificate, Domain, HashKey, TrafficPolicy};
+use agent_data_plane::ServicePortId;
+use agent_policy::{BackendTls, Certificate, Domain, HashKey, Source, TrafficPolicy};
 
 use crate::locality::LocalityOrder;
+use crate::{PortEndpoints, Topology, TopologyHints};
 
 /// Backends by their id.
 pub type Backends = BTreeMap<BackendId, Arc<Backend>>;
-
-/// The workloads of pods, by their addresses.
-pub type Workloads = BTreeMap<IpAddr, Arc<WorkloadInfo>>;
 
 /// A service port, or a subset of its endpoints.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,10 +37,10 @@ impl BackendId {
 /// What becomes a cluster in Envoy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Backend {
-    /// Its id.
+    /// The service port and the subset.
     pub id: BackendId,
     /// Addresses, protocol, and the endpoints by priority, each with its mTLS settings.
-    pub port: EgressListener,
+    pub port: PortEndpoints,
     /// The settings of its DestinationRule.
     pub policy: TrafficPolicy,
     /// The settings of its BackendTLSPolicy, at an ingress gateway.
@@ -55,10 +51,10 @@ pub struct Backend {
     pub hints: TopologyHints,
     /// The order of the endpoints by their distance from a client. It overrides the hints.
     pub locality: Option<LocalityOrder>,
-    /// Whether a target is an east-west gateway that stands for all endpoints of its cluster.
+    /// Whether an endpoint is an east-west gateway that stands for all endpoints of its cluster.
     pub has_gateway_target: bool,
-    /// The workloads of the local endpoints.
-    pub workloads: Workloads,
+    /// The ServiceEntry, DestinationRules and TCP route that define it. Its id names the Service or ServiceImport.
+    pub sources: Vec<Source>,
     /// Whether its endpoints can be in other clusters.
     pub spans_clusters: bool,
     /// The contents of the Secret that its DestinationRule names. With an error, it has no endpoints.
@@ -103,7 +99,7 @@ pub enum Discovery {
 
 impl Backend {
     /// A backend with static endpoints.
-    pub fn new(id: BackendId, port: EgressListener, policy: TrafficPolicy) -> Self {
+    pub fn new(id: BackendId, port: PortEndpoints, policy: TrafficPolicy) -> Self {
         Self {
             spans_clusters: id.domain == Domain::Clusterset,
             credentials: Ok(Credentials::default()),
@@ -115,13 +111,13 @@ impl Backend {
             hints: TopologyHints::new(),
             locality: None,
             has_gateway_target: false,
-            workloads: Workloads::new(),
+            sources: Vec::new(),
         }
     }
 
     /// The address of the pod, if it stands for one pod of a headless Service.
     pub fn pod(&self) -> Option<IpAddr> {
-        self.id.address.filter(|_| self.port.vip.is_empty())
+        if self.port.vip.is_empty() { self.id.address } else { None }
     }
 
     /// The name of the Secret with its [`Credentials`].
@@ -144,13 +140,13 @@ impl Backend {
     }
 
     /// The endpoints for clients on a node or in a zone, or at an unknown place in this cluster.
-    pub fn preferring(&self, place: Option<&Topology>) -> EgressListener {
+    pub fn preferring(&self, place: Option<&Topology>) -> PortEndpoints {
         let mut port = self.port.clone();
         if let Some(locality) = &self.locality {
             let zone = if let Some(Topology::Zone(zone)) = place { Some(zone.as_str()) } else { None };
-            port.groups = locality.apply(&port.groups, zone).into();
+            port.priorities = locality.apply(&port.priorities, zone).into();
         } else if let Some(preferred) = place.and_then(|place| self.hints.get(place)) {
-            port.demote(|target| !preferred.contains(&target.address.ip()));
+            port.demote(|endpoint| !preferred.contains(&endpoint.address.ip()));
         }
         port
     }

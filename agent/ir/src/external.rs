@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use agent_data_plane::ServicePortId;
 use agent_data_plane::sidecars::OutboundTrafficPolicy;
-use agent_policy::{Client, Clients, EntryPort, ExternalHost, Hostname, Sidecar};
+use agent_policy::{Client, Clients, EntryPort, ExternalHost, Hostname, Sidecar, Source};
 use federation_model::Namespace;
 
-use crate::{Backend, BackendId, Ir, Routes};
+use crate::{Backend, BackendId, ClientView, Routes};
 
 /// A port of a host, as one ServiceEntry declares it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,6 +32,8 @@ pub struct ExternalPort {
 /// A TCP or TLS route for an external service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StreamRoute {
+    /// The resource with the route.
+    pub source: Source,
     /// The clients to which it applies.
     pub clients: Clients,
     /// The name that they send; `None` for a TCP route.
@@ -58,7 +60,7 @@ impl ExternalPort {
 pub struct EgressScope {
     /// What happens to connections to other destinations.
     pub outbound: OutboundTrafficPolicy,
-    /// Positions in [`Ir::external`].
+    /// Positions in [`ClientView::external_ports`].
     pub external: Vec<usize>,
     /// The namespace of the client, if a TCP or TLS route names it.
     namespace: Option<Namespace>,
@@ -84,32 +86,39 @@ impl EgressScope {
     }
 }
 
-impl Ir {
-    /// The declaration of a port that clients in a namespace use. Without a namespace, the oldest one.
-    pub fn external_port(
-        &self,
-        id: &ServicePortId,
-        client: Option<&Namespace>,
-    ) -> Option<&Arc<ExternalPort>> {
-        let ports = self.external.iter().filter(|port| port.id.port == *id);
+impl<'a> ClientView<'a> {
+    /// All ports of external services. [`Self::egress_scope`] lists those of the client.
+    pub fn external_ports(self) -> &'a Arc<Vec<Arc<ExternalPort>>> {
+        &self.tables.external
+    }
+
+    /// The declaration of a port that the client uses. Without a namespace, the oldest one.
+    pub fn external_port(self, id: &ServicePortId) -> Option<&'a Arc<ExternalPort>> {
+        let client = self.client.namespace;
+        let ports = self.tables.external.iter().filter(|port| port.id.port == *id);
         let ranked = ports.filter_map(|port| Some((client.is_some() && port.rank(client)?, port)));
         ranked.min_by_key(|(rank, _)| *rank).map(|(_, port)| port)
     }
 
     /// The destinations of a sidecar.
-    pub fn egress_scope(&self, client: Client<'_>) -> EgressScope {
-        let sidecar = self.egress.select(client);
-        let outbound = sidecar.and_then(|sidecar| sidecar.outbound).unwrap_or(self.outbound);
+    pub fn egress_scope(self) -> EgressScope {
+        let (client, sidecar) = (self.client, self.sidecar().map(|(_, sidecar)| sidecar));
+        let outbound = sidecar.and_then(|sidecar| sidecar.outbound).unwrap_or(self.tables.outbound);
         // With ALLOW_ANY, a sidecar also forwards connections to hosts that are not listed; in Istio without rules and mTLS.
-        let restricts = outbound == OutboundTrafficPolicy::RegistryOnly || self.egress.semantics.is_istio();
+        let restricts =
+            outbound == OutboundTrafficPolicy::RegistryOnly || self.tables.sidecars.semantics.is_istio();
         let restriction = sidecar.filter(|sidecar| sidecar.hosts.is_some() && restricts);
         let restriction = restriction.map(|sidecar| (sidecar.clone(), client.namespace.cloned()));
-        let mut named =
-            self.external.iter().flat_map(|port| &port.streams).flat_map(|route| route.clients.listed());
+        let mut named = self
+            .tables
+            .external
+            .iter()
+            .flat_map(|port| &port.streams)
+            .flat_map(|route| route.clients.listed());
         let namespace = named.find(|named| client.namespace == Some(named)).cloned();
         let scope = EgressScope { outbound, namespace, external: Vec::new(), restriction };
         let mut preferred = BTreeMap::new();
-        for (index, port) in self.external.iter().enumerate() {
+        for (index, port) in self.tables.external.iter().enumerate() {
             if let Some(rank) = port.rank(client.namespace)
                 && scope.includes(&port.id, &port.host.namespace)
             {

@@ -4,10 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
-use agent_data_plane::EgressListener;
 use agent_policy::{Destination, Ingress, RouteKind};
 
-use crate::{Backend, Unresolved, WorkloadClass};
+use crate::{Backend, PortEndpoints, Unresolved, WorkloadClass};
 
 /// What the Envoys of one ingress gateway share.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,7 +20,7 @@ pub struct IngressGateway {
     /// The backend of each destination of these routes.
     pub backends: BTreeMap<(Destination, RouteProtocol), Result<Arc<Backend>, Unresolved>>,
     /// The weighted endpoints of each UDP listener.
-    pub udp: BTreeMap<NonZeroU16, EgressListener>,
+    pub udp: BTreeMap<NonZeroU16, PortEndpoints>,
 }
 
 /// The Envoys of a gateway. Names have the form `namespace/name`.

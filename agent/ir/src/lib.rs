@@ -1,70 +1,65 @@
-//! The intermediate representation (IR) of the mesh: what all resources of a cluster mean together, with every reference resolved.
-//! `agent-plan` translates resources into it, `agent-xds` encodes it, and statuses and diagnostics read it.
+//! The intermediate representation (IR): what all resources of a cluster mean together, with every reference resolved. `agent-imports`
+//! and `agent-translate` write it. The configuration of all proxies, DNS, statuses and diagnostics are derived from it.
 //!
-//! Reading order: [`Ir`] → [`Catalog`] (resolves destinations) → [`Backend`] → [`Routes`] → [`ExternalPort`] → [`IngressGateway`] →
-//! [`Policies`]. With [`memo`], unchanged parts are shared between versions.
+//! Reading order: [`Ir`] → [`Clusterset`] and [`dns`] → [`Workload`] → [`Endpoint`] → [`Backend`] → [`Catalog`] (resolves destinations) →
+//! [`Routes`] → [`ClientView`] and [`Proxy`] (what applies to one client or Envoy). With [`memo`], versions share their unchanged parts.
 
 mod ambient;
 mod backend;
 mod catalog;
+mod client;
+mod clusterset;
 pub mod dns;
+mod east_west;
+mod endpoint;
 mod external;
 mod ingress;
 mod locality;
 pub mod memo;
 mod policies;
+mod proxy;
 mod routes;
 pub mod waypoint;
+mod workload;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use agent_data_plane::sidecars::{MeshPeer, OutboundTrafficPolicy, SidecarPod};
-use agent_data_plane::{EgressListener, GatewayConfig, ServicePortId, Target, Via};
-use agent_policy::envoy_filter::EnvoyFilters;
-use agent_policy::telemetry::Telemetries;
-use agent_policy::{Client, ClientClass, DestinationRules, Domain, Sidecars};
+use agent_data_plane::{ServicePortId, Trust, Via};
 
-pub use ambient::{AmbientNode, AmbientNodes, NodePod, POD_HOST, PodNetwork, server_name};
-pub use backend::{Backend, BackendId, Backends, Credentials, Discovery, SecretError, Workloads};
+pub use ambient::{AmbientNode, AmbientNodes, POD_HOST, PodNetwork, server_name};
+pub use backend::{Backend, BackendId, Backends, Credentials, Discovery, SecretError};
 pub use catalog::{Catalog, CatalogEntry, Origin, Unresolved};
+pub use client::{BackendLayers, ClientBackends, ClientView, Scoped, ScopedTables};
+pub use clusterset::{Clusterset, ImportedPort, Imports};
+pub use east_west::GatewayEncoder;
+pub use endpoint::{Endpoint, PortEndpoints, Priority, RemoteEndpoint};
 pub use external::{EgressScope, ExternalPort, StreamRoute};
 pub use ingress::{GatewayMembers, IngressGateway, RouteProtocol};
-pub use locality::LocalityOrder;
+pub use locality::{ClusterLocality, LocalityOrder, Topology, TopologyHints};
 pub use policies::{Policies, WorkloadClass};
+pub use proxy::{Proxy, Role};
 pub use routes::{RouteTable, Routes};
-
-/// Backends by the clients that use them.
-pub type ClientBackends = BTreeMap<ClientClass, Arc<Backends>>;
+pub use workload::{DataPlaneMode, Workload, Workloads};
 
 /// The mesh of one cluster. A change of endpoints replaces only the fields that contain endpoints.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ir {
-    /// Trust bundles, exports and imports, as the east-west gateways have them.
-    pub federation: Arc<GatewayConfig>,
+    /// Trust domains, exports and imports.
+    pub clusterset: Arc<Clusterset>,
+    /// False if it has only the clusterset and the backends of imports.
+    pub has_mesh: bool,
     /// All services with their ports and subsets.
     pub catalog: Arc<Catalog>,
-    /// The TCP ports of local and imported services, and their subsets.
-    pub backends: Arc<Backends>,
-    /// The backends that differ for a class of sidecars, also external ones.
-    pub client_backends: Arc<ClientBackends>,
-    /// The DestinationRules, which define these classes.
-    pub rules: Arc<DestinationRules>,
+    /// Backends, routes and other resources that depend on the client. See [`Ir::for_client`] and [`Proxy`].
+    pub scoped: Scoped,
     /// The endpoints of local Services, before routes and DestinationRules apply.
-    pub local_ports: Arc<BTreeMap<ServicePortId, EgressListener>>,
-    /// The HTTP routes of local and imported services.
-    pub routes: Arc<RouteTable>,
-    /// The ports of external services. Those of older ServiceEntries come first.
-    pub external: Arc<Vec<Arc<ExternalPort>>>,
-    /// The `Sidecar` resources, for [`Ir::egress_scope`].
-    pub egress: Sidecars,
-    /// The default for connections to unknown destinations.
-    pub outbound: OutboundTrafficPolicy,
-    /// The pods with a sidecar, or in ambient mode.
-    pub pods: Arc<BTreeMap<IpAddr, MeshPeer>>,
-    /// The same pods by `namespace/name`, also those without an address.
-    pub sidecars: Arc<BTreeMap<String, Arc<SidecarPod>>>,
+    pub local_ports: Arc<BTreeMap<ServicePortId, PortEndpoints>>,
+    /// All pods and virtual machines.
+    pub workloads: Arc<Workloads>,
+    /// The exports of single StatefulSet pods, which have no Service, by the address of the pod.
+    pub pod_exports: BTreeMap<IpAddr, Vec<ServicePortId>>,
     /// The nodes with a node proxy.
     pub nodes: Arc<AmbientNodes>,
     /// The waypoints of ambient pods.
@@ -75,24 +70,36 @@ pub struct Ir {
     pub policies: Arc<Policies>,
     /// The backends of external authorizers, by the name of the provider.
     pub authorizers: Arc<BTreeMap<String, BackendId>>,
-    /// What proxies report.
-    pub telemetry: Arc<Telemetries>,
-    /// Patches for the listeners of proxies.
-    pub envoy_filters: Arc<EnvoyFilters>,
 }
 
+/// Caches the backends for [`Ir::without_mesh`].
+pub type ImportBackends = memo::MemoTable<ServicePortId, Arc<ImportedPort>, Backend>;
+
 impl Ir {
-    /// A backend, as a client sees it.
-    pub fn backend(&self, id: &BackendId, client: Client<'_>) -> Option<&Arc<Backend>> {
-        self.own_backends(client).and_then(|(_, own)| own.get(id)).or_else(|| match id.domain {
-            Domain::External => self.external_port(&id.port, client.namespace)?.backend(id),
-            _ => self.backends.get(id),
-        })
+    /// The IR for east-west gateways, and for standalone Envoys that follow no routes and policies.
+    pub fn without_mesh(clusterset: Arc<Clusterset>, cache: &mut ImportBackends) -> Self {
+        let backends = cache
+            .update(clusterset.imports.clone(), |id, import| import.backend(id, &clusterset.trust.cluster));
+        let backends = backends.into_iter().map(|(_, backend)| (backend.id.clone(), Arc::clone(backend)));
+        Self {
+            clusterset,
+            has_mesh: false,
+            catalog: Arc::default(),
+            scoped: ScopedTables { backends: Arc::new(backends.collect()), ..ScopedTables::default() }.into(),
+            local_ports: Arc::default(),
+            workloads: Arc::default(),
+            pod_exports: BTreeMap::new(),
+            nodes: Arc::default(),
+            waypoints: Arc::default(),
+            ingresses: Some(BTreeMap::new()),
+            policies: Arc::default(),
+            authorizers: Arc::default(),
+        }
     }
 
-    /// The class of a client, and the backends that differ for it. `None` if there are none.
-    pub fn own_backends(&self, client: Client<'_>) -> Option<(&ClientClass, &Arc<Backends>)> {
-        self.client_backends.get_key_value(&self.rules.class(client.namespace?, client.labels))
+    /// The local cluster, and the trust domains of all clusters.
+    pub fn trust(&self) -> &Arc<Trust> {
+        &self.clusterset.trust
     }
 
     /// The ingress gateway with this Deployment.
@@ -100,20 +107,11 @@ impl Ir {
         self.ingresses.as_ref()?.get(name)
     }
 
-    /// The ingress gateway of a pod with a service account, and the name of its Deployment.
-    pub fn ingress_of(&self, pod: &str, account: &str) -> Option<(&String, &Arc<IngressGateway>)> {
-        let ranked = self.ingresses.iter().flatten().filter_map(|entry| match &entry.1.members {
-            GatewayMembers::Pods(pods) => pods.contains(pod).then_some((0, entry)),
-            GatewayMembers::Account(name) => (name == account).then_some((1, entry)),
-        });
-        ranked.min_by_key(|(rank, _)| *rank).map(|(_, entry)| entry)
-    }
-
     /// How a sidecar connects to the address of a pod.
-    pub fn pod_target(&self, address: SocketAddr) -> Target {
-        let peer = self.pods.get(&address.ip()).filter(|peer| peer.mtls.contains(address.port()));
-        let host = server_name(peer, address.ip());
-        let via = Via::sidecar(address.port(), host, peer.map(|peer| peer.id.clone()));
-        Target::new(address, self.federation.cluster.clone(), via)
+    pub fn pod_endpoint(&self, address: SocketAddr) -> Endpoint {
+        let pod = self.workloads.at(address.ip());
+        let identity = pod.and_then(|pod| pod.mtls_identity(address.port())).cloned();
+        let via = Via::sidecar(address.port(), server_name(pod, address.ip()), identity);
+        Endpoint::new(address, self.trust().cluster.clone(), via)
     }
 }

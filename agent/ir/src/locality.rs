@@ -1,12 +1,14 @@
 //! Orders the endpoints of a backend by their distance from a client.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 
-use agent_data_plane::proxy_imports::ClusterLocality;
-use agent_data_plane::{Target, TargetGroup};
 use agent_policy::{Locality, LocalityLb, LocalityPattern};
-use federation_model::ClusterId;
+use federation_model::ids::{NetworkId, Region};
+use federation_model::{ClusterId, Zone};
+
+use crate::{Endpoint, Priority};
 
 /// The weight of one percent of `distribute`. It is divided between the endpoints of a locality.
 const PERCENT: usize = 10_000;
@@ -28,49 +30,52 @@ pub struct LocalityOrder {
 
 impl LocalityOrder {
     /// The priorities for a client in this zone, or in that of its cluster.
-    pub(crate) fn apply(&self, groups: &[TargetGroup], zone: Option<&str>) -> Vec<TargetGroup> {
+    pub(crate) fn apply(&self, priorities: &[Priority], zone: Option<&str>) -> Vec<Priority> {
         let client = self.locality(&self.cluster, zone);
         let shares = self.setting.shares(client);
         if shares.is_none() && !matches!(self.setting, LocalityLb::Failover { .. }) {
-            return groups.to_vec();
+            return priorities.to_vec();
         }
-        let priorities: Vec<Vec<Target>> = if self.keeps_priorities {
-            groups.iter().map(|group| group.targets.clone()).collect()
+        let priorities: Vec<Vec<Endpoint>> = if self.keeps_priorities {
+            priorities.iter().map(|group| group.endpoints.clone()).collect()
         } else {
             // The weights of different priorities are not comparable.
-            let targets =
-                groups.iter().flat_map(|group| &group.targets).map(|it| Target { weight: 1, ..it.clone() });
-            let (last, first) = targets.partition(|target| self.impaired.contains(&target.cluster));
+            let endpoints = priorities
+                .iter()
+                .flat_map(|group| &group.endpoints)
+                .map(|it| Endpoint { weight: 1, ..it.clone() });
+            let (last, first) = endpoints.partition(|endpoint| self.impaired.contains(&endpoint.cluster));
             vec![first, last]
         };
-        let ordered = priorities.into_iter().flat_map(|targets| match shares {
-            Some(shares) => vec![self.distribute(&targets, shares)],
-            None => self.by_rank(targets, client),
+        let ordered = priorities.into_iter().flat_map(|endpoints| match shares {
+            Some(shares) => vec![self.distribute(&endpoints, shares)],
+            None => self.by_rank(endpoints, client),
         });
-        ordered.filter(|targets| !targets.is_empty()).map(|targets| TargetGroup { targets }).collect()
+        ordered.filter(|endpoints| !endpoints.is_empty()).map(|endpoints| Priority { endpoints }).collect()
     }
 
-    fn by_rank(&self, targets: Vec<Target>, client: Locality<'_>) -> Vec<Vec<Target>> {
-        let mut ranks: BTreeMap<_, Vec<Target>> = BTreeMap::new();
-        for target in targets {
-            ranks.entry(self.setting.rank(client, self.of(&target))).or_default().push(target);
+    fn by_rank(&self, endpoints: Vec<Endpoint>, client: Locality<'_>) -> Vec<Vec<Endpoint>> {
+        let mut ranks: BTreeMap<_, Vec<Endpoint>> = BTreeMap::new();
+        for endpoint in endpoints {
+            ranks.entry(self.setting.rank(client, self.of(&endpoint))).or_default().push(endpoint);
         }
         ranks.into_values().collect()
     }
 
     /// As in Istio, localities without a share get no requests.
-    fn distribute(&self, targets: &[Target], shares: &[(LocalityPattern, u32)]) -> Vec<Target> {
+    fn distribute(&self, endpoints: &[Endpoint], shares: &[(LocalityPattern, u32)]) -> Vec<Endpoint> {
         let of_locality = |(pattern, percent): &(LocalityPattern, u32)| {
-            let matching: Vec<_> = targets.iter().filter(|target| pattern.matches(self.of(target))).collect();
+            let matching: Vec<_> =
+                endpoints.iter().filter(|endpoint| pattern.matches(self.of(endpoint))).collect();
             let weight =
                 percent.saturating_mul(u32::try_from(PERCENT / matching.len().max(1)).unwrap_or(1)).max(1);
-            matching.into_iter().map(move |target| Target { weight, ..target.clone() })
+            matching.into_iter().map(move |endpoint| Endpoint { weight, ..endpoint.clone() })
         };
         shares.iter().flat_map(of_locality).collect()
     }
 
-    fn of<'a>(&'a self, target: &'a Target) -> Locality<'a> {
-        self.locality(&target.cluster, target.zone.as_ref().map(|zone| zone.as_str()))
+    fn of<'a>(&'a self, endpoint: &'a Endpoint) -> Locality<'a> {
+        self.locality(&endpoint.cluster, endpoint.zone.as_ref().map(|zone| zone.as_str()))
     }
 
     fn locality<'a>(&'a self, cluster: &'a ClusterId, zone: Option<&'a str>) -> Locality<'a> {
@@ -83,3 +88,26 @@ impl LocalityOrder {
         }
     }
 }
+
+/// Where a cluster is.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ClusterLocality {
+    /// Its network.
+    pub network: NetworkId,
+    /// Its region.
+    pub region: Option<Region>,
+    /// Its zone, if it has only one.
+    pub zone: Option<Zone>,
+}
+
+/// Where a client runs, as in the hints of an EndpointSlice.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Topology {
+    /// On this node.
+    Node(String),
+    /// In this zone.
+    Zone(String),
+}
+
+/// The endpoints of a Service that clients prefer, by where they run.
+pub type TopologyHints = BTreeMap<Topology, BTreeSet<IpAddr>>;

@@ -3,6 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// `old` if it equals `new`, so that later comparisons are cheap.
+pub fn reuse<T: PartialEq>(old: Option<&Arc<T>>, new: T) -> Arc<T> {
+    match old {
+        Some(old) if **old == new => Arc::clone(old),
+        _ => Arc::new(new),
+    }
+}
+
 /// The result for the last input.
 #[derive(Debug)]
 pub struct Memo<I, O>(Option<(I, Arc<O>)>);
@@ -18,10 +26,7 @@ impl<I: PartialEq, O: PartialEq> Memo<I, O> {
     pub fn get(&mut self, input: I, compute: impl FnOnce(&I) -> O) -> Arc<O> {
         let output = match self.0.take() {
             Some((last, output)) if last == input => output,
-            last => {
-                let new = compute(&input);
-                last.map(|(_, old)| old).filter(|old| **old == new).unwrap_or_else(|| Arc::new(new))
-            }
+            last => reuse(last.as_ref().map(|(_, old)| old), compute(&input)),
         };
         self.0 = Some((input, Arc::clone(&output)));
         output

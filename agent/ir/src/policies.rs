@@ -26,7 +26,7 @@ impl WorkloadClass {
 }
 
 /// All policies, and the effective ones of the known classes.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub struct Policies {
     /// All policies.
     pub all: Arc<SecurityPolicies>,

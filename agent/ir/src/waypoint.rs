@@ -4,12 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use agent_data_plane::sidecars::SidecarPod;
-use agent_data_plane::{ExpectedPeer, Target, Via};
-use agent_policy::{Client, PortRoute, USE_WAYPOINT};
+use agent_data_plane::{ExpectedPeer, Via};
+use agent_policy::{Domain, USE_WAYPOINT};
 use federation_model::{AppProtocol, ClusterId, Namespace, SpiffeId};
 
-use crate::{Backend, BackendId, Ir, Routes};
+use crate::{BackendId, Endpoint, Ir, Workload};
 
 /// The port of all waypoints.
 pub const PORT: u16 = 15_008;
@@ -29,7 +28,7 @@ pub struct Waypoint {
     /// The ready ones.
     pub endpoints: BTreeSet<SocketAddr>,
     /// The pods that use them, by UID.
-    pub pods: BTreeMap<String, Arc<SidecarPod>>,
+    pub pods: BTreeMap<String, Arc<Workload>>,
     /// The addresses of these pods.
     pub addresses: BTreeSet<IpAddr>,
 }
@@ -57,66 +56,59 @@ pub fn pod_name(uid: &str) -> String {
 
 /// The SNI of a client that wants the routes of a service port.
 pub fn service_name(id: &BackendId) -> String {
-    format!("outbound_.{}_._.{}", id.port.port, id.host())
-}
-
-/// The routes that a waypoint follows: those that do not depend on the client.
-pub fn applicable(routes: &Routes) -> impl Fn(&PortRoute) -> bool {
-    routes.rules.applicable(Client::UNKNOWN)
+    agent_data_plane::sni(id.port.port.get(), "", id.host())
 }
 
 impl Waypoint {
     /// Its ready Envoys.
-    pub fn targets(&self, sni: String, cluster: &ClusterId) -> impl Iterator<Item = Target> {
+    pub fn envoys(&self, sni: String, cluster: &ClusterId) -> impl Iterator<Item = Endpoint> {
         let via = Via::Mtls {
             sni,
             trust_domain: self.id.trust_domain().clone(),
             expect: ExpectedPeer::OneOf([self.id.clone()].into()),
         };
-        self.endpoints.iter().map(move |address| Target::new(*address, cluster.clone(), via.clone()))
+        self.endpoints.iter().map(move |address| Endpoint::new(*address, cluster.clone(), via.clone()))
     }
 
-    /// Whether it can route to a local target. Any other pod would take the waypoint for the client.
-    pub fn serves(&self, target: &Target) -> bool {
-        target.via != Via::Plain && self.addresses.contains(&target.address.ip())
+    /// Whether it can route to a local endpoint. Any other pod would take the waypoint for the client.
+    pub fn serves(&self, endpoint: &Endpoint) -> bool {
+        endpoint.via != Via::Plain && self.addresses.contains(&endpoint.address.ip())
     }
 }
 
 impl Ir {
     /// The waypoint that the labels of an ambient pod name, if it exists.
-    pub fn waypoint(
-        &self,
-        namespace: &Namespace,
-        labels: &BTreeMap<String, String>,
-    ) -> Option<&Arc<Waypoint>> {
-        self.waypoints.get(&(namespace.clone(), labels.get(USE_WAYPOINT)?.clone()))
+    pub fn waypoint(&self, pod: &Workload) -> Option<&Arc<Waypoint>> {
+        self.waypoints.get(&(pod.namespace.clone(), pod.labels.get(USE_WAYPOINT)?.clone()))
     }
 
     /// The waypoint that routes the requests of ambient clients to a service port. It must serve the local endpoints of all destinations, and
     /// there must be one. Without routes, only HTTP/2 needs it, to balance requests.
-    pub fn routing_waypoint(&self, backend: &Backend) -> Option<&Arc<Waypoint>> {
-        let namespace = &backend.id.port.service.namespace;
-        let (routes, app) = (self.routes.get(&backend.id), backend.port.app);
-        if self.waypoints.is_empty()
-            || app == AppProtocol::Tcp
+    pub fn routing_waypoint(&self, id: &BackendId) -> Option<&Arc<Waypoint>> {
+        if self.waypoints.is_empty() || id.domain == Domain::External {
+            return None;
+        }
+        let view = self.for_waypoints();
+        let (backend, routes) = (view.backend(id)?, view.routes().get(id));
+        let app = backend.port.app;
+        if app == AppProtocol::Tcp
             || backend.pod().is_some()
             || (routes.is_none() && app != AppProtocol::Http2)
         {
             return None;
         }
         let mut local = Vec::new();
-        for id in routes.iter().flat_map(|routes| routes.destinations.values().flatten()).chain([&backend.id])
-        {
-            let (port, before) = (
-                &self.backends.get(id).filter(|_| id.port.service.namespace == *namespace)?.port,
-                local.len(),
-            );
-            local.extend(port.targets().filter(|target| target.cluster == self.federation.cluster));
-            if local.len() == before && port.targets().next().is_some() {
+        for to in routes.iter().flat_map(|routes| routes.destinations.values().flatten()).chain([id]) {
+            if to.domain == Domain::External || to.port.service.namespace != id.port.service.namespace {
+                return None;
+            }
+            let (port, before) = (&view.backend(to)?.port, local.len());
+            local.extend(port.endpoints().filter(|endpoint| endpoint.cluster == self.trust().cluster));
+            if local.len() == before && port.endpoints().next().is_some() {
                 return None;
             }
         }
-        let waypoint = self.waypoint(namespace, &self.pods.get(&local.first()?.address.ip())?.labels)?;
-        local.iter().all(|target| waypoint.serves(target)).then_some(waypoint)
+        let waypoint = self.waypoint(local.first()?.workload.as_ref()?)?;
+        local.iter().all(|endpoint| waypoint.serves(endpoint)).then_some(waypoint)
     }
 }

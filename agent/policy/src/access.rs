@@ -5,6 +5,7 @@
 
 mod aliases;
 mod authorizer;
+mod checks;
 mod decide;
 mod effective;
 mod evaluate;
@@ -26,6 +27,7 @@ use crate::Text;
 pub use agent_data_plane::client_rules::{ClientIdentity, Glob};
 pub use aliases::TrustDomainAliases;
 pub use authorizer::{Authorizer, AuthorizerProtocol};
+pub use checks::{ConnectionChecks, ExportScopes, PolicyStage};
 pub use decide::{Call, Connection, Decision, Sent, Verdict};
 pub use effective::{Authorization, EffectivePolicies, NamedRule, RuleSet};
 pub use glob::glob_regex;

@@ -29,17 +29,19 @@ mod rule_lookup;
 mod semantics;
 mod service_entry;
 mod sidecar;
+mod source;
 mod tcp;
 pub mod telemetry;
 mod text;
 
 pub use access::{
     AMBIGUOUS_PATH, Attribute, Authorization, AuthorizationPolicy, AuthorizationRule, Authorizer,
-    AuthorizerProtocol, ByNamespace, Call, ClaimHeader, ClientIdentity, Condition, Connection, Decision,
-    EffectivePolicies, GatewayTarget, Glob, IpRange, LimitScope, NamedRule, PolicyAction, PolicyTarget,
-    RateLimitPolicy, RequestAuthentication, RequestLimit, RuleSet, SecurityPolicies, Selection, Selective,
-    Sent, TokenHeader, TokenIssuer, TokenKeys, TrustDomainAliases, USE_WAYPOINT, Verdict, any_reading,
-    gateway_labels, glob_regex, path_condition, selects_gateways,
+    AuthorizerProtocol, ByNamespace, Call, ClaimHeader, ClientIdentity, Condition, Connection,
+    ConnectionChecks, Decision, EffectivePolicies, ExportScopes, GatewayTarget, Glob, IpRange, LimitScope,
+    NamedRule, PolicyAction, PolicyStage, PolicyTarget, RateLimitPolicy, RequestAuthentication, RequestLimit,
+    RuleSet, SecurityPolicies, Selection, Selective, Sent, TokenHeader, TokenIssuer, TokenKeys,
+    TrustDomainAliases, USE_WAYPOINT, Verdict, any_reading, gateway_labels, glob_regex, path_condition,
+    selects_gateways,
 };
 pub use action::{Action, HeaderChanges, PathRewrite, Redirect, RedirectPort};
 pub use client_tls::{ServerTls, TlsFiles, TlsMode};
@@ -65,5 +67,6 @@ pub use rule_lookup::{ClientClass, DestinationRules, RuleEntry};
 pub use semantics::{ISTIO_ROOT, Semantics};
 pub use service_entry::{EntryPort, ExternalHost, Resolution, ServiceEntry, WorkloadEntry};
 pub use sidecar::{EgressHost, EgressNamespace, IngressListener, Sidecar, Sidecars};
+pub use source::Source;
 pub use tcp::{StreamRule, TcpRule};
 pub use text::{Path, Pattern, PatternError, Text};

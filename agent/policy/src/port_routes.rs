@@ -7,13 +7,13 @@ use std::sync::Arc;
 
 use federation_model::Namespace;
 
-use crate::{Action, Clients, HttpMatch, HttpRoutes, Order, Precedence, Request};
+use crate::{Action, Clients, HttpMatch, HttpRoutes, Order, Precedence, Request, Source};
 
 /// What one resource says about a service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServiceRoutes {
-    /// The resource, for example `VirtualService shop/reviews`.
-    pub name: Arc<str>,
+    /// The resource with the routes.
+    pub source: Source,
     /// Its rules.
     pub routes: Arc<HttpRoutes>,
     /// The clients to which they apply.
@@ -29,8 +29,14 @@ pub struct ServiceRoutes {
 impl ServiceRoutes {
     /// The routes of the resource `key`, for all clients and ports.
     pub fn new(kind: RouteKind, key: impl Display, routes: Arc<HttpRoutes>) -> Self {
-        let name = format!("{} {key}", kind.as_str()).into();
-        Self { name, routes, clients: Clients::All, ports: None, replaces_others: false, kind }
+        Self {
+            source: Source::new(kind.as_str(), key),
+            routes,
+            clients: Clients::All,
+            ports: None,
+            replaces_others: false,
+            kind,
+        }
     }
 }
 
@@ -65,6 +71,8 @@ pub struct PortRoutes(pub Vec<PortRoute>);
 pub struct PortRoute {
     /// The resource and the rule, for example `VirtualService shop/reviews, rule 2`.
     pub source: Arc<str>,
+    /// The resource with the rule.
+    pub resource: Source,
     /// The kind of the resource.
     pub kind: RouteKind,
     /// The clients to which it applies.
@@ -101,7 +109,7 @@ impl PortRoutes {
         let grpc = resources.iter().filter(|resource| resource.kind == RouteKind::Grpc);
         let grpc: Vec<&Clients> = grpc.map(|resource| &resource.clients).collect();
         resources.retain(|resource| resource.kind != RouteKind::Http || !grpc.contains(&&resource.clients));
-        resources.sort_by_key(|resource| (&resource.routes.created, &resource.name));
+        resources.sort_by_key(|resource| (&resource.routes.created, &resource.source));
         let entries = |resource: &ServiceRoutes| entries(resource, port).into_iter().peekable();
         let mut resources: Vec<_> = resources.into_iter().map(entries).collect();
         let mut merged = Vec::new();
@@ -148,18 +156,19 @@ impl PortRoute {
 
 /// The conditions of one resource for a port, in its order.
 fn entries(resource: &ServiceRoutes, port: NonZeroU16) -> Vec<PortRoute> {
-    let ServiceRoutes { name, routes, clients, replaces_others, kind, .. } = resource;
+    let ServiceRoutes { routes, clients, replaces_others, kind, .. } = resource;
     let mut entries = Vec::new();
     for (number, rule) in (1..).zip(&routes.rules) {
         let of_rule =
             rule.name.as_ref().map_or_else(|| format!("rule {number}"), |rule| format!("rule {rule}"));
-        let source: Arc<str> = format!("{name}, {of_rule}").into();
+        let source: Arc<str> = format!("{}, {of_rule}", resource.source).into();
         let action = Arc::new(rule.action.clone());
         let all = [HttpMatch::default()];
         let matches = if rule.matches.is_empty() { all.as_slice() } else { &rule.matches };
         let of_port = matches.iter().filter(|matching| matching.port.is_none_or(|other| other == port.get()));
         entries.extend(of_port.map(|matching| PortRoute {
             source: Arc::clone(&source),
+            resource: resource.source.clone(),
             kind: *kind,
             clients: clients.clone(),
             replaces_others: *replaces_others,
@@ -194,7 +203,7 @@ mod tests {
         let routes =
             HttpRoutes { parents: Vec::new(), clients: Clients::All, rules, order, created: String::new() };
         ServiceRoutes {
-            name: "resource".into(),
+            source: Source::new("HTTPRoute", "shop/web"),
             routes: routes.into(),
             clients,
             ports: None,

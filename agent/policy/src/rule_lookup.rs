@@ -8,7 +8,8 @@ use std::sync::Arc;
 use federation_model::Namespace;
 
 use crate::{
-    Client, Clients, DestinationRule, RootNamespaces, RuleHost, Semantics, TrafficPolicy, matches_labels,
+    Client, Clients, DestinationRule, RootNamespaces, RuleHost, Semantics, Source, TrafficPolicy,
+    matches_labels,
 };
 
 /// The DestinationRules of a cluster.
@@ -31,6 +32,8 @@ pub struct RuleEntry {
     pub namespace: Namespace,
     /// Its name. If several were merged, that of the oldest.
     pub name: Arc<str>,
+    /// This resource, and the newer ones that were merged into it.
+    pub sources: Vec<Source>,
     /// Its settings.
     pub rule: Arc<DestinationRule>,
 }
@@ -71,12 +74,15 @@ impl DestinationRules {
                 RuleHost::Wildcard(host) => (vec![host.to_string()], true),
             };
             for host in hosts {
-                let of_host = match host.strip_prefix('*').filter(|_| expands) {
-                    Some(suffix) => all.wildcards.entry(suffix.to_owned()).or_default(),
-                    None => all.exact.entry(host).or_default(),
+                let of_host = match host.strip_prefix('*') {
+                    Some(suffix) if expands => all.wildcards.entry(suffix.to_owned()).or_default(),
+                    _ => all.exact.entry(host).or_default(),
                 };
                 match of_host.iter_mut().find(|older| semantics.is_istio() && older.has_clients_of(&entry)) {
-                    Some(older) => merge(Arc::make_mut(&mut older.rule), &entry.rule),
+                    Some(older) => {
+                        merge(Arc::make_mut(&mut older.rule), &entry.rule);
+                        older.sources.extend_from_slice(&entry.sources);
+                    }
                     None => of_host.push(entry.clone()),
                 }
             }
@@ -171,5 +177,13 @@ fn merge(older: &mut DestinationRule, newer: &DestinationRule) {
     }
     for (name, subset) in &newer.subsets {
         older.subsets.entry(name.clone()).or_insert_with(|| subset.clone());
+    }
+}
+
+/// Writes `shop,app=cart`.
+impl fmt::Display for ClientClass {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.namespace)?;
+        self.labels.iter().try_for_each(|(name, value)| write!(f, ",{name}={value}"))
     }
 }

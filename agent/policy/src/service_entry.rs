@@ -9,7 +9,7 @@ use agent_data_plane::machine::Registration;
 use federation_model::{AppProtocol, Namespace};
 use serde::{Deserialize, Serialize};
 
-use crate::{Clients, Hostname, ServiceRoutes, StreamRule};
+use crate::{Clients, Hostname, ServiceRoutes, Source, StreamRule};
 
 /// Hosts that one resource declares. They have the same ports and endpoints.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,6 +93,8 @@ impl WorkloadEntry {
 /// A host of a [`ServiceEntry`], with the resources that apply to it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExternalHost {
+    /// The ServiceEntry, or the VirtualService that implies one.
+    pub source: Source,
     /// The host.
     pub host: Hostname,
     /// The namespace of the ServiceEntry.

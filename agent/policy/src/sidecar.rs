@@ -7,7 +7,7 @@ use agent_data_plane::sidecars::OutboundTrafficPolicy;
 use federation_model::{AppProtocol, Namespace};
 use serde::{Deserialize, Serialize};
 
-use crate::{Client, ConnectionLimits, Hostname, RootNamespaces, Semantics};
+use crate::{Client, ConnectionLimits, Hostname, RootNamespaces, Semantics, Source};
 
 /// What one resource says about the connections of sidecars.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -65,7 +65,7 @@ pub enum EgressNamespace {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Sidecars {
     /// By namespace, the oldest first.
-    pub by_namespace: BTreeMap<Namespace, Vec<Sidecar>>,
+    pub by_namespace: BTreeMap<Namespace, Vec<(Source, Sidecar)>>,
     /// Their resources without a selector apply to namespaces without any.
     pub root: RootNamespaces,
     /// With Istio's, `hosts` also applies with `ALLOW_ANY`.
@@ -74,13 +74,12 @@ pub struct Sidecars {
 
 impl Sidecars {
     /// The resource for a client: of its pod, or else of its namespace, or else of all namespaces.
-    pub fn select(&self, client: Client<'_>) -> Option<&Sidecar> {
+    pub fn select(&self, client: Client<'_>) -> Option<&(Source, Sidecar)> {
         let in_namespace = |namespace| self.by_namespace.get(namespace).into_iter().flatten();
-        let selects = |sidecar: &&Sidecar| {
-            let is_label = |(name, value): (&String, &String)| client.labels.get(name) == Some(value);
-            !sidecar.selector.is_empty() && sidecar.selector.iter().all(is_label)
+        let selects = |(_, sidecar): &&(Source, Sidecar)| {
+            !sidecar.selector.is_empty() && crate::matches_labels(&sidecar.selector, client.labels)
         };
-        let is_for_all = |sidecar: &&Sidecar| sidecar.selector.is_empty();
+        let is_for_all = |(_, sidecar): &&(Source, Sidecar)| sidecar.selector.is_empty();
         let own = || client.namespace.into_iter().flat_map(in_namespace);
         let of_root = || self.root.iter().flat_map(in_namespace).find(is_for_all);
         own().find(selects).or_else(|| own().find(is_for_all)).or_else(of_root)
@@ -142,6 +141,9 @@ mod tests {
                 (shop, vec![of_shop.clone(), of_pod.clone()]),
                 (root, vec![selected_in_root, of_all.clone()]),
             ]
+            .map(|(namespace, all)| {
+                (namespace, all.into_iter().map(|it| (Source::new("Sidecar", "a/b"), it)).collect())
+            })
             .into(),
             root: "isthmus-system".parse().unwrap(),
             semantics: Default::default(),
@@ -151,7 +153,10 @@ mod tests {
             [(&shop, "web", of_pod), (&shop, "db", of_shop), (&demo, "web", of_all)]
         {
             let labels = [("app".to_owned(), app.to_owned())].into();
-            assert_eq!(all.select(Client { namespace: Some(namespace), labels: &labels }), Some(&expected));
+            assert_eq!(
+                all.select(Client { namespace: Some(namespace), labels: &labels }).unwrap().1,
+                expected
+            );
         }
     }
 

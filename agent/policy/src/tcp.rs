@@ -5,7 +5,7 @@ use std::num::NonZeroU16;
 use federation_model::Namespace;
 use serde::{Deserialize, Serialize};
 
-use crate::{Clients, Destination, Hostname};
+use crate::{Clients, Destination, Hostname, Source};
 
 /// Distributes the connections to a service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,6 +19,8 @@ pub struct TcpRule {
 /// A TCP or TLS route of sidecars.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StreamRule {
+    /// The resource with the route.
+    pub source: Source,
     /// The clients to which it applies.
     pub clients: Clients,
     /// The name that they send; `None` for a TCP route.

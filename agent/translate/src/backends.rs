@@ -7,9 +7,12 @@ pub(crate) mod headless;
 
 use std::sync::Arc;
 
-use agent_data_plane::{EgressListener, ServicePortId, Target, TargetGroup, Via};
-use agent_ir::{Backend, BackendId, Backends, CatalogEntry, LocalityOrder, Origin, Workloads};
-use agent_policy::{Balancing, Client, Domain, LocalityLb, Subset, TrafficPolicy};
+use agent_data_plane::{ServicePortId, Via};
+use agent_ir::{
+    Backend, BackendId, Backends, CatalogEntry, Endpoint, LocalityOrder, Origin, PortEndpoints, Priority,
+    TopologyHints,
+};
+use agent_policy::{Balancing, Client, Domain, LocalityLb, RuleEntry, Source, Subset, TrafficPolicy};
 use federation_model::{AppProtocol, Namespace};
 
 use self::client_tls::Caller;
@@ -25,14 +28,23 @@ pub(crate) fn with_subsets(id: &BackendId, entry: &CatalogEntry) -> impl Iterato
     subsets.map(|subset| BackendId { subset, ..id.clone() })
 }
 
+/// What the DestinationRule of a client says about a backend.
+#[derive(Default)]
+pub(crate) struct AppliedRule<'a> {
+    pub(crate) policy: TrafficPolicy,
+    subset: Option<&'a Subset>,
+    sources: Vec<Source>,
+}
+
 impl Context<'_> {
     /// The backends of clients without rules of their own.
-    pub(crate) fn backends(&self, headless: &HeadlessPods) -> Backends {
+    pub(crate) fn backends(&self, headless: &HeadlessPods, last: &Backends) -> Backends {
         let all = self
             .catalog
             .ports()
             .flat_map(|(id, _, entry)| self.port_backends(&id, entry, headless, Client::UNKNOWN));
-        all.map(|backend| (backend.id.clone(), backend.into())).collect()
+        all.map(|backend| (backend.id.clone(), agent_ir::memo::reuse(last.get(&backend.id), backend)))
+            .collect()
     }
 
     /// The backends of a sidecar for one service port.
@@ -59,85 +71,93 @@ impl Context<'_> {
         id: &BackendId,
         owner: &Namespace,
         client: Client<'_>,
-    ) -> Option<(TrafficPolicy, Option<&Subset>)> {
-        let rule = self.routing.destination_rules.select(&id.host(), owner, client).map(|entry| &entry.rule);
+    ) -> Option<AppliedRule<'_>> {
+        let Some(RuleEntry { rule, sources, .. }) =
+            self.routing.destination_rules.select(&id.host(), owner, client)
+        else {
+            return id.subset.is_none().then(AppliedRule::default);
+        };
         let subset = match &id.subset {
-            Some(name) => Some(rule?.subsets.get(name)?),
+            Some(name) => Some(rule.subsets.get(name)?),
             None => None,
         };
-        let policy = rule.map(|rule| rule.policy_of(id.port.port.get(), subset)).unwrap_or_default();
-        Some((self.settings.semantics.complete_policy(policy), subset))
+        let policy = self.settings.semantics.complete_policy(rule.policy_of(id.port.port.get(), subset));
+        Some(AppliedRule { policy, subset, sources: sources.clone() })
     }
 
     /// A backend with the endpoints of its service. `None` for an external service.
     pub(crate) fn backend(&self, id: BackendId, client: Client<'_>, caller: Caller) -> Option<Backend> {
         let owner = id.port.service.namespace.clone();
-        let (mut policy, subset) = self.rule_for(&id, &owner, client)?;
+        let AppliedRule { mut policy, subset, sources } = self.rule_for(&id, &owner, client)?;
         let (port, hints) = match id.domain {
             Domain::Cluster => (
-                self.workloads.ports.get(&id.port)?.clone(),
+                self.local_ports.get(&id.port)?.clone(),
                 self.mesh.services.get(&id.port.service)?.hints.clone(),
             ),
-            Domain::Clusterset => (self.federation.proxy_port(&id.port)?, Default::default()),
+            Domain::Clusterset => {
+                // Traffic between clusters always uses mTLS.
+                policy.tls = None;
+                (self.imported_port(&id.port)?, TopologyHints::new())
+            }
             Domain::External => return None,
         };
-        // Traffic between clusters always uses mTLS.
-        policy.tls.take_if(|_| id.domain == Domain::Clusterset);
-        let mut backend = Backend { hints, ..Backend::new(id, port, policy) };
+        let mut backend = Backend { hints, sources, ..Backend::new(id, port, policy) };
         self.apply_connection_settings(&mut backend, &owner, client, caller);
         if backend.id.domain == Domain::Cluster {
             self.complete_local(&mut backend);
         }
         if let Some((name, subset)) = backend.id.subset.as_ref().zip(subset) {
-            backend.port.filter_map_targets(|target| self.select(target, &backend.id.port, name, subset));
+            backend.port.filter_map(|endpoint| self.select(endpoint, &backend.id.port, name, subset));
         }
         backend.locality = self.locality(&backend);
-        backend.has_gateway_target = backend.port.has_gateway_target(&self.federation.cluster);
-        backend.workloads = self.local_workloads(&backend.port);
+        backend.has_gateway_target = backend.port.has_gateway_target(&self.clusterset.trust.cluster);
+
         Some(backend)
+    }
+
+    /// An imported port whose local endpoints have their workloads.
+    fn imported_port(&self, id: &ServicePortId) -> Option<PortEndpoints> {
+        let mut port = self.clusterset.imports.get(id)?.port.clone();
+        let is_local = |endpoint: &Endpoint| endpoint.cluster == self.clusterset.trust.cluster;
+        if port.endpoints().any(is_local) {
+            let endpoints =
+                Arc::make_mut(&mut port.priorities).iter_mut().flat_map(|priority| &mut priority.endpoints);
+            for endpoint in endpoints.filter(|endpoint| is_local(endpoint)) {
+                endpoint.workload = self.workloads.at(endpoint.address.ip()).cloned();
+            }
+        }
+        Some(port)
     }
 
     /// Leaves the choice of the endpoint to kube-proxy, or adds the endpoints of other clusters after the local ones.
     fn complete_local(&self, Backend { id, port, policy, spans_clusters, .. }: &mut Backend) {
-        let local = &self.federation.cluster;
+        let local = &self.clusterset.trust.cluster;
         if let (Some(Balancing::Passthrough), Some(address), None) =
             (&policy.balancing, id.address, &id.subset)
         {
-            let identity = |target: &Target| {
-                Some(
-                    self.workloads
-                        .pods
-                        .get(&target.address.ip())
-                        .filter(|_| target.via != Via::Plain)?
-                        .id
-                        .clone(),
-                )
+            let identity = |endpoint: &Endpoint| match endpoint.via {
+                Via::Plain => None,
+                Via::Mtls { .. } => Some(endpoint.workload.as_ref()?.id.clone()),
             };
-            let identities: Option<Vec<_>> = port.targets().map(identity).collect();
+            let identities: Option<Vec<_>> = port.endpoints().map(identity).collect();
             let via = Via::sidecar(id.port.port.get(), id.host(), identities.unwrap_or_default());
-            let targets = vec![Target::new((address, id.port.port.get()).into(), local.clone(), via)];
-            if port.targets().count() > 0 {
-                port.groups = vec![TargetGroup { targets }].into();
+            let endpoints = vec![Endpoint::new((address, id.port.port.get()).into(), local.clone(), via)];
+            if port.endpoints().count() > 0 {
+                port.priorities = vec![Priority { endpoints }].into();
             }
         } else if policy.origination().is_none()
             && self.catalog.get(id.domain, &id.port.service).is_some_and(|entry| entry.spans_clusters)
-            && let Some(mut import) = self.federation.proxy_port(&id.port)
+            && let Some(mut import) = self.imported_port(&id.port)
         {
-            import.filter_map_targets(|target| (target.cluster != *local).then_some(target));
-            Arc::make_mut(&mut port.groups).extend(import.groups.iter().cloned());
+            import.filter_map(|endpoint| (endpoint.cluster != *local).then_some(endpoint));
+            Arc::make_mut(&mut port.priorities).extend(import.priorities.iter().cloned());
             (port.connect_timeout, *spans_clusters) = (import.connect_timeout, true);
         }
     }
 
-    fn local_workloads(&self, port: &EgressListener) -> Workloads {
-        let local = port.targets().filter(|target| target.cluster == self.federation.cluster);
-        let known = local.filter_map(|target| self.workloads.infos.get_key_value(&target.address.ip()));
-        known.map(|(address, workload)| (*address, Arc::clone(workload))).collect()
-    }
-
     /// `localityLbSetting` overrides `trafficDistribution`. It also orders the clusters, unless a FailoverPolicy does.
     fn locality(&self, Backend { id, policy, spans_clusters, hints, .. }: &Backend) -> Option<LocalityOrder> {
-        let import = self.federation.proxies.ports.get(&id.port).filter(|_| *spans_clusters);
+        let import = if *spans_clusters { self.clusterset.imports.get(&id.port) } else { None };
         let (setting, keeps_priorities) = match &policy.locality {
             Some(setting) if *setting != LocalityLb::Disabled => {
                 (setting.clone(), import.is_some_and(|import| import.has_failover_policy))
@@ -150,36 +170,45 @@ impl Context<'_> {
             {
                 (LocalityLb::same_zone(), true)
             }
-            _ => import.filter(|import| import.prefers_zone).map(|_| (LocalityLb::same_zone(), true))?,
+            _ if import?.prefers_zone => (LocalityLb::same_zone(), true),
+            _ => return None,
         };
         Some(LocalityOrder {
             setting,
-            cluster: self.federation.cluster.clone(),
-            localities: Arc::clone(&self.federation.proxies.localities),
+            cluster: self.clusterset.trust.cluster.clone(),
+            localities: Arc::clone(&self.clusterset.localities),
             keeps_priorities,
             impaired: import.map(|import| import.impaired.clone()).unwrap_or_default(),
         })
     }
 
     /// The east-west gateway of a cluster without an endpoint list selects its endpoints by the subset in the SNI.
-    fn select(&self, mut target: Target, id: &ServicePortId, name: &str, subset: &Subset) -> Option<Target> {
-        subset.cluster().is_none_or(|cluster| target.cluster.as_str() == cluster).then_some(())?;
-        if !subset.has_pod_labels() {
-            return Some(target);
+    fn select(
+        &self,
+        mut endpoint: Endpoint,
+        id: &ServicePortId,
+        name: &str,
+        subset: &Subset,
+    ) -> Option<Endpoint> {
+        if subset.cluster().is_some_and(|cluster| endpoint.cluster.as_str() != cluster) {
+            return None;
         }
-        match (&mut target.remote, &mut target.via) {
-            (Some(remote), _) => {
-                subset.selects(&remote.class.labels).then_some(())?;
+        if !subset.has_pod_labels() {
+            return Some(endpoint);
+        }
+        match (&mut endpoint.remote, &mut endpoint.via) {
+            (Some(remote), _) if subset.selects(&remote.class.labels) => {
                 let remote = Arc::make_mut(remote);
                 remote.selector = remote.selector.clone().within(subset.pod_labels());
-                target.address = remote.placeholder();
+                endpoint.address = remote.placeholder();
             }
-            (None, Via::Mtls { sni, .. }) if target.cluster != self.federation.cluster => {
+            (None, Via::Mtls { sni, .. }) if endpoint.cluster != self.clusterset.trust.cluster => {
                 *sni = id.subset_sni(&name.to_ascii_lowercase());
             }
-            (None, _) => subset.selects(self.workloads.labels.get(&target.address.ip())?).then_some(())?,
+            (None, _) if subset.selects(&endpoint.workload.as_ref()?.labels) => {}
+            _ => return None,
         }
-        Some(target)
+        Some(endpoint)
     }
 
     /// A TCP route replaces the endpoints of its port, so a changed weight changes no listener. It overrides topology hints and localities.
@@ -197,9 +226,9 @@ impl Context<'_> {
             let destinations: Vec<_> = destinations.collect();
             let timeouts = destinations.iter().map(|(port, _)| port.connect_timeout);
             backend.port.connect_timeout = timeouts.fold(backend.port.connect_timeout, Ord::max);
-            backend.port.groups = traffic_split(&destinations);
-            backend.has_gateway_target = backend.port.has_gateway_target(&self.federation.cluster);
-            backend.workloads = self.local_workloads(&backend.port);
+            backend.port.priorities = traffic_split(&destinations);
+            backend.has_gateway_target = backend.port.has_gateway_target(&self.clusterset.trust.cluster);
+            backend.sources.push(route.source.clone());
             (backend.hints, backend.locality) = Default::default();
         }
         backend
@@ -207,17 +236,17 @@ impl Context<'_> {
 }
 
 /// The endpoints of all destinations, with weights that give each destination its share.
-pub(crate) fn traffic_split(destinations: &[(EgressListener, u32)]) -> Arc<Vec<TargetGroup>> {
+pub(crate) fn traffic_split(destinations: &[(PortEndpoints, u32)]) -> Arc<Vec<Priority>> {
     let total: u64 = destinations.iter().map(|(_, weight)| u64::from(*weight)).sum();
     let mut merged = Vec::new();
     for (port, weight) in destinations.iter().filter(|(_, weight)| *weight > 0) {
         let share = TOTAL_WEIGHT * u64::from(*weight) / total;
-        merged.resize(merged.len().max(port.groups.len()), TargetGroup { targets: Vec::new() });
-        for (merged, group) in merged.iter_mut().zip(port.groups.iter()) {
-            let sum: u64 = group.targets.iter().map(|target| u64::from(target.weight)).sum();
-            merged.targets.extend(group.targets.iter().map(|target| {
-                let weight = share * u64::from(target.weight) / sum.max(1);
-                Target { weight: u32::try_from(weight.max(1)).unwrap_or(u32::MAX), ..target.clone() }
+        merged.resize(merged.len().max(port.priorities.len()), Priority { endpoints: Vec::new() });
+        for (merged, group) in merged.iter_mut().zip(port.priorities.iter()) {
+            let sum: u64 = group.endpoints.iter().map(|endpoint| u64::from(endpoint.weight)).sum();
+            merged.endpoints.extend(group.endpoints.iter().map(|endpoint| {
+                let weight = share * u64::from(endpoint.weight) / sum.max(1);
+                Endpoint { weight: u32::try_from(weight.max(1)).unwrap_or(u32::MAX), ..endpoint.clone() }
             }));
         }
     }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use agent_data_plane::{EgressListener, ServicePortId};
-use agent_ir::{Catalog, CatalogEntry};
+use agent_data_plane::ServicePortId;
+use agent_ir::{Catalog, CatalogEntry, Imports};
 use agent_policy::{Domain, Routing, RuleEntry};
 
 use super::MeshSettings;
@@ -11,7 +11,7 @@ use crate::cluster::MeshObjects;
 
 pub(crate) fn catalog(
     mesh: &MeshObjects,
-    imports: &BTreeMap<ServicePortId, EgressListener>,
+    imports: &Imports,
     routing: &Routing,
     settings: &MeshSettings,
 ) -> Catalog {
@@ -26,7 +26,8 @@ pub(crate) fn catalog(
         ((Domain::Cluster, id.clone()), entry)
     });
     let mut services: BTreeMap<_, _> = local.collect();
-    for (id, port) in imports {
+    for (id, import) in imports {
+        let port = &import.port;
         let entry = services.entry((Domain::Clusterset, id.service.clone())).or_default();
         entry.addresses.clone_from(&port.vip);
         entry.sticky = port.sticky;

@@ -1,23 +1,19 @@
-//! The cluster's own Services, as its sidecars use them.
+//! The decoded Services, pods and nodes of the local cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
-use agent_data_plane::sidecars::{PortSet, TopologyHints};
+use agent_data_plane::sidecars::PortSet;
 use agent_data_plane::workload_info::WorkloadInfo;
-use agent_data_plane::{EgressListener, ServicePortId, Target, Via};
 use agent_inject::gateway::MANAGED_LABEL;
 use agent_inject::istio::Topology;
-use agent_ir::PodNetwork;
+use agent_ir::{PodNetwork, TopologyHints};
 use agent_objects::{LocalObjects, ObjectKey, Resource, RouteObject, Slices};
-use agent_policy::Domain;
 use federation_model::export::Protocol;
-use federation_model::{AppProtocol, ClusterId, Namespace, PortName, ServiceId, ServicePort, Zone};
+use federation_model::{AppProtocol, Namespace, PortName, ServiceId, ServicePort, Zone};
 use k8s_openapi::api::core::v1::Service;
-
-use crate::workloads::peer_authentication::Peers;
 
 mod ambient;
 pub mod machines;
@@ -26,7 +22,6 @@ mod topology;
 use agent_exports::derive::{cluster_ip_ports, service_backends};
 use agent_exports::local::InvalidExport;
 pub use ambient::AmbientSettings;
-pub(crate) use ambient::ambient_nodes;
 
 use crate::ingress::NamespaceLabels;
 
@@ -49,26 +44,10 @@ pub struct MeshObjects {
     pub routes: BTreeMap<RouteKey, Arc<RouteObject>>,
 }
 
-/// The labels of pods by their addresses.
-pub type PodLabels = BTreeMap<IpAddr, Arc<BTreeMap<String, String>>>;
-
 impl MeshObjects {
-    /// The labels of all pods.
-    pub fn pod_labels(&self) -> PodLabels {
-        self.by_address(|pod| Arc::clone(&pod.labels))
-    }
-
     /// The pods of ingress and egress gateways.
     pub(crate) fn gateway_pods(&self) -> impl Iterator<Item = &Arc<MeshPod>> {
-        let is_managed =
-            |pod: &MeshPod| pod.labels.get(MANAGED_LABEL.0).is_some_and(|manager| manager == MANAGED_LABEL.1);
-        self.pods_without_sidecar.values().filter(move |pod| pod.gateway.is_some() || is_managed(pod))
-    }
-
-    /// A part of each pod, by its addresses.
-    pub(crate) fn by_address<T>(&self, part: impl Fn(&MeshPod) -> T) -> BTreeMap<IpAddr, T> {
-        let pods = self.pods_without_sidecar.values().chain(self.pods.values());
-        pods.flat_map(|pod| pod.addresses.iter().map(|address| (*address, part(pod)))).collect()
+        self.pods_without_sidecar.values().filter(|pod| pod.is_gateway())
     }
 
     /// The Services in files. An invalid one has no ports.
@@ -87,7 +66,7 @@ impl MeshObjects {
 /// The kind of a route, with its namespace and name.
 pub type RouteKey = (&'static Resource, ObjectKey);
 
-/// A pod with a sidecar.
+/// A decoded Pod. The translation makes it an [`agent_ir::Workload`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MeshPod {
     /// Its namespace.
@@ -108,6 +87,14 @@ pub struct MeshPod {
     pub gateway: Option<Topology>,
     /// For the node proxy. `None` without a network namespace of its own.
     pub network: Option<Arc<PodNetwork>>,
+}
+
+impl MeshPod {
+    /// Whether it belongs to an ingress or egress gateway.
+    pub(crate) fn is_gateway(&self) -> bool {
+        self.gateway.is_some()
+            || self.labels.get(MANAGED_LABEL.0).is_some_and(|manager| manager == MANAGED_LABEL.1)
+    }
 }
 
 /// A Service.
@@ -191,43 +178,6 @@ impl MeshService {
             hints: topology::hints(slices),
         }))
     }
-}
-
-/// The service ports for sidecars. They use mTLS for endpoints whose sidecar accepts it, and accept only the identity of the
-/// endpoint's service account.
-pub fn ports(
-    objects: &MeshObjects,
-    peers: &Peers,
-    cluster: &ClusterId,
-) -> BTreeMap<ServicePortId, EgressListener> {
-    let mut ports = BTreeMap::new();
-    for (service, MeshService { addresses, ports: of_service, sticky, node_local, .. }) in
-        objects.services.iter().map(|(id, service)| (id, service.as_ref()))
-    {
-        for MeshPort { port, app, endpoints, zones, .. } in of_service {
-            let host = Domain::Cluster.host(service);
-            let target = |address: &SocketAddr| {
-                let via = Via::sidecar(port.get(), &host, peers.identity(address).cloned());
-                Target {
-                    zone: zones.get(&address.ip()).cloned(),
-                    ..Target::new(*address, cluster.clone(), via)
-                }
-            };
-            // All sidecars get the same endpoints, so kube-proxy selects those of the node. It needs the address of the Service.
-            let own_address = addresses.first().map(|address| SocketAddr::new(*address, port.get()));
-            let targets: Vec<Target> = match own_address {
-                Some(address) if *node_local => vec![target(&address)],
-                _ => endpoints.iter().map(target).collect(),
-            };
-            let listener = EgressListener {
-                vip: addresses.clone(),
-                sticky: *sticky,
-                ..EgressListener::new(*app, targets)
-            };
-            ports.insert(ServicePortId { service: service.clone(), port: *port }, listener);
-        }
-    }
-    ports
 }
 
 #[cfg(test)]

@@ -1,4 +1,65 @@
-//! DOC
+//! Completes the exports with the workloads, DestinationRules and policies that the proxies also get.
 
-pub mod authorization;
-pub mod subsets;
+mod authorization;
+
+use std::sync::Arc;
+
+use agent_exports::listing::EndpointLister;
+use agent_exports::{ClusterFacts, LocalView};
+use agent_ir::Workloads;
+use agent_objects::LocalObjects;
+use agent_policy::{AuthorizationPolicy, ByNamespace, Client, DestinationRules, Domain, Subset};
+
+use crate::Translator;
+use crate::cluster::MeshObjects;
+use crate::security::shared::share_policies;
+
+/// The inputs of a translation that exist before the imports are planned.
+#[derive(Debug, Clone, Copy)]
+pub struct ExportInput<'a> {
+    /// The local cluster.
+    pub facts: &'a ClusterFacts,
+    /// The resources of users.
+    pub objects: &'a LocalObjects,
+    /// Services and pods. Until they are listed, exports get only their policies.
+    pub mesh: Option<&'a Arc<MeshObjects>>,
+    /// The AuthorizationPolicies of other clusters.
+    pub shared_policies: &'a ByNamespace<AuthorizationPolicy>,
+}
+
+impl Translator {
+    /// Adds endpoint lists, subsets and policies. It runs the first steps of [`Self::translate`], which then reuses their results.
+    pub fn complete_exports(
+        &mut self,
+        view: &mut LocalView,
+        lister: &mut EndpointLister,
+        input: ExportInput<'_>,
+    ) {
+        let ExportInput { facts, objects, mesh, shared_policies } = input;
+        if let Some(mesh) = mesh {
+            let workloads = self.workloads(objects, mesh, &facts.trust_domain);
+            lister.apply(view, &facts.trust_domain, &workloads);
+            add_subsets(view, &self.routing(objects).destination_rules, &workloads);
+        }
+        share_policies(view, objects);
+        let policies = self.security_policies(objects, shared_policies, &facts.trust_domain);
+        authorization::add_gateway_access(view, objects, &policies);
+    }
+}
+
+/// Clients of other clusters that have no endpoint list name a subset in the SNI.
+fn add_subsets(view: &mut LocalView, rules: &DestinationRules, workloads: &Workloads) {
+    for (id, own) in &mut view.exports {
+        let rule_in = |domain: Domain| rules.select(&domain.host(id), &id.namespace, Client::UNKNOWN);
+        let Some(entry) = rule_in(Domain::Clusterset).or_else(|| rule_in(Domain::Cluster)) else { continue };
+        let addresses = |subset: &Subset| {
+            let ready = own.backends.iter().filter(|backend| backend.ready).map(|backend| backend.address);
+            ready
+                .filter(|address| workloads.at(address.ip()).is_some_and(|pod| subset.selects(&pod.labels)))
+                .collect()
+        };
+        let of_pods = entry.rule.subsets.iter().filter(|(_, subset)| subset.has_pod_labels());
+        Arc::make_mut(own).subsets =
+            of_pods.map(|(name, subset)| (name.to_ascii_lowercase(), addresses(subset))).collect();
+    }
+}

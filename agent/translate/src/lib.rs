@@ -1,4 +1,7 @@
-//! DOC
+//! Translates the resources of a cluster and its imports into the IR, and derives statuses and findings from the result. Pure.
+//!
+//! Reading order: [`cluster`] (decoded pods and Services) → [`Translator`] → [`workloads`] → [`routing`] (precedence and scope of routes) →
+//! [`security`] → `exports` → `catalog` → `backends` → [`ingress`] → [`status`] → [`analysis`].
 
 pub mod analysis;
 mod backends;
@@ -9,10 +12,12 @@ pub mod routing;
 pub mod security;
 mod settings;
 pub mod status;
-pub mod translator;
+pub mod testing;
+mod translator;
 pub mod workloads;
 
-pub mod exports;
+mod exports;
 
+pub use exports::ExportInput;
 pub use settings::MeshSettings;
 pub use translator::{Input, Translation, Translator};

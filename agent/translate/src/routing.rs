@@ -8,7 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use agent_objects::{LocalObjects, Table};
-use agent_policy::{DestinationRule, DestinationRules, Domain, RouteKind, Routing, RuleEntry, ServiceRef};
+use agent_policy::{
+    DestinationRule, DestinationRules, Domain, RouteKind, Routing, RuleEntry, ServiceRef, Source,
+};
 
 use self::delegates::with_delegates;
 use self::scope::Attached;
@@ -82,6 +84,7 @@ pub fn destination_rules(rules: &Table<DestinationRule>, settings: &MeshSettings
         Some(RuleEntry {
             namespace: key.namespace.parse().ok()?,
             name: Arc::clone(&key.name),
+            sources: vec![Source::new("DestinationRule", key)],
             rule: Arc::clone(rule),
         })
     });

@@ -5,10 +5,9 @@ use std::sync::Arc;
 
 use agent_data_plane::sidecars::OutboundTrafficPolicy;
 use agent_inject::gateway::Exposure;
-use agent_objects::LocalObjects;
 use agent_policy::telemetry::Providers;
-use agent_policy::{Authorizer, RootNamespaces, SecurityPolicies, Semantics, TrustDomainAliases};
-use federation_model::{Namespace, TrustDomain};
+use agent_policy::{Authorizer, RootNamespaces, Semantics, TrustDomainAliases};
+use federation_model::Namespace;
 
 use crate::cluster::AmbientSettings;
 
@@ -42,13 +41,6 @@ pub struct MeshSettings {
 }
 
 impl MeshSettings {
-    /// The local security policies. `own` is the local trust domain.
-    pub fn security_policies(&self, objects: &LocalObjects, own: &TrustDomain) -> SecurityPolicies {
-        let mut policies = crate::security::security_policies(objects, &self.root);
-        self.aliases.expand(&mut policies.rules, own);
-        policies
-    }
-
     /// Whether the agent reads the Secrets that resources name.
     pub fn may_read_secrets(&self) -> bool {
         self.read_secrets || (self.ingress_namespace.is_some() && self.ingress.enabled)

@@ -1,25 +1,21 @@
-//! The translation from resources to the [`Ir`].
-//!
-//! Reading order: [`Translator::translate`] → `catalog` → `backends` → `client_tls` → `headless` → `external` → `clients` → `gateways`.
-//! [`crate::cluster`] and [`crate::ingress`] have the rules for precedence and attachment.
+//! The steps of the translation, and their caches.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use agent_data_plane::GatewayConfig;
 use agent_ir::memo::{Memo, MemoTable};
 use agent_ir::{
-    BackendId, Backends, Catalog, ClientBackends, ExternalPort, Ir, Policies, RouteTable, Routes,
-    WorkloadClass,
+    AmbientNodes, BackendId, Backends, Catalog, ClientBackends, Clusterset, ExternalPort, Ir, RouteTable,
+    Routes, ScopedTables, Workloads,
 };
-use agent_objects::{LocalObjects, ObjectKey, Table};
+use agent_objects::{LocalObjects, ObjectKey, PeerAuthentication, Table};
 use agent_policy::envoy_filter::{EnvoyFilter, EnvoyFilters};
-use agent_policy::telemetry::{Telemetries, Telemetry};
+use agent_policy::telemetry::{Providers, Telemetries, Telemetry};
 use agent_policy::{
-    AuthorizationPolicy, ByNamespace, Client, DestinationRules, Domain, HashKey, Routing, SecurityPolicies,
-    ServiceRoutes, StreamRule,
+    AuthorizationPolicy, ByNamespace, Client, DestinationRules, Domain, HashKey, Routing, ServiceRoutes,
+    StreamRule,
 };
-use federation_model::ServiceId;
+use federation_model::{ClusterId, ServiceId, TrustDomain};
 
 use crate::MeshSettings;
 use crate::backends::headless::HeadlessPods;
@@ -28,8 +24,11 @@ use crate::catalog::catalog;
 use crate::cluster::MeshObjects;
 use crate::ingress::backends::GatewayPlanner;
 use crate::ingress::contents::{Contents, Reference};
-use crate::ingress::{EnvoyState, Ingresses, backends};
-use crate::workloads::{Pods, WorkloadInput, Workloads};
+use crate::ingress::{EnvoyState, Ingresses};
+use crate::routing::{routing, routing_resources};
+use crate::security::{SecurityCache, by_namespace};
+use crate::workloads::peer_authentication::PeerPolicies;
+use crate::workloads::{self, LocalPorts};
 
 /// Everything that a translation reads.
 #[derive(Debug, Clone, Copy)]
@@ -39,7 +38,7 @@ pub struct Input<'a> {
     /// Services and pods.
     pub mesh: &'a Arc<MeshObjects>,
     /// Imports in the order of failover, exports and trust bundles.
-    pub federation: &'a Arc<GatewayConfig>,
+    pub clusterset: &'a Arc<Clusterset>,
     /// The AuthorizationPolicies of other clusters.
     pub shared_policies: &'a ByNamespace<AuthorizationPolicy>,
     /// The last JWKS of each URL.
@@ -61,6 +60,10 @@ pub struct Translation {
     pub mesh: Arc<MeshObjects>,
     /// The Secrets and ConfigMaps that ingress gateways and DestinationRules need.
     pub references: BTreeSet<Reference>,
+    /// Why the Secrets of DestinationRules cannot be used, by their names.
+    pub(crate) secret_errors: BTreeMap<String, String>,
+    /// What Telemetry resources can name.
+    pub(crate) providers: Arc<Providers>,
 }
 
 /// Translates successive inputs. Each field caches one step, by the inputs of that step.
@@ -69,9 +72,12 @@ pub struct Translation {
 /// a new Secret or JWKS has been read.
 #[derive(Debug, Default)]
 pub struct Translator {
-    settings: Arc<MeshSettings>,
+    pub(crate) settings: Arc<MeshSettings>,
     routing: Memo<LocalObjects, Routing>,
-    workloads: Memo<WorkloadInput, Workloads>,
+    workloads: Memo<(Arc<MeshObjects>, Table<PeerAuthentication>, TrustDomain), Workloads>,
+    pub(crate) security: SecurityCache,
+    local_ports: Memo<(Arc<MeshObjects>, Arc<Workloads>, ClusterId), LocalPorts>,
+    nodes: Memo<Arc<Workloads>, AmbientNodes>,
     catalog: Memo<(Services, Arc<Routing>), Catalog>,
     backends: Memo<BackendInput, Backends>,
     port_routes: MemoTable<BackendId, RouteInput, Routes>,
@@ -79,7 +85,7 @@ pub struct Translator {
     routes: Memo<(Arc<Catalog>, Arc<Routing>, HeadlessPods), RouteTable>,
     external: Memo<ExternalInput, Vec<Arc<ExternalPort>>>,
     gateways: GatewayPlanner,
-    policies: Memo<(Arc<SecurityPolicies>, BTreeSet<WorkloadClass>), Policies>,
+
     telemetry: Memo<Table<Telemetry>, Telemetries>,
     envoy_filters: Memo<Table<EnvoyFilter>, EnvoyFilters>,
     /// Whether all Secrets in use were read once.
@@ -88,34 +94,22 @@ pub struct Translator {
 
 type ByService<T> = BTreeMap<(Domain, ServiceId), T>;
 /// Local and imported services.
-type Services = (Arc<MeshObjects>, Arc<GatewayConfig>);
+type Services = (Arc<MeshObjects>, Arc<Clusterset>);
 type BackendInput =
     (Services, Arc<Workloads>, Arc<Catalog>, Arc<DestinationRules>, ByService<Vec<StreamRule>>, HeadlessPods);
 type RouteInput = (Vec<ServiceRoutes>, Option<HashKey>, Arc<Catalog>);
-type ExternalInput = (Arc<Catalog>, Arc<Routing>, Arc<Pods>);
+type ExternalInput = (Arc<Catalog>, Arc<Routing>, Arc<Workloads>);
 
 /// The results of the first steps, which the later ones read.
 pub(crate) struct Context<'a> {
-    pub(crate) mesh: &'a MeshObjects,
-    pub(crate) federation: &'a GatewayConfig,
-    pub(crate) workloads: &'a Workloads,
-    pub(crate) routing: &'a Routing,
-    pub(crate) catalog: &'a Catalog,
+    pub(crate) mesh: &'a Arc<MeshObjects>,
+    pub(crate) clusterset: &'a Arc<Clusterset>,
+    pub(crate) workloads: &'a Arc<Workloads>,
+    pub(crate) local_ports: &'a LocalPorts,
+    pub(crate) routing: &'a Arc<Routing>,
+    pub(crate) catalog: &'a Arc<Catalog>,
     pub(crate) settings: &'a MeshSettings,
-    pub(crate) contents: &'a Contents,
-}
-
-/// Translates resources once, with default settings and without Secrets.
-pub fn translate(objects: &LocalObjects, mesh: MeshObjects, federation: GatewayConfig) -> Translation {
-    Translator::default().translate(Input {
-        objects,
-        mesh: &mesh.into(),
-        federation: &federation.into(),
-        shared_policies: &ByNamespace::new(),
-        jwks: &Arc::default(),
-        contents: &Arc::default(),
-        envoys: &Arc::default(),
-    })
+    pub(crate) contents: &'a Arc<Contents>,
 }
 
 impl Translator {
@@ -126,31 +120,85 @@ impl Translator {
 
     /// Translates all resources.
     pub fn translate(&mut self, input: Input<'_>) -> Translation {
-        let (Input { objects, mesh, federation, contents, .. }, settings) =
-            (input, &Arc::clone(&self.settings));
-        let routing = self.routing.get(crate::routing::routing_resources(objects), |objects| {
-            crate::routing::routing(objects, settings)
-        });
-        let key = (
-            mesh.clone(),
-            objects.peer_authentications.clone(),
-            crate::workloads::sidecar_pods::pod_exports(mesh, federation),
-        );
-        let workloads = self.workloads.get(key, |input| Workloads::new(input, federation, &settings.root));
-        let services = (mesh.clone(), federation.clone());
-        let catalog = self.catalog.get((services.clone(), routing.clone()), |_| {
-            catalog(mesh, &federation.egress, &routing, settings)
-        });
+        let Input { objects, mesh, clusterset, contents, .. } = input;
+        let (settings, trust) = (&Arc::clone(&self.settings), &clusterset.trust);
+        let routing = self.routing(objects);
+        let workloads = self.workloads(objects, mesh, &trust.trust_domain);
+        let key = (mesh.clone(), workloads.clone(), trust.cluster.clone());
+        let local_ports =
+            self.local_ports.get(key, |(mesh, all, cluster)| workloads::local_ports(mesh, all, cluster));
+        let key = ((mesh.clone(), clusterset.clone()), routing.clone());
+        let catalog = self.catalog.get(key, |_| catalog(mesh, &clusterset.imports, &routing, settings));
         let context = Context {
             mesh,
-            federation,
+            clusterset,
             workloads: &workloads,
+            local_ports: &local_ports,
             routing: &routing,
             catalog: &catalog,
             settings,
             contents,
         };
+
+        let scoped = self.scoped_tables(&context, objects);
+        let (mut references, planned) = self.gateways.plan(input, settings);
+        let policies = self.effective_policies(input, &workloads, planned.as_deref());
+        let ingresses =
+            planned.as_ref().map(|planned| context.ingress_gateways(planned, &scoped.external, &policies));
+        let secrets =
+            client_tls::used_secrets(&scoped.client_backends, ingresses.iter().flat_map(BTreeMap::values));
+        if settings.may_read_secrets() {
+            references.extend(secrets.references);
+        }
+        self.has_secrets |= references.iter().all(|reference| contents.has(reference));
+
+        let ir = Ir {
+            clusterset: clusterset.clone(),
+            has_mesh: true,
+            scoped: scoped.into(),
+            pod_exports: workloads::pod_exports(mesh, clusterset),
+            nodes: self.nodes.get(workloads.clone(), |all| workloads::ambient_nodes(all)),
+            waypoints: context.waypoints(objects).into(),
+            ingresses: if self.has_secrets { ingresses } else { None },
+            authorizers: self.authorizers(&catalog).into(),
+            catalog,
+            local_ports,
+            workloads,
+            policies,
+        };
+        Translation {
+            ir: ir.into(),
+            ingresses: planned.unwrap_or_default(),
+            mesh: mesh.clone(),
+            references,
+            secret_errors: secrets.errors,
+            providers: settings.telemetry.clone(),
+        }
+    }
+
+    pub(crate) fn routing(&mut self, objects: &LocalObjects) -> Arc<Routing> {
+        self.routing.get(routing_resources(objects), |objects| routing(objects, &self.settings))
+    }
+
+    pub(crate) fn workloads(
+        &mut self,
+        objects: &LocalObjects,
+        mesh: &Arc<MeshObjects>,
+        domain: &TrustDomain,
+    ) -> Arc<Workloads> {
+        let last = self.workloads.last().cloned().unwrap_or_default();
+        self.workloads.get(
+            (mesh.clone(), objects.peer_authentications.clone(), domain.clone()),
+            |(_, policies, _)| {
+                workloads::workloads(mesh, &PeerPolicies::new(policies, &self.settings.root), domain, &last)
+            },
+        )
+    }
+
+    fn scoped_tables(&mut self, context: &Context<'_>, objects: &LocalObjects) -> ScopedTables {
+        let Context { mesh, clusterset, workloads, routing, catalog, settings, contents, .. } = *context;
         let (rules, headless) = (routing.destination_rules.clone(), context.headless_pods());
+        let services = (mesh.clone(), clusterset.clone());
         let local_key = (
             services,
             workloads.clone(),
@@ -159,51 +207,30 @@ impl Translator {
             routing.tcp.clone(),
             headless.clone(),
         );
-        let backends = self.backends.get(local_key.clone(), |_| context.backends(&headless));
-        let key = (catalog.clone(), routing.clone(), workloads.pods.clone());
-        let external = self.external.get(key.clone(), |_| context.external_ports());
-        let client_backends = self
-            .client_backends
-            .get((local_key, key, contents.clone()), |_| context.client_backends(&external, &headless));
-        let (mut references, planned) = self.gateways.plan(input, settings);
-        let policies = self.policies(input, planned.as_deref());
-        let mut ir = Ir {
-            federation: federation.clone(),
-            routes: self.routes(&context, (catalog.clone(), routing.clone(), headless)),
-            local_ports: workloads.ports.clone(),
-            egress: routing.sidecars.clone(),
-            outbound: self.settings.outbound,
-            pods: workloads.pods.clone(),
-            sidecars: workloads.sidecars.clone(),
-            nodes: workloads.nodes.clone(),
-            waypoints: context.waypoints(objects).into(),
-            ingresses: planned
-                .as_ref()
-                .map(|planned| context.ingress_gateways(planned, &external, &policies)),
-            authorizers: self.authorizers(&catalog).into(),
+        let last = self.backends.last().cloned().unwrap_or_default();
+        let backends = self.backends.get(local_key.clone(), |_| context.backends(&headless, &last));
+        let external_key = (catalog.clone(), routing.clone(), workloads.clone());
+        let external = self.external.get(external_key.clone(), |_| context.external_ports());
+        let key = (local_key, external_key, contents.clone());
+        ScopedTables {
+            client_backends: self.client_backends.get(key, |_| context.client_backends(&external, &headless)),
+            routes: self.routes(context, (catalog.clone(), routing.clone(), headless)),
+            sidecars: routing.sidecars.clone(),
+            outbound: settings.outbound,
             telemetry: self.telemetry.get(objects.telemetries.clone(), |resources| Telemetries {
-                root: self.settings.root.clone(),
-                resources: crate::security::by_namespace(resources),
-                providers: Arc::clone(&self.settings.telemetry),
+                root: settings.root.clone(),
+                resources: by_namespace(resources),
+                providers: settings.telemetry.clone(),
             }),
             envoy_filters: self.envoy_filters.get(objects.envoy_filters.clone(), |resources| {
-                let mut resources = crate::security::by_namespace(resources);
+                let mut resources = by_namespace(resources);
                 resources.retain(|namespace, _| settings.allows_envoy_filters(namespace));
                 EnvoyFilters { root: settings.root.clone(), resources }
             }),
-            catalog,
             backends,
-            client_backends,
             rules,
             external,
-            policies,
-        };
-        if settings.may_read_secrets() {
-            references.extend(client_tls::references(&ir));
         }
-        self.has_secrets |= references.iter().all(|reference| contents.has(reference));
-        ir.ingresses.take_if(|_| !self.has_secrets);
-        Translation { ir: ir.into(), ingresses: planned.unwrap_or_default(), mesh: mesh.clone(), references }
     }
 
     fn routes(
@@ -220,7 +247,7 @@ impl Translator {
                 let hash = hash.or_else(|| {
                     context
                         .rule_for(&id, &id.port.service.namespace, Client::UNKNOWN)?
-                        .0
+                        .policy
                         .hash_key(entry.sticky)
                 });
                 needs_routes.then(|| (id, (resources.cloned().unwrap_or_default(), hash, catalog.clone())))
@@ -232,29 +259,6 @@ impl Translator {
                 routes.into_iter().map(|(id, routes)| (id.clone(), routes.clone())).collect(),
                 headless,
             )
-        })
-    }
-
-    fn policies(&mut self, input: Input<'_>, ingresses: Option<&Ingresses>) -> Arc<Policies> {
-        let mut all = SecurityPolicies {
-            authorizers: self.settings.authorizers.clone(),
-            jwks: input.jwks.clone(),
-            shared: input.shared_policies.clone(),
-            ..self.settings.security_policies(input.objects, &input.federation.trust_domain)
-        };
-        if let Some(last) = self.policies.last() {
-            all.wait_for_keys(&last.all);
-        }
-        let pods = input
-            .mesh
-            .pods
-            .values()
-            .map(|pod| WorkloadClass::Pods(pod.namespace.clone(), Some(pod.labels.clone())));
-        let gateways =
-            ingresses.into_iter().flat_map(|planned| &planned.gateways).filter_map(backends::class);
-        let last = self.policies.last().cloned();
-        self.policies.get((all.into(), pods.chain(gateways).collect()), |(all, classes)| {
-            Policies::new(all.clone(), classes, last.as_deref())
         })
     }
 

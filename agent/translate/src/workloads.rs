@@ -1,61 +1,141 @@
-//! Local pods and endpoints with their identities.
+//! From pods and Services to workloads and their endpoints.
 
+mod nodes;
 pub mod peer_authentication;
-pub(crate) mod sidecar_pods;
-pub(crate) mod waypoints;
+mod waypoints;
 
-use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::collections::{BTreeMap, HashMap};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use agent_data_plane::sidecars::{MeshPeer, SidecarPod};
-use agent_data_plane::{EgressListener, GatewayConfig, ServicePortId};
-use agent_objects::{PeerAuthentication, Table};
-use agent_policy::RootNamespaces;
-use federation_model::SpiffeId;
+use agent_data_plane::{ServicePortId, Via};
+use agent_ir::{Clusterset, DataPlaneMode, Endpoint, PortEndpoints, Topology, Workload, Workloads};
+use agent_objects::ObjectKey;
+use agent_policy::Domain;
+use federation_model::{AppProtocol, ClusterId, ServiceId, TrustDomain};
 
-use self::peer_authentication::{PeerPolicies, Peers};
-use self::sidecar_pods::PodExports;
-use crate::cluster;
-use crate::cluster::{MeshObjects, PodLabels};
+use self::peer_authentication::PeerPolicies;
+use crate::cluster::{MeshObjects, MeshPod, MeshPort};
 
-pub(crate) type Pods = BTreeMap<IpAddr, MeshPeer>;
-pub(crate) type WorkloadInput = (Arc<MeshObjects>, Table<PeerAuthentication>, PodExports);
+pub(crate) use self::nodes::ambient_nodes;
 
-/// Local pods and endpoints with their mTLS modes.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Workloads {
-    pub(crate) ports: Arc<BTreeMap<ServicePortId, EgressListener>>,
-    pub(crate) pods: Arc<Pods>,
-    pub(crate) labels: PodLabels,
-    pub(crate) infos: agent_ir::Workloads,
-    pub(crate) sidecars: Arc<BTreeMap<String, Arc<SidecarPod>>>,
-    pub(crate) nodes: Arc<agent_ir::AmbientNodes>,
-    /// The pods of ingress and egress gateways.
-    pub(crate) gateways: BTreeMap<IpAddr, SpiffeId>,
-}
+/// The ports of local Services.
+pub(crate) type LocalPorts = BTreeMap<ServicePortId, PortEndpoints>;
 
-impl Workloads {
-    pub(crate) fn new(
-        (mesh, policies, exports): &WorkloadInput,
-        federation: &GatewayConfig,
-        root: &RootNamespaces,
-    ) -> Self {
-        let policies = PeerPolicies::new(policies, root);
-        let peers = Peers::new(mesh, &policies, &federation.trust_domain);
-        let gateways = mesh.gateway_pods().flat_map(|pod| {
-            let id = SpiffeId::workload(&federation.trust_domain, &pod.namespace, &pod.service_account).ok();
-            pod.addresses.iter().filter_map(move |address| Some((*address, id.clone()?)))
-        });
-        let sidecars = sidecar_pods::sidecar_pods(mesh, &policies, exports);
-        Self {
-            ports: cluster::ports(mesh, &peers, &federation.cluster).into(),
-            pods: peers.0.into(),
-            labels: mesh.pod_labels(),
-            infos: mesh.by_address(|pod| Arc::clone(&pod.workload)),
-            nodes: cluster::ambient_nodes(mesh, &sidecars).into(),
-            sidecars: sidecars.into(),
-            gateways: gateways.collect(),
+/// All pods and virtual machines. Those that are the same in `last` keep their pointers.
+pub(crate) fn workloads(
+    mesh: &MeshObjects,
+    policies: &PeerPolicies<'_>,
+    domain: &TrustDomain,
+    last: &Workloads,
+) -> Workloads {
+    let mut served: HashMap<IpAddr, Vec<_>> = HashMap::new();
+    for (id, service) in &mesh.services {
+        for port in &service.ports {
+            for endpoint in port.endpoints.iter().chain(&port.unready) {
+                served.entry(endpoint.ip()).or_default().push((id, port, endpoint.port()));
+            }
         }
     }
+    let others =
+        mesh.pods.iter().chain(&mesh.pods_without_sidecar).filter(|(key, _)| !mesh.ambient.contains_key(key));
+    let workloads = others.chain(&mesh.ambient).filter_map(|(key, pod)| {
+        let mut workload = Workload {
+            addresses: pod.addresses.clone(),
+            labels: Arc::clone(&pod.labels),
+            info: Arc::clone(&pod.workload),
+            mode: mode(mesh, key, pod),
+            topology: topology(mesh, pod),
+            network: pod.network.clone(),
+            ..Workload::new(domain, &pod.namespace, Arc::clone(&key.name), &pod.service_account)?
+        };
+        if workload.mode.has_proxy() || workload.mode.is_ambient() {
+            policies.apply(&mut workload, &pod.inbound_ports);
+            for &(id, port, target) in
+                pod.addresses.iter().filter_map(|address| served.get(address)).flatten()
+            {
+                add_service(&mut workload, id, port, target);
+            }
+        }
+        Some(workload)
+    });
+    Workloads::new(workloads, last)
+}
+
+fn mode(mesh: &MeshObjects, key: &ObjectKey, pod: &MeshPod) -> DataPlaneMode {
+    match (mesh.ambient.contains_key(key), mesh.pods.contains_key(key)) {
+        (true, true) => DataPlaneMode::Ambient,
+        (true, false) => DataPlaneMode::Joining,
+        (false, true) => DataPlaneMode::Sidecar,
+        (false, false) if pod.is_gateway() => DataPlaneMode::Gateway,
+        (false, false) => DataPlaneMode::Outside,
+    }
+}
+
+fn topology(mesh: &MeshObjects, pod: &MeshPod) -> Vec<Topology> {
+    let Some(node) = &pod.node else { return Vec::new() };
+    let zone = mesh.zones.get(node.as_str()).map(|zone| Topology::Zone(zone.to_string()));
+    [Topology::Node(node.clone())].into_iter().chain(zone).collect()
+}
+
+/// Records that the port `target` of a workload is an endpoint of a Service.
+fn add_service(workload: &mut Workload, id: &ServiceId, port: &MeshPort, target: u16) {
+    workload.services.insert(ServicePortId { service: id.clone(), port: port.port });
+    // A Service of another namespace must not decide which policies apply.
+    if id.namespace != workload.namespace {
+        return;
+    }
+    workload.port_services.entry(target).or_insert_with(|| id.clone());
+    let app = match port.app {
+        AppProtocol::Undeclared => return,
+        AppProtocol::Tcp => AppProtocol::Tcp,
+        AppProtocol::Http | AppProtocol::Http2 => AppProtocol::Http,
+    };
+    let known = workload.protocols.entry(target).or_insert(app);
+    if *known != app {
+        *known = AppProtocol::Undeclared;
+    }
+}
+
+/// Clients use mTLS for endpoints whose proxy accepts it, and accept only the identity of the endpoint's service account.
+pub(crate) fn local_ports(mesh: &MeshObjects, workloads: &Workloads, cluster: &ClusterId) -> LocalPorts {
+    let mut ports = LocalPorts::new();
+    for (id, service) in &mesh.services {
+        let host = Domain::Cluster.host(id);
+        for MeshPort { port, app, endpoints, zones, .. } in &service.ports {
+            let endpoint = |address: SocketAddr| {
+                let workload = workloads.at(address.ip()).cloned();
+                let identity = workload.as_ref().and_then(|pod| pod.mtls_identity(address.port())).cloned();
+                let endpoint =
+                    Endpoint::new(address, cluster.clone(), Via::sidecar(port.get(), &host, identity));
+                Endpoint { zone: zones.get(&address.ip()).cloned(), workload, ..endpoint }
+            };
+            // All sidecars get the same endpoints, so kube-proxy selects those of the node. It needs the address of the Service.
+            let endpoints = match service.addresses.first() {
+                Some(address) if service.node_local => vec![endpoint(SocketAddr::new(*address, port.get()))],
+                _ => endpoints.iter().copied().map(endpoint).collect(),
+            };
+            let endpoints = PortEndpoints {
+                vip: service.addresses.clone(),
+                sticky: service.sticky,
+                ..PortEndpoints::new(*app, endpoints)
+            };
+            ports.insert(ServicePortId { service: id.clone(), port: *port }, endpoints);
+        }
+    }
+    ports
+}
+
+/// The exports of single StatefulSet pods, by the address of the pod.
+pub(crate) fn pod_exports(
+    mesh: &MeshObjects,
+    clusterset: &Clusterset,
+) -> BTreeMap<IpAddr, Vec<ServicePortId>> {
+    let mut exports: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (id, export) in clusterset.exports.iter().filter(|(id, _)| !mesh.services.contains_key(&id.service)) {
+        for endpoint in export.endpoints.iter() {
+            exports.entry(endpoint.ip()).or_default().push(id.clone());
+        }
+    }
+    exports
 }

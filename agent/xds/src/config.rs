@@ -1,29 +1,17 @@
-//! The channel that carries the configuration from the planner to the gateways and Envoys.
+//! The channels that carry the IR from the planner to all proxies.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
-use agent_data_plane::GatewayConfig;
-use agent_ir::Ir;
+use agent_ir::{Clusterset, ImportBackends, Ir};
 use tokio::sync::watch;
-
-/// A configuration with its sequence number.
-#[derive(Debug, Clone)]
-pub struct PublishedConfig {
-    /// 1 for the first configuration, one more after each change. Starts again with the process.
-    pub sequence: u64,
-    /// The configuration.
-    pub config: Arc<GatewayConfig>,
-    /// The time of publication.
-    pub published_at: Instant,
-}
 
 /// A version of the IR.
 #[derive(Debug, Clone)]
 pub struct PublishedIr {
     /// 1 for the first IR, one more after each change. Starts again with the process.
     pub version: u64,
-    /// The sequence number of the configuration in [`Ir::federation`].
+    /// Counts the changes of [`Ir::clusterset`] in the same way. A CA rotation waits until all proxies have one of these numbers.
     pub sequence: u64,
     /// The IR.
     pub ir: Arc<Ir>,
@@ -58,55 +46,35 @@ impl MeshSender {
     }
 }
 
-/// The sending side. Streams end when it is dropped.
-#[derive(Debug)]
-pub struct ConfigSender(watch::Sender<Option<PublishedConfig>>);
+/// Publishes the IR [without the mesh](Ir::without_mesh). Streams end when it is dropped.
+#[derive(Debug, Default)]
+pub struct ConfigSender {
+    sender: MeshSender,
+    backends: Mutex<ImportBackends>,
+}
 
-/// The receiving side. Clones receive independently.
-#[derive(Debug, Clone)]
-pub struct ConfigReceiver(watch::Receiver<Option<PublishedConfig>>);
-
-/// Creates a channel without a configuration.
-pub fn channel() -> (ConfigSender, ConfigReceiver) {
-    let (sender, receiver) = watch::channel(None);
-    (ConfigSender(sender), ConfigReceiver(receiver))
+/// Creates a channel without an IR.
+pub fn channel() -> (ConfigSender, MeshReceiver) {
+    let config = ConfigSender::default();
+    let receiver = config.sender.subscribe();
+    (config, receiver)
 }
 
 impl ConfigSender {
-    /// The current configuration, if there is one.
-    pub fn current(&self) -> Option<PublishedConfig> {
-        self.0.borrow().clone()
+    /// The last IR, if there is one.
+    pub fn current(&self) -> Option<PublishedIr> {
+        self.sender.0.borrow().clone()
     }
 
-    /// Publishes a configuration and returns its sequence number. If it equals the current one, nothing changes.
-    pub fn set(&self, config: GatewayConfig) -> u64 {
-        let mut sequence = 1;
-        self.0.send_if_modified(|current| {
-            if let Some(current) = current {
-                sequence = current.sequence;
-                if *current.config == config {
-                    return false;
-                }
-                sequence += 1;
-            }
-            let config = Arc::new(config);
-            *current = Some(PublishedConfig { sequence, config, published_at: Instant::now() });
-            true
-        });
+    /// Publishes a clusterset, unless it equals the current one. Returns its sequence number.
+    pub fn set(&self, clusterset: Clusterset) -> u64 {
+        let mut backends = self.backends.lock().unwrap_or_else(PoisonError::into_inner);
+        let sequence = match self.current() {
+            Some(current) if *current.ir.clusterset == clusterset => return current.sequence,
+            Some(current) => current.sequence + 1,
+            None => 1,
+        };
+        self.sender.set(Ir::without_mesh(clusterset.into(), &mut backends).into(), sequence, Instant::now());
         sequence
-    }
-}
-
-impl ConfigReceiver {
-    /// The current configuration, if there is one.
-    pub fn current(&self) -> Option<PublishedConfig> {
-        self.0.borrow().clone()
-    }
-
-    /// Waits for a configuration that this receiver has not returned here yet, and skips all but the newest. `None`
-    /// if the sender is gone. Cancel-safe.
-    pub async fn next(&mut self) -> Option<PublishedConfig> {
-        self.0.changed().await.ok()?;
-        self.0.borrow_and_update().clone()
     }
 }

@@ -17,12 +17,11 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
 use self::standard::StandardReader;
-use crate::config::{ConfigReceiver, MeshReceiver};
+use crate::config::MeshReceiver;
 use crate::node::NodeInfo;
 use crate::open_connections::OpenConnections;
 use crate::open_connections::report::Report;
-use crate::role::Role;
-use crate::server::account::Workload;
+use crate::server::account::ProxyAccount;
 use crate::traffic::TrafficCollector;
 
 /// The gRPC service. Envoys send counters as differences, see [`crate::bootstrap`].
@@ -30,7 +29,7 @@ use crate::traffic::TrafficCollector;
 pub struct EnvoyStats {
     pub(crate) traffic: TrafficCollector,
     pub(crate) connections: OpenConnections,
-    pub(crate) config: ConfigReceiver,
+    pub(crate) config: MeshReceiver,
     pub(crate) mesh: Option<MeshReceiver>,
     pub(crate) stop: CancellationToken,
 }
@@ -41,7 +40,7 @@ impl MetricsService for EnvoyStats {
         &self,
         request: Request<Streaming<StreamMetricsMessage>>,
     ) -> Result<Response<StreamMetricsResponse>, Status> {
-        let workload = request.extensions().get::<Workload>().cloned();
+        let workload = request.extensions().get::<ProxyAccount>().cloned();
         let mut messages = request.into_inner();
         let (mut node, mut reader) = (None, StandardReader::default());
         loop {
@@ -67,8 +66,10 @@ impl MetricsService for EnvoyStats {
 impl EnvoyStats {
     fn record(&self, node: &NodeInfo, reader: &mut StandardReader, metrics: &[MetricFamily]) {
         self.connections.publish(&node.id, || Report::new(metrics));
-        let Some(config) = self.config.current().map(|current| current.config) else { return };
-        let local = self.workload(node, &config.cluster);
+        let Some(config) = self.config.borrow().as_ref().map(|current| current.ir.clusterset.clone()) else {
+            return;
+        };
+        let local = self.workload(node, &config.trust.cluster);
         let mut report = TrafficReport::default();
         for (import, stats) in imports::read(metrics) {
             if imports::is_known(&config, &import) {
@@ -85,8 +86,7 @@ impl EnvoyStats {
 
     /// The service account names a standalone Envoy.
     fn workload(&self, node: &NodeInfo, cluster: &ClusterId) -> WorkloadId {
-        let known =
-            self.mesh.as_ref().and_then(|mesh| Role::new(&mesh.borrow().as_ref()?.ir, node).workload());
+        let known = self.mesh.as_ref().and_then(|mesh| node.proxy(&mesh.borrow().as_ref()?.ir).info());
         let account = if node.meta.pod_ips.is_none() { node.meta.service_account.as_ref() } else { None };
         let name = known.as_ref().map(|workload| &workload.name).or(account).map_or("", String::as_str);
         WorkloadId::new(

@@ -24,7 +24,10 @@ use self::ports::Ports;
 use crate::common::listener::REFUSED;
 use crate::resource::{Resource, ResourceType, Resources, Snapshot};
 use crate::upstream;
-use crate::upstream::{Proxy, Upstream};
+use crate::upstream::{ClientKind, Upstream};
+
+/// The beginning of the names of filter chains for mTLS with the identities of the mesh.
+pub(crate) const MESH_CHAIN: &str = "mesh_";
 
 /// Maximum amount of data that Envoy buffers for one connection, in bytes.
 pub(crate) const BUFFER_LIMIT: u32 = 32 * 1024;
@@ -51,11 +54,11 @@ impl IngressBuilder {
         let authorizers = ir
             .authorizers
             .values()
-            .filter_map(|id| Some((upstream::name(id), Arc::clone(ir.backends.get(id)?))));
+            .filter_map(|id| Some((upstream::name(id), Arc::clone(ir.provider_backend(id)?))));
         let backends: BTreeMap<_, _> = routed.chain(authorizers).collect();
         let upstreams = self
             .upstreams
-            .update(backends, |name, backend| Upstream::new(name.clone(), backend, Proxy::Ingress));
+            .update(backends, |name, backend| Upstream::new(name.clone(), backend, ClientKind::Ingress));
         let others: Vec<_> =
             gateway.udp.iter().map(udp::upstream).chain([Upstream::without_endpoints(REFUSED)]).collect();
         let [clusters, endpoints] =
@@ -78,8 +81,8 @@ fn listeners((ingress, clusters, ipv6): &(Arc<Ingress>, Clusters, bool)) -> Snap
             .map(|listener| (listener.name.clone(), Resource::new(listener)))
             .collect(),
     );
-    snapshot.add(ResourceType::Extension, ports.extensions);
-    snapshot.add(ResourceType::Route, ports.routes);
+    snapshot.add(ResourceType::Extension, ports.extensions.into());
+    snapshot.add(ResourceType::Route, ports.routes.into());
     snapshot.add(ResourceType::Secret, tls::certificates(ingress));
     snapshot
 }

@@ -29,7 +29,7 @@ pub mod open_connections;
 mod outbound;
 mod plaintext;
 pub mod resource;
-mod role;
+
 mod security;
 pub mod server;
 pub mod session;
@@ -41,7 +41,8 @@ mod upstream;
 pub mod used_clusters;
 mod waypoint;
 
-pub use config::{ConfigReceiver, ConfigSender, MeshReceiver, MeshSender};
+pub use config::{ConfigSender, MeshReceiver, MeshSender};
+pub use encoder::{Encoder, EnvoyState};
 pub use envoy_stats::EnvoyStats;
 pub use node::{Inbound, NodeInfo, NodeMeta};
 pub use resource::{ResourceType, Snapshot};
@@ -51,4 +52,4 @@ pub use traffic::TrafficCollector;
 pub use used_clusters::UsedClusters;
 
 pub use self::plaintext::{PlainTextClients, PlainTextLog};
-pub use self::server::account::Workload;
+pub use self::server::account::ProxyAccount;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use agent_data_plane::ServicePortId;
 use agent_envoy_api::envoy::config::core::v3::node::UserAgentVersionType;
 use agent_envoy_api::envoy::config::core::v3::{BuildVersion, Node};
+use agent_ir::{Ir, Proxy, Role};
 use federation_model::{Namespace, ServiceId, ServiceName};
 use prost_types::value::Kind;
 use prost_types::{Struct, Value};
@@ -106,6 +107,20 @@ pub enum InvalidNode {
 }
 
 impl NodeInfo {
+    /// Finds the Envoy in the IR.
+    pub(crate) fn proxy<'a>(&'a self, ir: &'a Ir) -> Proxy<'a> {
+        let (namespace, account) =
+            (self.meta.namespace.as_ref(), self.meta.service_account.as_deref().unwrap_or_default());
+        let role = if self.meta.pod_ips.is_none() {
+            Role::Standalone(self.meta.labels.as_ref())
+        } else if self.meta.gateway {
+            ir.gateway_role(&self.id, namespace.map_or("", Namespace::as_str), account)
+        } else {
+            ir.sidecar_role(&self.id, account)
+        };
+        Proxy { ir, namespace, role }
+    }
+
     /// Parses the node of the first request of a stream.
     ///
     /// # Errors

@@ -13,6 +13,7 @@ use tokio::sync::watch;
 
 use self::generations::{ALL_CHAINS, Generations};
 use self::report::{OpenConnection, Report};
+use crate::resource::Version;
 
 /// Number of reports that are checked after a change. A connection that began just before it appears in the second or third.
 const CHECKED_REPORTS: u8 = 4;
@@ -53,7 +54,7 @@ pub(crate) struct ConnectionMonitor {
     reports: watch::Receiver<Report>,
     pub(crate) generations: Generations,
     /// The version of the rules.
-    rules: Option<String>,
+    rules: Option<Version>,
     /// Whether they changed since all connections were last closed.
     has_changed: bool,
     remaining_reports: u8,
@@ -70,9 +71,9 @@ impl ConnectionMonitor {
 
     /// Advances the generation of each chain with a denied connection. The first rules count as new, because they can have changed
     /// while the sidecar had no agent.
-    pub(crate) fn check(&mut self, rules: &str, is_denied: impl Fn(&OpenConnection) -> bool) {
-        if self.rules.as_deref() != Some(rules) {
-            self.has_changed = self.rules.replace(rules.to_owned()).is_some();
+    pub(crate) fn check(&mut self, rules: Version, is_denied: impl Fn(&OpenConnection) -> bool) {
+        if self.rules != Some(rules) {
+            self.has_changed = self.rules.replace(rules).is_some();
             self.remaining_reports = CHECKED_REPORTS + 1;
         }
         if self.remaining_reports == 0 {
@@ -105,11 +106,11 @@ mod tests {
         ];
         let connections: Vec<_> = connections.map(|text| OpenConnection::parse(text).unwrap()).into();
         all.publish("shop/web", || Report { connections, is_truncated: false });
-        monitor.check("first", |_| false);
-        monitor.check("second", |_| false);
+        monitor.check(Version(1), |_| false);
+        monitor.check(Version(2), |_| false);
         assert_eq!(monitor.generations, Generations::default());
         for _ in 0..2 {
-            monitor.check("third", |open| open.chain == "plain_tcp");
+            monitor.check(Version(3), |open| open.chain == "plain_tcp");
             assert_eq!(["mtls_tcp", "plain_tcp"].map(|chain| monitor.generations.get(chain)), [0, 1]);
         }
     }
@@ -119,7 +120,7 @@ mod tests {
         let all = OpenConnections::default();
         let mut monitor = all.monitor("shop/web");
         all.publish("shop/web", || Report { connections: Vec::new(), is_truncated: true });
-        for (rules, expected) in [("first", 0), ("second", 1), ("second", 1)] {
+        for (rules, expected) in [(Version(1), 0), (Version(2), 1), (Version(2), 1)] {
             monitor.check(rules, |_| false);
             assert_eq!(monitor.generations.get("mtls_tcp"), expected, "{rules}");
         }

@@ -10,28 +10,28 @@ mod scope;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use agent_data_plane::Target;
-use agent_data_plane::sidecars::Topology;
 use agent_ir::memo::{Cache, Memo, MemoTable};
 use agent_ir::{
-    Backend, BackendId, Backends, Catalog, ClientBackends, EgressScope, ExternalPort, Ir, RouteTable,
+    Backend, BackendId, Backends, Catalog, ClientView, EgressScope, Endpoint, ExternalPort, Ir, RouteTable,
+    Topology,
 };
-use agent_policy::{Client, ClientClass};
+use agent_policy::ClientClass;
 use federation_model::Namespace;
 
 use self::pod_destinations::{PodRanges, range_of};
 use self::scope::Scope;
 use crate::http::virtual_host::VirtualHost;
-use crate::resource::{ByName, Resource, ResourceType, Resources, Snapshot};
+use crate::resource::{ByName, Resource, ResourceSet, ResourceType, Resources, Snapshot};
 use crate::upstream;
 use crate::upstream::{Upstream, endpoint};
 use crate::used_clusters::MAX_PRELOADED;
 
-pub use self::pod_destinations::PodDestinations;
+pub(crate) use self::pod_destinations::PodDestinations;
 
 type ScopeInput = (Arc<Catalog>, Arc<Vec<Arc<ExternalPort>>>, Arc<PodRanges>);
 /// The backends, the names of the clusters that every sidecar needs, and the pods that it gets ahead.
-type ClusterInput = (Arc<Backends>, BTreeSet<String>, Vec<Target>);
+type ClusterInput = (Arc<Backends>, BTreeSet<String>, Vec<Endpoint>);
+type OwnUpstreams = Cache<Arc<Backends>, Vec<Topology>, [ResourceSet; 2]>;
 type ClientKey = (Option<Namespace>, BTreeMap<String, String>);
 
 /// Encodes what has changed since the last IR.
@@ -47,12 +47,14 @@ pub(crate) struct OutboundBuilder {
     all_hosts: Memo<(Arc<Catalog>, Arc<RouteTable>), Resources>,
     /// The virtual hosts whose routes depend on the client.
     client_hosts: Arc<Vec<VirtualHost>>,
-    by_client: Cache<Arc<Vec<VirtualHost>>, ClientKey, ByName>,
+    by_client: Cache<Arc<Vec<VirtualHost>>, ClientKey, ResourceSet>,
     /// The backends whose endpoints depend on where a client runs.
     hinted: Arc<Vec<Arc<Backend>>>,
-    nearby: Cache<Arc<Vec<Arc<Backend>>>, (usize, Topology), ByName>,
+    nearby: Cache<Arc<Vec<Arc<Backend>>>, Vec<Topology>, ResourceSet>,
+    /// The same for one of them, which the nodes of a zone share.
+    at_place: Cache<Arc<Vec<Arc<Backend>>>, (usize, Topology), ByName>,
     /// The clusters and endpoints that differ for a class of clients.
-    own: Cache<Arc<ClientBackends>, (ClientClass, Vec<Topology>), [ByName; 2]>,
+    own: BTreeMap<ClientClass, OwnUpstreams>,
     scopes: Cache<ScopeInput, EgressScope, Scope>,
 }
 
@@ -60,62 +62,81 @@ impl OutboundBuilder {
     pub(crate) fn build(
         &mut self,
         ir: &Arc<Ir>,
-        client: Client<'_>,
+        view: ClientView<'_>,
         topology: &[Topology],
         ipv6: bool,
         pods: &mut PodDestinations,
     ) -> Snapshot {
         if self.last.replace(Arc::clone(ir)).is_none_or(|last| !Arc::ptr_eq(&last, ir)) {
-            let with_rules = ir
-                .backends
-                .values()
-                .filter_map(|backend| backend.pod())
-                .map(|pod| (pod, if pod.is_ipv4() { 32 } else { 128 }));
-            self.pod_ranges = Arc::new(ir.pods.keys().copied().map(range_of).chain(with_rules).collect());
-            self.update_clusters(ir);
-            self.update_routes(ir);
+            self.update_shared(ir, view);
         }
-        let input = (ir.catalog.clone(), ir.external.clone(), self.pod_ranges.clone());
-        let scope =
-            self.scopes.get(input, ir.egress_scope(client), |scope| Scope::new(ir, scope, &self.pod_ranges));
+        let input = (ir.catalog.clone(), view.external_ports().clone(), self.pod_ranges.clone());
+        let scope = self
+            .scopes
+            .get(input, view.egress_scope(), |scope| Scope::new(ir, view, scope, &self.pod_ranges));
         let pods = pods.upstreams(ir, &self.pod_ranges, self.shared.resources(ResourceType::Cluster));
-        let [mut clusters, mut endpoints] =
-            upstream::by_type(pods.iter().map(AsRef::as_ref).chain(&scope.upstreams));
-        endpoints.extend(self.nearby_endpoints(topology));
-        if let Some((class, backends)) = ir.own_backends(client) {
-            let own = self.own.get(ir.client_backends.clone(), (class.clone(), topology.to_vec()), |_| {
-                own_upstreams(backends, topology)
-            });
-            let [own_clusters, own_endpoints] = own.as_ref().clone();
-            clusters.extend(own_clusters);
-            endpoints.extend(own_endpoints);
-        }
 
         let mut snapshot = self.shared.clone();
+        let mut offer = |[clusters, endpoints]: [ResourceSet; 2]| {
+            snapshot.resources_mut(ResourceType::Cluster).offer(clusters);
+            snapshot.resources_mut(ResourceType::Endpoint).offer(endpoints);
+        };
+        offer(upstream::by_type(pods.iter().map(AsRef::as_ref)));
+        offer(scope.upstreams.clone());
+        if !self.hinted.is_empty() {
+            offer([ResourceSet::default(), self.nearby_endpoints(topology)]);
+        }
+        if let Some((class, backends)) = view.layers().own {
+            let cache = self.own.entry(class.clone()).or_default();
+            offer(
+                cache
+                    .get(backends.clone(), topology.to_vec(), |_| own_upstreams(backends, topology))
+                    .as_ref()
+                    .clone(),
+            );
+        }
         snapshot.share(ResourceType::Listener, scope.listeners(ipv6));
-        snapshot.resources_mut(ResourceType::Cluster).offer(clusters);
-        snapshot.resources_mut(ResourceType::Endpoint).offer(endpoints);
-        snapshot.add(ResourceType::VirtualHost, scope.virtual_hosts(client));
+        for hosts in scope.virtual_hosts(view.client) {
+            snapshot.add(ResourceType::VirtualHost, hosts);
+        }
         if !self.client_hosts.is_empty() {
-            let key = (client.namespace.cloned(), client.labels.clone());
+            let key = (view.client.namespace.cloned(), view.client.labels.clone());
             let hosts = self.by_client.get(self.client_hosts.clone(), key, |_| {
-                self.client_hosts.iter().map(|host| host.encode(Some(client))).collect()
+                self.client_hosts.iter().map(|host| host.encode(Some(view.client))).collect()
             });
             snapshot.add(ResourceType::VirtualHost, hosts.as_ref().clone());
         }
         snapshot
     }
 
-    fn update_clusters(&mut self, ir: &Ir) {
-        let fixed = capture::clusters().map(|cluster| (cluster.name.clone(), Resource::new(&cluster)));
+    /// Reads only the parts of the view that all clients have in common.
+    fn update_shared(&mut self, ir: &Ir, view: ClientView<'_>) {
+        let with_rules = view.layers().common.values().filter_map(|backend| backend.pod());
+        let with_rules = with_rules.map(|pod| (pod, if pod.is_ipv4() { 32 } else { 128 }));
+        self.pod_ranges =
+            Arc::new(ir.workloads.peers().map(|(address, _)| range_of(address)).chain(with_rules).collect());
+        self.own.retain(|class, _| {
+            ir.for_client(class.client()).layers().own.is_some_and(|(found, _)| found == class)
+        });
+        self.update_clusters(ir, view);
+        self.update_routes(ir, view);
+    }
+
+    fn update_clusters(&mut self, ir: &Ir, view: ClientView<'_>) {
+        let backends = view.layers().common;
+        let fixed = capture::clusters().map(|cluster| Upstream::inline(&cluster));
         // Envoy does not request the clusters of mirrors and authorizers on demand.
-        let routes = ir.routes.values().chain(ir.external.iter().filter_map(|port| port.routes.as_ref()));
+        let routes = view
+            .routes()
+            .values()
+            .chain(view.external_ports().iter().filter_map(|port| port.routes.as_ref()));
         let eager =
             routes.flat_map(|routes| routes.mirrors()).chain(ir.authorizers.values()).map(upstream::name);
-        let eager = eager.chain(fixed.iter().map(|(name, _)| name.clone())).collect();
-        let room = MAX_PRELOADED.checked_sub(ir.backends.keys().filter(|id| id.subset.is_none()).count());
-        let pods = room.map(|room| pod_destinations::of_headless_services(ir, &self.pod_ranges, room));
-        let input = (ir.backends.clone(), eager, pods.unwrap_or_default());
+        let eager = eager.chain(fixed.iter().map(|upstream| upstream.name.clone())).collect();
+        let room = MAX_PRELOADED.checked_sub(backends.keys().filter(|id| id.subset.is_none()).count());
+        let pods =
+            room.map(|room| pod_destinations::of_headless_services(ir, backends, &self.pod_ranges, room));
+        let input = (backends.clone(), eager, pods.unwrap_or_default());
         let resources = self.clusters.get(input, |(backends, eager, pods)| {
             self.hinted = Arc::new(
                 backends
@@ -127,9 +148,10 @@ impl OutboundBuilder {
             let entries = backends.iter().map(|(id, backend)| (id.clone(), backend.clone()));
             let upstreams = self.upstreams.update(entries, |_, backend| upstream::for_sidecars(backend));
             let pods: Vec<_> = pods.iter().map(pod_destinations::upstream).collect();
-            let [mut clusters, endpoints] =
-                upstream::by_type(pods.iter().chain(upstreams.iter().flat_map(|(_, all)| all.iter())));
-            clusters.extend(fixed);
+            let [clusters, endpoints] = upstream::by_type(
+                fixed.iter().chain(&pods).chain(upstreams.iter().flat_map(|(_, all)| all.iter())),
+            );
+
             let mut eager = if room.is_some() { clusters.keys().cloned().collect() } else { eager.clone() };
             // Sidecars without the files would reject these clusters.
             let reads_files = |backend: &&Arc<Backend>| {
@@ -145,12 +167,13 @@ impl OutboundBuilder {
         self.shared.resources_mut(ResourceType::Endpoint).advance(endpoints);
     }
 
-    fn update_routes(&mut self, ir: &Ir) {
-        let hosts = self.all_hosts.get((ir.catalog.clone(), ir.routes.clone()), |_| {
+    fn update_routes(&mut self, ir: &Ir, view: ClientView<'_>) {
+        let backends = view.layers().common;
+        let hosts = self.all_hosts.get((ir.catalog.clone(), view.routes().clone()), |_| {
             // Clients of a headless Service connect to its pods.
-            let ports = ir.routes.iter().filter(|(id, _)| id.address.is_some());
+            let ports = view.routes().iter().filter(|(id, _)| id.address.is_some());
             let hosts = ports.flat_map(|(id, routes)| {
-                let names = ir.backends.get(id).into_iter().flat_map(|backend| upstream::names(backend));
+                let names = backends.get(id).into_iter().flat_map(|backend| upstream::names(backend));
                 names.map(|cluster| VirtualHost {
                     id: id.clone(),
                     routes: routes.clone(),
@@ -177,26 +200,28 @@ impl OutboundBuilder {
         );
     }
 
-    fn nearby_endpoints(&mut self, client: &[Topology]) -> ByName {
-        let mut endpoints = ByName::new();
-        for (index, backend) in self.hinted.iter().enumerate() {
-            let Some(place) = backend.relevant_place(client) else { continue };
-            let nearby = self
-                .nearby
-                .get(self.hinted.clone(), (index, place.clone()), |_| endpoints_at(backend, place));
-            endpoints.extend(nearby.as_ref().clone());
-        }
-        endpoints
+    fn nearby_endpoints(&mut self, client: &[Topology]) -> ResourceSet {
+        let nearby = self.nearby.get(self.hinted.clone(), client.to_vec(), |_| {
+            let mut endpoints = ByName::new();
+            for (index, backend) in self.hinted.iter().enumerate() {
+                let Some(place) = backend.relevant_place(client) else { continue };
+                let nearby = self
+                    .at_place
+                    .get(self.hinted.clone(), (index, place.clone()), |_| endpoints_at(backend, place));
+                endpoints.extend(nearby.as_ref().clone());
+            }
+            endpoints.into()
+        });
+        nearby.as_ref().clone()
     }
 }
 
-fn own_upstreams(backends: &Backends, client: &[Topology]) -> [ByName; 2] {
+fn own_upstreams(backends: &Backends, client: &[Topology]) -> [ResourceSet; 2] {
     let upstreams: Vec<_> = backends.values().flat_map(|backend| upstream::for_sidecars(backend)).collect();
-    let [clusters, mut endpoints] = upstream::by_type(upstreams.iter());
+    let [clusters, endpoints] = upstream::by_type(upstreams.iter());
     let nearby =
         backends.values().filter_map(|backend| Some(endpoints_at(backend, backend.relevant_place(client)?)));
-    endpoints.extend(nearby.flatten());
-    [clusters, endpoints]
+    [clusters, ByName::clone(&endpoints).into_iter().chain(nearby.flatten()).collect()]
 }
 
 fn endpoints_at(backend: &Backend, place: &Topology) -> ByName {

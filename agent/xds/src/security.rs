@@ -1,4 +1,4 @@
-//! The filters that enforce the effective policies of a workload: JWT validation, authorization and rate limits.
+//! Compiles the checks of a connection to Envoy's filters: [`peers`] first, then JWT validation, authorization and rate limits.
 //!
 //! Envoy requests their configurations by name (ECDS), so a changed policy closes no connection and applies to the next request on
 //! it.
@@ -15,9 +15,12 @@ pub(crate) mod logic;
 pub(crate) mod peers;
 mod rules;
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use agent_data_plane::Trust;
+use agent_data_plane::sidecars::PortSet;
 use agent_envoy_api::envoy::config::core::v3::TypedExtensionConfig;
 use agent_envoy_api::envoy::config::listener::v3 as lds;
 use agent_envoy_api::envoy::extensions::filters::http::ext_authz::v3::ExtAuthz;
@@ -30,16 +33,15 @@ use agent_envoy_api::envoy::extensions::filters::network::rbac::v3::Rbac as TcpF
 use agent_envoy_api::envoy::extensions::filters::network::set_filter_state::v3::Config as Gate;
 use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
 use agent_ir::memo::Cache;
-use agent_ir::{BackendId, Ir, WorkloadClass};
-use agent_policy::{EffectivePolicies, SecurityPolicies};
+use agent_ir::{BackendId, Ir, Proxy, Role, WorkloadClass};
+use agent_policy::{EffectivePolicies, ExportScopes, SecurityPolicies};
 use prost::Name;
 
 use self::gate::{Stage, gate};
 use super::http;
 use crate::common::listener::{after_gate, discovered, filter};
 use crate::common::messages::extension;
-use crate::resource::{Resource, Resources};
-use crate::role::Role;
+use crate::resource::{Resource, ResourceSet, ResourceType, Resources, Snapshot};
 use crate::upstream;
 
 pub(crate) use self::log::{audit_log, plain_text_log, with_logs};
@@ -114,21 +116,41 @@ fn gate_name(stage: Stage) -> &'static str {
 
 type Input = (Arc<SecurityPolicies>, Arc<BTreeMap<String, BackendId>>);
 
-/// The configurations of all filters, for each class of workloads.
+/// Compiles [`ConnectionChecks`] to filters, once for all Envoys with the same checks.
 #[derive(Debug, Default)]
-pub(crate) struct AccessFilters(Cache<Input, Option<WorkloadClass>, Resources>);
+pub(crate) struct SecurityFilters {
+    peers: Cache<Arc<Trust>, (Arc<ExportScopes>, PortSet), ResourceSet>,
+    policies: Cache<Input, Option<WorkloadClass>, Resources>,
+}
 
-impl AccessFilters {
-    pub(crate) fn get(&mut self, ir: &Ir, class: Option<WorkloadClass>) -> Arc<Resources> {
-        let input = (Arc::clone(&ir.policies.all), Arc::clone(&ir.authorizers));
-        self.0.get(input, class, |class| {
-            filters(ir, &class.as_ref().map(|class| ir.policies.get(class)).unwrap_or_default())
-        })
+impl SecurityFilters {
+    pub(crate) fn add(&mut self, proxy: Proxy<'_>, snapshot: &mut Snapshot) {
+        let (ir, checks) = (proxy.ir, LazyCell::new(|| proxy.checks()));
+        if has_peer_filters(proxy.role) {
+            let key = (Arc::clone(&checks.exports), checks.mtls_required.clone());
+            let filters = self.peers.get(Arc::clone(&checks.trust), key, |_| peers::filters(&checks));
+            snapshot.add(ResourceType::Extension, ResourceSet::clone(&filters));
+        }
+        // A waypoint has the policies of each of its pods instead.
+        if !matches!(proxy.role, Role::Waypoint(..)) {
+            let input = (Arc::clone(&ir.policies.all), Arc::clone(&ir.authorizers));
+            let filters = self.policies.get(input, proxy.class(), |_| filters(ir, &checks.policies));
+            snapshot.share(ResourceType::Extension, &filters);
+        }
+    }
+}
+
+/// Whether an Envoy discovers the filters of [`peers`]. A standalone Envoy has these checks in its listeners.
+pub(crate) fn has_peer_filters(role: Role<'_>) -> bool {
+    match role {
+        Role::Sidecar(_) | Role::Waypoint(..) => true,
+        Role::Ingress(gateway) => gateway.is_some_and(|(_, gateway)| gateway.listeners.accepts_mesh_mtls()),
+        Role::Standalone(_) => false,
     }
 }
 
 /// Filters that deny all clients.
-pub(crate) fn deny_all(ir: &Ir, role: &Role<'_>) -> Resources {
+pub(crate) fn deny_all(ir: &Ir, role: Role<'_>) -> Resources {
     let policies = EffectivePolicies::deny_all("rejected policies", "Envoy rejected the policies");
     match role {
         Role::Waypoint(_, waypoint) => Resources::shared(
@@ -171,7 +193,7 @@ fn http_configs(
 }
 
 fn filters(ir: &Ir, policies: &EffectivePolicies) -> Resources {
-    let (http, tcp) = rules::filters(policies, &ir.federation.trust_domain);
+    let (http, tcp) = rules::filters(policies, &ir.trust().trust_domain);
     let [_audit, enforced @ ..] = &tcp;
     let gates = [Stage::Accept, Stage::Handshake].map(|stage| {
         extension(gate_name(stage), &gate(stage, enforced.iter().flat_map(|filter| &filter.rules)))

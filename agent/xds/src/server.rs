@@ -2,24 +2,24 @@
 
 pub mod account;
 pub(crate) mod credential;
-mod feed;
+
+mod envoy;
 mod grpc;
-mod snapshot;
+mod requests;
 mod stream;
 
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use federation_trust::CertificateIssuer;
 use prometheus_client::registry::Registry;
 use tokio_util::sync::CancellationToken;
 
-use crate::config::{ConfigReceiver, MeshReceiver};
+use crate::config::MeshReceiver;
 use crate::encoder::Encoder;
 use crate::envoy_stats::EnvoyStats;
 use crate::metrics::{ProxyCollector, XdsMetrics};
 use crate::open_connections::OpenConnections;
 use crate::status::XdsStatus;
-use crate::telemetry::proxy::InstrumentedListeners;
 use crate::traffic::TrafficCollector;
 use crate::used_clusters::UsedClusters;
 
@@ -28,7 +28,8 @@ pub use self::grpc::AdsService;
 /// The aggregated discovery service (ADS), with both protocol variants.
 #[derive(Debug, Clone)]
 pub struct XdsServer {
-    config: ConfigReceiver,
+    /// The IR without the mesh.
+    config: MeshReceiver,
     mesh: Option<MeshReceiver>,
     /// Whether standalone Envoys follow `mesh` too.
     includes_standalone: bool,
@@ -37,7 +38,7 @@ pub struct XdsServer {
     stop: CancellationToken,
     metrics: XdsMetrics,
     encoder: Arc<Mutex<Encoder>>,
-    instrumented: Arc<InstrumentedListeners>,
+
     connections: OpenConnections,
     used: UsedClusters,
 }
@@ -45,7 +46,7 @@ pub struct XdsServer {
 impl XdsServer {
     /// Creates the service and registers its metrics. Its streams end when `stop` is canceled.
     pub fn new(
-        config: ConfigReceiver,
+        config: MeshReceiver,
         issuer: Arc<dyn CertificateIssuer>,
         status: XdsStatus,
         stop: CancellationToken,
@@ -62,7 +63,7 @@ impl XdsServer {
             stop,
             metrics,
             encoder: Arc::default(),
-            instrumented: Arc::default(),
+
             connections: OpenConnections::default(),
             used: UsedClusters::default(),
         }
@@ -72,6 +73,10 @@ impl XdsServer {
     pub fn stats(&self, traffic: TrafficCollector) -> EnvoyStats {
         let Self { connections, config, mesh, stop, .. } = self.clone();
         EnvoyStats { traffic, connections, config, mesh, stop }
+    }
+
+    fn encoder(&self) -> MutexGuard<'_, Encoder> {
+        self.encoder.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The clusters that workloads have requested.

@@ -5,6 +5,7 @@
 //! the new one waits for its endpoints.
 
 pub mod delta;
+mod held;
 pub mod sotw;
 mod subscription;
 

@@ -9,6 +9,7 @@ pub(crate) mod traffic_policy;
 use std::net::SocketAddr;
 
 use agent_data_plane::{HTTP_ALPN, ServicePortId};
+use agent_envoy_api::envoy::config::cluster::v3::Cluster;
 use agent_envoy_api::envoy::config::cluster::v3::cluster::DiscoveryType;
 use agent_envoy_api::envoy::config::endpoint::v3::ClusterLoadAssignment;
 use agent_ir::{Backend, BackendId, Discovery};
@@ -18,14 +19,16 @@ use federation_model::AppProtocol;
 use self::cluster::Path;
 use super::{ingress, telemetry};
 use crate::common::tls;
-use crate::resource::{ByName, Resource};
+use crate::resource::{Resource, ResourceSet};
 
 /// The kind of Envoy that uses a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Proxy {
+pub(crate) enum ClientKind {
     Sidecar,
     Ingress,
     Standalone,
+    /// A standalone Envoy outside of the mesh. It reads no metadata.
+    WithoutMesh,
 }
 
 /// A cluster, with its endpoints unless Envoy discovers them.
@@ -57,25 +60,30 @@ pub(crate) fn names(Backend { id, port, .. }: &Backend) -> impl Iterator<Item = 
 
 /// The clusters of a sidecar for a backend.
 pub(crate) fn for_sidecars(backend: &Backend) -> Vec<Upstream> {
-    names(backend).map(|name| Upstream::new(name, backend, Proxy::Sidecar)).collect()
+    names(backend).map(|name| Upstream::new(name, backend, ClientKind::Sidecar)).collect()
 }
 
 /// The clusters and the endpoints.
-pub(crate) fn by_type<'a>(all: impl Iterator<Item = &'a Upstream> + Clone) -> [ByName; 2] {
+pub(crate) fn by_type<'a>(all: impl Iterator<Item = &'a Upstream> + Clone) -> [ResourceSet; 2] {
     let clusters = all.clone().map(|one| (one.name.clone(), one.cluster.clone()));
     [clusters.collect(), all.filter_map(|one| Some((one.name.clone(), one.endpoints.clone()?))).collect()]
 }
 
 impl Upstream {
+    /// A cluster that needs no EDS.
+    pub(crate) fn inline(cluster: &Cluster) -> Self {
+        Self { name: cluster.name.clone(), cluster: Resource::new(cluster), endpoints: None }
+    }
+
     /// Envoy closes connections to it. It would ask the agent for a missing cluster.
     pub(crate) fn without_endpoints(name: &str) -> Self {
         let mut cluster = cluster::base(name.to_owned(), DiscoveryType::Static);
         cluster.load_assignment =
             Some(ClusterLoadAssignment { cluster_name: name.to_owned(), ..Default::default() });
-        Self { name: name.to_owned(), cluster: Resource::new(&cluster), endpoints: None }
+        Self::inline(&cluster)
     }
 
-    pub(crate) fn new(name: String, backend: &Backend, proxy: Proxy) -> Self {
+    pub(crate) fn new(name: String, backend: &Backend, proxy: ClientKind) -> Self {
         let Backend { id, port, policy, .. } = backend;
         let alpn = alpn(backend, proxy);
         let path = if backend.spans_clusters {
@@ -84,14 +92,17 @@ impl Upstream {
             Path::Direct
         };
         let mut cluster = cluster::service(name.clone(), port, path, alpn);
+        // Envoy ends this name at the first dot.
         cluster.alt_stat_name = match id.domain {
             Domain::Clusterset => id.port.to_string(),
             Domain::Cluster => format!("local/{}", id.port),
             Domain::External => format!("external/{}:{}", id.host().replace('.', "_"), id.port.port),
         };
-        cluster.metadata = Some(telemetry::service_metadata(&id.host()));
+        if proxy != ClientKind::WithoutMesh {
+            cluster.metadata = Some(telemetry::service_metadata(&id.host()));
+        }
         cluster.per_connection_buffer_limit_bytes =
-            (proxy == Proxy::Ingress).then_some(ingress::BUFFER_LIMIT);
+            (proxy == ClientKind::Ingress).then_some(ingress::BUFFER_LIMIT);
         traffic_policy::apply(policy, port.app, path, &mut cluster);
         let origination = match (&backend.tls, &policy.tls) {
             (Some(tls), _) => Some(ingress::tls::to_backend(tls, port.app)),
@@ -103,23 +114,31 @@ impl Upstream {
             if let Some(plaintext) = sockets.find(|socket| socket.name == tls::PLAIN) {
                 plaintext.transport_socket = origination;
             }
-        } else if proxy == Proxy::Sidecar && port.app == AppProtocol::Http && id.domain != Domain::External {
+        } else if proxy == ClientKind::Sidecar
+            && port.app == AppProtocol::Http
+            && id.domain != Domain::External
+        {
             // Requests keep their version: many ports with the name `http` also serve gRPC.
             let limits = policy.limits.clone().unwrap_or_default();
             cluster.typed_extension_protocol_options =
                 cluster::protocol(AppProtocol::Undeclared, path, &limits);
         }
         discovery::apply(backend, &mut cluster);
-        let endpoints = (backend.discovery == Discovery::Static)
-            .then(|| Resource::new(&endpoint::of_backend(name.clone(), backend, None)));
+        let endpoints = match backend.discovery {
+            Discovery::Static if proxy == ClientKind::WithoutMesh => {
+                Some(Resource::new(&endpoint::assignment(name.clone(), port)))
+            }
+            Discovery::Static => Some(Resource::new(&endpoint::of_backend(name.clone(), backend, None))),
+            _ => None,
+        };
         Self { name, cluster: Resource::new(&cluster), endpoints }
     }
 }
 
 /// Tells the sidecar of an endpoint that it gets HTTP.
-fn alpn(backend: &Backend, proxy: Proxy) -> &'static [&'static str] {
+fn alpn(backend: &Backend, proxy: ClientKind) -> &'static [&'static str] {
     match (backend.port.app, backend.id.domain) {
-        _ if proxy == Proxy::Standalone => &tls::ALPN_UPSTREAM,
+        _ if matches!(proxy, ClientKind::Standalone | ClientKind::WithoutMesh) => &tls::ALPN_UPSTREAM,
         (AppProtocol::Http, _) => &["http/1.1", "istio"],
         (AppProtocol::Http2, _) => &["h2", "istio"],
         // Envoy names the detected version itself.

@@ -6,12 +6,13 @@ mod routing;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use agent_data_plane::SNI_PREFIX;
 use agent_envoy_api::envoy::config::listener::v3::Listener;
 use agent_envoy_api::envoy::extensions::filters::listener::tls_inspector::v3::TlsInspector;
 use agent_envoy_api::envoy::extensions::matching::common_inputs::network::v3::ServerNameInput;
 use agent_ir::memo::MemoTable;
 use agent_ir::waypoint::{PORT, Waypoint, pod_name};
-use agent_ir::{Backend, BackendId, Ir, WorkloadClass};
+use agent_ir::{Backend, BackendId, Ir};
 use agent_policy::EffectivePolicies;
 use federation_model::{Namespace, SpiffeId};
 
@@ -22,7 +23,7 @@ use crate::common::messages::KEEPALIVE;
 use crate::resource::{ByName, Resource, ResourceType, Resources, Snapshot};
 use crate::security::forwarded;
 use crate::upstream;
-use crate::upstream::{Proxy, Upstream};
+use crate::upstream::{ClientKind, Upstream};
 
 const LISTENER: &str = "waypoint";
 /// The beginning of the name of a pod's listener, and the name of its filter chain.
@@ -49,37 +50,32 @@ impl WaypointBuilder {
         waypoint: &Waypoint,
         ipv6: bool,
     ) -> Snapshot {
-        let ids = waypoint.pods.iter().filter_map(|(uid, pod)| {
-            Some((
-                uid.clone(),
-                SpiffeId::workload(&ir.federation.trust_domain, namespace, &pod.service_account).ok()?,
-            ))
-        });
+        let ids = waypoint.pods.iter().map(|(uid, pod)| (uid.clone(), pod.id.clone()));
         let pods = self.pods.update(ids, |uid, id| PodResources::new(uid, id));
-        let policies = waypoint.pods.iter().map(|(uid, pod)| {
-            let class = WorkloadClass::Pods(namespace.clone(), Some(Arc::clone(&pod.labels)));
-            (uid.clone(), (ir.policies.get(&class), Arc::clone(&ir.authorizers)))
-        });
+        let policies = waypoint
+            .pods
+            .iter()
+            .map(|(uid, pod)| (uid.clone(), (ir.checks(pod).policies, Arc::clone(&ir.authorizers))));
         let filters =
             self.filters.update(policies, |uid, (policies, _)| forwarded::filters(ir, policies, uid));
 
         let authorizers = ir
             .authorizers
             .values()
-            .filter_map(|id| Some((upstream::name(id), ir.backends.get(id)?.as_ref().clone())));
+            .filter_map(|id| Some((upstream::name(id), ir.provider_backend(id)?.as_ref().clone())));
         let backends: BTreeMap<_, _> =
             routing::backends(ir, namespace, waypoint).chain(authorizers).collect();
         let upstreams = self
             .upstreams
-            .update(backends, |name, backend| Upstream::new(name.clone(), backend, Proxy::Sidecar));
-        let [mut clusters, endpoints] =
-            upstream::by_type(upstreams.iter().map(|(_, upstream)| upstream.as_ref()));
-        clusters.extend(pods.iter().flat_map(|(_, pod)| pod.clusters.clone()));
+            .update(backends, |name, backend| Upstream::new(name.clone(), backend, ClientKind::Sidecar));
+        let routed = upstreams.iter().map(|(_, upstream)| upstream.as_ref());
+        let [clusters, endpoints] =
+            upstream::by_type(routed.chain(pods.iter().flat_map(|(_, pod)| &pod.clusters)));
 
         let by_name = pods
             .iter()
             .map(|(uid, pod)| (pod_name(uid), chain(&pod.tunnel.name)))
-            .chain([("outbound_.".to_owned(), chain(routing::NAME))]);
+            .chain([(SNI_PREFIX.to_owned(), chain(routing::NAME))]);
         let entry = Listener {
             name: LISTENER.to_owned(),
             address: Some(any_address(PORT, ipv6)),

@@ -185,7 +185,7 @@ impl ConfigSource {
         let mut traffic_reports = interval(REPORT_INTERVAL);
         traffic_reports.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            let domain = self.proxy.current().map(|applied| applied.config.trust_domain.clone());
+            let domain = self.proxy.current().map(|applied| applied.config.trust.trust_domain.clone());
             let renewal_due = self.renewal_due(domain.as_ref());
             tokio::select! {
                 message = stream.message() => {

@@ -50,7 +50,7 @@ impl Peers {
     pub fn retain(&self, config: &GatewayConfig) {
         self.lock()
             .retain(|peer, _| config.peers.get(&peer.cluster).is_some_and(|all| all.contains(&peer.address)));
-        self.traffic.retain(|cluster| config.cluster_domains.values().any(|known| known == cluster));
+        self.traffic.retain(|cluster| config.trust.cluster_domains.values().any(|known| known == cluster));
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Peer, Arc<Pool>>> {

@@ -17,9 +17,10 @@ use federation_model::{ClusterId, TrustDomain};
 use futures::future::join_all;
 use tokio::sync::{Semaphore, watch};
 
-pub use self::link::Link;
 use self::schedule::probe_periodically;
 use crate::proxy_state::ProxyState;
+
+pub use self::link::Link;
 
 /// Maximum number of concurrent probes. Each takes five round trips, or seconds if the gateway is unreachable.
 const MAX_CONCURRENT: usize = 64;
@@ -92,7 +93,7 @@ fn peers(proxy: &ProxyState) -> BTreeMap<Peer, TrustDomain> {
             |address: &SocketAddr| (Peer { cluster: cluster.clone(), address: *address }, domain.clone());
         gateways.map(peer).collect::<Vec<_>>()
     };
-    config.cluster_domains.iter().flat_map(of).collect()
+    config.trust.cluster_domains.iter().flat_map(of).collect()
 }
 
 /// Removes the results and metrics of clusters and gateways that are no longer peers.

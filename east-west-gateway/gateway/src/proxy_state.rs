@@ -169,7 +169,7 @@ impl ProxyState {
         target: Option<&ClusterId>,
         protocol: Protocol,
     ) -> TrafficKey {
-        let client = WorkloadId::unknown(self.current().map(|applied| applied.config.cluster.clone()));
+        let client = WorkloadId::unknown(self.current().map(|applied| applied.config.trust.cluster.clone()));
         let import = (service.clone(), target.cloned());
         TrafficKey { edge: Some(Edge::to_import(client, &import, protocol).into()), import: Some(import) }
     }
@@ -177,7 +177,7 @@ impl ProxyState {
     /// Counts a connection in the standard metrics, if they are enabled.
     pub fn count(&self, key: impl FnOnce() -> SeriesKey) -> Option<CountedConnection> {
         let (metrics, applied) = (self.standard_metrics.as_ref()?, self.current()?);
-        metrics.count(key(), &applied.config.cluster, &applied.config.cluster_domains)
+        metrics.count(key(), &applied.config.trust.cluster, &applied.config.trust.cluster_domains)
     }
 
     /// Whether more than half of the possible sessions of datagrams are open.

@@ -40,7 +40,7 @@ impl StatusPage {
         let identity = self.proxy.identity.get();
         json!({
             "gateway": self.name,
-            "cluster": config.map(|config| config.cluster.to_string()),
+            "cluster": config.map(|config| config.trust.cluster.to_string()),
             "version": applied.as_ref().map(|applied| applied.version.clone()),
             "agent": { "connected": agent_status.connected, "problem": agent_status.problem },
             "identity": identity.map(|identity| json!({

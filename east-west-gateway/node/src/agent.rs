@@ -5,10 +5,10 @@ use std::convert::Infallible;
 use std::pin::pin;
 use std::time::Duration;
 
-use agent_ambient::Changes;
-use agent_api::MAX_LOCAL_MESSAGE_BYTES;
+use agent_ambient::{Changes, PROTOCOL_VERSION};
 use agent_api::node::IssueRequest;
 use agent_api::node::node_control_client::NodeControlClient;
+use agent_api::{MAX_LOCAL_MESSAGE_BYTES, NODE_PROTOCOL};
 use east_west_gateway_data_path::agent::{AgentChannel, AgentConnectionError, AgentEndpoint};
 use east_west_gateway_data_path::renewal::{self, RenewalError, RenewalSchedule};
 use federation_kit::backoff::Backoff;
@@ -32,6 +32,8 @@ enum SessionError {
     Call(#[from] tonic::Status),
     #[error("the update is invalid; the agent may have a newer release")]
     Update(#[from] serde_json::Error),
+    #[error("the agent needs version {0} of the protocol; upgrade this proxy")]
+    Version(u32),
     #[error("the agent closed the stream")]
     Closed,
     #[error("the CA file of the agent was replaced")]
@@ -91,13 +93,18 @@ impl Session<'_> {
         // The call stays open as long as its requests do, even without a receiver for the updates.
         let (_following, ended) = oneshot::channel::<Infallible>();
         let reports = WatchStream::new(self.node.report.subscribe()).take_until(ended);
-        let mut updates = client.watch(reports).await?.into_inner();
+        let mut request = tonic::Request::new(reports);
+        request.metadata_mut().insert(NODE_PROTOCOL, PROTOCOL_VERSION.into());
+        let mut updates = client.watch(request).await?.into_inner();
         let mut reporting = pin!(traffic::report(&self.node.traffic, client.clone()));
         let (mut sequence, mut renew_at) = (None, None);
         loop {
             tokio::select! {
                 update = updates.message() => {
                     let update = update?.ok_or(SessionError::Closed)?;
+                    if update.version > PROTOCOL_VERSION {
+                        return Err(SessionError::Version(update.version));
+                    }
                     self.apply(serde_json::from_slice(&update.changes)?);
                     if sequence.replace(update.sequence).is_none() {
                         tracing::info!("connected to the agent");
@@ -110,7 +117,7 @@ impl Session<'_> {
             }
             renew_at = self.renew(&mut client).await;
             let is_complete = self.certificates.values().all(|it| it.is_current || it.is_revoked);
-            self.node.report(|report| report.sequence = sequence.filter(|_| is_complete));
+            self.node.report(|report| report.sequence = if is_complete { sequence } else { None });
             self.configured.send_modify(|configured| *configured |= is_complete);
         }
     }
@@ -119,10 +126,12 @@ impl Session<'_> {
         self.node.config.send_modify(|config| {
             let last = config.federation.clone();
             changes.apply(config);
-            if let Some(next) =
-                config.federation.as_ref().filter(|next| last.is_none_or(|last| last.bundles != next.bundles))
+            if let Some(next) = config
+                .federation
+                .as_ref()
+                .filter(|next| last.is_none_or(|last| last.trust.bundles != next.trust.bundles))
             {
-                let (bundles, problems) = BundleSet::from_bundles(&next.bundles);
+                let (bundles, problems) = BundleSet::from_bundles(next.trust.bundles.values());
                 for (domain, error) in problems {
                     tracing::warn!(%domain, %error, "ignoring an invalid CA certificate");
                 }

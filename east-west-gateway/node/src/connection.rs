@@ -179,7 +179,11 @@ impl<'a> Connection<'a> {
         let reporter = if self.inbound.is_some() { Reporter::Destination } else { Reporter::Source };
         let pod = (Arc::clone(&member.workload), member.id.clone());
         let key = SeriesKey::of_pod(reporter, pod, self.service.clone(), self.peer.as_ref());
-        self.proxy.node.metrics.count(complete(key), &federation.cluster, &federation.clusters)
+        self.proxy.node.metrics.count(
+            complete(key),
+            &federation.trust.cluster,
+            &federation.trust.cluster_domains,
+        )
     }
 
     fn log(&self, [bytes_received, bytes_sent]: [usize; 2], error: Option<&str>) {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_ambient::{Hop, Member};
-use agent_data_plane::{DETECTION_TIME, HTTP_ALPN};
+use agent_data_plane::{DETECTION_TIME, HTTP_ALPN, SNI_PREFIX};
 use east_west_gateway_data_path::detect::detect_http;
 use east_west_gateway_data_path::dial::PeerRecorder;
 use east_west_gateway_data_path::preamble;
@@ -25,9 +25,6 @@ use tokio_util::either::Either;
 use crate::connection::PodProxy;
 use crate::session::SESSION_ALPN;
 use crate::stream::{Client, close_client};
-
-/// The beginning of the SNI of peers. Other TLS connections belong to the application.
-const PEER_SNI: &str = "outbound_.";
 
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -72,7 +69,7 @@ pub(crate) async fn accept(
     let (server_name, protocols) = hello
         .map(|hello| (String::from(hello.server_name.unwrap_or_default()), hello.alpn))
         .unwrap_or_default();
-    if !server_name.starts_with(PEER_SNI)
+    if !server_name.starts_with(SNI_PREFIX)
         && waypoint.is_none_or(|waypoint| waypoint.server_name != server_name)
     {
         let needs_detection =

@@ -38,7 +38,7 @@ type Connected = (Server, Option<VerifiedPeer>);
 pub(crate) async fn serve(proxy: Arc<PodProxy>, accepted: Accepted) {
     let Accepted { mut stream, source, destination, permit: _permit } = accepted;
     let (mut connection, mut buffered) = (Connection::new(&proxy, source, destination), Vec::new());
-    let route = proxy.node.config.borrow().route(destination);
+    let route = proxy.node.config.borrow().route(&proxy.pod.name, destination);
     let connected = match route {
         None => {
             let server = proxy.connect(destination, TO_PEER, FirstData::Unknown, NO_TIMEOUT).await;
@@ -121,7 +121,7 @@ impl Dialer<'_> {
     }
 
     async fn dial(&self, target: &Target, address: SocketAddr) -> Result<Connected, DialError> {
-        let is_local = self.proxy.pod.access.borrow().federation.cluster == target.cluster;
+        let is_local = self.proxy.pod.access.borrow().federation.trust.cluster == target.cluster;
         let connect = |first| async move {
             match self.proxy.node.tunnels.as_ref().filter(|_| is_local) {
                 Some(tunnels) => Box::pin(tunnels.open(self.proxy, address, target.via != Via::Plain)).await,

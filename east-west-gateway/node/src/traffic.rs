@@ -21,20 +21,26 @@ pub(crate) fn key(
     let Connection { service, peer, inbound, .. } = connection;
     let (id, description) =
         (peer.as_ref().map(|peer| &peer.id), peer.as_ref().and_then(|peer| peer.description.as_deref()));
-    let (workload, mut cluster) = WorkloadInfo::identify(description, id, &federation.clusters);
+    let (workload, mut cluster) = WorkloadInfo::identify(description, id, &federation.trust.cluster_domains);
     if inbound.is_none() && is_connected && service.is_some() {
-        cluster.get_or_insert_with(|| federation.cluster.clone());
+        cluster.get_or_insert_with(|| federation.trust.cluster.clone());
     }
-    let own =
-        WorkloadId::new(Some(federation.cluster.clone()), &member.workload.namespace, &member.workload.name);
+    let own = WorkloadId::new(
+        Some(federation.trust.cluster.clone()),
+        &member.workload.namespace,
+        &member.workload.name,
+    );
     let other = WorkloadId::new(cluster, &workload.namespace, &workload.name);
     let (source, destination) = match inbound {
         None => (own, other),
         Some(inbound) if is_reported_by_client(id, description, &inbound.server_name) => return None,
         Some(_) => (other, own),
     };
-    let security =
-        if is_connected { Security::with_peer(id, &federation.trust_domain) } else { Security::Unknown };
+    let security = if is_connected {
+        Security::with_peer(id, &federation.trust.trust_domain)
+    } else {
+        Security::Unknown
+    };
     let host = Name::new(service.as_ref().map_or("", |(_, host)| host));
     let edge = Edge { source, host, destination, protocol: Protocol::Tcp, security };
     let import = if inbound.is_none() { edge.import() } else { None };

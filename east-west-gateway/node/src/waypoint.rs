@@ -40,7 +40,7 @@ pub(crate) async fn connect(
         }
     };
     let send = async {
-        let workload = access.member.workload.description(&access.federation.cluster);
+        let workload = access.member.workload.description(&access.federation.trust.cluster);
         let (peer, host) = (connection.peer.as_ref(), connection.service.as_ref().map(|(_, host)| &**host));
         server.write_all(&header(&access.member.id, &workload, peer, host, inbound, source_port)?).await?;
         server.flush().await

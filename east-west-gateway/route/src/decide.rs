@@ -7,7 +7,7 @@
 
 use std::net::SocketAddr;
 
-use agent_data_plane::{GatewayConfig, IngressRoute, ServicePortId};
+use agent_data_plane::{Denial, GatewayConfig, IngressRoute, ServicePortId};
 use federation_model::ids::ClusterId;
 use federation_model::spiffe_id::SpiffeId;
 
@@ -91,7 +91,7 @@ fn decide_service(
 ) -> Result<Decision, RefusalReason> {
     let (target, subset) = sni::parse(name)?;
     let route = config.ingress.get(&target).ok_or(RefusalReason::UnknownName)?;
-    let is_exported = route.scope.includes_others(&config.cluster);
+    let is_exported = route.scope.includes_others(&config.trust.cluster);
     if route.end_to_end && !is_exported {
         return Err(RefusalReason::NotExportedToCaller);
     }
@@ -146,13 +146,11 @@ fn authorize_route<'a>(
 ) -> Result<Route<'a>, RefusalReason> {
     let cluster = authorize_session(config, caller)?;
     let route = route.ok_or(RefusalReason::UnknownName)?;
-    if !route.scope.includes(&config.cluster, cluster) {
-        return Err(RefusalReason::NotExportedToCaller);
+    match route.authorize(&config.trust, caller) {
+        Ok(()) => Ok(Route { cluster, service: route }),
+        Err(Denial::NotExported(_)) => Err(RefusalReason::NotExportedToCaller),
+        Err(_) => Err(RefusalReason::PolicyDenied),
     }
-    if !route.clients.allow(caller, &config.trust_domain) {
-        return Err(RefusalReason::PolicyDenied);
-    }
-    Ok(Route { cluster, service: route })
 }
 
 /// Authorizes a session, in which each connection is authorized by [`authorize`]. Returns the cluster of the client. All errors are
@@ -162,7 +160,7 @@ pub fn authorize_session<'a>(
     caller: &SpiffeId,
 ) -> Result<&'a ClusterId, RefusalReason> {
     let cluster =
-        config.cluster_domains.get(caller.trust_domain()).ok_or(RefusalReason::UnknownCallerDomain)?;
+        config.trust.cluster_domains.get(caller.trust_domain()).ok_or(RefusalReason::UnknownCallerDomain)?;
     if caller.namespace().is_none() && !caller.is_gateway() {
         return Err(RefusalReason::NotAWorkload);
     }
@@ -171,7 +169,7 @@ pub fn authorize_session<'a>(
 
 /// Authorizes a health check. Only gateways of the clusterset may send them. All errors are hidden reasons.
 pub fn authorize_probe(config: &GatewayConfig, caller: &SpiffeId) -> Result<(), RefusalReason> {
-    if !config.cluster_domains.contains_key(caller.trust_domain()) {
+    if !config.trust.cluster_domains.contains_key(caller.trust_domain()) {
         return Err(RefusalReason::UnknownCallerDomain);
     }
     if caller.is_gateway() { Ok(()) } else { Err(RefusalReason::UnknownName) }
@@ -182,7 +180,7 @@ pub fn authorize_probe(config: &GatewayConfig, caller: &SpiffeId) -> Result<(), 
 pub fn check_relayed(config: &GatewayConfig, target: &ServicePortId) -> Result<(), RefusalReason> {
     match config.ingress.get(target) {
         None => Err(RefusalReason::UnknownName),
-        Some(route) if route.scope.includes_others(&config.cluster) => Ok(()),
+        Some(route) if route.scope.includes_others(&config.trust.cluster) => Ok(()),
         Some(_) => Err(RefusalReason::NotExportedToCaller),
     }
 }

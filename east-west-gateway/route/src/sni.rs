@@ -4,7 +4,7 @@
 
 use std::num::NonZeroU16;
 
-use agent_data_plane::ServicePortId;
+use agent_data_plane::{SNI_PREFIX, ServicePortId};
 use federation_model::ids::ServiceId;
 
 use crate::refusal::RefusalReason;
@@ -31,7 +31,7 @@ pub fn parse_host(host: &str, port: &str) -> Result<ServicePortId, RefusalReason
 }
 
 fn split(name: &str) -> Option<(ServicePortId, &str)> {
-    let (port, rest) = name.strip_prefix("outbound_.")?.split_once("_.")?;
+    let (port, rest) = name.strip_prefix(SNI_PREFIX)?.split_once("_.")?;
     let (subset, host) = rest.split_once("_.")?;
     Some((service_port(host, port)?, subset))
 }

@@ -157,7 +157,7 @@ pub enum InternalTrafficPolicy {
 }
 
 /// Which clusters may import an export.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum ExportScope {
     /// Every cluster of the clusterset.
     All,

@@ -84,7 +84,7 @@ mod tests {
     #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
     use agent_objects::{Document, Kind, LocalObjects, VirtualService};
-    use agent_translate::translator::translate;
+    use agent_translate::testing::{clusterset, translate};
     use federation_kit::drain;
     use prometheus_client::registry::Registry;
     use serde_json::json;
@@ -101,8 +101,7 @@ mod tests {
         let service = Arc::new(VirtualService::decode(&document).unwrap());
         let virtual_services = [(document.key().clone(), service)].into();
         let objects = LocalObjects { virtual_services, ..LocalObjects::default() };
-        let translation =
-            translate(&objects, Default::default(), agent_data_plane::testing::gateway_config("east"));
+        let translation = translate(&objects, Default::default(), clusterset());
         let (_translations, translations) = watch::channel(Some(translation.into()));
         let (source, source_seen) =
             watch::channel(Arc::new(SourceState { objects, loaded: true, ..SourceState::default() }));

@@ -235,7 +235,7 @@ impl Planner {
         let mut desired = self.planner.plan(view, local, &self.plan_config, failover);
         if let Some(kubernetes) = &mut self.kubernetes {
             let imported: BTreeSet<_> =
-                desired.gateway.egress.keys().chain(desired.gateway.udp_egress.keys()).collect();
+                desired.clusterset.imports.keys().chain(desired.clusterset.udp_imports.keys()).collect();
             let ports = kubernetes.assign_ports(imported.iter().copied());
             // The plan contains the assigned ports. They change only when a port is imported or no longer imported.
             if !self.plan_config.listen_ports.as_ref().is_some_and(|planned| Arc::ptr_eq(planned, &ports)) {
@@ -243,10 +243,10 @@ impl Planner {
                 desired = self.planner.plan(view, local, &self.plan_config, failover);
             }
         }
-        let DesiredState { dns, gateway, next_change_at } = desired;
+        let DesiredState { dns, clusterset, next_change_at } = desired;
         let names = dns.services.len();
-        let bundles = is_rotation_in_progress(view).then(|| gateway.bundles.clone());
-        let sequence = self.data_plane.set(gateway);
+        let bundles = is_rotation_in_progress(view).then(|| clusterset.trust.bundles.clone());
+        let sequence = self.data_plane.set(clusterset);
         self.trust_rollout.plan_applied(view, trust, bundles, sequence);
         self.dns.set(dns);
         self.applied.send_replace(view.revision);

@@ -10,7 +10,7 @@ use tonic::server::NamedService;
 use super::authorizer::CallAuthorizer;
 
 /// Forwards authorized requests to `inner`, with their [`AuthorizedCall`](super::authorizer::AuthorizedCall) and
-/// [`Workload`](agent_xds::Workload) as extensions.
+/// [`ProxyAccount`](agent_xds::ProxyAccount) as extensions.
 #[derive(Debug, Clone)]
 pub struct AuthorizedService<S> {
     inner: S,

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_inject::bootstrap::TOKEN_HEADER;
-use agent_xds::Workload;
+use agent_xds::ProxyAccount;
 use federation_kit::exit::chain;
 use futures::FutureExt;
 use prometheus_client::metrics::counter::Counter;
@@ -155,8 +155,8 @@ impl CallAuthorizer {
 
 impl AuthorizedCall {
     /// The service account, for the xDS server.
-    pub(super) fn workload(&self) -> Workload {
-        Workload {
+    pub(super) fn workload(&self) -> ProxyAccount {
+        ProxyAccount {
             namespace: self.owner.account.namespace.clone(),
             service_account: self.owner.account.name.clone(),
             pod: self.owner.pod.clone(),

@@ -1,11 +1,11 @@
-//! Turns successive configurations into the messages for one gateway.
+//! Turns successive versions of the IR into the messages for one gateway.
 
 use std::num::Wrapping;
-use std::sync::Arc;
 
 use agent_api::gateway as wire;
 use agent_api::gateway_config::patch;
 use agent_data_plane::GatewayConfig;
+use agent_ir::{Clusterset, GatewayEncoder};
 use prost::Message;
 use sha2::{Digest, Sha256};
 
@@ -13,23 +13,32 @@ use sha2::{Digest, Sha256};
 #[derive(Debug)]
 pub(super) struct ConfigEncoder {
     accepts_patches: bool,
-    base: Option<(Arc<GatewayConfig>, ContentHash)>,
+    /// Whether the gateway listens on ports that the agent assigns, instead of on the VIPs.
+    has_assigned_ports: bool,
+    configs: GatewayEncoder,
+    base: Option<(GatewayConfig, ContentHash)>,
 }
 
 impl ConfigEncoder {
-    pub(super) fn new(accepts_patches: bool) -> Self {
-        Self { accepts_patches, base: None }
+    pub(super) fn new(accepts_patches: bool, has_assigned_ports: bool) -> Self {
+        Self { accepts_patches, has_assigned_ports, configs: GatewayEncoder::default(), base: None }
     }
 
     /// The message that follows the last one.
-    pub(super) fn encode(&mut self, config: Arc<GatewayConfig>) -> wire::GatewayConfig {
+    pub(super) fn encode(&mut self, clusterset: &Clusterset) -> wire::GatewayConfig {
+        let mut config = self.configs.encode(clusterset);
+        if self.has_assigned_ports {
+            // The gateway would listen on the VIP of an import that has no port yet.
+            config.egress.retain(|_, port| port.listen_port.is_some());
+            config.udp_egress.retain(|_, port| port.listen_port.is_some());
+        }
         let base = self.base.take().filter(|(base, _)| patch::is_possible(base, &config));
         let (message, hash) = if let Some((base, hash)) = base {
             let (changed, replaced) = (patch::between(&base, &config), patch::between(&config, &base));
             let routes = hash.routes + hash_routes(&changed) - hash_routes(&replaced);
             (wire::GatewayConfig { base_version: hash.version(), ..changed }, ContentHash { routes, ..hash })
         } else {
-            let message = wire::GatewayConfig::from(&*config);
+            let message = wire::GatewayConfig::from(&config);
             let hash = ContentHash::of(&message);
             (message, hash)
         };

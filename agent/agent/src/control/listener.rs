@@ -10,8 +10,8 @@ use agent_envoy_api::envoy::service::accesslog::v3::access_log_service_server::A
 use agent_envoy_api::envoy::service::metrics::v3::metrics_service_server::MetricsServiceServer;
 use agent_envoy_api::envoy::service::ratelimit::v3::rate_limit_service_server::RateLimitServiceServer;
 use agent_xds::{
-    AdsService, ConfigReceiver, MeshReceiver, PlainTextClients, PlainTextLog, TrafficCollector, UsedClusters,
-    XdsServer, XdsStatus,
+    AdsService, MeshReceiver, PlainTextClients, PlainTextLog, TrafficCollector, UsedClusters, XdsServer,
+    XdsStatus,
 };
 use federation_kit::bind::BindError;
 use federation_kit::grpc::{LocalAddr, LocalIncoming};
@@ -65,7 +65,7 @@ impl LocalApi {
     /// If the address cannot be bound.
     pub async fn bind(
         address: &LocalAddr,
-        config: ConfigReceiver,
+        config: MeshReceiver,
         issuer: Arc<dyn CertificateIssuer>,
         registry: &mut Registry,
     ) -> Result<Self, LocalApiError> {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use agent_api::node::NodeReport;
 use agent_data_plane::machine::{Grant, NAME_PREFIX, hash};
-use agent_ir::NodePod;
+use agent_ir::Workload;
 use agent_kubernetes::machines::{MachineEntry, now};
 use agent_xds::MeshReceiver;
 use federation_kit::exit::chain;
@@ -61,8 +61,7 @@ impl MachineReviewer {
             .ok_or_else(|| invalid("unknown machine"))?;
 
         let is_valid = |grant: &Grant| {
-            grant.token_hash == machine.token_hash
-                && pod.member.as_ref().is_some_and(|member| member.service_account == grant.service_account)
+            grant.token_hash == machine.token_hash && pod.service_account == grant.service_account
         };
         let grants = || self.grants.lock().unwrap_or_else(PoisonError::into_inner);
         let known = grants().get(&name).cloned().filter(is_valid);
@@ -85,16 +84,16 @@ impl MachineReviewer {
         };
         let account = AccountName { namespace: pod.namespace.clone(), name: grant.service_account };
         has_key
-            .then(|| TokenOwner { account, pod: Some(pod.name.clone()) })
+            .then(|| TokenOwner { account, pod: Some(pod.name.to_string()) })
             .ok_or_else(|| invalid("another machine has used the token"))
     }
 }
 
-fn entry(pod: &NodePod) -> MachineEntry {
+fn entry(pod: &Workload) -> MachineEntry {
     MachineEntry {
         namespace: pod.namespace.to_string(),
         name: pod.name.replacen(NAME_PREFIX, "", 1),
-        uid: pod.network.uid.clone(),
+        uid: pod.network.as_ref().map(|network| network.uid.clone()).unwrap_or_default(),
     }
 }
 

@@ -4,7 +4,8 @@ mod conditions;
 
 use std::time::Duration;
 
-use agent_ambient::{Changes, Member};
+use agent_ambient::{Changes, PROTOCOL_VERSION};
+use agent_api::NODE_PROTOCOL;
 use agent_api::gateway::gateway_control_server::GatewayControl;
 use agent_api::gateway::{CalledRequest, CalledResponse};
 use agent_api::node::node_control_server::NodeControl;
@@ -12,7 +13,7 @@ use agent_api::node::{IssueRequest, IssueResponse, NodeReport, NodeUpdate};
 use agent_data_plane::machine::NAME_PREFIX;
 use agent_inject::ambient::NODE_ACCOUNT;
 use agent_xds::config::PublishedIr;
-use agent_xds::{MeshReceiver, Workload, XdsStatus};
+use agent_xds::{MeshReceiver, ProxyAccount, XdsStatus};
 use federation_trust::csr;
 use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt};
@@ -48,7 +49,9 @@ impl NodeControl for NodeControlService {
     ) -> Result<Response<Self::WatchStream>, Status> {
         let (caller, proxy) = authorize(&request)?;
         let (service, revoked) = (self.clone(), caller.revoked.clone());
-        let updates = updates(self.mesh.clone(), proxy.clone());
+        let offered =
+            request.metadata().get(NODE_PROTOCOL).and_then(|value| value.to_str().ok()?.parse().ok());
+        let updates = updates(self.mesh.clone(), proxy.clone(), offered.unwrap_or(1).min(PROTOCOL_VERSION));
         let session = async move {
             let (last, reported) = watch::channel(NodeReport::default());
             let write_status = async {
@@ -76,9 +79,10 @@ impl NodeControl for NodeControlService {
         let member = published.and_then(|PublishedIr { ir, .. }| {
             let pod = ir.nodes.get(&proxy)?.pods.get(&pod_uid)?;
             // The entry of a machine can have changed since its token was verified.
-            pod.member.as_ref().filter(|member| !is_machine(&proxy) || member.service_account == account)?;
-            let member = Member::new(&ir, pod)?;
-            Some((member.id, member.workload.description(&ir.federation.cluster)))
+            if !pod.mode.is_ambient() || (is_machine(&proxy) && pod.service_account != account) {
+                return None;
+            }
+            Some((pod.id.clone(), pod.info.description(&ir.trust().cluster)))
         });
         let (id, description) =
             member.ok_or_else(|| Status::permission_denied("the node has no such ambient pod"))?;
@@ -123,20 +127,24 @@ fn is_machine(proxy: &str) -> bool {
 }
 
 /// The caller, and the key of its node in the IR.
-fn authorize<T>(request: &Request<T>) -> Result<(&Workload, String), Status> {
-    let key = |Workload { namespace, service_account, pod, .. }: &Workload| match pod.as_ref()? {
+fn authorize<T>(request: &Request<T>) -> Result<(&ProxyAccount, String), Status> {
+    let key = |ProxyAccount { namespace, service_account, pod, .. }: &ProxyAccount| match pod.as_ref()? {
         name if is_machine(name) => Some(format!("{namespace}/{name}")),
         name => ((namespace.as_str(), service_account.as_str()) == NODE_ACCOUNT).then(|| name.clone()),
     };
-    let caller = request.extensions().get::<Workload>();
+    let caller = request.extensions().get::<ProxyAccount>();
     caller
         .zip(caller.and_then(key))
         .ok_or_else(|| Status::permission_denied("the token is not that of a node proxy"))
 }
 
-fn updates(mut mesh: MeshReceiver, proxy: String) -> impl Stream<Item = Result<NodeUpdate, Status>> {
+fn updates(
+    mut mesh: MeshReceiver,
+    proxy: String,
+    version: u32,
+) -> impl Stream<Item = Result<NodeUpdate, Status>> {
     mesh.mark_changed();
-    stream::unfold((mesh, proxy, None::<PublishedIr>), |(mut mesh, proxy, mut last)| async move {
+    stream::unfold((mesh, proxy, None::<PublishedIr>), move |(mut mesh, proxy, mut last)| async move {
         loop {
             mesh.changed().await.ok()?;
             let Some(next) = mesh.borrow_and_update().clone() else { continue };
@@ -144,13 +152,16 @@ fn updates(mut mesh: MeshReceiver, proxy: String) -> impl Stream<Item = Result<N
             else {
                 continue;
             };
-            let sequence = next.sequence;
+            let (changes, sequence) = (changes.in_version(version), next.sequence);
             if last.replace(next).is_none_or(|last| last.sequence != sequence)
                 || changes != Changes::default()
             {
                 let changes =
                     serde_json::to_vec(&changes).map_err(|error| Status::internal(error.to_string()));
-                return Some((changes.map(|changes| NodeUpdate { sequence, changes }), (mesh, proxy, last)));
+                return Some((
+                    changes.map(|changes| NodeUpdate { sequence, changes, version }),
+                    (mesh, proxy, last),
+                ));
             }
         }
     })

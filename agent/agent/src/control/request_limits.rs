@@ -16,7 +16,7 @@ use agent_envoy_api::envoy::service::ratelimit::v3::rate_limit_response::Code;
 use agent_envoy_api::envoy::service::ratelimit::v3::rate_limit_service_server::RateLimitService;
 use agent_envoy_api::envoy::service::ratelimit::v3::{RateLimitRequest, RateLimitResponse};
 use agent_policy::{LimitScope, RequestLimit, SecurityPolicies};
-use agent_xds::{MeshReceiver, Workload};
+use agent_xds::{MeshReceiver, ProxyAccount};
 use federation_client::RequestCounts;
 use federation_kit::drain::DrainWatcher;
 use federation_model::UnixMillis;
@@ -164,7 +164,7 @@ impl RateLimitService for RequestLimits {
         &self,
         request: Request<RateLimitRequest>,
     ) -> Result<Response<RateLimitResponse>, Status> {
-        let caller = request.extensions().get::<Workload>().map(|workload| workload.namespace.as_str());
+        let caller = request.extensions().get::<ProxyAccount>().map(|workload| workload.namespace.as_str());
         let decision =
             async { self.decide(self.find_limits(&request.get_ref().descriptors, caller)?).await }.await;
         let response = match decision.inspect_err(|_| self.count("unknown"))? {

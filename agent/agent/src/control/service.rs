@@ -4,8 +4,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use agent_api::gateway as wire;
-use agent_data_plane::GatewayConfig;
-use agent_xds::{ConfigReceiver, TrafficCollector};
+use agent_xds::config::PublishedIr;
+use agent_xds::{MeshReceiver, TrafficCollector};
 use federation_model::CaId;
 use federation_model::traffic::TrafficReport;
 use federation_trust::{CertificateIssuer, csr, infra};
@@ -23,7 +23,7 @@ use super::probes::Probes;
 /// Serves all east-west gateways of the cluster.
 #[derive(Debug, Clone)]
 pub struct GatewayControlService {
-    config: ConfigReceiver,
+    config: MeshReceiver,
     pub(super) issuer: Arc<dyn CertificateIssuer>,
     reports: GatewayReports,
     stop: CancellationToken,
@@ -45,7 +45,7 @@ pub struct GatewayReports {
 impl GatewayControlService {
     /// Creates the service. `stop` ends all streams.
     pub fn new(
-        config: ConfigReceiver,
+        config: MeshReceiver,
         issuer: Arc<dyn CertificateIssuer>,
         reports: GatewayReports,
         stop: CancellationToken,
@@ -56,7 +56,7 @@ impl GatewayControlService {
 
 /// The watch stream of a gateway.
 struct Watch {
-    config: ConfigReceiver,
+    config: MeshReceiver,
     stop: CancellationToken,
     /// Resolves when the authorization of the gateway ends. Never on the local socket.
     revoked: BoxFuture<'static, Status>,
@@ -64,18 +64,8 @@ struct Watch {
     ended: bool,
     record: GatewayWatch,
     encoder: ConfigEncoder,
-    has_assigned_ports: bool,
-}
-
-/// Removes the imports that have no port yet. A gateway would listen on their VIPs.
-fn without_unassigned(config: Arc<GatewayConfig>) -> Arc<GatewayConfig> {
-    if config.egress.values().chain(config.udp_egress.values()).all(|port| port.listen_port.is_some()) {
-        return config;
-    }
-    let mut config = Arc::unwrap_or_clone(config);
-    config.egress.retain(|_, port| port.listen_port.is_some());
-    config.udp_egress.retain(|_, port| port.listen_port.is_some());
-    Arc::new(config)
+    /// The sequence number of the last message; 0 before the first.
+    sent: u64,
 }
 
 impl Watch {
@@ -84,18 +74,20 @@ impl Watch {
         if self.ended {
             return None;
         }
-        let stop = self.stop.clone();
+        let (stop, sent) = (self.stop.clone(), self.sent);
+        let is_new = |next: &Option<PublishedIr>| next.as_ref().is_some_and(|next| next.sequence != sent);
         let next = tokio::select! {
             biased;
-            () = stop.cancelled() => None,
-            status = &mut self.revoked => {
-                self.ended = true;
-                return Some((Err(status), self));
-            }
-            next = self.config.next() => next,
-        }?;
-        let config = if self.has_assigned_ports { without_unassigned(next.config) } else { next.config };
-        let message = self.encoder.encode(config);
+            () = stop.cancelled() => return None,
+            status = &mut self.revoked => Err(status),
+            next = self.config.wait_for(is_new) => Ok(next.ok()?.clone()?),
+        };
+        let next = match next {
+            Ok(next) => next,
+            Err(status) => return Some((Err(status), Self { ended: true, ..self })),
+        };
+        self.sent = next.sequence;
+        let message = self.encoder.encode(&next.ir.clusterset);
         self.record.sent(&message.version, next.sequence);
         Some((Ok(message), self))
     }
@@ -139,9 +131,10 @@ impl GatewayControl for GatewayControlService {
             .gateways
             .open_watch(&name, version, selects_endpoints, keeps_connections)
             .ok_or_else(too_many_gateways)?;
-        let (config, encoder) = (self.config.clone(), ConfigEncoder::new(accepts_patches));
-        let (stop, has_assigned_ports) = (self.stop.clone(), self.has_assigned_ports);
-        let watch = Watch { config, stop, revoked, ended: false, record, encoder, has_assigned_ports };
+        let (config, encoder) =
+            (self.config.clone(), ConfigEncoder::new(accepts_patches, self.has_assigned_ports));
+        let stop = self.stop.clone();
+        let watch = Watch { config, stop, revoked, ended: false, record, encoder, sent: 0 };
         Ok(Response::new(Box::pin(stream::unfold(watch, Watch::next))))
     }
 

@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use agent_data_plane::{EgressListener, ServicePortId};
-use agent_ir::Ir;
+use agent_data_plane::ServicePortId;
+use agent_ir::{Ir, PortEndpoints};
 use agent_policy::{
     AuthorizationPolicy, Decision, Domain, PolicyAction, PolicyTarget, SecurityPolicies, Verdict,
 };
@@ -27,7 +27,7 @@ const MAX_PAIRS: usize = 100_000;
 
 /// The SPIFFE id of a client; `None` without mTLS.
 fn client(ir: &Ir, text: &str) -> Result<Option<SpiffeId>, String> {
-    let (own, domains) = (&ir.federation.trust_domain, &ir.federation.cluster_domains);
+    let (own, domains) = (&ir.trust().trust_domain, &ir.trust().cluster_domains);
     let parse = |id: &str| id.parse().map(Some).map_err(|error| format!("{id} is no client: {error}"));
     if text == NONE {
         return Ok(None);
@@ -55,14 +55,14 @@ fn client(ir: &Ir, text: &str) -> Result<Option<SpiffeId>, String> {
 /// What the pods of a port decide, with their addresses.
 fn decisions(
     ir: &Ir,
-    port: &EgressListener,
+    port: &PortEndpoints,
     id: &ServicePortId,
     client: Option<&SpiffeId>,
     traffic: Traffic<'_>,
 ) -> Vec<Value> {
     let decide = |address| decide(ir, (id, port.app, address), client, traffic);
     let mut pods: BTreeMap<(String, &str, Option<&str>), BTreeSet<SocketAddr>> = BTreeMap::new();
-    for target in port.groups.iter().flat_map(|group| &group.targets) {
+    for target in port.endpoints() {
         let (Decision { verdict, reason }, enforced_by) = decide(target.address);
         let verdict = match verdict {
             Verdict::Allowed => "allowed",
@@ -96,10 +96,10 @@ pub(super) fn matrix(ir: &Ir, names: &[String]) -> Result<Value, String> {
     let mut clients: BTreeSet<Option<SpiffeId>> =
         names.iter().map(|name| client(ir, name)).collect::<Result<_, _>>()?;
     if clients.is_empty() {
-        clients = ir.pods.values().map(|pod| Some(pod.id.clone())).chain([None]).collect();
+        clients = ir.workloads.peers().map(|(_, pod)| Some(pod.id.clone())).chain([None]).collect();
     }
     let pairs = ir.local_ports.iter().flat_map(|pair| clients.iter().map(move |client| (pair, client)));
-    let render = |((id, port), client): ((&ServicePortId, &EgressListener), &Option<SpiffeId>)| {
+    let render = |((id, port), client): ((&ServicePortId, &PortEndpoints), &Option<SpiffeId>)| {
         let pods = decisions(ir, port, id, client.as_ref(), Traffic::default());
         json!({ "service": id.to_string(), "client": client, "decisions": pods })
     };
@@ -110,12 +110,12 @@ pub(super) fn matrix(ir: &Ir, names: &[String]) -> Result<Value, String> {
 pub fn reported_access(ir: &Ir) -> BTreeMap<ServiceId, Vec<RouteRule>> {
     let mut room = MAX_RULES;
     let mut reported: BTreeMap<ServiceId, Vec<RouteRule>> = BTreeMap::new();
-    let exported: BTreeSet<&ServiceId> = ir.federation.ingress.keys().map(|id| &id.service).collect();
+    let exported: BTreeSet<&ServiceId> = ir.clusterset.exports.keys().map(|id| &id.service).collect();
     let ports = ir.local_ports.iter().filter(|(id, _)| exported.contains(&id.service));
     for (id, port) in ports {
         let rules = reported.entry(id.service.clone()).or_default();
-        let targets = port.groups.iter().flat_map(|group| &group.targets);
-        for pod in targets.filter_map(|target| ir.pods.get(&target.address.ip())) {
+        let targets = port.endpoints();
+        for pod in targets.filter_map(|target| ir.workloads.peer(target.address.ip())) {
             for rule in rules_of(&ir.policies.all, &id.service, &pod.labels) {
                 if room > 0 && !rules.contains(&rule) {
                     rules.push(rule);

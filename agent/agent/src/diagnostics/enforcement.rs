@@ -3,13 +3,10 @@
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 
-use agent_ambient::{ConnectionPolicy, Hop};
-use agent_data_plane::sidecars::MeshPeer;
-use agent_data_plane::{GatewayConfig, ServicePortId};
-use agent_ir::{Ir, WorkloadClass};
-use agent_policy::{
-    Call, Connection, Decision, Decrypted, Domain, Sent, TcpPort, TlsHost, USE_WAYPOINT, Verdict,
-};
+use agent_ambient::{Federation, Hop, Member};
+use agent_data_plane::{Admission, ServicePortId};
+use agent_ir::{Ir, Workload};
+use agent_policy::{Call, Connection, Decision, Decrypted, Domain, Sent, TcpPort, TlsHost, Verdict};
 use federation_model::{AppProtocol, SpiffeId};
 
 use super::request::ClientRequest;
@@ -30,7 +27,8 @@ pub(super) fn decide(
     client: Option<&SpiffeId>,
     traffic: Traffic<'_>,
 ) -> (Decision, Option<&'static str>) {
-    let (config, own) = (&ir.federation, &ir.federation.trust_domain);
+    let (trust, export) = (ir.trust(), ir.clusterset.exports.get(id));
+    let own = &trust.trust_domain;
     let port = NonZeroU16::new(endpoint.port()).unwrap_or(id.port);
     let request = traffic.request.map(|request| request.to(&Domain::Cluster.host(&id.service), id.port));
     let call = |client, is_tcp: bool| Call {
@@ -45,6 +43,7 @@ pub(super) fn decide(
             source: traffic.source,
             destination: Some(endpoint.ip()),
             server_name: None,
+            serial: None,
         },
     };
     // The Service of an ingress gateway has the name of its service account.
@@ -53,12 +52,22 @@ pub(super) fn decide(
         return (ir.policies.get(&gateway.class).decide(own, call), Some("ingress"));
     }
     let remote = client.filter(|client| client.trust_domain() != own);
-    if let Some(reason) = remote.and_then(|client| denied_by_gateway(config, id, &endpoint, client)) {
-        return (decision(Verdict::Denied, &reason), Some("gateway"));
+    let is_end_to_end = export.is_some_and(|export| export.is_end_to_end(&endpoint));
+    let at_gateway = match (remote, export) {
+        (None, _) => Ok(()),
+        (Some(client), Some(export)) if !is_end_to_end => export.authorize(trust, client),
+        (client, _) => trust.admit(Admission {
+            client,
+            scope: export.map(|export| &export.scope),
+            ..Admission::default()
+        }),
+    };
+    if let Err(denial) = at_gateway {
+        return (decision(Verdict::Denied, &denial.to_string()), Some("gateway"));
     }
-    let Some(pod) = ir.pods.get(&endpoint.ip()) else {
+    let Some(pod) = ir.workloads.peer(endpoint.ip()) else {
         return match remote {
-            Some(_) if config.ingress.get(id).is_some_and(|route| route.is_end_to_end(&endpoint)) => (
+            Some(_) if is_end_to_end => (
                 decision(
                     Verdict::Depends,
                     "the workload or its standalone Envoy terminates mTLS and decides",
@@ -73,46 +82,34 @@ pub(super) fn decide(
         };
     };
     // A gateway that terminates mTLS sends plaintext to the pod.
-    let is_terminated =
-        remote.is_some() && config.ingress.get(id).is_some_and(|route| !route.is_end_to_end(&endpoint));
-    let call = call(client.filter(|_| !is_terminated), app == AppProtocol::Tcp);
-    decide_at_pod(ir, pod, call, app)
+    let client = if remote.is_some() && !is_end_to_end { None } else { client };
+    decide_at_pod(ir, pod, id, call(client, app == AppProtocol::Tcp))
 }
 
 fn decide_at_pod(
     ir: &Ir,
-    pod: &MeshPeer,
+    pod: &Workload,
+    service: &ServicePortId,
     call: Call<'_>,
-    app: AppProtocol,
 ) -> (Decision, Option<&'static str>) {
-    let (own, port) = (&ir.federation.trust_domain, call.port.get());
-    let proxy = Some(if pod.is_ambient { "node proxy" } else { "sidecar" });
-    let Some(namespace) = pod.id.namespace().and_then(|name| name.parse().ok()) else {
-        return (decision(Verdict::Denied, "unknown pod"), proxy);
+    let checks = ir.checks(pod);
+    let Some(member) = Member::new(ir, pod) else {
+        return (checks.decide(Some(service), call), Some("sidecar"));
     };
-    if call.is_plaintext(own) && pod.required.contains(port) {
-        return (decision(Verdict::Denied, "a PeerAuthentication requires mTLS"), proxy);
-    }
-    let is_ready =
-        ir.waypoint(&namespace, &pod.labels).is_some_and(|waypoint| !waypoint.endpoints.is_empty());
-    let policies = ir.policies.get(&WorkloadClass::Pods(namespace, Some(pod.labels.clone())));
-    match (pod.is_ambient, pod.labels.get(USE_WAYPOINT), call.sent) {
-        (false, ..) | (_, Some(_), Sent::Tcp) => (policies.decide(own, call), proxy),
-        (_, Some(_), _) if is_ready => (policies.decide(own, call), Some("waypoint")),
-        (_, Some(name), _) => {
-            (decision(Verdict::Denied, &format!("the waypoint {name} has no ready pod")), proxy)
+    let federation = Federation { trust: checks.trust.clone(), exports: checks.exports.clone() };
+    let hop = if matches!(call.sent, Sent::Tcp) { Hop::NotHttp } else { Hop::ToWaypoint };
+    let at_node = member.checks(&federation, hop).decide(Some(service), call);
+    match &member.waypoint {
+        Some(waypoint) if hop == Hop::ToWaypoint && at_node.verdict == Verdict::Allowed => {
+            if waypoint.route.port.groups.is_empty() {
+                return (
+                    decision(Verdict::Denied, &format!("the waypoint {} has no ready pod", waypoint.name)),
+                    Some("node proxy"),
+                );
+            }
+            (checks.decide(Some(service), call), Some("waypoint"))
         }
-        (_, None, _) => {
-            let tcp_ports = (app == AppProtocol::Tcp).then_some(port).into_iter().collect();
-            (
-                ConnectionPolicy::new(&policies, pod.required.clone(), tcp_ports).decide(
-                    own,
-                    call,
-                    Hop::Direct,
-                ),
-                proxy,
-            )
-        }
+        _ => (at_node, Some("node proxy")),
     }
 }
 
@@ -127,23 +124,5 @@ fn serves_http(port: &TcpPort) -> bool {
         TcpPort::Tls(hosts) => {
             hosts.values().any(|host| matches!(host, TlsHost::Terminate { then: Decrypted::Http(_), .. }))
         }
-    }
-}
-
-/// Why the east-west gateway denies a client of another cluster.
-fn denied_by_gateway(
-    config: &GatewayConfig,
-    id: &ServicePortId,
-    endpoint: &SocketAddr,
-    client: &SpiffeId,
-) -> Option<String> {
-    match (config.cluster_domains.get(client.trust_domain()), config.ingress.get(id)) {
-        (None, _) => Some(format!("no cluster has the trust domain {}", client.trust_domain())),
-        (Some(cluster), Some(route)) if route.scope.includes(&config.cluster, cluster) => {
-            let is_allowed =
-                route.is_end_to_end(endpoint) || route.clients.allow(client, &config.trust_domain);
-            (!is_allowed).then(|| "AuthorizationPolicies do not allow it at the gateway".to_owned())
-        }
-        (Some(cluster), _) => Some(format!("the service is not exported to {cluster}")),
     }
 }

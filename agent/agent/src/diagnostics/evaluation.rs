@@ -4,7 +4,7 @@ use agent_ir::{Backend, RouteProtocol};
 use agent_policy::{Action, Client, Destination, Forward, PortRoutes, Request};
 use serde_json::{Value, json};
 
-use super::{render_rule, render_targets};
+use super::service::{render_rule, render_targets};
 
 /// The rule for a request, the earlier rules that do not match, and the destinations. `requested` is the backend of the
 /// service port; an ingress gateway has none.

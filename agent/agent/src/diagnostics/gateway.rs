@@ -9,8 +9,9 @@ use agent_policy::{
 };
 use serde_json::{Value, json};
 
+use super::evaluation;
 use super::request::ClientRequest;
-use super::{evaluation, render_rule};
+use super::service::render_rule;
 
 /// Each port, in the form of the page for services.
 pub(super) fn render(ingress: &IngressGateway, host: &Hostname, request: &ClientRequest) -> Vec<Value> {

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 pub(super) fn render(ir: &Ir, clients: &PlainTextClients) -> Vec<Value> {
     let render = |(client, target, ago): (std::net::IpAddr, std::net::SocketAddr, std::time::Duration)| {
         // Invented ones, and those of deleted pods.
-        let pod = ir.pods.get(&target.ip())?;
+        let pod = ir.workloads.peer(target.ip())?;
         Some(json!({
             "client": client,
             "pod": target.ip(),

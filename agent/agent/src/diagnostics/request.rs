@@ -7,13 +7,13 @@
 //! | `header` | A header, for example `end-user: jason`. Can be repeated | |
 //! | `namespace` | The namespace of the client | |
 //! | `label` | A label of the client's pod, for example `app=web`. Can be repeated | |
-//! | `pod` | The address of the client's pod, instead of its namespace and labels | |
+//! | `pod` | The address or `namespace/name` of the client's pod, instead of its namespace and labels | |
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::num::NonZeroU16;
+use std::sync::Arc;
 
-use agent_data_plane::sidecars::MeshPeer;
+use agent_ir::{ClientView, Ir, Workload, Workloads};
 use agent_policy::{Client, Hostname, Request};
 use federation_model::Namespace;
 
@@ -22,15 +22,13 @@ use federation_model::Namespace;
 pub(super) struct ClientRequest {
     namespace: Option<Namespace>,
     labels: BTreeMap<String, String>,
+    pod: Option<Arc<Workload>>,
     request: Request,
 }
 
 impl ClientRequest {
     /// Returns `None` without parameters.
-    pub(super) fn parse(
-        parameters: &[(String, String)],
-        pods: &BTreeMap<IpAddr, MeshPeer>,
-    ) -> Result<Option<Self>, String> {
+    pub(super) fn parse(parameters: &[(String, String)], pods: &Workloads) -> Result<Option<Self>, String> {
         let mut parsed = Self::default();
         (parsed.request.method, parsed.request.path) = ("GET".to_owned(), "/".to_owned());
         for (name, value) in parameters {
@@ -51,9 +49,10 @@ impl ClientRequest {
                     parsed.labels.insert(name.to_owned(), value.to_owned());
                 }
                 "pod" => {
-                    let pod = value.parse().ok().and_then(|address| pods.get(&address));
-                    let pod = pod.ok_or_else(|| invalid("the address of a pod with a sidecar"))?;
-                    parsed.namespace = pod.id.namespace().and_then(|namespace| namespace.parse().ok());
+                    let pod = value.parse().map_or_else(|_| pods.get(value), |address| pods.peer(address));
+                    let pod =
+                        pod.ok_or_else(|| invalid("the address of a pod with a sidecar, or NAMESPACE/POD"))?;
+                    (parsed.namespace, parsed.pod) = (Some(pod.namespace.clone()), Some(Arc::clone(pod)));
                     parsed.labels.clone_from(&pod.labels);
                 }
                 _ => {
@@ -86,6 +85,14 @@ impl ClientRequest {
     pub(super) fn host(&self) -> Option<Hostname> {
         let host = self.request.headers.get("host")?;
         host.split(':').next()?.to_owned().try_into().ok()
+    }
+
+    /// What the proxy of the client sees.
+    pub(super) fn view<'a>(&'a self, ir: &'a Ir) -> ClientView<'a> {
+        match &self.pod {
+            Some(pod) if pod.mode.is_ambient() => ir.for_workload(pod),
+            _ => ir.for_client(self.client()),
+        }
     }
 
     /// The client.

@@ -5,8 +5,9 @@
 
 use std::sync::Arc;
 
-use agent_data_plane::{EgressListener, GatewayConfig, ServicePortId};
-use agent_xds::ConfigReceiver;
+use agent_data_plane::ServicePortId;
+use agent_ir::{Clusterset, Priority};
+use agent_xds::MeshReceiver;
 use federation_model::policy::Order;
 use federation_model::{ClusterId, FailoverInputs};
 use prometheus_client::collector::Collector;
@@ -19,7 +20,7 @@ use tokio::sync::watch;
 #[derive(Debug)]
 pub struct ExportedPortCollector {
     /// The configuration of gateways and proxies.
-    pub config: ConfigReceiver,
+    pub config: MeshReceiver,
     /// The failover policies that the configuration is based on.
     pub failover_inputs: watch::Receiver<Arc<FailoverInputs>>,
 }
@@ -52,9 +53,9 @@ impl ServedFrom {
         }
     }
 
-    /// Looks at the first group only: it receives all traffic as long as one of its targets is reachable.
-    fn classify(port: &EgressListener, local_cluster: &ClusterId) -> Self {
-        let targets = port.groups.first().map(|group| group.targets.as_slice()).unwrap_or_default();
+    /// Looks at the first priority only: it receives all traffic as long as one of its targets is reachable.
+    fn classify(priorities: &[Priority], local_cluster: &ClusterId) -> Self {
+        let targets = priorities.first().map(|first| first.endpoints.as_slice()).unwrap_or_default();
         let local = targets.iter().filter(|target| &target.cluster == local_cluster).count();
         match (local, targets.len()) {
             (_, 0) => Self::None,
@@ -71,14 +72,15 @@ fn is_weighted(inputs: &FailoverInputs, id: &ServicePortId, local_cluster: &Clus
     matches!(policy, Some(Order::Weights(weights)) if weights.contains_key(local_cluster))
 }
 
-fn classify_exports(config: &GatewayConfig, inputs: &FailoverInputs) -> Vec<ServedFrom> {
-    let exported = config.egress.iter().filter(|(id, _)| config.ingress.contains_key(id));
-    let classified = exported.map(|(id, port)| match ServedFrom::classify(port, &config.cluster) {
-        ServedFrom::Shared | ServedFrom::Remote if is_weighted(inputs, id, &config.cluster) => {
-            ServedFrom::Weighted
-        }
-        served_from => served_from,
-    });
+fn classify_exports(config: &Clusterset, inputs: &FailoverInputs) -> Vec<ServedFrom> {
+    let exported = config.imports.iter().filter(|(id, _)| config.exports.contains_key(id));
+    let classified =
+        exported.map(|(id, port)| match ServedFrom::classify(&port.by_gateway, &config.trust.cluster) {
+            ServedFrom::Shared | ServedFrom::Remote if is_weighted(inputs, id, &config.trust.cluster) => {
+                ServedFrom::Weighted
+            }
+            served_from => served_from,
+        });
     classified.collect()
 }
 
@@ -89,9 +91,9 @@ impl Collector for ExportedPortCollector {
             "Exported ports, by the clusters that serve this cluster's own traffic to them",
         );
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-        let Some(current) = self.config.current() else { return Ok(()) };
+        let Some(current) = self.config.borrow().clone() else { return Ok(()) };
         let inputs = Arc::clone(&self.failover_inputs.borrow());
-        let ports = classify_exports(&current.config, &inputs);
+        let ports = classify_exports(&current.ir.clusterset, &inputs);
         for served_from in ServedFrom::ALL {
             let count = ports.iter().filter(|port| **port == served_from).count();
             let count = i64::try_from(count).unwrap_or(i64::MAX);
@@ -106,29 +108,20 @@ mod tests {
     use std::num::NonZeroU16;
 
     use agent_data_plane::{DEFAULT_CONNECT_TIMEOUT, Target, TargetGroup, Via};
+    use agent_ir::Endpoint;
     use federation_model::AppProtocol;
     use federation_model::policy::{FailoverPolicy, Scope};
 
     use super::*;
 
-    fn port(groups: &[&[&str]]) -> EgressListener {
-        let target = |cluster: &&str| Target {
-            address: "127.0.0.1:1".parse().unwrap(),
-            weight: 1,
-            cluster: cluster.parse().unwrap(),
-            via: Via::Plain,
-            remote: None,
-            zone: None,
+    fn port(groups: &[&[&str]]) -> Vec<Priority> {
+        let endpoint = |cluster: &&str| {
+            Endpoint::new("127.0.0.1:1".parse().unwrap(), cluster.parse().unwrap(), Via::Plain)
         };
-        let group = |clusters: &&[&str]| TargetGroup { targets: clusters.iter().map(target).collect() };
-        EgressListener {
-            vip: Vec::new(),
-            listen_port: NonZeroU16::new(1),
-            app: AppProtocol::Tcp,
-            connect_timeout: DEFAULT_CONNECT_TIMEOUT,
-            sticky: false,
-            groups: Arc::new(groups.iter().map(group).collect()),
-        }
+        groups
+            .iter()
+            .map(|clusters| Priority { endpoints: clusters.iter().map(endpoint).collect() })
+            .collect()
     }
 
     #[test]

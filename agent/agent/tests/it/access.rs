@@ -4,6 +4,7 @@
 //! from 127.0.0.1, and a policy refuses that. The response then has a header that only forwarded ones have.
 
 mod authorizer;
+mod evaluator;
 mod gateway;
 pub mod greeting;
 mod limits;
@@ -90,7 +91,7 @@ impl Target {
     async fn start() -> Self {
         let mut sidecar = Sidecar::start().await;
         let exported = exported_route();
-        sidecar.gateways.ingress.insert(port("demo/web", 80), exported);
+        sidecar.gateways.exports.insert(port("demo/web", 80), exported);
         let endpoint = SocketAddr::new(sidecar.pod, INBOUND);
         sidecar.cluster.extend(service("web", "10.96.0.1", ("undeclared", 80), &[endpoint]));
         Self { sidecar, client: unused_address() }

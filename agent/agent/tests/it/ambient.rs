@@ -3,17 +3,17 @@
 mod control;
 mod machines;
 mod processes;
+mod protocol;
 mod waypoints;
 
 use std::sync::Arc;
 
 use agent_ambient::{Changes, Hop, Inbound, NodeConfig, PodNetwork};
-use agent_data_plane::GatewayConfig;
-use agent_data_plane::testing::gateway_config;
 use agent_inject::ambient::MODE_LABEL;
-use agent_ir::Ir;
-use agent_translate::Translator;
+use agent_ir::{Clusterset, Ir};
+use agent_policy::Semantics;
 use agent_translate::cluster::{AmbientSettings, MeshPod};
+use agent_translate::{MeshSettings, Translator};
 use federation_model::ExportScope;
 use federation_model::testing::parse;
 use serde_json::{Value, json};
@@ -31,19 +31,26 @@ struct Cluster {
     /// The labels of `web`.
     labels: Value,
     resources: Vec<Value>,
+    semantics: Semantics,
 }
 
 impl Cluster {
     fn new(resources: impl IntoIterator<Item = Value>) -> Self {
         let network = PodNetwork { condition: Some(true), ..PodNetwork::default() };
-        Self { mode: Some("ambient"), network, labels: json!({}), resources: resources.into_iter().collect() }
+        Self {
+            mode: Some("ambient"),
+            network,
+            labels: json!({}),
+            resources: resources.into_iter().collect(),
+            semantics: Semantics::Isthmus,
+        }
     }
 
     fn translate(&self) -> Arc<Ir> {
-        self.translate_with(gateway_config("east"))
+        self.translate_with(crate::support::config([]))
     }
 
-    fn translate_with(&self, federation: GatewayConfig) -> Arc<Ir> {
+    fn translate_with(&self, federation: Clusterset) -> Arc<Ir> {
         let pods = [
             ("demo", "web", "web", "a"),
             ("demo", "db", "db", "b"),
@@ -73,7 +80,11 @@ impl Cluster {
         all.mesh =
             AmbientSettings { system: parse("isthmus-system"), reads_istio_label: false, has_machines: true }
                 .enroll(&all.mesh, &all.objects.workload_entries);
-        all.translate(&mut Translator::new(settings()), federation).ir
+        all.translate(
+            &mut Translator::new(MeshSettings { semantics: self.semantics, ..settings() }),
+            federation,
+        )
+        .ir
     }
 
     fn config(&self) -> NodeConfig {
@@ -129,7 +140,7 @@ fn clients_use_mtls_only_while_a_pod_is_labeled_and_redirected() {
     for (name, mode, network, expected) in cases {
         let config = Cluster { mode, network, ..Cluster::new([]) }.config();
         assert_eq!(
-            (config.pods["web"].member.is_some(), config.route(parse(WEB)).is_some()),
+            (config.pods["web"].member.is_some(), config.route("demo/web", parse(WEB)).is_some()),
             expected,
             "{name}"
         );
@@ -148,7 +159,7 @@ fn changes_lead_to_the_same_configuration_as_a_new_stream() {
         Cluster { mode: Some("none"), ..with_service("web", "10.96.0.1") },
         Cluster::new([policy("DENY", json!({}))]),
     ];
-    assert!(clusters[0].config().route(parse("10.96.0.1:80")).is_some());
+    assert!(clusters[0].config().route("demo/web", parse("10.96.0.1:80")).is_some());
     for from in &clusters {
         assert_eq!(
             Changes::between(Some(&from.translate()), &from.translate(), "proxy-a"),
@@ -181,8 +192,10 @@ fn node_proxy_requires_mtls_and_an_export_to_the_cluster_of_the_client() {
     let mut config =
         Cluster::new([resource("PeerAuthentication", "all", json!({"mtls": {"mode": "STRICT"}}))]).config();
     let federation = Arc::make_mut(config.federation.as_mut().unwrap());
-    federation.clusters = ["west", "south"].map(|name| (parse(&format!("{name}.lab")), parse(name))).into();
-    federation.exports.insert(parse("demo/web:80"), ExportScope::Clusters([parse("west")].into()));
+    Arc::make_mut(&mut federation.trust).cluster_domains =
+        ["west", "south"].map(|name| (parse(&format!("{name}.lab")), parse(name))).into();
+    Arc::make_mut(&mut federation.exports)
+        .insert(parse("demo/web:80"), ExportScope::Clusters([parse("west")].into()));
     for allowed in ["east.lab/ns/demo/sa/db", "west.lab/ns/demo/sa/db"] {
         assert_eq!(authorize(&config, Some(allowed)), Ok(()));
     }

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
-use agent_data_plane::GatewayConfig;
+use agent_ir::Clusterset;
 use agent_xds::NodeMeta;
 use agent_xds::bootstrap::Protocol;
 use federation_kit::testing::eventually;
@@ -24,7 +25,7 @@ use crate::support::{
 const ALL_TYPES: [&str; 5] = ["cds", "eds", "lds", "rds", "sds"];
 
 /// Publishes a configuration and waits until Envoy has accepted all of it.
-async fn apply(agent: &LocalApiServer, envoy: &Envoy, config: GatewayConfig) {
+async fn apply(agent: &LocalApiServer, envoy: &Envoy, config: Clusterset) {
     let sequence = agent.config.set(config);
     let status = within_deadline(agent.status.wait_applied(&envoy.node, sequence)).await;
     assert_eq!((status.rejected, status.last_error), (0, None));
@@ -56,15 +57,15 @@ async fn envoy_routes_traffic_and_accepts_changes(protocol: Protocol) {
 
     let echo = port("demo/echo", 80);
     let mut sticky = egress("240.240.0.2", AppProtocol::Http, [vec![plain_target(local)]]);
-    sticky.sticky = true;
+    Arc::make_mut(&mut sticky).port.sticky = true;
     let mut db = egress(
         &address.to_string(),
         AppProtocol::Tcp,
         [vec![plain_target(closed_address().await)], vec![plain_target(local)]],
     );
-    db.sticky = true;
+    Arc::make_mut(&mut db).port.sticky = true;
     let mut config = config([("east", &east), ("west", &west)]);
-    config.egress = BTreeMap::from([
+    config.imports = BTreeMap::from([
         (
             echo.clone(),
             egress("240.240.0.1", AppProtocol::Http, [vec![gateway_target(remote, "west", &echo)]]),
@@ -103,8 +104,8 @@ async fn envoy_routes_traffic_and_accepts_changes(protocol: Protocol) {
     let added = port("demo/added", 80);
     let added_host = "added.demo.svc.clusterset.local";
     let groups = [vec![plain_target(closed_address().await)], vec![gateway_target(remote, "west", &added)]];
-    config.egress.insert(added.clone(), egress("240.240.0.5", AppProtocol::Http, groups));
-    config.egress.insert(echo, egress("240.240.0.1", AppProtocol::Http, [vec![plain_target(local)]]));
+    config.imports.insert(added.clone(), egress("240.240.0.5", AppProtocol::Http, groups));
+    config.imports.insert(echo, egress("240.240.0.1", AppProtocol::Http, [vec![plain_target(local)]]));
     apply(&agent, &envoy, config.clone()).await;
     assert_eq!(get(proxy, added_host).await, ok("west"));
     wait_served_by(proxy, echo_host, "east").await;
@@ -112,13 +113,16 @@ async fn envoy_routes_traffic_and_accepts_changes(protocol: Protocol) {
 
     // Change only endpoints.
     let (other, _) = remote_gateway(&west, &gateway_id, trusted, "west-2").await;
-    config.egress.get_mut(&added).unwrap().groups =
-        egress("::1", AppProtocol::Http, [vec![gateway_target(other, "west", &added)]]).groups;
+    Arc::make_mut(config.imports.get_mut(&added).unwrap()).port.priorities =
+        egress("::1", AppProtocol::Http, [vec![gateway_target(other, "west", &added)]])
+            .port
+            .priorities
+            .clone();
     apply(&agent, &envoy, config.clone()).await;
     wait_served_by(proxy, added_host, "west-2").await;
 
     // Remove the other services.
-    config.egress.retain(|id, _| *id == added);
+    config.imports.retain(|id, _| *id == added);
     apply(&agent, &envoy, config).await;
     assert_eq!(get(proxy, echo_host).await.0, 404);
     envoy.wait_stat("listener_manager.total_listeners_active", 1).await;
@@ -142,10 +146,10 @@ async fn envoy_keeps_serving_while_the_agent_restarts(protocol: Protocol) {
     let gateway_id = infra::gateway_id(&trust_domain("west"));
     let (remote, _) = remote_gateway(&west, &gateway_id, bundles([&east, &west]), "west").await;
     let mut config = config([("east", &east), ("west", &west)]);
-    let add_service = |config: &mut GatewayConfig, service: &str, vip: &str| {
+    let add_service = |config: &mut Clusterset, service: &str, vip: &str| {
         let id = port(service, 80);
         let groups = [vec![gateway_target(remote, "west", &id)]];
-        config.egress.insert(id, egress(vip, AppProtocol::Http, groups));
+        config.imports.insert(id, egress(vip, AppProtocol::Http, groups));
     };
     add_service(&mut config, "demo/echo", "240.240.0.1");
     agent.config.set(config.clone());
@@ -166,13 +170,13 @@ async fn envoy_keeps_serving_while_the_agent_restarts(protocol: Protocol) {
     let modified_clusters = envoy.stat("cluster_manager.cluster_modified").await;
     assert_eq!(modified_clusters, Some(0), "unchanged clusters are not replaced");
     assert_eq!(get(proxy, echo_host).await, ok("west"));
-    config.egress.remove(&port("demo/echo", 80));
+    config.imports.remove(&port("demo/echo", 80));
     apply(&agent, &envoy, config.clone()).await;
     envoy.wait_stat("cluster_manager.active_clusters", 3).await;
 
     // The cluster changes while the agent restarts. Its endpoints are the same, but Envoy needs them again.
     let agent = agent.restart(&east).await;
-    config.egress.get_mut(&port("demo/added", 80)).unwrap().sticky = true;
+    Arc::make_mut(config.imports.get_mut(&port("demo/added", 80)).unwrap()).port.sticky = true;
     apply(&agent, &envoy, config).await;
     envoy.wait_stat("cluster_manager.cluster_modified", 1).await;
     envoy.wait_stat("cluster_manager.warming_clusters", 0).await;
@@ -200,10 +204,10 @@ async fn envoy_retries_requests_that_a_gateway_could_not_deliver() {
     let mut config = config([("east", &east)]);
     let groups =
         [vec![plain_target(raw_server(unreached).await)], vec![plain_target(start_backend("south").await)]];
-    config.egress.insert(port("demo/echo", 80), egress("240.240.0.1", AppProtocol::Http, groups));
+    config.imports.insert(port("demo/echo", 80), egress("240.240.0.1", AppProtocol::Http, groups));
     let groups =
         [vec![plain_target(raw_server(go_away).await)], vec![plain_target(raw_server(go_away).await)]];
-    config.egress.insert(port("demo/grpc", 80), egress("240.240.0.2", AppProtocol::Http2, groups));
+    config.imports.insert(port("demo/grpc", 80), egress("240.240.0.2", AppProtocol::Http2, groups));
     agent.config.set(config);
     let proxy = SocketAddr::new(unused_address(), 15001);
     let meta = NodeMeta { outbound: Some(proxy), ..workload() };
@@ -239,9 +243,9 @@ async fn envoy_rejects_gateways_with_an_unexpected_identity() {
     let (workload_port, east_port) = (port("demo/workload", 80), port("demo/east", 80));
     let mut config = config([("east", &east), ("west", &west)]);
     let groups = [vec![gateway_target(workload_server, "west", &workload_port)]];
-    config.egress.insert(workload_port, egress("240.240.0.1", AppProtocol::Http, groups));
+    config.imports.insert(workload_port, egress("240.240.0.1", AppProtocol::Http, groups));
     let groups = [vec![gateway_target(east_gateway, "west", &east_port)]];
-    config.egress.insert(east_port, egress("240.240.0.2", AppProtocol::Http, groups));
+    config.imports.insert(east_port, egress("240.240.0.2", AppProtocol::Http, groups));
     agent.config.set(config);
     let proxy = SocketAddr::new(unused_address(), 15001);
     let meta = NodeMeta { outbound: Some(proxy), ..workload() };

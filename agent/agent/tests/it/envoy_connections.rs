@@ -4,8 +4,9 @@ mod closing;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::sync::Arc;
 
-use agent_data_plane::{EgressListener, GatewayConfig};
+use agent_ir::{Clusterset, ImportedPort, PortEndpoints};
 use agent_xds::NodeMeta;
 use agent_xds::bootstrap::Protocol;
 use federation_model::AppProtocol;
@@ -34,20 +35,25 @@ struct Setup {
 }
 
 impl Setup {
-    async fn local(service: &'static str, listener: EgressListener) -> Self {
+    async fn local(service: &'static str, listener: Arc<ImportedPort>) -> Self {
         Self::new(&[&Ca::new("east")], [(service, listener)]).await
     }
 
     /// The first of `cas` belongs to this cluster.
-    async fn new(cas: &[&Ca], services: impl IntoIterator<Item = (&'static str, EgressListener)>) -> Self {
+    async fn new(cas: &[&Ca], services: impl IntoIterator<Item = (&'static str, Arc<ImportedPort>)>) -> Self {
         let agent = LocalApiServer::start(cas[0]).await;
         let proxy = SocketAddr::new(unused_address(), 15001);
-        let with_vip =
-            |(service, listener)| (port(service, 80), EgressListener { vip: vec![proxy.ip()], ..listener });
+        let with_vip = |(service, listener): (_, Arc<ImportedPort>)| {
+            (
+                port(service, 80),
+                ImportedPort::new(PortEndpoints { vip: vec![proxy.ip()], ..listener.port.clone() }).into(),
+            )
+        };
         let egress: BTreeMap<_, _> = services.into_iter().map(with_vip).collect();
-        agent
-            .config
-            .set(GatewayConfig { egress, ..config(["east", "west"].into_iter().zip(cas.iter().copied())) });
+        agent.config.set(Clusterset {
+            imports: egress,
+            ..config(["east", "west"].into_iter().zip(cas.iter().copied()))
+        });
         let envoy = start_envoy(&agent, "client", proxy).await;
         Self { agent, envoy, proxy }
     }
@@ -65,7 +71,7 @@ async fn start_envoy(agent: &LocalApiServer, node: &str, proxy: SocketAddr) -> E
     envoy
 }
 
-fn service(app: AppProtocol, groups: impl IntoIterator<Item = Vec<SocketAddr>>) -> EgressListener {
+fn service(app: AppProtocol, groups: impl IntoIterator<Item = Vec<SocketAddr>>) -> Arc<ImportedPort> {
     let groups = groups.into_iter().map(|group| group.into_iter().map(plain_target).collect());
     egress("127.0.0.1", app, groups)
 }
@@ -84,10 +90,12 @@ async fn http2_requests_leave_a_gateway_that_the_agent_demotes() {
     let setup = Setup::new(&[&east, &west], [("demo/grpc", grpc.clone())]).await;
     assert_eq!(setup.get("grpc", "/").await, (200, "first".to_owned()));
     silent.cancel();
-    grpc.demote(|target| target.address == link);
-    let egress = [(id, EgressListener { vip: vec![setup.proxy.ip()], ..grpc })].into();
+    Arc::make_mut(&mut grpc).port.demote(|target| target.address == link);
+    let egress =
+        [(id, ImportedPort::new(PortEndpoints { vip: vec![setup.proxy.ip()], ..grpc.port.clone() }).into())]
+            .into();
     let sequence =
-        setup.agent.config.set(GatewayConfig { egress, ..config([("east", &east), ("west", &west)]) });
+        setup.agent.config.set(Clusterset { imports: egress, ..config([("east", &east), ("west", &west)]) });
     within_deadline(setup.agent.status.wait_applied(&setup.envoy.node, sequence)).await;
     assert_eq!(setup.get("grpc", "/").await, (200, "second".to_owned()));
 }
@@ -114,7 +122,7 @@ async fn clients_behind_different_envoys_use_different_endpoints() {
     let backend = Backend::start("").await;
     let endpoints = (1..=200).map(|last| SocketAddr::from(([127, 0, 0, last], backend.port))).collect();
     let mut sticky = service(AppProtocol::Http, [endpoints]);
-    sticky.sticky = true;
+    Arc::make_mut(&mut sticky).port.sticky = true;
     let setup = Setup::local("demo/echo", sticky).await;
     let host = "echo.demo.svc.clusterset.local";
     let mut used = BTreeSet::new();

@@ -52,7 +52,7 @@ async fn end_to_end_mode_allows_only_clients_in_scope() {
     let agent = LocalApiServer::start(&east).await;
     let mut config = config([("east", &east), ("west", &west), ("south", &south)]);
     let scope = ExportScope::Clusters(BTreeSet::from(["west".parse().unwrap()]));
-    config.ingress = BTreeMap::from([(port("demo/shop", 80), route(scope))]);
+    config.exports = BTreeMap::from([(port("demo/shop", 80), route(scope))]);
     agent.config.set(config.clone());
     let backend = start_backend("shop").await;
     let address = unused_address();
@@ -76,7 +76,7 @@ async fn end_to_end_mode_allows_only_clients_in_scope() {
     assert!(call(shop, from_other_ca).await.is_err(), "unknown CA");
     assert!(call(not_exported, from_west).await.is_err(), "not exported");
 
-    config.ingress.insert(port("demo/shop", 80), route(ExportScope::All));
+    config.exports.insert(port("demo/shop", 80), route(ExportScope::All));
     agent.config.set(config.clone());
     let response = eventually(DEADLINE, async || call(shop, from_south).await.ok()).await;
     assert_eq!(response.unwrap(), ok("shop"));
@@ -84,7 +84,8 @@ async fn end_to_end_mode_allows_only_clients_in_scope() {
     // A single certificate is revoked.
     let [revoked, other] = [(); 2].map(|()| west.identity("spiffe://west.lab/ns/demo/sa/client"));
     let serial = revoked.verify(&trusted.load(), UnixTime::now()).unwrap().serial;
-    config.bundles.get_mut(&trust_domain("west")).unwrap().revoked = [Revoked::Certificate(serial)].into();
+    Arc::make_mut(&mut config.trust).bundles.get_mut(&trust_domain("west")).unwrap().revoked =
+        [Revoked::Certificate(serial)].into();
     agent.config.set(config);
     let call = async |identity: &Identity| {
         let stream = mtls_connect(shop, &sni, Some(identity.clone()), trusted.clone()).await?;
@@ -107,7 +108,7 @@ async fn workload_can_have_thousands_of_connections() {
     let east = Ca::new("east");
     let agent = LocalApiServer::start(&east).await;
     let mut config = config([("east", &east)]);
-    config.ingress = BTreeMap::from([(port("demo/shop", 80), route(ExportScope::All))]);
+    config.exports = BTreeMap::from([(port("demo/shop", 80), route(ExportScope::All))]);
     agent.config.set(config);
     let (listen, backend) = (SocketAddr::new(unused_address(), 15006), Backend::start("shop").await);
     let meta = NodeMeta { inbound: vec![inbound("shop", listen, backend.address())], ..workload() };
@@ -131,8 +132,8 @@ async fn revoked_client_receives_no_greeting_without_runtime_values() {
     let agent = LocalApiServer::start(&east).await;
     let ids = ["client", "revoked"].map(|account| format!("spiffe://east.lab/ns/demo/sa/{account}"));
     let mut config = config([("east", &east)]);
-    config.ingress = BTreeMap::from([(port("demo/shop", 80), route(ExportScope::All))]);
-    config.bundles.get_mut(&trust_domain("east")).unwrap().revoked =
+    config.exports = BTreeMap::from([(port("demo/shop", 80), route(ExportScope::All))]);
+    Arc::make_mut(&mut config.trust).bundles.get_mut(&trust_domain("east")).unwrap().revoked =
         [Revoked::Identity(ids[1].parse().unwrap())].into();
     agent.config.set(config);
     let listen = SocketAddr::new(unused_address(), 15006);

@@ -1,5 +1,6 @@
 //! The gateway control API on the local Unix socket.
 
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use agent_agent::control::GatewayStatus;
@@ -7,6 +8,7 @@ use agent_api::gateway::gateway_control_client::GatewayControlClient;
 use agent_api::gateway::{IssueRequest, ReportRequest, WatchRequest};
 use agent_api::gateway_config::patch;
 use agent_data_plane::GatewayConfig;
+use agent_ir::{Clusterset, GatewayEncoder};
 use federation_kit::grpc::connect_local;
 use federation_model::{AppProtocol, CaId};
 use federation_trust::{Identity, PrivateKey};
@@ -46,7 +48,7 @@ async fn invalid_certificate_requests_are_rejected() {
     }
 }
 
-type Change<'a> = &'a dyn Fn(&mut GatewayConfig);
+type Change<'a> = &'a dyn Fn(&mut Clusterset);
 
 #[tokio::test]
 async fn patches_lead_to_the_same_configuration_and_version() {
@@ -62,18 +64,18 @@ async fn patches_lead_to_the_same_configuration_and_version() {
     let ((_, mut old), (first, mut new)) = (watch("old", false).await, watch("new", true).await);
     let (mut version, mut patched) = (first.version.clone(), GatewayConfig::try_from(first).unwrap());
 
-    let set = |config: &mut GatewayConfig, service: &str, gateway: &str| {
+    let set = |config: &mut Clusterset, service: &str, gateway: &str| {
         let port = port(service, 80);
         let groups = [vec![gateway_target(gateway.parse().unwrap(), "west", &port)]];
-        config.egress.insert(port, egress("240.240.0.1", AppProtocol::Http, groups));
+        config.imports.insert(port, egress("240.240.0.1", AppProtocol::Http, groups));
     };
     // Each change, and whether it is sent as a patch.
     let changes: [(Change<'_>, bool); 6] = [
         (&|config| set(config, "demo/b", "192.0.2.1:15443"), true),
         (&|config| set(config, "demo/a", "192.0.2.1:15443"), true),
         (&|config| set(config, "demo/b", "192.0.2.2:15443"), true),
-        (&|config| drop(config.egress.pop_first()), false),
-        (&|config| drop(config.bundles.pop_last()), false),
+        (&|config| drop(config.imports.pop_first()), false),
+        (&|config| drop(Arc::make_mut(&mut config.trust).bundles.pop_last()), false),
         (&|config| set(config, "demo/b", "192.0.2.1:15443"), true),
     ];
     for (change, is_patch) in changes {
@@ -90,7 +92,7 @@ async fn patches_lead_to_the_same_configuration_and_version() {
         } else {
             message.try_into().unwrap()
         };
-        assert_eq!(patched, expected);
+        assert_eq!(patched, GatewayEncoder::default().encode(&expected));
     }
 }
 
@@ -119,16 +121,16 @@ async fn watch_sends_configuration_and_changes() {
     let first = stream.message().await.unwrap().unwrap();
     assert!(!first.version.is_empty());
     let version = first.version.clone();
-    assert_eq!(GatewayConfig::try_from(first).unwrap(), expected);
+    assert_eq!(GatewayConfig::try_from(first).unwrap(), GatewayEncoder::default().encode(&expected));
 
     let echo = port("demo/echo", 80);
     let groups = [vec![gateway_target("192.0.2.1:15443".parse().unwrap(), "west", &echo)]];
-    expected.egress.insert(echo, egress("240.240.0.1", AppProtocol::Http, groups));
+    expected.imports.insert(echo, egress("240.240.0.1", AppProtocol::Http, groups));
     agent.config.set(expected.clone());
     let second = within_deadline(stream.message()).await.unwrap().unwrap();
     assert_ne!(second.version, version);
     let version = second.version.clone();
-    assert_eq!(GatewayConfig::try_from(second).unwrap(), expected);
+    assert_eq!(GatewayConfig::try_from(second).unwrap(), GatewayEncoder::default().encode(&expected));
     // Other gateways get the same version of the same configuration.
     let mut other = client
         .watch(WatchRequest { gateway: "gw-1".to_owned(), ..Default::default() })

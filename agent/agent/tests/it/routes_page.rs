@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use agent_agent::diagnostics;
+use agent_data_plane::IngressRoute;
 use agent_data_plane::client_rules::ClientRules;
-use agent_data_plane::{GatewayConfig, IngressRoute};
+use agent_ir::Clusterset;
+use agent_policy::Client;
 use agent_xds::MeshSender;
 use federation_model::measurements::MAX_RULES;
 use federation_model::{AppProtocol, ExportScope};
@@ -39,7 +41,7 @@ fn cluster(more: &[Value]) -> Vec<Value> {
     [&parse(include_str!("routes_page.yaml")), &documents()[..], more].concat()
 }
 
-fn federation() -> GatewayConfig {
+fn federation() -> Clusterset {
     support::config([("east", &Ca::new("east")), ("west", &Ca::new("west"))])
 }
 
@@ -181,11 +183,11 @@ fn clients_prefer_the_service_entry_of_their_namespace() {
         [("private", "private"), ("shop", "shop"), ("shared", "shared"), ("demo", "shared")]
     {
         let client = client.parse().unwrap();
-        let scope =
-            ir.egress_scope(agent_policy::Client { namespace: Some(&client), labels: &BTreeMap::new() });
-        let port = &ir.external[scope.external[0]];
+        let view = ir.for_client(Client { namespace: Some(&client), ..Client::UNKNOWN });
+        let scope = view.egress_scope();
+        let port = &view.external_ports()[scope.external[0]];
         assert_eq!((scope.external.len(), port.host.namespace.as_str()), (1, owner));
-        assert_eq!(ir.external_port(&port.id.port, Some(&client)), Some(port), "explain agrees");
+        assert_eq!(view.external_port(&port.id.port), Some(port), "explain agrees");
     }
 }
 
@@ -194,7 +196,7 @@ fn servers_get_the_first_rules_for_the_clusterset() {
     let listener = |number| (port("demo/web", number), egress("127.240.0.1", AppProtocol::Http, []));
     let egress = (1..=100).map(listener).collect();
     let translation =
-        publish(&MeshSender::default(), &cluster(&[]), GatewayConfig { egress, ..federation() });
+        publish(&MeshSender::default(), &cluster(&[]), Clusterset { imports: egress, ..federation() });
     let reported = diagnostics::reported(&translation.ir);
     let first = reported.values().next().unwrap();
     assert_eq!(first[1].action, "75 % web.demo subset v1, 25 % subset v3");
@@ -242,7 +244,7 @@ async fn page_says_who_may_call_a_service() {
         },
     });
     let mut imports = federation();
-    imports.ingress.insert(port("demo/web", 80), exported());
+    imports.exports.insert(port("demo/web", 80), exported());
     let page = RoutesPage::for_resources(&cluster(&[policy]), imports).await;
     let check = async |parameters: &[(&str, &str)]| {
         let (status, text) = page.send_to("access/demo/web", parameters).await;
@@ -282,12 +284,12 @@ fn rules_about_exported_services_are_reported() {
         },
     });
     let resources = cluster(&[policy]);
-    let reported = |config: &GatewayConfig| {
+    let reported = |config: &Clusterset| {
         diagnostics::reported_access(&publish(&MeshSender::default(), &resources, config.clone()).ir)
     };
     let mut config = federation();
     assert_eq!(reported(&config), BTreeMap::new(), "the service is not exported");
-    config.ingress.insert(port("demo/web", 80), exported());
+    config.exports.insert(port("demo/web", 80), exported());
     let reported = reported(&config);
     let rules = &reported[&"demo/web".parse().unwrap()];
     let expected = json!([{

@@ -21,10 +21,8 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, SystemTime};
 
 use agent_agent::control::{Gateways, LocalApi};
-use agent_data_plane::{
-    DEFAULT_CONNECT_TIMEOUT, EgressListener, ExpectedPeer, GatewayConfig, ServicePortId, Target, TargetGroup,
-    Via,
-};
+use agent_data_plane::{ExpectedPeer, ServicePortId, Trust, Via};
+use agent_ir::{Clusterset, Endpoint, ImportedPort, PortEndpoints, Priority};
 use agent_xds::{ConfigSender, NodeMeta, XdsStatus};
 use federation_kit::grpc::LocalAddr;
 use federation_model::{AppProtocol, Bundle, TrustDomain};
@@ -83,16 +81,16 @@ pub fn bundles<'a>(cas: impl IntoIterator<Item = &'a Ca>) -> SharedBundles {
 }
 
 /// A configuration for cluster `east` with the trust domains of these clusters.
-pub fn config<'a>(clusters: impl IntoIterator<Item = (&'a str, &'a Ca)>) -> GatewayConfig {
+pub fn config<'a>(clusters: impl IntoIterator<Item = (&'a str, &'a Ca)>) -> Clusterset {
     let clusters: Vec<_> = clusters.into_iter().collect();
-    GatewayConfig {
+    Clusterset::new(Trust {
         bundles: clusters.iter().map(|(cluster, ca)| (trust_domain(cluster), ca.bundle())).collect(),
         cluster_domains: clusters
             .iter()
             .map(|(name, _)| (trust_domain(name), name.parse().unwrap()))
             .collect(),
-        ..agent_data_plane::testing::gateway_config("east")
-    }
+        ..Trust::new("east".parse().unwrap(), trust_domain("east"))
+    })
 }
 
 pub fn port(service: &str, port: u16) -> ServicePortId {
@@ -100,32 +98,49 @@ pub fn port(service: &str, port: u16) -> ServicePortId {
 }
 
 /// A target in this cluster, without TLS.
-pub fn plain_target(address: SocketAddr) -> Target {
-    Target { address, weight: 1, cluster: "east".parse().unwrap(), via: Via::Plain, remote: None, zone: None }
+pub fn plain_target(address: SocketAddr) -> Endpoint {
+    Endpoint {
+        address,
+        weight: 1,
+        cluster: "east".parse().unwrap(),
+        via: Via::Plain,
+        remote: None,
+        zone: None,
+        workload: None,
+    }
 }
 
 /// The gateway of another cluster, as the target of a service port.
-pub fn gateway_target(address: SocketAddr, cluster: &str, id: &ServicePortId) -> Target {
+pub fn gateway_target(address: SocketAddr, cluster: &str, id: &ServicePortId) -> Endpoint {
     let via = Via::Mtls {
         sni: id.sni(),
         trust_domain: trust_domain(cluster),
         expect: ExpectedPeer::OneOf(BTreeSet::from([infra::gateway_id(&trust_domain(cluster))])),
     };
-    Target { address, weight: 1, cluster: cluster.parse().unwrap(), via, remote: None, zone: None }
+    Endpoint {
+        address,
+        weight: 1,
+        cluster: cluster.parse().unwrap(),
+        via,
+        remote: None,
+        zone: None,
+        workload: None,
+    }
 }
 
 /// An imported service port with one priority per group of targets.
-pub fn egress(vip: &str, app: AppProtocol, groups: impl IntoIterator<Item = Vec<Target>>) -> EgressListener {
-    let groups: Vec<_> = groups.into_iter().map(|targets| TargetGroup { targets }).collect();
-    let vip = vec![vip.parse().unwrap()];
-    EgressListener {
-        vip,
-        listen_port: None,
-        app,
-        connect_timeout: DEFAULT_CONNECT_TIMEOUT,
-        sticky: false,
-        groups: groups.into(),
-    }
+pub fn egress(
+    vip: &str,
+    app: AppProtocol,
+    groups: impl IntoIterator<Item = Vec<Endpoint>>,
+) -> Arc<ImportedPort> {
+    let priorities = Arc::new(groups.into_iter().map(|endpoints| Priority { endpoints }).collect());
+    ImportedPort::new(PortEndpoints {
+        vip: vec![vip.parse().unwrap()],
+        priorities,
+        ..PortEndpoints::new(app, Vec::new())
+    })
+    .into()
 }
 
 /// The settings of an Envoy with a certificate for `demo/client`.

@@ -1,12 +1,14 @@
 //! The xDS server on the local Unix socket, with a hand-written client.
 
-use agent_data_plane::GatewayConfig;
+use std::sync::Arc;
+
 use agent_envoy_api::envoy::config::core::v3::Node;
 use agent_envoy_api::envoy::service::discovery::v3::aggregated_discovery_service_client::AggregatedDiscoveryServiceClient;
 use agent_envoy_api::envoy::service::discovery::v3::{
     DeltaDiscoveryRequest, DeltaDiscoveryResponse, DiscoveryRequest,
 };
 use agent_envoy_api::google::rpc::Status as ErrorDetail;
+use agent_ir::Clusterset;
 use agent_xds::ResourceType;
 use federation_kit::grpc::connect_local;
 use federation_model::AppProtocol;
@@ -81,11 +83,11 @@ fn names(response: &DeltaDiscoveryResponse) -> Vec<&str> {
     response.resources.iter().map(|resource| resource.name.as_str()).collect()
 }
 
-fn config_with(services: &[&str], ca: &Ca) -> GatewayConfig {
+fn config_with(services: &[&str], ca: &Ca) -> Clusterset {
     let mut config = config([("east", ca)]);
     for service in services {
         let target = plain_target("127.0.0.1:9".parse().unwrap());
-        config.egress.insert(port(service, 80), egress("240.240.0.1", AppProtocol::Tcp, [vec![target]]));
+        config.imports.insert(port(service, 80), egress("240.240.0.1", AppProtocol::Tcp, [vec![target]]));
     }
     config
 }
@@ -157,7 +159,7 @@ async fn certificate_is_not_sent_again_after_other_changes() {
     // A new service changes no secret. A new trust domain changes only `ALL`.
     let mut config = config_with(&["demo/a"], &east);
     agent.config.set(config.clone());
-    config.bundles.insert(trust_domain("west"), Ca::new("west").bundle());
+    Arc::make_mut(&mut config.trust).bundles.insert(trust_domain("west"), Ca::new("west").bundle());
     agent.config.set(config);
     let response = stream.next().await.unwrap().unwrap();
     assert_eq!(names(&response), ["ALL"]);

@@ -53,8 +53,6 @@ fn target(from: wire::Target) -> Result<Target, ConvertError> {
             WireVia::Plain(_) => Via::Plain,
             WireVia::Mtls(mtls) => via_mtls(mtls).map_err(|e| e.under("mtls"))?,
         },
-        zone: None,
-        remote: None,
     })
 }
 

@@ -17,20 +17,8 @@ pub fn is_possible(base: &GatewayConfig, next: &GatewayConfig) -> bool {
         base.keys().all(|port| ports.any(|kept| kept == port))
     }
     // Without `..`, so that a new field cannot be forgotten.
-    let GatewayConfig {
-        cluster,
-        trust_domain,
-        bundles,
-        cluster_domains,
-        peers,
-        ingress,
-        egress,
-        udp_ingress,
-        udp_egress,
-        proxies: _,
-    } = base;
-    (cluster, trust_domain, bundles) == (&next.cluster, &next.trust_domain, &next.bundles)
-        && (cluster_domains, peers) == (&next.cluster_domains, &next.peers)
+    let GatewayConfig { trust, peers, ingress, egress, udp_ingress, udp_egress } = base;
+    (trust, peers) == (&next.trust, &next.peers)
         && keeps_all(ingress, &next.ingress)
         && keeps_all(egress, &next.egress)
         && keeps_all(udp_ingress, &next.udp_ingress)

@@ -90,8 +90,6 @@ fn target() -> impl Strategy<Value = Target> {
         weight,
         cluster,
         via,
-        remote: None,
-        zone: None,
     })
 }
 
@@ -125,16 +123,12 @@ pub(crate) fn gateway_config() -> impl Strategy<Value = GatewayConfig> {
             cluster_domains,
             ((ingress, egress), (udp_ingress, udp_egress)),
         )| GatewayConfig {
-            cluster,
-            trust_domain,
-            bundles,
+            trust: Trust { cluster, trust_domain, bundles, cluster_domains },
             peers: [("west".parse().unwrap(), ["192.0.2.1:15443".parse().unwrap()].into())].into(),
-            cluster_domains,
             ingress,
             egress,
             udp_ingress,
             udp_egress,
-            proxies: Default::default(),
         },
     )
 }

@@ -1,19 +1,24 @@
+use agent_data_plane::sidecars::PortSet;
+use agent_ir::DataPlaneMode;
 use federation_model::endpoint_list::EndpointState;
 use federation_model::testing::{self, parse};
 
 use super::*;
 
-const SIDECAR: &str = "spiffe://east.lab/ns/demo/sa/web";
-
-/// Pods with an even address have a sidecar.
-fn pod(backend: &Backend) -> EndpointPod {
+/// Pods with an even address have a proxy of this kind.
+fn pods(view: &LocalView, mode: DataPlaneMode) -> Workloads {
     let labels = [("app", "web"), ("owner", "team-a")].map(|(key, value)| (key.to_owned(), value.to_owned()));
-    let has_sidecar = backend.address.ip().to_string().ends_with(['0', '2', '4', '6', '8']);
-    EndpointPod {
-        identity: has_sidecar.then(|| parse(SIDECAR)),
-        is_ambient: false,
-        labels: Some(Arc::new(labels.into())),
-    }
+    let pods = view.exports.values().flat_map(|own| &own.backends).map(|backend| {
+        let address = backend.address.ip();
+        let mut pod =
+            Workload::new(&parse("east.lab"), &parse("demo"), address.to_string().into(), "web").unwrap();
+        (pod.addresses, pod.labels) = (vec![address], Arc::new(labels.clone().into()));
+        if pod.name.ends_with(['0', '2', '4', '6', '8']) {
+            (pod.mode, pod.mtls_accepted) = (mode, PortSet::all());
+        }
+        pod
+    });
+    Workloads::new(pods, &Workloads::default())
 }
 
 fn export(ready: &[u16], unready: &[u16]) -> LocalExport {
@@ -31,7 +36,8 @@ fn view(own: LocalExport) -> LocalView {
 
 fn listed(own: LocalExport) -> Arc<LocalExport> {
     let mut view = view(own);
-    EndpointLister::default().apply(&mut view, &parse("east.lab"), pod);
+    let pods = pods(&view, DataPlaneMode::Sidecar);
+    EndpointLister::default().apply(&mut view, &parse("east.lab"), &pods);
     view.exports.into_values().next().unwrap()
 }
 
@@ -92,7 +98,8 @@ fn endpoints_keep_connections_only_behind_a_sidecar_or_a_current_gateway() {
     ] {
         let mut view = view(own);
         lister.gateways_keep_connections = gateways_keep;
-        lister.apply(&mut view, &parse("east.lab"), |backend| EndpointPod { is_ambient, ..pod(backend) });
+        let pods = pods(&view, if is_ambient { DataPlaneMode::Ambient } else { DataPlaneMode::Sidecar });
+        lister.apply(&mut view, &parse("east.lab"), &pods);
         let list = view.exports.values().next().unwrap().export.endpoint_list.as_ref().unwrap();
         let class = &list.endpoints().values().next().unwrap().class;
         assert_eq!((class.keeps_connections(), class.pod_labels().len()), (expected, 2));

@@ -1,21 +1,23 @@
 //! Weights of single targets. Whole plans are tested in `crate::tests`.
 
-use agent_data_plane::{Target, Via};
+use agent_data_plane::Via;
+use agent_ir::Endpoint;
 
 use super::reduce_weights;
 
 #[test]
 fn weights_are_reduced_in_proportion() {
     let reduced = |weights: &[u32]| {
-        let target = |weight: &u32| Target {
+        let target = |weight: &u32| Endpoint {
             address: "192.0.2.1:1".parse().unwrap(),
             weight: *weight,
             cluster: "east".parse().unwrap(),
             via: Via::Plain,
             remote: None,
             zone: None,
+            workload: None,
         };
-        let mut targets: Vec<Target> = weights.iter().map(target).collect();
+        let mut targets: Vec<Endpoint> = weights.iter().map(target).collect();
         reduce_weights(&mut targets);
         targets.iter().map(|t| t.weight).collect::<Vec<_>>()
     };

@@ -13,8 +13,8 @@ fn federated_domain_is_trusted_and_has_no_cluster() {
     for bundle in [partner, of("gone.lab")] {
         clusterset.view.bundles.insert(bundle.trust_domain.clone(), bundle);
     }
-    let gateway = clusterset.plan("east").gateway;
+    let gateway = clusterset.plan("east").clusterset;
     let names = |domains: Vec<&TrustDomain>| domains.into_iter().map(ToString::to_string).collect::<Vec<_>>();
-    assert_eq!(names(gateway.bundles.keys().collect()), ["east.lab", "partner.example", "west.lab"]);
-    assert_eq!(names(gateway.cluster_domains.keys().collect()), ["east.lab", "west.lab"]);
+    assert_eq!(names(gateway.trust.bundles.keys().collect()), ["east.lab", "partner.example", "west.lab"]);
+    assert_eq!(names(gateway.trust.cluster_domains.keys().collect()), ["east.lab", "west.lab"]);
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_exports::LocalView;
+use agent_ir::GatewayEncoder;
 use federation_model::link::{Link, LinkMeasurement, Percentiles};
 use federation_model::{ClusterId, Exporters, FederationView, Lease, ServiceId, UnixMillis};
 use proptest::prelude::*;
@@ -72,7 +73,7 @@ fn apply_event(
             view.clusters.insert(cluster.id.clone(), cluster);
         }
         Event::ListenPorts(given) => {
-            let ports = plan(view, local, config, failover).gateway.egress.into_keys();
+            let ports = plan(view, local, config, failover).clusterset.imports.into_keys();
             let ports = ports.zip(16_000..).map(|(id, port)| (id, NonZeroU16::new(port).unwrap()));
             config.listen_ports = given.then(|| Arc::new(ports.collect()));
         }
@@ -101,7 +102,7 @@ proptest! {
             apply_event(event, &mut view, &mut local, &mut config, &mut failover);
             let desired = planner.plan(&view, &local, &config, &failover);
             prop_assert_eq!(&desired, &plan(&view, &local, &config, &failover));
-            for (id, port) in &desired.gateway.egress {
+            for (id, port) in &GatewayEncoder::default().encode(&desired.clusterset).egress {
                 let given = config.listen_ports.as_ref().and_then(|ports| ports.get(id).copied());
                 prop_assert_eq!(port.listen_port, given);
             }

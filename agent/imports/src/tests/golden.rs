@@ -60,9 +60,9 @@ fn local_exporter_is_preferred() {
 fn scope_hides_service_from_other_clusters() {
     let east = echo("echo", "10.1.0.1", "isthmus.dev/scope: 'south'");
     let clusterset = Clusterset::new(&[("east", &east), ("south", ""), ("west", "")]);
-    assert_eq!(clusterset.plan("south").gateway.egress.len(), 1);
+    assert_eq!(clusterset.plan("south").clusterset.imports.len(), 1);
     let west = clusterset.plan("west");
-    assert!(west.gateway.egress.is_empty() && west.dns.services.is_empty());
+    assert!(west.clusterset.imports.is_empty() && west.dns.services.is_empty());
 }
 
 #[test]
@@ -71,19 +71,19 @@ fn own_export_is_served_while_accepted_and_offered() {
     let mut clusterset = Clusterset::new(&[("east", "")]);
     clusterset.edit("east", &east);
     let before = clusterset.plan("east");
-    assert!(before.gateway.ingress.is_empty() && before.dns.services.is_empty(), "not accepted yet");
+    assert!(before.clusterset.exports.is_empty() && before.dns.services.is_empty(), "not accepted yet");
 
     let mut clusterset = Clusterset::new(&[("east", &east)]);
-    assert_eq!(clusterset.plan("east").gateway.ingress.len(), 1);
+    assert_eq!(clusterset.plan("east").clusterset.exports.len(), 1);
     clusterset.edit("east", "");
     let after = clusterset.plan("east");
-    assert!(after.gateway.ingress.is_empty() && after.dns.services.is_empty(), "no longer offered");
+    assert!(after.clusterset.exports.is_empty() && after.dns.services.is_empty(), "no longer offered");
 }
 
 #[test]
 fn export_for_own_cluster_has_no_ingress() {
     let clusterset = Clusterset::new(&[("east", &echo("echo", "10.1.0.1", "isthmus.dev/scope: east"))]);
     let plan = clusterset.plan("east");
-    assert!(plan.gateway.ingress.is_empty());
-    assert_eq!(plan.gateway.egress.len(), 1, "local clients still reach it at the VIP");
+    assert!(plan.clusterset.exports.is_empty());
+    assert_eq!(plan.clusterset.imports.len(), 1, "local clients still reach it at the VIP");
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use agent_data_plane::Via;
 use agent_exports::local::{Backend, LocalExport, LocalView};
+use agent_ir::GatewayEncoder;
 use federation_model::export::{Protocol, ServicePort};
 use federation_model::{
     ClusterId, Export, ExportKind, ExportScope, FederationView, Lease, MtlsMode, ServiceId, UnixMillis,
@@ -137,13 +138,13 @@ proptest! {
         for id in desired.dns.services.keys() {
             prop_assert!(view.exports[id].keys().any(|c| usable(id, c).is_some()), "{} is not exported", id);
         }
-        for (id, route) in &desired.gateway.ingress {
+        for (id, route) in &desired.clusterset.exports {
             let own = usable(&id.service, own_cluster).unwrap();
             prop_assert!(own.visible_to_other_clusters());
             prop_assert_eq!(&route.scope, &own.scope);
             prop_assert!(own.ports.iter().any(|p| p.port == id.port && p.protocol == Protocol::Tcp));
         }
-        for (id, outbound) in &desired.gateway.egress {
+        for (id, outbound) in &GatewayEncoder::default().encode(&desired.clusterset).egress {
             prop_assert!(!outbound.vip.is_empty());
             for group in outbound.groups.iter() {
                 prop_assert!(!group.targets.is_empty(), "empty group at {:?}", id);

@@ -46,7 +46,7 @@ fn name_of_a_pod_leads_from_another_network_only_to_this_pod() {
     let clusterset = clusterset();
     assert_eq!(address_of_db_1(&clusterset, "west").to_string(), "10.0.0.2");
     let (vip, [east, west]) =
-        (address_of_db_1(&clusterset, "east"), ["east", "west"].map(|name| clusterset.plan(name).gateway));
-    let (port, _) = east.egress.iter().find(|(_, listener)| listener.vip.contains(&vip)).unwrap();
-    assert_eq!(*west.ingress[port].endpoints, ["10.0.0.2:5432".parse().unwrap()].into());
+        (address_of_db_1(&clusterset, "east"), ["east", "west"].map(|name| clusterset.plan(name).clusterset));
+    let (port, _) = east.imports.iter().find(|(_, listener)| listener.port.vip.contains(&vip)).unwrap();
+    assert_eq!(*west.exports[port].endpoints, ["10.0.0.2:5432".parse().unwrap()].into());
 }

@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use agent_data_plane::{ExpectedPeer, GatewayConfig, Target, Via};
 use agent_exports::LocalView;
+use agent_ir::GatewayEncoder;
 use agent_ir::dns::DnsKind;
 use federation_model::{ExportScope, MtlsMode};
 
@@ -66,7 +67,8 @@ pub(super) fn desired(desired: &DesiredState) -> String {
             writeln!(out, "  port {name} {:?} {}", p.protocol, p.port).unwrap();
         }
     }
-    let GatewayConfig { ingress, egress, udp_ingress, udp_egress, .. } = &desired.gateway;
+    let GatewayConfig { ingress, egress, udp_ingress, udp_egress, .. } =
+        &GatewayEncoder::default().encode(&desired.clusterset);
     let udp = udp_ingress.iter().map(|port| ("/UDP", port));
     for (protocol, (id, route)) in ingress.iter().map(|port| ("", port)).chain(udp) {
         let how = if route.end_to_end { "relay" } else { "terminate mTLS" };
@@ -80,8 +82,8 @@ pub(super) fn desired(desired: &DesiredState) -> String {
             group.targets.iter().for_each(|t| writeln!(out, "  {index}: {}", target(t)).unwrap());
         }
     }
-    for (domain, cluster) in &desired.gateway.cluster_domains {
-        let bundle = desired.gateway.bundles.get(domain).map(|b| &b.authorities);
+    for (domain, cluster) in &desired.clusterset.trust.cluster_domains {
+        let bundle = desired.clusterset.trust.bundles.get(domain).map(|b| &b.authorities);
         writeln!(out, "domain {domain} of {cluster} bundle {bundle:?}").unwrap();
     }
     out

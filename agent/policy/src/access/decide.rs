@@ -25,13 +25,6 @@ pub struct Call<'a> {
     pub connection: Connection<'a>,
 }
 
-impl Call<'_> {
-    /// Whether the client sends plaintext, directly or to an east-west gateway of the trust domain `own`.
-    pub fn is_plaintext(&self, own: &TrustDomain) -> bool {
-        self.client.is_none_or(|client| client.is_gateway() && client.trust_domain() == own)
-    }
-}
-
 /// Attributes of a connection. `None`: not known.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Connection<'a> {
@@ -41,6 +34,8 @@ pub struct Connection<'a> {
     pub destination: Option<IpAddr>,
     /// The SNI; empty without one.
     pub server_name: Option<&'a str>,
+    /// The serial number of the client's certificate, in hex.
+    pub serial: Option<&'a str>,
 }
 
 /// What a client sends.

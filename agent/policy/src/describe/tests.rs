@@ -131,6 +131,7 @@ fn actions_are_described_in_one_line() {
 #[test]
 fn evaluation_gives_a_reason_for_each_rule_that_does_not_match() {
     let route = |clients: Clients, replaces_others, matching| PortRoute {
+        resource: Source::new("HTTPRoute", "shop/web"),
         source: "rule".into(),
         kind: RouteKind::Http,
         clients,

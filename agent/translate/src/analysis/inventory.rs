@@ -4,12 +4,11 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use agent_ir::{Catalog, SecretError};
+use agent_ir::Catalog;
 use agent_objects::LocalObjects;
 use agent_policy::telemetry::Providers;
 use federation_model::{Namespace, ServiceId, TrustDomain};
 
-use crate::backends::client_tls::secret_users;
 use crate::catalog::catalog;
 use crate::cluster::{MeshObjects, MeshPod};
 use crate::routing::routing;
@@ -48,17 +47,14 @@ pub(super) struct KnownPod {
 
 impl Inventory {
     /// What the proxies know.
-    pub fn new(Translation { ir, mesh, .. }: &Translation) -> Self {
-        let trust_domains = ir.federation.cluster_domains.keys().chain(ir.federation.bundles.keys());
-        let secret_errors = secret_users(ir).filter_map(|(secret, backend)| match &backend.credentials {
-            Err(SecretError::Invalid(message)) => Some((secret.name.to_string(), message.clone())),
-            _ => None,
-        });
+    pub fn new(Translation { ir, mesh, secret_errors, providers, .. }: &Translation) -> Self {
+        let trust_domains = ir.trust().cluster_domains.keys().chain(ir.trust().bundles.keys());
+
         Self {
-            secret_errors: secret_errors.collect(),
+            secret_errors: secret_errors.clone(),
             trust_domains: Some(trust_domains.cloned().collect()),
             providers: Some(ir.policies.all.authorizers.keys().cloned().collect()),
-            telemetry: Some(Arc::clone(&ir.telemetry.providers)),
+            telemetry: Some(Arc::clone(providers)),
             ..Self::with_pods(Arc::clone(&ir.catalog), mesh)
         }
     }

@@ -5,15 +5,14 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use agent_data_plane::sidecars::PortSet;
-use agent_data_plane::testing::gateway_config;
-use agent_data_plane::{EgressListener, GatewayConfig};
+use agent_ir::{Clusterset, ImportedPort, PortEndpoints};
 use agent_objects::{Document, HttpRoute, Kind, VirtualService};
 use federation_model::{AppProtocol, ServiceId};
 use serde_json::{Value, json};
 
 use super::*;
 use crate::cluster::{MeshObjects, MeshPod, MeshPort, MeshService};
-use crate::translator::translate;
+use crate::testing::{clusterset, translate};
 
 fn decode<K: Kind>(spec: &Value) -> (ObjectKey, Arc<K>) {
     let object = json!({ "metadata": { "name": "web", "namespace": "shop" }, "spec": spec });
@@ -73,10 +72,10 @@ fn resources_are_checked_after_a_change_of_what_they_depend_on() {
         .into(),
         ..LocalObjects::default()
     };
-    let mut view = gateway_config("east");
+    let mut view = clusterset();
     let mut checks = RouteChecks::new(settings("isthmus-system"));
     let mut update = |mesh: &MeshObjects,
-                      view: &GatewayConfig|
+                      view: &Clusterset|
      -> Option<Vec<(Severity, &'static str, String)>> {
         let findings =
             checks.update(&objects, Inventory::new(&translate(&objects, mesh.clone(), view.clone())))?;
@@ -90,9 +89,12 @@ fn resources_are_checked_after_a_change_of_what_they_depend_on() {
     let web = mesh("web");
     assert_eq!(update(&web, &view), Some(vec![unknown(1), empty_subset.clone()]), "not exported");
     assert_eq!(update(&web, &view), None, "unchanged");
-    view.egress.insert("shop/web:80".parse().unwrap(), EgressListener::new(AppProtocol::Http, Vec::new()));
+    view.imports.insert(
+        "shop/web:80".parse().unwrap(),
+        ImportedPort::new(PortEndpoints::new(AppProtocol::Http, Vec::new())).into(),
+    );
     assert_eq!(update(&web, &view), Some(vec![empty_subset]));
-    let without_web = update(&mesh("other"), &gateway_config("east")).unwrap();
+    let without_web = update(&mesh("other"), &clusterset()).unwrap();
     assert!(without_web.contains(&unknown(0)), "{without_web:?}");
 }
 
@@ -119,8 +121,10 @@ fn policies_are_compared_with_pods_and_trust_domains() {
     service.ports[0].app = AppProtocol::Tcp;
     let from = |source: Value| json!([{ "source": source }]);
     let version = |version: &str| json!({ "matchLabels": { "version": version } });
-    let mut view = gateway_config("east");
-    view.cluster_domains.insert("west.lab".parse().unwrap(), "west".parse().unwrap());
+    let mut view = clusterset();
+    Arc::make_mut(&mut view.trust)
+        .cluster_domains
+        .insert("west.lab".parse().unwrap(), "west".parse().unwrap());
     for (spec, expected) in [
         (json!({ "selector": version("v1"), "rules": [{}] }), &[][..]),
         (json!({ "selector": version("v9"), "rules": [{}] }), &["selects_nothing"]),

@@ -1,9 +1,12 @@
 //! Applies the TLS mode and the HTTP version of a DestinationRule to a backend.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use agent_data_plane::{Target, Via};
-use agent_ir::{Backend, Credentials, Discovery, Ir, SecretError};
+use agent_data_plane::Via;
+use agent_ir::{
+    Backend, ClientBackends, Credentials, DataPlaneMode, Discovery, Endpoint, IngressGateway, SecretError,
+};
 use agent_objects::ObjectKey;
 use agent_policy::{Client, Domain, HttpVersion, ServerTls, TlsMode};
 use federation_model::{AppProtocol, Namespace};
@@ -31,7 +34,7 @@ impl Context<'_> {
             Some(TlsMode::Disable | TlsMode::Server(_))
                 if backend.id.domain == Domain::External && !self.settings.semantics.is_istio() => {}
             Some(TlsMode::Disable | TlsMode::Server(_)) => {
-                backend.port.filter_map_targets(|target| Some(Target { via: Via::Plain, ..target }))
+                backend.port.filter_map(|endpoint| Some(Endpoint { via: Via::Plain, ..endpoint }))
             }
             Some(TlsMode::Mesh) if self.settings.semantics.is_istio() => self.require_mtls(backend, None),
             Some(TlsMode::MeshWithSni(sni)) => self.require_mtls(backend, Some(&sni)),
@@ -42,15 +45,15 @@ impl Context<'_> {
             let rule = self.routing.destination_rules.select(&backend.id.host(), owner, client);
             let may_read =
                 caller == Caller::Gateway || rule.is_some_and(|entry| !entry.rule.selector.is_empty());
-            backend.credentials = match client.namespace.filter(|_| may_read) {
-                Some(namespace) => {
+            backend.credentials = match client.namespace {
+                Some(namespace) if may_read => {
                     self.credentials(tls, &secret(namespace, name)).map_err(SecretError::Invalid)
                 }
-                None => Err(SecretError::NotAllowed),
+                _ => Err(SecretError::NotAllowed),
             };
         }
         if backend.credentials.is_err() {
-            (backend.discovery, backend.port.groups) = (Discovery::Static, Arc::default());
+            (backend.discovery, backend.port.priorities) = (Discovery::Static, Arc::default());
         }
         // The sidecar of an endpoint would pass HTTP/2 on to its application, which gets HTTP/1.1 in Istio.
         let upgrades = backend
@@ -58,7 +61,7 @@ impl Context<'_> {
             .limits
             .as_ref()
             .is_some_and(|limits| limits.http_version == Some(HttpVersion::Http2));
-        if upgrades && backend.port.targets().all(|target| target.via == Via::Plain) {
+        if upgrades && backend.port.endpoints().all(|endpoint| endpoint.via == Via::Plain) {
             backend.port.app = AppProtocol::Http2;
         }
     }
@@ -66,15 +69,20 @@ impl Context<'_> {
     /// Gateways get mTLS only on request, because most of their ports expect none.
     fn require_mtls(&self, backend: &mut Backend, gateway_sni: Option<&String>) {
         backend.discovery = Discovery::Static;
-        backend.port.filter_map_targets(|mut target| {
-            if target.via == Via::Plain {
-                let identity = self.workloads.gateways.get(&target.address.ip())?.clone();
-                target.via = Via::sidecar(backend.id.port.port.get(), backend.id.host(), [identity]);
-                if let (Via::Mtls { sni, .. }, Some(name)) = (&mut target.via, gateway_sni) {
+        backend.port.filter_map(|mut endpoint| {
+            if endpoint.via == Via::Plain {
+                let identity = self
+                    .workloads
+                    .at(endpoint.address.ip())
+                    .filter(|pod| pod.mode == DataPlaneMode::Gateway)?
+                    .id
+                    .clone();
+                endpoint.via = Via::sidecar(backend.id.port.port.get(), backend.id.host(), [identity]);
+                if let (Via::Mtls { sni, .. }, Some(name)) = (&mut endpoint.via, gateway_sni) {
                     sni.clone_from(name);
                 }
             }
-            Some(target)
+            Some(endpoint)
         });
     }
 
@@ -92,30 +100,38 @@ impl Context<'_> {
     }
 }
 
-/// The backends that may read a Secret, with that Secret.
-pub(crate) fn secret_users(ir: &Ir) -> impl Iterator<Item = (ObjectKey, &Arc<Backend>)> {
-    let of_sidecars = ir
-        .client_backends
-        .iter()
-        .flat_map(|(class, all)| all.values().map(|backend| (&class.namespace, backend)));
-    let of_gateways = ir.ingresses.iter().flatten().flat_map(|(_, gateway)| {
+/// The Secrets that DestinationRules name for clients that may read them.
+#[derive(Default)]
+pub(crate) struct UsedSecrets {
+    /// What the agent must read.
+    pub(crate) references: Vec<Reference>,
+    /// Why a Secret cannot be used, by its name.
+    pub(crate) errors: BTreeMap<String, String>,
+}
+
+pub(crate) fn used_secrets<'a>(
+    sidecars: &'a ClientBackends,
+    gateways: impl Iterator<Item = &'a Arc<IngressGateway>>,
+) -> UsedSecrets {
+    let of_sidecars =
+        sidecars.iter().flat_map(|(class, all)| all.values().map(|backend| (&class.namespace, backend)));
+    let of_gateways = gateways.flat_map(|gateway| {
         let (namespace, _) = gateway.class.target();
         gateway.backends.values().flatten().map(move |backend| (namespace, backend))
     });
-    let allowed = of_sidecars
-        .chain(of_gateways)
-        .filter(|(_, backend)| backend.credentials != Err(SecretError::NotAllowed));
-    allowed.filter_map(|(namespace, backend)| Some((secret(namespace, backend.secret()?), backend)))
-}
-
-/// What the agent must read for them.
-pub(crate) fn references(ir: &Ir) -> impl Iterator<Item = Reference> {
-    secret_users(ir).flat_map(|(secret, _)| {
-        authority_secrets(&secret)
-            .map(Reference::SecretAuthorities)
-            .into_iter()
-            .chain([Reference::Certificate(secret)])
-    })
+    let mut used = UsedSecrets::default();
+    for (namespace, backend) in of_sidecars.chain(of_gateways) {
+        let Some(name) = backend.secret() else { continue };
+        match &backend.credentials {
+            Err(SecretError::NotAllowed) => continue,
+            Err(SecretError::Invalid(error)) => drop(used.errors.insert(name.clone(), error.clone())),
+            Ok(_) => {}
+        }
+        let secret = secret(namespace, name);
+        used.references.extend(authority_secrets(&secret).map(Reference::SecretAuthorities));
+        used.references.push(Reference::Certificate(secret));
+    }
+    used
 }
 
 fn secret(namespace: &Namespace, name: &str) -> ObjectKey {

@@ -1,4 +1,4 @@
-//! The backends of sidecars that follow other DestinationRules or TCP routes than all others.
+//! The backends of clients that follow other DestinationRules or TCP routes than all others.
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,7 +55,7 @@ impl Context<'_> {
 
     fn classes(&self) -> BTreeMap<&Namespace, BTreeSet<ClientClass>> {
         let mut classes: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
-        for pod in self.mesh.pods.values() {
+        for pod in self.workloads.iter().filter(|pod| pod.mode.has_proxy() || pod.mode.is_ambient()) {
             classes
                 .entry(&pod.namespace)
                 .or_default()

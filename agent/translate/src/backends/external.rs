@@ -5,8 +5,11 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_data_plane::{EgressListener, ServicePortId, Target, Via};
-use agent_ir::{Backend, BackendId, Discovery, ExternalPort, Origin, Routes, StreamRoute, server_name};
+use agent_data_plane::{ServicePortId, Via};
+use agent_ir::{
+    Backend, BackendId, Discovery, Endpoint, ExternalPort, Origin, PortEndpoints, Routes, StreamRoute,
+    server_name,
+};
 use agent_policy::{
     Balancing, Client, Domain, EntryPort, ExternalHost, Resolution, StreamRule, TlsMode, WorkloadEntry,
     matches_labels,
@@ -57,7 +60,8 @@ impl Context<'_> {
             (self.catalog.resolve(to, Origin::Service(Domain::External, port.number)).ok(), *weight)
         };
         let streams: Vec<_> = streams
-            .map(|StreamRule { clients, sni, rule }| StreamRoute {
+            .map(|StreamRule { source, clients, sni, rule }| StreamRoute {
+                source: source.clone(),
                 clients: clients.clone(),
                 sni: sni.clone(),
                 to: rule.to.iter().map(resolve).collect(),
@@ -115,8 +119,8 @@ impl Context<'_> {
         let workloads = workloads.iter().map(AsRef::as_ref).filter(is_usable);
         let mut endpoints: Vec<_> = entry.endpoints.iter().chain(workloads).cloned().collect();
         if !entry.selector.is_empty() {
-            let pods = self.workloads.pods.iter().filter(|(_, pod)| {
-                pod.id.namespace() == Some(namespace.as_str()) && matches_labels(&entry.selector, &pod.labels)
+            let pods = self.workloads.peers().filter(|(_, pod)| {
+                pod.namespace == *namespace && matches_labels(&entry.selector, &pod.labels)
             });
             endpoints.extend(
                 pods.map(|(address, pod)| endpoint(address.to_string(), pod.labels.as_ref().clone())),
@@ -136,7 +140,9 @@ impl Context<'_> {
         caller: Caller,
     ) -> Option<Backend> {
         let entry = &host.entry;
-        let (mut policy, subset) = self.rule_for(&id, &host.namespace, client)?;
+        let super::AppliedRule { mut policy, subset, mut sources } =
+            self.rule_for(&id, &host.namespace, client)?;
+        sources.insert(0, host.source.clone());
         let mut endpoints = self.external_endpoints(host);
         endpoints.retain(|endpoint| subset.is_none_or(|subset| subset.selects(&endpoint.labels)));
         if let Some(TlsMode::Server(tls)) = &mut policy.tls
@@ -164,12 +170,9 @@ impl Context<'_> {
         };
         let vip = entry.addresses.iter().filter(is_single).map(|(address, _)| *address).collect();
         let targets = endpoints.iter().map(|endpoint| self.external_target(host, port, endpoint)).collect();
-        let port = EgressListener {
-            vip,
-            connect_timeout: CONNECT_TIMEOUT,
-            ..EgressListener::new(port.app, targets)
-        };
-        let mut backend = Backend { discovery, ..Backend::new(id, port, policy) };
+        let port =
+            PortEndpoints { vip, connect_timeout: CONNECT_TIMEOUT, ..PortEndpoints::new(port.app, targets) };
+        let mut backend = Backend { discovery, sources, ..Backend::new(id, port, policy) };
         self.apply_connection_settings(&mut backend, &host.namespace, client, caller);
         Some(backend)
     }
@@ -179,19 +182,24 @@ impl Context<'_> {
         ExternalHost { host, namespace, entry, .. }: &ExternalHost,
         port: &EntryPort,
         endpoint: &WorkloadEntry,
-    ) -> Target {
+    ) -> Endpoint {
         let number = endpoint.ports.get(&port.name).unwrap_or(&port.target).get();
         let address = SocketAddr::new(endpoint.address.parse().unwrap_or(UNRESOLVED), number);
-        let pod = self.workloads.pods.get(&address.ip()).filter(|pod| pod.mtls.contains(number));
+        let pod = self.workloads.at(address.ip()).filter(|pod| pod.mtls_accepted.contains(number));
         let ids: Vec<SpiffeId> = match (pod, &endpoint.service_account) {
             _ if !entry.is_internal || entry.resolution != Resolution::Static => Vec::new(),
             (Some(pod), _) => vec![pod.id.clone()],
             (None, Some(account)) => {
-                SpiffeId::workload(&self.federation.trust_domain, namespace, account).into_iter().collect()
+                SpiffeId::workload(&self.clusterset.trust.trust_domain, namespace, account)
+                    .into_iter()
+                    .collect()
             }
             (None, None) => entry.names.iter().filter_map(|name| name.parse().ok()).collect(),
         };
         let via = Via::sidecar(port.number.get(), server_name(pod, host), ids);
-        Target { weight: endpoint.weight, ..Target::new(address, self.federation.cluster.clone(), via) }
+        Endpoint {
+            weight: endpoint.weight,
+            ..Endpoint::new(address, self.clusterset.trust.cluster.clone(), via)
+        }
     }
 }

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
 
-use agent_data_plane::{EgressListener, ServicePortId, Target};
-use agent_ir::{Backend, BackendId, RouteTable, Routes};
+use agent_data_plane::ServicePortId;
+use agent_ir::{Backend, BackendId, Endpoint, PortEndpoints, RouteTable, Routes};
 use agent_policy::{Action, Domain, HttpMatch, PortRoute, Text};
 use federation_model::AppProtocol;
 
@@ -16,7 +15,10 @@ pub(crate) type HeadlessPods = BTreeMap<BackendId, Vec<SocketAddr>>;
 
 impl Context<'_> {
     pub(crate) fn headless_pods(&self) -> HeadlessPods {
-        let ports = self.catalog.ports().take_while(|_| self.settings.semantics.is_istio());
+        if !self.settings.semantics.is_istio() {
+            return HeadlessPods::new();
+        }
+        let ports = self.catalog.ports();
         let headless =
             ports.map(|(id, ..)| id).filter(|id| id.domain == Domain::Cluster && id.address.is_none());
         let with_rules = headless.filter(|id @ BackendId { port: ServicePortId { service, .. }, .. }| {
@@ -24,7 +26,7 @@ impl Context<'_> {
                 || self.routing.destination_rules.usable(&id.host(), &service.namespace).next().is_some()
         });
         let pods = |id: &BackendId| {
-            Some(self.workloads.ports.get(&id.port)?.targets().map(|target| target.address).collect())
+            Some(self.local_ports.get(&id.port)?.endpoints().map(|endpoint| endpoint.address).collect())
         };
         with_rules.filter_map(|id| Some((id.clone(), pods(&id)?))).collect()
     }
@@ -38,21 +40,15 @@ fn pod_id(service: &BackendId, pod: SocketAddr) -> BackendId {
 
 /// A backend for each pod, with the settings of the service. Sidecars detect the protocol of connections to pods.
 pub(crate) fn pod_backends(service: &Backend, pods: &[SocketAddr]) -> Vec<Backend> {
-    let targets: BTreeMap<SocketAddr, &Target> =
-        service.port.targets().map(|target| (target.address, target)).collect();
+    let endpoints: BTreeMap<SocketAddr, &Endpoint> =
+        service.port.endpoints().map(|endpoint| (endpoint.address, endpoint)).collect();
     let backend = |pod: &SocketAddr| {
-        let port = EgressListener::new(
+        let port = PortEndpoints::new(
             AppProtocol::Undeclared,
-            targets.get(pod).copied().cloned().into_iter().collect(),
+            endpoints.get(pod).copied().cloned().into_iter().collect(),
         );
-        let workloads = service
-            .workloads
-            .get(&pod.ip())
-            .map(|workload| (pod.ip(), Arc::clone(workload)))
-            .into_iter()
-            .collect();
         Backend {
-            workloads,
+            sources: service.sources.clone(),
             credentials: service.credentials.clone(),
             ..Backend::new(pod_id(&service.id, *pod), port, service.policy.clone())
         }

@@ -4,11 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use agent_data_plane::machine::NAME_PREFIX;
-use agent_data_plane::sidecars::{SidecarPod, Topology};
 use agent_inject::ambient::{NODE_ACCOUNT, is_requested};
-use agent_ir::{AmbientNode, AmbientNodes, NodePod};
-use agent_objects::{ObjectKey, Table};
+use agent_objects::Table;
 use agent_policy::{USE_WAYPOINT, WorkloadEntry};
 use federation_model::Namespace;
 
@@ -51,15 +48,17 @@ impl AmbientSettings {
     fn with_waypoint(&self, pod: &Arc<MeshPod>, objects: &MeshObjects) -> Arc<MeshPod> {
         let named =
             [&pod.labels].into_iter().chain(objects.namespaces.get(&pod.namespace)).find_map(|labels| {
-                labels
-                    .get(USE_WAYPOINT)
-                    .or_else(|| labels.get("istio.io/use-waypoint").filter(|_| self.reads_istio_label))
+                labels.get(USE_WAYPOINT).or_else(|| {
+                    if self.reads_istio_label { labels.get("istio.io/use-waypoint") } else { None }
+                })
             });
         let mut resolved = Arc::clone(pod);
         if let Some(name) = named {
             let labels = Arc::make_mut(&mut Arc::make_mut(&mut resolved).labels);
             labels.remove(USE_WAYPOINT);
-            labels.extend((name != "none").then(|| (USE_WAYPOINT.to_owned(), name.clone())));
+            if name != "none" {
+                labels.insert(USE_WAYPOINT.to_owned(), name.clone());
+            }
         }
         resolved
     }
@@ -73,52 +72,4 @@ impl AmbientSettings {
         };
         is_requested(&pod.labels, self.reads_istio_label).or_else(of_namespace)
     }
-}
-
-/// Groups the pods by the node proxies. `members` has the details of ambient pods by `namespace/name`.
-pub(crate) fn ambient_nodes(
-    objects: &MeshObjects,
-    members: &BTreeMap<String, Arc<SidecarPod>>,
-) -> AmbientNodes {
-    let proxies = objects
-        .pods_without_sidecar
-        .iter()
-        .filter(|(_, pod)| (pod.namespace.as_str(), pod.service_account.as_str()) == NODE_ACCOUNT);
-    let proxies: Vec<_> =
-        proxies.filter_map(|(key, pod)| Some((key.name.to_string(), pod.node.as_deref()?))).collect();
-    let empty = |name: &str| {
-        let zone = objects.zones.get(name).map(|zone| Topology::Zone(zone.to_string()));
-        AmbientNode {
-            topology: [Topology::Node(name.to_owned())].into_iter().chain(zone).collect(),
-            pods: BTreeMap::new(),
-        }
-    };
-    let mut nodes: BTreeMap<_, _> = proxies.iter().map(|(_, name)| (*name, empty(name))).collect();
-    let entry = |key: &ObjectKey, pod: &MeshPod| {
-        let network = pod.network.clone()?;
-        let member = objects.ambient.get(key).and_then(|_| members.get(&key.to_string())).cloned();
-        let (namespace, name) = (pod.namespace.clone(), key.name.to_string());
-        Some((
-            network.uid.clone(),
-            NodePod { namespace, name, addresses: pod.addresses.clone(), network, member },
-        ))
-    };
-    for (key, pod) in objects.pods.iter().chain(&objects.pods_without_sidecar) {
-        if let Some(node) = pod.node.as_deref().and_then(|name| nodes.get_mut(name)) {
-            node.pods.extend(entry(key, pod));
-        }
-    }
-    let machines = objects.ambient.iter().filter(|(key, _)| key.name.starts_with(NAME_PREFIX));
-    let machines = machines.map(|(key, pod)| {
-        (
-            key.to_string(),
-            AmbientNode { topology: Vec::new(), pods: entry(key, pod).into_iter().collect() }.into(),
-        )
-    });
-    let nodes: BTreeMap<_, _> = nodes.into_iter().map(|(name, node)| (name, Arc::new(node))).collect();
-    proxies
-        .into_iter()
-        .filter_map(|(proxy, node)| Some((proxy, Arc::clone(nodes.get(node)?))))
-        .chain(machines)
-        .collect()
 }

@@ -28,7 +28,9 @@ pub(super) fn as_pods(
     let machines = entries.iter().filter_map(|(key, entry)| {
         Some((key, entry, entry.machine.as_ref()?, entry.address.parse::<IpAddr>().ok()?))
     });
-    let mut owners = objects.by_address(|_| 1);
+    let pods = objects.pods.values().chain(objects.pods_without_sidecar.values());
+    let mut owners: BTreeMap<IpAddr, u32> =
+        pods.flat_map(|pod| &pod.addresses).map(|address| (*address, 1)).collect();
     machines.clone().for_each(|(.., address)| *owners.entry(address).or_default() += 1);
     let pods = machines.filter(|(.., address)| owners.get(address) == Some(&1)).filter_map(
         |(key, entry, machine, address)| {

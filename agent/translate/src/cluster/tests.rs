@@ -1,13 +1,15 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use agent_data_plane::ExpectedPeer;
 use agent_data_plane::sidecars::PortSet;
+use agent_data_plane::{ExpectedPeer, ServicePortId, Via};
+use agent_ir::{Endpoint, PortEndpoints, Workloads};
 use agent_objects::{PeerAuthentication, PeerMode, Table};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use serde_json::json;
 
 use super::*;
-use crate::workloads::peer_authentication::{PeerPolicies, Peers};
+use crate::workloads::peer_authentication::PeerPolicies;
+use crate::workloads::{local_ports, workloads};
 
 fn service(spec: &serde_json::Value) -> Service {
     serde_json::from_value(json!({ "metadata": {}, "spec": spec })).unwrap()
@@ -44,26 +46,26 @@ fn endpoints_with_a_sidecar_are_called_with_mtls() {
         };
         let root = "isthmus-system".parse().unwrap();
         let policies = PeerPolicies::new(policies, &root);
-        let peers = Peers::new(&objects, &policies, &"east.lab".parse().unwrap());
-        ports(&objects, &peers, &"east".parse().unwrap())
+        let all = workloads(&objects, &policies, &"east.lab".parse().unwrap(), &Workloads::default());
+        local_ports(&objects, &all, &"east".parse().unwrap())
     };
     let ports = ports_with(&pod, &Table::new());
     let targets = |port: &str| -> Vec<String> {
-        let groups = &ports[&port.parse().unwrap()].groups;
-        let describe = |target: &Target| match &target.via {
+        let groups = &ports[&port.parse().unwrap()].priorities;
+        let describe = |target: &Endpoint| match &target.via {
             Via::Plain => target.address.to_string(),
             Via::Mtls { expect: ExpectedPeer::OneOf(ids), .. } => format!("{} as {ids:?}", target.address),
             other @ Via::Mtls { .. } => format!("{other:?}"),
         };
-        groups.iter().flat_map(|group| &group.targets).map(describe).collect()
+        groups.iter().flat_map(|group| &group.endpoints).map(describe).collect()
     };
     assert_eq!(ports.len(), 2, "only TCP");
     let expected = r#"10.1.0.2:8080 as {"spiffe://east.lab/ns/demo/sa/web"}"#;
     assert_eq!(targets("demo/web:80"), ["10.1.0.1:8080", expected]);
     assert_eq!(targets("demo/web:3306").len(), 2);
-    let is_plain = |ports: &BTreeMap<ServicePortId, EgressListener>| {
-        let groups = &ports[&"demo/web:80".parse().unwrap()].groups;
-        groups.iter().flat_map(|group| &group.targets).all(|target| target.via == Via::Plain)
+    let is_plain = |ports: &BTreeMap<ServicePortId, PortEndpoints>| {
+        let groups = &ports[&"demo/web:80".parse().unwrap()].priorities;
+        groups.iter().flat_map(|group| &group.endpoints).all(|target| target.via == Via::Plain)
     };
     let disabled = [policy("demo/all", &[], Some(PeerMode::Disable), &[])].into();
     assert!(is_plain(&ports_with(&pod, &disabled)), "mTLS is disabled");
@@ -82,7 +84,7 @@ fn kube_proxy_selects_the_endpoints_of_the_node() {
     let services = [("demo/web".parse().unwrap(), Arc::new(service))].into();
     let objects = MeshObjects { services, ..MeshObjects::default() };
     let ports = ports_of(&objects);
-    let targets = ports.values().flat_map(|port| port.groups.iter()).flat_map(|group| &group.targets);
+    let targets = ports.values().flat_map(|port| port.priorities.iter()).flat_map(|group| &group.endpoints);
     let addresses: Vec<String> = targets.map(|target| target.address.to_string()).collect();
     assert_eq!(addresses, ["10.96.0.1:80"]);
 }
@@ -133,7 +135,8 @@ fn smallest_scope_decides_about_mtls() {
     ];
     for (policies, by_default, exceptions) in cases {
         let table = policies.into_iter().collect();
-        let required = PeerPolicies::new(&table, &root).required(&pod());
+        let required =
+            PeerPolicies::new(&table, &root).required_by_labels(pod().namespace.as_str(), &pod().labels);
         let exceptions = exceptions.iter().copied().collect();
         assert_eq!(required, PortSet { by_default, exceptions }, "{table:?}");
     }
@@ -150,7 +153,7 @@ fn gateways_use_headless_services_and_udp() {
     let services = [("demo/web".parse().unwrap(), Arc::new(service))].into();
     let objects = MeshObjects { services, ..MeshObjects::default() };
     let tcp = ports_of(&objects);
-    let target = &tcp[&"demo/web:80".parse().unwrap()].groups[0].targets[0];
+    let target = &tcp[&"demo/web:80".parse().unwrap()].priorities[0].endpoints[0];
     assert_eq!(target.address.to_string(), "10.1.0.1:8080");
     assert_eq!(
         objects.services.values().next().unwrap().udp[0].endpoints,
@@ -158,6 +161,6 @@ fn gateways_use_headless_services_and_udp() {
     );
 }
 
-fn ports_of(objects: &MeshObjects) -> BTreeMap<ServicePortId, EgressListener> {
-    ports(objects, &Peers::default(), &"east".parse().unwrap())
+fn ports_of(objects: &MeshObjects) -> BTreeMap<ServicePortId, PortEndpoints> {
+    local_ports(objects, &Workloads::default(), &"east".parse().unwrap())
 }

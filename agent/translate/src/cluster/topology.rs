@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use agent_data_plane::sidecars::{Topology, TopologyHints};
+use agent_ir::{Topology, TopologyHints};
 use agent_objects::Slices;
 use k8s_openapi::api::discovery::v1::EndpointHints;
 

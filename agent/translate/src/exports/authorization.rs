@@ -22,7 +22,7 @@ use crate::security::shared::selector;
 
 /// Adds authorization rules to exports, and warns about rules that the gateways must check but cannot. Exports with sidecars need the
 /// rules too: the gateway terminates mTLS for a client that opens a session with it.
-pub fn add_gateway_access(view: &mut LocalView, objects: &LocalObjects, policies: &SecurityPolicies) {
+pub(super) fn add_gateway_access(view: &mut LocalView, objects: &LocalObjects, policies: &SecurityPolicies) {
     if policies.rules.is_empty() && policies.shared.is_empty() {
         return;
     }

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-use agent_data_plane::{EgressListener, Target, Via};
+use agent_data_plane::Via;
 use agent_ir::memo::Memo;
 use agent_ir::{
-    Backend, BackendId, ExternalPort, IngressGateway, Origin, Policies, RouteProtocol, Unresolved,
-    WorkloadClass,
+    Backend, BackendId, Endpoint, ExternalPort, IngressGateway, Origin, Policies, PortEndpoints,
+    RouteProtocol, Unresolved, WorkloadClass,
 };
 use agent_objects::{LocalObjects, ObjectKey};
 use agent_policy::{
@@ -105,7 +105,7 @@ impl Context<'_> {
             // Envoy cannot authorize datagrams, so a UDP port is open only if the policies allow all clients.
             for &port in planned.ingress.udp.keys() {
                 let call = Call { client: None, port, sent: Sent::Tcp, connection: Connection::default() };
-                if policies.get(&class).decide(&self.federation.trust_domain, call).verdict
+                if policies.get(&class).decide(&self.clusterset.trust.trust_domain, call).verdict
                     != Verdict::Allowed
                 {
                     Arc::make_mut(&mut listeners).udp.remove(&port);
@@ -171,10 +171,11 @@ impl Context<'_> {
                 .find(|port| port.port == id.port.port)?;
             return Some(Backend::new(id, self.udp_endpoints(&port.endpoints), TrafficPolicy::default()));
         }
-        let tls = listeners
-            .backend_tls
-            .get(&(id.domain, id.port.clone()))
-            .filter(|_| protocol != RouteProtocol::Tls);
+        let tls = if protocol == RouteProtocol::Tls {
+            None
+        } else {
+            listeners.backend_tls.get(&(id.domain, id.port.clone()))
+        };
         let mut backend = Backend { tls: tls.cloned(), ..self.backend(id, client, Caller::Gateway)? };
         // Browsers use HTTP/2, but most services understand only HTTP/1.1.
         backend.port.app = match (protocol, backend.port.app) {
@@ -184,29 +185,29 @@ impl Context<'_> {
         };
         if tls.is_some() {
             // The sidecar of an endpoint passes ordinary TLS through.
-            backend.port.filter_map_targets(|target| {
-                let has_sidecar = self.workloads.pods.contains_key(&target.address.ip());
-                Some(if has_sidecar { Target { via: Via::Plain, ..target } } else { target })
+            backend.port.filter_map(|target| {
+                let has_sidecar = target.workload.as_ref().is_some_and(|pod| pod.mode.has_proxy());
+                Some(if has_sidecar { Endpoint { via: Via::Plain, ..target } } else { target })
             });
         }
         Some(backend)
     }
 
-    fn udp_endpoints(&self, addresses: &BTreeSet<SocketAddr>) -> EgressListener {
-        let target = |&address| Target::new(address, self.federation.cluster.clone(), Via::Plain);
-        EgressListener::new(AppProtocol::Tcp, addresses.iter().map(target).collect())
+    fn udp_endpoints(&self, addresses: &BTreeSet<SocketAddr>) -> PortEndpoints {
+        let target = |&address| Endpoint::new(address, self.clusterset.trust.cluster.clone(), Via::Plain);
+        PortEndpoints::new(AppProtocol::Tcp, addresses.iter().map(target).collect())
     }
 
-    fn udp_split(&self, gateway: &IngressGateway, targets: &Targets) -> EgressListener {
+    fn udp_split(&self, gateway: &IngressGateway, targets: &Targets) -> PortEndpoints {
         let dropped = self.udp_endpoints(&[DROP.into()].into());
         let destinations = targets.iter().map(|(to, weight)| {
             let port = to
                 .as_ref()
                 .and_then(|to| gateway.backend(to, RouteProtocol::Udp))
                 .map(|backend| &backend.port);
-            (port.filter(|port| !port.groups.is_empty()).unwrap_or(&dropped).clone(), *weight)
+            (port.filter(|port| !port.priorities.is_empty()).unwrap_or(&dropped).clone(), *weight)
         });
-        EgressListener { groups: traffic_split(&destinations.collect::<Vec<_>>()), ..dropped }
+        PortEndpoints { priorities: traffic_split(&destinations.collect::<Vec<_>>()), ..dropped }
     }
 }
 

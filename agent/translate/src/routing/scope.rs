@@ -5,7 +5,7 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use agent_objects::{ObjectKey, TlsRule, VirtualService};
-use agent_policy::{Clients, HttpRoutes, RouteKind, ServiceRoutes, StreamRule, TcpRule};
+use agent_policy::{Clients, HttpRoutes, RouteKind, ServiceRoutes, Source, StreamRule, TcpRule};
 use federation_model::Namespace;
 
 use crate::MeshSettings;
@@ -29,7 +29,10 @@ impl<'a> Attached<'a> {
             })
         });
         let streams = tls.chain(service.tcp.iter().map(|rule| (None, rule.clone())));
-        let streams = streams.map(|(sni, rule)| StreamRule { clients: Clients::All, sni, rule }).collect();
+        let source = Source::new(RouteKind::VirtualService.as_str(), key);
+        let streams = streams
+            .map(|(sni, rule)| StreamRule { source: source.clone(), clients: Clients::All, sni, rule })
+            .collect();
         Self { key, kind: RouteKind::VirtualService, routes: routes.into(), ports: None, streams }
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use agent_objects::{LocalObjects, ObjectKey, ParentRef, StreamRoute};
 use agent_policy::{
     Clients, Domain, EntryPort, ExternalHost, Hostname, HttpRoutes, Order, Resolution, RouteKind,
-    ServiceEntry, Sidecars, StreamRule, TcpRule, matches_labels,
+    ServiceEntry, Sidecars, Source, StreamRule, TcpRule, matches_labels,
 };
 use federation_model::{AppProtocol, ServiceId};
 
@@ -44,7 +44,7 @@ pub(crate) fn hosts(
         }
     }
     let by_entry = routes_of_entries(objects);
-    let host = |&(key, host, entry): &(&ObjectKey, &Hostname, &Arc<ServiceEntry>)| {
+    let host = |kind, &(key, host, entry): &(&ObjectKey, &Hostname, &Arc<ServiceEntry>)| {
         let selects = |labels| !entry.selector.is_empty() && matches_labels(&entry.selector, labels);
         let workloads = objects
             .workload_entries
@@ -54,6 +54,7 @@ pub(crate) fn hosts(
         let resources = names.find_map(|name| by_host.get(&name.id()?)).into_iter().chain(by_entry.get(key));
         let resources: Vec<_> = resources.flatten().cloned().collect();
         Some(Arc::new(ExternalHost {
+            source: Source::new(kind, key),
             host: host.clone(),
             namespace: key.namespace.parse().ok()?,
             entry: Arc::clone(entry),
@@ -64,11 +65,16 @@ pub(crate) fn hosts(
     };
     let mut hosts: BTreeMap<_, Vec<_>> = entries(objects)
         .into_iter()
-        .map(|(id, entries)| (id, entries.iter().filter_map(host).collect()))
+        .map(|(id, entries)| (id, entries.iter().filter_map(|entry| host("ServiceEntry", entry)).collect()))
         .collect();
-    for resource in virtual_services.iter().filter(|_| settings.semantics.is_istio()) {
+    if !settings.semantics.is_istio() {
+        return hosts;
+    }
+    for resource in virtual_services {
         for (id, name, entry) in implied_entries(&resource.routes) {
-            hosts.entry(id).or_insert_with(|| host(&(resource.key, &name, &entry)).into_iter().collect());
+            hosts.entry(id).or_insert_with(|| {
+                host(resource.kind.as_str(), &(resource.key, &name, &entry)).into_iter().collect()
+            });
         }
     }
     hosts
@@ -80,8 +86,8 @@ fn implied_entries(routes: &HttpRoutes) -> impl Iterator<Item = (ServiceId, Host
         .parents
         .iter()
         .map(|parent| &parent.service)
-        .filter(|service| service.domain == Some(Domain::External));
-    external.filter(|_| !routes.rules.is_empty()).filter_map(|service| {
+        .filter(|service| service.domain == Some(Domain::External) && !routes.rules.is_empty());
+    external.filter_map(|service| {
         let (host, number) = (Hostname::try_from(service.to_string()).ok()?, 80.try_into().ok()?);
         let entry = ServiceEntry {
             hosts: vec![host.clone()],
@@ -119,10 +125,12 @@ fn routes_of_entries(objects: &LocalObjects) -> BTreeMap<ObjectKey, Vec<Attached
             });
         }
     }
-    let tls = objects.tls_routes.iter().map(|(key, route)| (key, &route.0));
-    for (key, route) in tls.chain(objects.tcp_routes.iter().map(|(key, route)| (key, &route.0))) {
+    let tls = objects.tls_routes.iter().map(|(key, route)| ("TLSRoute", key, &route.0));
+    for (kind, key, route) in
+        tls.chain(objects.tcp_routes.iter().map(|(key, route)| ("TCPRoute", key, &route.0)))
+    {
         for parent in &route.service_entries {
-            all.entry(entry_key(key, parent)).or_default().push(stream_route(key, route, parent));
+            all.entry(entry_key(key, parent)).or_default().push(stream_route(kind, key, route, parent));
         }
     }
     all
@@ -134,11 +142,23 @@ pub(crate) fn entry_key(route: &ObjectKey, parent: &ParentRef) -> ObjectKey {
     ObjectKey { namespace: namespace.into(), name: parent.name.as_str().into() }
 }
 
-fn stream_route<'a>(key: &'a ObjectKey, route: &StreamRoute, parent: &ParentRef) -> Attached<'a> {
+fn stream_route<'a>(
+    kind: &'static str,
+    key: &'a ObjectKey,
+    route: &StreamRoute,
+    parent: &ParentRef,
+) -> Attached<'a> {
     let to = route.to.iter().filter_map(|(to, weight)| Some((to.clone()?, *weight))).collect();
     let rule = TcpRule { ports: parent.port.into_iter().collect(), to };
     let names = route.hostnames.iter().cloned().map(Some).chain(route.hostnames.is_empty().then_some(None));
-    let streams = names.map(|sni| StreamRule { clients: Clients::All, sni, rule: rule.clone() }).collect();
+    let streams = names
+        .map(|sni| StreamRule {
+            source: Source::new(kind, key),
+            clients: Clients::All,
+            sni,
+            rule: rule.clone(),
+        })
+        .collect();
     let (parents, rules, created) = (Vec::new(), Vec::new(), route.created.clone());
     let routes =
         HttpRoutes { parents, clients: Clients::All, rules, order: Order::AsWritten, created }.into();
@@ -153,7 +173,11 @@ pub(crate) fn sidecars(objects: &LocalObjects, settings: &MeshSettings) -> Sidec
     resources.sort_by_key(|(key, sidecar)| (&sidecar.created, *key));
     for (key, sidecar) in resources {
         if let Ok(namespace) = key.namespace.parse() {
-            sidecars.by_namespace.entry(namespace).or_default().push(sidecar.as_ref().clone());
+            sidecars
+                .by_namespace
+                .entry(namespace)
+                .or_default()
+                .push((Source::new("Sidecar", key), sidecar.as_ref().clone()));
         }
     }
     sidecars

@@ -1,13 +1,13 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use agent_data_plane::{EgressListener, GatewayConfig};
+use agent_ir::{Clusterset, ImportedPort, PortEndpoints};
 use agent_objects::{Document, HttpRoute, Resource};
 use federation_model::AppProtocol;
 use serde_json::json;
 
 use super::*;
 use crate::cluster::{MeshObjects, MeshPort, MeshService};
-use crate::translator::translate;
+use crate::testing::{clusterset, translate};
 
 const HTTP: &Resource = &HttpRoute::RESOURCE;
 const GRPC: &Resource = &GrpcRoute::RESOURCE;
@@ -59,10 +59,13 @@ fn mesh() -> MeshObjects {
 }
 
 /// The ServiceImport `web` with port 80.
-fn federation() -> GatewayConfig {
-    let egress =
-        [("shop/web:80".parse().unwrap(), EgressListener::new(AppProtocol::Http, Vec::new()))].into();
-    GatewayConfig { egress, ..agent_data_plane::testing::gateway_config("east") }
+fn federation() -> Clusterset {
+    let imports = [(
+        "shop/web:80".parse().unwrap(),
+        ImportedPort::new(PortEndpoints::new(AppProtocol::Http, Vec::new())).into(),
+    )]
+    .into();
+    Clusterset { imports, ..clusterset() }
 }
 
 fn parent(name: &str, port: Value) -> Value {

@@ -1,5 +1,7 @@
 //! Finds the Envoys and the pods of each waypoint.
 
+use std::sync::Arc;
+
 use agent_inject::gateway::resource_name;
 use agent_ir::waypoint::{Waypoint, Waypoints};
 use agent_objects::{LocalObjects, ObjectKey};
@@ -26,26 +28,21 @@ impl Context<'_> {
             .mesh
             .services
             .get(&ServiceId { namespace: namespace.clone(), name: deployment.parse().ok()? });
-        let pods = self.mesh.ambient.iter().filter(|(_, pod)| {
-            pod.namespace == *namespace && pod.labels.get(USE_WAYPOINT).is_some_and(|used| used == name)
+        let pods = self.workloads.iter().filter(|pod| {
+            pod.mode.is_ambient()
+                && pod.namespace == *namespace
+                && pod.labels.get(USE_WAYPOINT).is_some_and(|used| used == name)
         });
         Some(Waypoint {
-            id: SpiffeId::workload(&self.federation.trust_domain, namespace, &deployment).ok()?,
+            id: SpiffeId::workload(&self.clusterset.trust.trust_domain, namespace, &deployment).ok()?,
             deployment,
             endpoints: service
                 .iter()
                 .flat_map(|service| &service.ports)
                 .flat_map(|port| port.endpoints.clone())
                 .collect(),
-            addresses: pods.clone().flat_map(|(_, pod)| pod.addresses.clone()).collect(),
-            pods: pods
-                .filter_map(|(key, pod)| {
-                    Some((
-                        pod.network.as_ref()?.uid.clone(),
-                        self.workloads.sidecars.get(&key.to_string())?.clone(),
-                    ))
-                })
-                .collect(),
+            addresses: pods.clone().flat_map(|pod| pod.addresses.clone()).collect(),
+            pods: pods.filter_map(|pod| Some((pod.network.as_ref()?.uid.clone(), Arc::clone(pod)))).collect(),
         })
     }
 }

@@ -1,57 +1,23 @@
-//! LDS: the listeners for local clients.
+//! LDS: the parts of all listeners.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
-use agent_data_plane::{EgressListener, ServicePortId};
 use agent_envoy_api::envoy::config::core::v3::address::Address as Kind;
 use agent_envoy_api::envoy::config::core::v3::{Address, ExtensionConfigSource, TrafficDirection};
 use agent_envoy_api::envoy::config::listener::v3 as lds;
-use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3 as hcm;
 use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::{
     TcpProxy, UpstreamConnectMode, tcp_proxy,
 };
 use agent_envoy_api::envoy::r#type::v3::{HashPolicy, hash_policy};
-use federation_model::AppProtocol;
 use prost::{Message, Name};
 
 use super::filter_state;
 use super::messages::{KEEPALIVE, address, ads, any, duration};
-use crate::http;
-use crate::http::rules;
 use crate::security::gate::Stage;
-
-/// The name of the HTTP proxy listener and of its route configuration.
-pub const OUTBOUND_HTTP: &str = "outbound_http";
 
 /// Connection attempts for one client. After two failures, Envoy ejects the target and selects another one.
 const MAX_CONNECT_ATTEMPTS: u32 = 5;
-
-/// The HTTP proxy listener. The `Host` header of a request selects the imported service.
-pub fn outbound_http(listen: SocketAddr, follows_routes: bool) -> lds::Listener {
-    let filters = if follows_routes { rules::filters().into() } else { Vec::new() };
-    let manager = hcm::HttpConnectionManager {
-        route_specifier: Some(http::rds(OUTBOUND_HTTP)),
-        ..http::manager(OUTBOUND_HTTP, Vec::new(), filters)
-    };
-    let filters =
-        vec![filter_state::client(), filter("envoy.filters.network.http_connection_manager", &manager)];
-    single_chain(OUTBOUND_HTTP.to_owned(), listen, TrafficDirection::Outbound, chain("", filters))
-}
-
-/// The listeners `<vip>_<port>` of a service port that is not declared as HTTP. Without `bind` they have no socket, and
-/// serve connections that are redirected to another listener.
-pub fn tcp(id: &ServicePortId, port: &EgressListener, bind: bool) -> Vec<lds::Listener> {
-    let vips = port.vip.iter().filter(|_| matches!(port.app, AppProtocol::Tcp | AppProtocol::Undeclared));
-    let listener = |&vip: &IpAddr| {
-        let client = port.sticky.then(filter_state::client);
-        let filters = client.into_iter().chain([tcp_proxy(&id.envoy_cluster(), port.sticky)]).collect();
-        let (name, listen) = (format!("{vip}_{}", id.port), SocketAddr::new(vip, id.port.get()));
-        let listener = single_chain(name, listen, TrafficDirection::Outbound, chain("", filters));
-        lds::Listener { bind_to_port: Some(bind), ..listener }
-    };
-    vips.map(listener).collect()
-}
 
 /// A listener with one filter chain.
 pub(crate) fn single_chain(

@@ -1,7 +1,7 @@
 //! SDS: the certificate of an Envoy, and the trust bundles for its peers. The secrets have the same names as SPIRE's,
 //! so that an Envoy configured for SPIRE works with the agent, and the reverse.
 
-use agent_data_plane::GatewayConfig;
+use agent_data_plane::Trust;
 use agent_envoy_api::envoy::extensions::transport_sockets::tls::v3 as tls;
 use federation_model::bundle::CaCertificate;
 use federation_model::{Bundle, TrustDomain};
@@ -34,13 +34,13 @@ pub fn certificates(identity: &Identity) -> Vec<tls::Secret> {
 }
 
 /// The validation contexts of all Envoys: one per trust domain, `ROOTCA` and `ALL`.
-pub fn validation_contexts(config: &GatewayConfig) -> Vec<tls::Secret> {
+pub fn validation_contexts(trust: &Trust) -> Vec<tls::Secret> {
     let domains: Vec<DomainBundle> =
-        config.bundles.iter().filter_map(|(domain, bundle)| domain_bundle(domain, bundle)).collect();
+        trust.bundles.iter().filter_map(|(domain, bundle)| domain_bundle(domain, bundle)).collect();
     let mut secrets = Vec::new();
     for domain in &domains {
         secrets.push(validation_context(format!("spiffe://{}", domain.name), vec![domain.clone()]));
-        if domain.name == config.trust_domain.as_str() {
+        if domain.name == trust.trust_domain.as_str() {
             secrets.push(validation_context(ROOT_CA.to_owned(), vec![domain.clone()]));
         }
     }

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use agent_data_plane::{EgressListener, ExpectedPeer, Target, Via};
+use agent_data_plane::{ExpectedPeer, Via};
 use agent_envoy_api::envoy::config::core::v3::TransportSocket;
 use agent_envoy_api::envoy::config::core::v3::transport_socket::ConfigType;
 use agent_envoy_api::envoy::extensions::transport_sockets::raw_buffer::v3::RawBuffer;
 use agent_envoy_api::envoy::extensions::transport_sockets::tls::v3 as tls;
 use agent_envoy_api::envoy::r#type::matcher::v3::StringMatcher;
+use agent_ir::{Endpoint, PortEndpoints};
 use federation_model::{SpiffeId, TrustDomain};
 use prost::{Message, Name};
 use tls::common_tls_context::{CombinedCertificateValidationContext, ValidationContextType};
@@ -26,7 +27,7 @@ pub(crate) const ALPN_UPSTREAM: [&str; 1] = ["istio"];
 /// ALPN protocols accepted from clients, the preferred one first.
 const ALPN_DOWNSTREAM: [&str; 3] = ["istio", "h2", "http/1.1"];
 
-/// The mTLS settings for a target.
+/// The mTLS settings for an endpoint.
 #[derive(Debug, Clone, Copy)]
 pub struct Mtls<'a> {
     sni: &'a str,
@@ -36,33 +37,33 @@ pub struct Mtls<'a> {
     names_endpoint: bool,
 }
 
-/// The name of the transport socket for a target.
-pub fn mode(modes: &BTreeMap<String, Mtls<'_>>, target: &Target) -> String {
-    let matches = |mtls: &Mtls<'_>| match &target.via {
+/// The name of the transport socket for an endpoint.
+pub fn mode(modes: &BTreeMap<String, Mtls<'_>>, endpoint: &Endpoint) -> String {
+    let matches = |mtls: &Mtls<'_>| match &endpoint.via {
         Via::Plain => false,
         Via::Mtls { sni, trust_domain, expect } => {
             mtls.sni == sni
                 && mtls.trust_domain == trust_domain
                 && mtls.expect == expect
-                && mtls.names_endpoint == target.remote.is_some()
+                && mtls.names_endpoint == endpoint.remote.is_some()
         }
     };
     modes.iter().find(|(_, mtls)| matches(mtls)).map_or_else(|| PLAIN.to_owned(), |(name, _)| name.clone())
 }
 
-/// The distinct mTLS settings of a port's targets, by the name of their transport socket: `mtls:<trust domain>`, with a
+/// The distinct mTLS settings of a port's endpoints, by the name of their transport socket: `mtls:<trust domain>`, with a
 /// number if a trust domain has several.
-pub fn modes(port: &EgressListener) -> BTreeMap<String, Mtls<'_>> {
+pub fn modes(port: &PortEndpoints) -> BTreeMap<String, Mtls<'_>> {
     let mut modes: BTreeMap<String, Mtls<'_>> = BTreeMap::new();
-    for target in port.groups.iter().flat_map(|group| &group.targets) {
-        let Via::Mtls { sni, trust_domain, expect } = &target.via else { continue };
-        if mode(&modes, target) != PLAIN {
+    for endpoint in port.endpoints() {
+        let Via::Mtls { sni, trust_domain, expect } = &endpoint.via else { continue };
+        if mode(&modes, endpoint) != PLAIN {
             continue;
         }
         let domain = format!("mtls:{trust_domain}");
         let count = modes.keys().filter(|name| name.split('#').next() == Some(&domain)).count();
         let name = if count == 0 { domain } else { format!("{domain}#{count}") };
-        modes.insert(name, Mtls { sni, trust_domain, expect, names_endpoint: target.remote.is_some() });
+        modes.insert(name, Mtls { sni, trust_domain, expect, names_endpoint: endpoint.remote.is_some() });
     }
     modes
 }
@@ -72,7 +73,7 @@ pub fn plain() -> TransportSocket {
     socket("envoy.transport_sockets.raw_buffer", &RawBuffer {})
 }
 
-/// mTLS to a target. Envoy accepts only the expected SPIFFE ids, and only from the trust domain of the target.
+/// mTLS to an endpoint. Envoy accepts only the expected SPIFFE ids, and only from the trust domain of the endpoint.
 pub fn upstream(mtls: &Mtls<'_>, alpn: &[&str]) -> TransportSocket {
     let domain = mtls.trust_domain;
     let mut expected: Vec<_> = match mtls.expect {

@@ -7,17 +7,17 @@ use agent_policy::envoy_filter::{Cluster, Operation, Patch};
 use federation_model::{AppProtocol, Namespace};
 
 use crate::common::messages::{duration, host_address};
-use crate::resource::{ByName, Resource};
+use crate::resource::ResourceSet;
 use crate::upstream;
 use crate::upstream::cluster::Path;
-use crate::upstream::{Proxy, Upstream, cluster, endpoint};
+use crate::upstream::{ClientKind, Upstream, cluster, endpoint};
 
 /// The clusters that patches name or add, and their endpoints. That of a missing service has none.
-pub(crate) fn clusters(ir: &Ir, namespace: &Namespace, patches: &[&Patch]) -> [ByName; 2] {
-    let client = Client { namespace: Some(namespace), ..Client::UNKNOWN };
+pub(crate) fn clusters(ir: &Ir, namespace: Option<&Namespace>, patches: &[&Patch]) -> [ResourceSet; 2] {
+    let view = ir.for_client(Client { namespace, ..Client::UNKNOWN });
     let upstreams = patches.iter().flat_map(|patch| &patch.clusters).map(|(name, to)| {
-        match ir.catalog.resolve(to, Origin::Ingress).ok().and_then(|id| ir.backend(&id, client)) {
-            Some(backend) => Upstream::new(name.clone(), backend, Proxy::Ingress),
+        match ir.catalog.resolve(to, Origin::Ingress).ok().and_then(|id| view.backend(&id)) {
+            Some(backend) => Upstream::new(name.clone(), backend, ClientKind::Ingress),
             None => Upstream::without_endpoints(name),
         }
     });
@@ -36,5 +36,5 @@ fn added(Cluster { name, host, port, is_http2, connect_timeout }: &Cluster) -> U
     cluster.connect_timeout = connect_timeout.map(duration);
     cluster.typed_extension_protocol_options = cluster::protocol(app, Path::Direct, &Default::default());
     cluster.load_assignment = Some(endpoint::inline(name.clone(), vec![server]));
-    Upstream { name: name.clone(), cluster: Resource::new(&cluster), endpoints: None }
+    Upstream::inline(&cluster)
 }

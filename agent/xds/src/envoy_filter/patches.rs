@@ -6,15 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use agent_ir::Ir;
 use agent_ir::memo::Memo;
+use agent_ir::{Proxy, Role};
 use agent_policy::envoy_filter::Patch;
 
 use super::{PROBE, probe};
 use crate::envoy_filter;
-use crate::node::NodeInfo;
-use crate::resource::{ResourceType, Resources, Snapshot};
-use crate::role::Role;
+use crate::resource::{ResourceType, Resources, Snapshot, Version};
 
 /// Patches with their names, in the order of their application.
 type Patches = Vec<(String, Arc<Patch>)>;
@@ -30,26 +28,14 @@ pub(crate) struct ProxyPatches {
     proven: BTreeSet<String>,
     /// The names of the current probes, with those of their patches.
     probes: Vec<(String, String)>,
-    listeners: Memo<(String, Patches, BTreeSet<String>), Resources>,
-    routes: Memo<(String, Patches), Resources>,
+    listeners: Memo<(Version, Patches, BTreeSet<String>), Resources>,
+    routes: Memo<(Version, Patches), Resources>,
 }
 
 impl ProxyPatches {
     /// `plain` are the listeners without telemetry, whose errors must not count against a patch.
-    pub(crate) fn apply(
-        &mut self,
-        ir: &Ir,
-        node: &NodeInfo,
-        role: &Role<'_>,
-        plain: &Resources,
-        snapshot: &mut Snapshot,
-    ) {
-        let Some(class) = role.class(node).filter(|_| !matches!(role, Role::Standalone | Role::Waypoint(..)))
-        else {
-            return;
-        };
-        let (namespace, target) = class.target();
-        let wanted = ir.envoy_filters.patches(namespace, target);
+    pub(crate) fn apply(&mut self, proxy: Proxy<'_>, plain: &Resources, snapshot: &mut Snapshot) {
+        let wanted = proxy.patches();
         if wanted != self.wanted {
             let mut accepted = std::mem::take(&mut self.accepted);
             accepted.retain(|name, _| wanted.iter().any(|(wanted, _)| wanted == name));
@@ -60,7 +46,7 @@ impl ProxyPatches {
         }
         let patches: Vec<&Patch> = self.active.iter().map(|(_, patch)| patch.as_ref()).collect();
         let listeners = snapshot.resources_mut(ResourceType::Listener);
-        let key = (listeners.version().to_owned(), self.active.clone(), self.proven.clone());
+        let key = (listeners.version(), self.active.clone(), self.proven.clone());
         let patched = self.listeners.get(key, |(_, active, proven)| {
             let unproven = active.iter().enumerate().filter(|(_, (name, _))| !proven.contains(name));
             let probes: Vec<_> = unproven
@@ -74,13 +60,13 @@ impl ProxyPatches {
             Resources::shared(patched.chain(probes.into_iter().map(|(_, probe)| probe)).collect())
         });
         listeners.clone_from(&patched);
-        if let Role::Ingress(Some((_, gateway))) = role {
+        if let Role::Ingress(Some((_, gateway))) = proxy.role {
             let routes = snapshot.resources_mut(ResourceType::Route);
-            let key = (routes.version().to_owned(), self.active.clone());
+            let key = (routes.version(), self.active.clone());
             let patched = self.routes.get(key, |_| envoy_filter::patch_gateway(gateway, routes, &patches));
             routes.clone_from(&patched);
         }
-        let [clusters, endpoints] = envoy_filter::clusters(ir, namespace, &patches);
+        let [clusters, endpoints] = envoy_filter::clusters(proxy.ir, proxy.namespace, &patches);
         snapshot.add(ResourceType::Cluster, clusters);
         snapshot.add(ResourceType::Endpoint, endpoints);
     }

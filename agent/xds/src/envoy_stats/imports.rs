@@ -3,21 +3,22 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 
-use agent_data_plane::{GatewayConfig, ServicePortId};
+use agent_data_plane::ServicePortId;
 use agent_envoy_api::io::prometheus::client::{Metric, MetricFamily, Summary};
+use agent_ir::Clusterset;
 use federation_model::ClusterId;
 use federation_model::traffic::{ImportKey, TrafficStats};
 
 use super::values::{latencies, to_u32, to_u64};
 
 /// Whether the cluster imports the service, and the target exists. Any pod can send statistics, and invented names would displace others.
-pub(super) fn is_known(config: &GatewayConfig, (service, target): &ImportKey) -> bool {
+pub(super) fn is_known(config: &Clusterset, (service, target): &ImportKey) -> bool {
     let first = ServicePortId { service: service.clone(), port: NonZeroU16::MIN };
-    let imported = config.egress.range(first..).next().is_some_and(|(port, _)| port.service == *service);
+    let imported = config.imports.range(first..).next().is_some_and(|(port, _)| port.service == *service);
     imported
         && target
             .as_ref()
-            .is_none_or(|target| config.cluster_domains.values().any(|cluster| cluster == target))
+            .is_none_or(|target| config.trust.cluster_domains.values().any(|cluster| cluster == target))
 }
 
 /// The requests to one service, in total or to one cluster.

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use agent_data_plane::GatewayConfig;
 use agent_data_plane::workload_info::WorkloadInfo;
 use agent_envoy_api::io::prometheus::client::{Metric, MetricFamily};
+use agent_ir::Clusterset;
 use federation_model::SpiffeId;
 use federation_model::edge::{Edge, Name, Protocol, Security, WorkloadId, is_reported_by_client};
 use federation_model::traffic::failure::{NO_RESPONSE, is_failed_request};
@@ -40,7 +40,7 @@ impl StandardReader {
         &mut self,
         metrics: &[MetricFamily],
         local: &WorkloadId,
-        config: &GatewayConfig,
+        config: &Clusterset,
         report: &mut TrafficReport,
     ) {
         let (mut edges, mut open) = (Edges::new(), Edges::new());
@@ -116,16 +116,16 @@ impl Key<'_> {
         !self.flags.split(',').any(|flag| NOT_CONNECTED.contains(&flag))
     }
 
-    fn edge(&self, is_tcp: bool, local: &WorkloadId, config: &GatewayConfig) -> Edge {
+    fn edge(&self, is_tcp: bool, local: &WorkloadId, config: &Clusterset) -> Edge {
         let (workload, cluster) =
-            WorkloadInfo::identify(self.description, self.peer.as_ref(), &config.cluster_domains);
+            WorkloadInfo::identify(self.description, self.peer.as_ref(), &config.trust.cluster_domains);
         let peer = WorkloadId::new(cluster, &workload.namespace, &workload.name);
         // After a timeout or a reset, the client has no certificate either. Envoy can also answer by itself.
         let has_upstream =
             self.flags == "-" && (self.description.is_some() || self.host == crate::telemetry::PASSTHROUGH);
         let security = match &self.peer {
             None if self.is_source && !has_upstream => Security::Unknown,
-            peer => Security::with_peer(peer.as_ref(), &config.trust_domain),
+            peer => Security::with_peer(peer.as_ref(), &config.trust.trust_domain),
         };
         let protocol = match self.grpc_status {
             _ if is_tcp => Protocol::Tcp,

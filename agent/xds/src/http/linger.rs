@@ -12,11 +12,11 @@ use agent_envoy_api::envoy::extensions::filters::network::http_connection_manage
 use super::http_filter;
 use crate::common::matcher;
 use crate::common::messages::{extension, inline};
-use crate::resource::{ByName, Resource};
+use crate::resource::{Resource, ResourceSet};
 use crate::upstream::{cluster, endpoint};
 
 /// Lua cannot sleep, so the script retries a request to this cluster, which refuses connections, until a timeout.
-pub(crate) static CLUSTERS: LazyLock<ByName> = LazyLock::new(|| {
+pub(crate) static CLUSTERS: LazyLock<ResourceSet> = LazyLock::new(|| {
     let name = "linger_timer".to_owned();
     let nowhere = Address { address: Some(address::Address::Pipe(Pipe { path: "/dev/null".to_owned() })) };
     let timer = cds::Cluster {

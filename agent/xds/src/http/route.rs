@@ -1,77 +1,21 @@
-//! RDS: selects the cluster of an HTTP request by its `Host` header.
+//! RDS: routes that forward requests, with the retries that are always safe.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use agent_data_plane::{EgressListener, GatewayConfig, ServicePortId, UNREACHED_HEADER};
+use agent_data_plane::UNREACHED_HEADER;
 use agent_envoy_api::envoy::config::route::v3 as rds;
 use agent_envoy_api::envoy::extensions::retry::host::previous_hosts::v3::PreviousHostsPredicate;
 use agent_envoy_api::envoy::extensions::retry::priority::previous_priorities::v3::PreviousPrioritiesConfig;
 use agent_policy::HashKey;
-use federation_model::{AppProtocol, ServiceId};
 use rds::header_matcher::HeaderMatchSpecifier;
 use rds::route_action::ClusterSpecifier;
 use rds::route_match::{ConnectMatcher, PathSpecifier};
 
 use crate::common::filter_state;
-use crate::common::listener::OUTBOUND_HTTP;
 use crate::common::messages::{any, duration, header};
 
-/// Maximum size of a request body that a standalone Envoy keeps to retry the request, in bytes. Sidecars keep Envoy's default of 1 MiB,
-/// because parallel uploads would exceed their memory limit.
-const MAX_RETRIED_BODY: u64 = 16 * 1024 * 1024;
 /// Marks the response of a sidecar whose application has closed the connection. It may have processed the request.
 pub(crate) const RESET_HEADER: &str = "isthmus-reset";
-
-/// One virtual host per imported port that may serve HTTP, with the domains `<host>:<port>` and `<vip>:<port>`. The
-/// first HTTP port of a service also has `<host>` and `<vip>`; ports without a declared protocol come last.
-pub(crate) fn outbound_http(config: &GatewayConfig) -> rds::RouteConfiguration {
-    let http = || config.egress.iter().filter(|(_, port)| port.app != AppProtocol::Tcp);
-    let declared = http().filter(|(_, port)| port.app != AppProtocol::Undeclared);
-    let mut main_ports: BTreeMap<&ServiceId, &ServicePortId> = BTreeMap::new();
-    for (id, _) in declared.chain(http()) {
-        main_ports.entry(&id.service).or_insert(id);
-    }
-    // Envoy rejects the whole configuration if a domain appears twice. VIPs should be unique, but one duplicate must not
-    // affect all services.
-    let mut used: BTreeSet<String> = BTreeSet::new();
-    let mut hosts = Vec::new();
-    for (id, port) in http() {
-        let host = id.service.host();
-        let number = id.port.get();
-        let mut domains = vec![format!("{host}:{number}")];
-        domains.extend(port.vip.iter().map(|vip| SocketAddr::new(*vip, number).to_string()));
-        if main_ports.get(&id.service) == Some(&id) {
-            domains.push(host);
-            domains.extend(port.vip.iter().map(|vip| match vip {
-                IpAddr::V4(v4) => v4.to_string(),
-                IpAddr::V6(v6) => format!("[{v6}]"),
-            }));
-        }
-        domains.retain(|domain| used.insert(domain.clone()));
-        if !domains.is_empty() {
-            hosts.push(virtual_host(id, port, domains));
-        }
-    }
-    rds::RouteConfiguration {
-        name: OUTBOUND_HTTP.to_owned(),
-        virtual_hosts: hosts,
-        // While a cluster is missing, only the requests to it fail, with 503.
-        validate_clusters: Some(false),
-        ..rds::RouteConfiguration::default()
-    }
-}
-
-fn virtual_host(id: &ServicePortId, port: &EgressListener, domains: Vec<String>) -> rds::VirtualHost {
-    let cluster = ClusterSpecifier::Cluster(id.envoy_cluster());
-    let sticky = port.sticky.then_some(&HashKey::Client);
-    rds::VirtualHost {
-        domains,
-        request_body_buffer_limit: Some(MAX_RETRIED_BODY),
-        ..forward_all(id.envoy_cluster(), cluster, sticky)
-    }
-}
 
 /// Forwards requests; those with the same key to the same target.
 pub(crate) fn forward(cluster: ClusterSpecifier, hash: Option<&HashKey>) -> rds::RouteAction {

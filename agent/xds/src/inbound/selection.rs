@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use agent_data_plane::HTTP_ALPN;
 use agent_data_plane::sidecars::PortSet;
+use agent_data_plane::{HTTP_ALPN, SNI_PREFIX};
 use agent_envoy_api::envoy::extensions::matching::common_inputs::network::v3::{
     ApplicationProtocolInput, DestinationPortInput, ServerNameInput, TransportProtocolInput,
 };
@@ -15,8 +15,6 @@ use super::Chain;
 use crate::common::listener::REFUSED;
 use crate::common::matcher::{HTTP_DETECTED, OnMatch, by_protocol, chain, exact, nested, prefixes, tree};
 
-/// The beginning of the SNI of peers.
-const PEER_SNI: &str = "outbound_.";
 /// The first ALPN protocol of peers that send HTTP.
 const HTTP_OFFERED: [&str; 3] = ["h2", "http/1.1", HTTP_ALPN];
 
@@ -33,7 +31,7 @@ pub(super) fn matcher(required: &PortSet, protocols: &BTreeMap<u16, AppProtocol>
         };
         nested(tree(&DestinationPortInput {}, exact(ports.iter().map(port)), Some(others)))
     };
-    let peers = prefixes([(PEER_SNI.to_owned(), by_port(|app, _| with_mtls(app)))]);
+    let peers = prefixes([(SNI_PREFIX.to_owned(), by_port(|app, _| with_mtls(app)))]);
     tree(&ServerNameInput {}, peers, Some(by_port(without_mtls)))
 }
 

@@ -19,7 +19,7 @@ use super::{BUFFER_LIMIT, http, tls, udp};
 use crate::common::listener::{REFUSED, any_address, discovered, forward_to, listener_filter, refuse};
 use crate::common::messages::{KEEPALIVE, duration, extension};
 use crate::common::{filter_state, tls as mesh_tls};
-use crate::encoder::MESH_CHAIN;
+use crate::ingress::MESH_CHAIN;
 use crate::outbound::capture::await_tcp_cluster;
 use crate::resource::{ByName, Resource};
 use crate::security;

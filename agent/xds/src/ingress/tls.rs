@@ -14,7 +14,7 @@ use tls::tls_parameters::TlsProtocol;
 
 use crate::common::messages::{ads, exact, file, inline};
 use crate::common::tls::socket;
-use crate::resource::{ByName, Resource};
+use crate::resource::{Resource, ResourceSet};
 
 /// The secret with a certificate.
 fn secret_name(certificate: &str) -> String {
@@ -22,7 +22,7 @@ fn secret_name(certificate: &str) -> String {
 }
 
 /// SDS: the certificates of a Gateway.
-pub(super) fn certificates(ingress: &Ingress) -> ByName {
+pub(super) fn certificates(ingress: &Ingress) -> ResourceSet {
     let secret = |(name, certificate): (&String, &std::sync::Arc<agent_policy::Certificate>)| {
         let certificate = tls::TlsCertificate {
             certificate_chain: Some(inline(certificate.chain.clone())),

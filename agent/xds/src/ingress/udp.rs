@@ -2,7 +2,6 @@
 
 use std::num::NonZeroU16;
 
-use agent_data_plane::EgressListener;
 use agent_envoy_api::envoy::config::cluster::v3::Cluster;
 use agent_envoy_api::envoy::config::core::v3::address::Address;
 use agent_envoy_api::envoy::config::core::v3::socket_address::Protocol;
@@ -11,6 +10,7 @@ use agent_envoy_api::envoy::extensions::filters::udp::udp_proxy::v3::udp_proxy_c
 use agent_envoy_api::envoy::extensions::filters::udp::udp_proxy::v3::{Route, UdpProxyConfig};
 use agent_envoy_api::xds::r#type::matcher::v3::Matcher;
 use agent_envoy_api::xds::r#type::matcher::v3::matcher::on_match;
+use agent_ir::PortEndpoints;
 
 use crate::common::listener::{any_address, listener_filter};
 use crate::common::matcher;
@@ -44,7 +44,7 @@ pub(super) fn listener(port: NonZeroU16, ipv6: bool) -> Listener {
 }
 
 /// The cluster of a listener.
-pub(super) fn upstream((&port, settings): (&NonZeroU16, &EgressListener)) -> Upstream {
+pub(super) fn upstream((&port, settings): (&NonZeroU16, &PortEndpoints)) -> Upstream {
     let cluster = Cluster {
         // These are options of TCP sockets.
         upstream_connection_options: None,

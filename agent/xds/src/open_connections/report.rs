@@ -4,11 +4,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 use std::time::Duration;
 
-use agent_data_plane::sidecars::SidecarPod;
-use agent_data_plane::{GatewayConfig, ServicePortId};
 use agent_envoy_api::io::prometheus::client::MetricFamily;
 use agent_policy::{Call, Connection, Sent};
-use federation_model::{Revoked, SpiffeId};
+use federation_model::SpiffeId;
 
 use super::generations;
 
@@ -94,36 +92,13 @@ impl OpenConnection {
                 source: Some(self.source),
                 destination: Some(self.destination.ip()),
                 server_name: Some(&self.server_name),
+                serial: Some(&self.serial),
             },
         }
     }
 
     /// Whether a gateway has terminated mTLS with the identities of the mesh.
     pub(crate) fn is_at_mesh_server(&self) -> bool {
-        self.chain.starts_with(crate::encoder::MESH_CHAIN)
-    }
-
-    /// Whether a sidecar would now deny the client before it evaluates any AuthorizationPolicy.
-    pub(crate) fn is_peer_denied(&self, config: &GatewayConfig, pod: &SidecarPod) -> bool {
-        (self.call().is_plaintext(&config.trust_domain) && pod.required.contains(self.destination.port()))
-            || self.client.as_ref().is_some_and(|client| {
-                self.is_revoked(client, config) || self.is_out_of_scope(client, config, pod)
-            })
-    }
-
-    fn is_revoked(&self, client: &SpiffeId, config: &GatewayConfig) -> bool {
-        let matches = |revoked: &Revoked| match revoked {
-            Revoked::Identity(id) => id == client,
-            Revoked::Certificate(serial) => serial.to_string() == self.serial,
-        };
-        config.bundles.get(client.trust_domain()).is_none_or(|bundle| bundle.revoked.iter().any(matches))
-    }
-
-    fn is_out_of_scope(&self, client: &SpiffeId, config: &GatewayConfig, pod: &SidecarPod) -> bool {
-        let is_called = |id: &&ServicePortId| self.server_name.ends_with(&format!("_.{}", id.service.host()));
-        let route = pod.services.iter().find(is_called).and_then(|id| config.ingress.get(id));
-        let cluster =
-            config.cluster_domains.get(client.trust_domain()).filter(|cluster| **cluster != config.cluster);
-        route.zip(cluster).is_some_and(|(route, cluster)| !route.scope.includes(&config.cluster, cluster))
+        self.chain.starts_with(crate::ingress::MESH_CHAIN)
     }
 }

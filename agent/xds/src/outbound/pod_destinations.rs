@@ -4,10 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use agent_data_plane::{EgressListener, Target};
 use agent_envoy_api::envoy::config::cluster::v3::Cluster;
 use agent_ir::memo::Memo;
-use agent_ir::{BackendId, Ir};
+use agent_ir::{BackendId, Backends, Endpoint, Ir, PortEndpoints};
 use agent_policy::Domain;
 use federation_model::AppProtocol;
 
@@ -31,11 +30,11 @@ pub(super) fn range_of(pod: IpAddr) -> (IpAddr, u32) {
 
 /// The addresses that a sidecar has connected to.
 #[derive(Debug, Default)]
-pub struct PodDestinations(BTreeMap<SocketAddr, Memo<Target, Upstream>>);
+pub(crate) struct PodDestinations(BTreeMap<SocketAddr, Memo<Endpoint, Upstream>>);
 
 impl PodDestinations {
     /// Adds the clusters that are named by an address. Returns whether there are new ones.
-    pub fn add(&mut self, clusters: &[String]) -> bool {
+    pub(crate) fn add(&mut self, clusters: &[String]) -> bool {
         let before = self.0.len();
         for address in clusters.iter().filter_map(|name| name.parse().ok()) {
             if self.0.len() < MAX_DESTINATIONS {
@@ -55,22 +54,27 @@ impl PodDestinations {
         let pods = self.0.iter_mut().filter(|(address, _)| {
             ranges.contains(&range_of(address.ip())) && services.get(&address.to_string()).is_none()
         });
-        pods.map(|(address, memo)| memo.get(ir.pod_target(*address), upstream)).collect()
+        pods.map(|(address, memo)| memo.get(ir.pod_endpoint(*address), upstream)).collect()
     }
 }
 
 /// At most `max` endpoints of headless Services. Connections to addresses outside `ranges` need no cluster.
-pub(super) fn of_headless_services(ir: &Ir, ranges: &PodRanges, max: usize) -> Vec<Target> {
+pub(super) fn of_headless_services(
+    ir: &Ir,
+    backends: &Backends,
+    ranges: &PodRanges,
+    max: usize,
+) -> Vec<Endpoint> {
     let is_headless = |id: &BackendId| id.domain == Domain::Cluster && id.address.is_none();
-    let headless = ir.backends.values().filter(|backend| is_headless(&backend.id));
-    let addresses = headless.flat_map(|backend| backend.port.targets()).map(|target| target.address);
+    let headless = backends.values().filter(|backend| is_headless(&backend.id));
+    let addresses = headless.flat_map(|backend| backend.port.endpoints()).map(|endpoint| endpoint.address);
     let addresses: BTreeSet<_> = addresses.filter(|pod| ranges.contains(&range_of(pod.ip()))).collect();
-    addresses.into_iter().take(max).map(|address| ir.pod_target(address)).collect()
+    addresses.into_iter().take(max).map(|address| ir.pod_endpoint(address)).collect()
 }
 
-pub(super) fn upstream(target: &Target) -> Upstream {
+pub(super) fn upstream(endpoint: &Endpoint) -> Upstream {
     let (name, port) =
-        (target.address.to_string(), EgressListener::new(AppProtocol::Undeclared, vec![target.clone()]));
+        (endpoint.address.to_string(), PortEndpoints::new(AppProtocol::Undeclared, vec![endpoint.clone()]));
     let cluster = Cluster {
         alt_stat_name: format!("local/{name}"),
         ..cluster::service(name.clone(), &port, cluster::Path::Direct, &[])

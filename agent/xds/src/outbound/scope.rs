@@ -1,13 +1,13 @@
 //! The listeners and external services of sidecars that can reach the same destinations.
 
-use agent_ir::{EgressScope, ExternalPort, Ir};
+use agent_ir::{ClientView, EgressScope, ExternalPort, Ir};
 use agent_policy::Client;
 
 use super::chains::{addresses, destinations, tls_chains};
 use super::pod_destinations::PodRanges;
 use super::{capture, external};
 use crate::http::virtual_host::VirtualHost;
-use crate::resource::{ByName, Resource, Resources};
+use crate::resource::{Resource, ResourceSet, Resources};
 use crate::upstream;
 use crate::upstream::Upstream;
 
@@ -16,24 +16,25 @@ use crate::upstream::Upstream;
 pub(super) struct Scope {
     /// Without and with IPv6.
     listeners: [Resources; 2],
-    pub(super) upstreams: Vec<Upstream>,
-    virtual_hosts: ByName,
+    /// Clusters and endpoints.
+    pub(super) upstreams: [ResourceSet; 2],
+    virtual_hosts: ResourceSet,
     by_client: Vec<VirtualHost>,
 }
 
 impl Scope {
-    pub(super) fn new(ir: &Ir, scope: &EgressScope, pods: &PodRanges) -> Self {
-        let ports: Vec<&ExternalPort> =
-            scope.external.iter().filter_map(|index| ir.external.get(*index)).map(AsRef::as_ref).collect();
+    pub(super) fn new(ir: &Ir, view: ClientView<'_>, scope: &EgressScope, pods: &PodRanges) -> Self {
+        let ports: Vec<&ExternalPort> = scope
+            .external
+            .iter()
+            .filter_map(|index| view.external_ports().get(*index))
+            .map(AsRef::as_ref)
+            .collect();
         let (known, unknown) = destinations(ir, scope, &ports);
         let backends = ports.iter().flat_map(|port| &port.backends);
         let mut upstreams: Vec<_> = backends.flat_map(|backend| upstream::for_sidecars(backend)).collect();
         let tls = (!unknown.tls.is_empty()).then(|| {
-            upstreams.push(Upstream {
-                name: external::TLS.to_owned(),
-                cluster: Resource::new(&external::tls_cluster()),
-                endpoints: None,
-            });
+            upstreams.push(Upstream::inline(&external::tls_cluster()));
             external::tls_listener(tls_chains(scope, &ports), scope.outbound)
         });
         let listeners = [false, true].map(|ipv6| {
@@ -61,7 +62,7 @@ impl Scope {
         let others = others.map(|host| (host.name.clone(), Resource::new(&host)));
         Self {
             listeners,
-            upstreams,
+            upstreams: upstream::by_type(upstreams.iter()),
             virtual_hosts: for_all.iter().map(|host| host.encode(None)).chain(others).collect(),
             by_client,
         }
@@ -72,11 +73,7 @@ impl Scope {
         if ipv6 { dual_stack } else { ipv4_only }
     }
 
-    pub(super) fn virtual_hosts(&self, client: Client<'_>) -> ByName {
-        self.virtual_hosts
-            .clone()
-            .into_iter()
-            .chain(self.by_client.iter().map(|host| host.encode(Some(client))))
-            .collect()
+    pub(super) fn virtual_hosts(&self, client: Client<'_>) -> [ResourceSet; 2] {
+        [self.virtual_hosts.clone(), self.by_client.iter().map(|host| host.encode(Some(client))).collect()]
     }
 }

@@ -1,12 +1,12 @@
 //! The types of xDS resources.
 
-use agent_envoy_api::envoy::config::{
-    cluster::v3::Cluster,
-    core::v3::TypedExtensionConfig,
-    endpoint::v3::ClusterLoadAssignment,
-    listener::v3::Listener,
-    route::v3::{RouteConfiguration, VirtualHost},
-};
+use std::sync::LazyLock;
+
+use agent_envoy_api::envoy::config::cluster::v3::Cluster;
+use agent_envoy_api::envoy::config::core::v3::TypedExtensionConfig;
+use agent_envoy_api::envoy::config::endpoint::v3::ClusterLoadAssignment;
+use agent_envoy_api::envoy::config::listener::v3::Listener;
+use agent_envoy_api::envoy::config::route::v3::{RouteConfiguration, VirtualHost};
 use agent_envoy_api::envoy::extensions::transport_sockets::tls::v3::Secret;
 use prost::Name;
 
@@ -57,7 +57,9 @@ impl ResourceType {
 
     /// The type with this URL, if it is served.
     pub fn from_type_url(url: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|kind| kind.type_url() == url)
+        static URLS: LazyLock<[(ResourceType, String); 7]> =
+            LazyLock::new(|| ResourceType::ALL.map(|kind| (kind, kind.type_url())));
+        URLS.iter().find(|(_, known)| known == url).map(|(kind, _)| *kind)
     }
 
     /// The name for status, logs and metrics.

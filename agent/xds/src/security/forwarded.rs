@@ -30,7 +30,7 @@ pub(crate) fn http_filters(uid: &str) -> impl Iterator<Item = HttpFilter> {
 
 /// Their configurations.
 pub(crate) fn filters(ir: &Ir, policies: &EffectivePolicies, uid: &str) -> ByName {
-    let (mut stages, _tcp) = rules::filters(policies, &ir.federation.trust_domain);
+    let (mut stages, _tcp) = rules::filters(policies, &ir.trust().trust_domain);
     let rules = stages.iter_mut().flat_map(|stage| stage.rules.iter_mut().chain(&mut stage.shadow_rules));
     for policy in rules.flat_map(|rules| rules.policies.values_mut()) {
         policy.principals.iter_mut().for_each(rewrite_principal);

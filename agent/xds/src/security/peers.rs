@@ -1,39 +1,43 @@
-//! The filters that check the peers of a sidecar before any AuthorizationPolicy: export scopes, revocations and PeerAuthentication.
+//! The checks of [`Trust::admit`] as RBAC filters: export scopes, revocations and the mTLS mode. They precede all AuthorizationPolicies.
+
+use std::collections::BTreeMap;
 
 use agent_data_plane::sidecars::PortSet;
-use agent_data_plane::{GatewayConfig, ServicePortId};
+use agent_data_plane::{ServicePortId, Trust};
 use agent_envoy_api::envoy::config::listener::v3::Filter;
 use agent_envoy_api::envoy::config::rbac::v3::permission::{Rule, Set};
+use agent_envoy_api::envoy::config::rbac::v3::principal::Identifier;
 use agent_envoy_api::envoy::config::rbac::v3::rbac::Action;
-use agent_envoy_api::envoy::config::rbac::v3::{Policy, Rbac};
+use agent_envoy_api::envoy::config::rbac::v3::{Policy, Principal, Rbac};
 use agent_envoy_api::envoy::extensions::filters::http::rbac::v3::Rbac as HttpRbac;
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3::HttpFilter;
 use agent_envoy_api::envoy::extensions::filters::network::rbac::v3::Rbac as NetworkRbac;
 use agent_envoy_api::envoy::extensions::filters::network::set_filter_state::v3::Config as Gate;
-use federation_model::ExportScope;
+use agent_envoy_api::envoy::r#type::matcher::v3::{FilterStateMatcher, filter_state_matcher};
+use agent_policy::ConnectionChecks;
+use federation_model::{ExportScope, Revoked, TrustDomain};
 use prost::Name;
 
 use super::gate::{Stage, gate};
-use super::identity::{any_identity, gateway};
-use super::logic::{not, one_client, one_request, permission, policy};
+use super::identity::{any_identity, authenticated, gateway};
+use super::logic::{all_clients, not, one_client, one_request, permission, policy, principal};
+use crate::common::filter_state;
 use crate::common::listener::discovered;
-use crate::common::messages::{extension, prefix, suffix};
+use crate::common::messages::{exact, extension, prefix, suffix};
 use crate::http;
-use crate::resource::{ByName, Resource};
-use crate::standalone::inbound::{AllowedClients, allowed_clients, client_serial};
+use crate::resource::{Resource, ResourceSet};
 
 const ALLOW: &str = "authorization";
 const DENY: &str = "peers_deny";
 const DENY_REQUESTS: &str = "peers_deny_requests";
 const GATE: &str = "peers_gate";
 
-/// What the filters of a pod depend on, apart from the trust bundles.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct PeerRules {
-    /// The ports that accept only mTLS.
-    pub(crate) required: PortSet,
-    /// The exported service ports of the pod.
-    pub(crate) exports: Vec<ServicePortId>,
+/// The filter state with the serial number of the client's certificate.
+const CLIENT_SERIAL: &str = "isthmus.client_serial";
+
+/// Tells the rules the serial number of the client's certificate.
+pub(crate) fn client_serial() -> Filter {
+    filter_state::on_handshake(CLIENT_SERIAL, "%DOWNSTREAM_PEER_SERIAL%")
 }
 
 /// For connections with mTLS.
@@ -51,67 +55,100 @@ pub(crate) fn http_filter() -> HttpFilter {
     http::discovered(DENY_REQUESTS, vec![HttpRbac::type_url()])
 }
 
-impl PeerRules {
-    pub(crate) fn filters(&self, config: &GatewayConfig) -> ByName {
-        let (allow, deny) = (self.allowed(config), self.denied(config));
-        let network =
-            |rules| NetworkRbac { rules, stat_prefix: "inbound.".to_owned(), ..NetworkRbac::default() };
-        let filters = [
-            extension(GATE, &gate(Stage::Handshake, deny.iter().chain([&allow]))),
-            extension(ALLOW, &network(Some(allow))),
-            extension(DENY, &network(deny.clone())),
-            extension(DENY_REQUESTS, &HttpRbac { rules: deny, ..HttpRbac::default() }),
-        ];
-        filters.iter().map(|filter| (filter.name.clone(), Resource::new(filter))).collect()
-    }
+/// The configurations of these filters.
+pub(super) fn filters(checks: &ConnectionChecks) -> ResourceSet {
+    let (allow, deny) = (allowed(checks), denied(checks));
+    let network = |rules| NetworkRbac { rules, stat_prefix: "inbound.".to_owned(), ..NetworkRbac::default() };
+    let filters = [
+        extension(GATE, &gate(Stage::Handshake, deny.iter().chain([&allow]))),
+        extension(ALLOW, &network(Some(allow))),
+        extension(DENY, &network(deny.clone())),
+        extension(DENY_REQUESTS, &HttpRbac { rules: deny, ..HttpRbac::default() }),
+    ];
+    filters.iter().map(|filter| (filter.name.clone(), Resource::new(filter))).collect()
+}
 
-    /// Workloads of the local trust domain, and those of clusters in the scope of an export.
-    fn allowed(&self, config: &GatewayConfig) -> Rbac {
-        let local = AllowedClients::of_domain(config, &config.trust_domain).principal();
-        let local = ("local trust domain".to_owned(), policy(Rule::Any(true), local));
-        let exports = self.exports.iter().map(|id| (id.to_string(), export(config, id, true)));
-        Rbac { action: Action::Allow.into(), policies: exports.chain([local]).collect() }
-    }
-
-    fn denied(&self, config: &GatewayConfig) -> Option<Rbac> {
-        let revoked = config.bundles.keys().filter_map(|domain| {
-            let clients = AllowedClients::of_domain(config, domain).denied()?;
-            Some((format!("revoked in {domain}"), policy(Rule::Any(true), clients)))
-        });
-        let has_scope =
-            |id: &&ServicePortId| config.ingress.get(id).is_some_and(|route| route.scope != ExportScope::All);
-        let out_of_scope =
-            self.exports.iter().filter(has_scope).map(|id| (id.to_string(), export(config, id, false)));
-        let strict = (self.required != PortSet::default())
-            .then(|| ("mTLS required".to_owned(), self.without_mtls(config)));
-        let rules = Rbac {
-            action: Action::Deny.into(),
-            policies: revoked.chain(out_of_scope).chain(strict).collect(),
-        };
-        (!rules.policies.is_empty()).then_some(rules)
-    }
-
-    /// Clients without mTLS on ports that require it. Those of the local east-west gateway sent plaintext to it.
-    fn without_mtls(&self, config: &GatewayConfig) -> Policy {
-        let PortSet { by_default, exceptions } = &self.required;
-        let listed = one_request(
-            exceptions.iter().map(|port| permission(Rule::DestinationPort((*port).into()))).collect(),
+/// The rules of a listener that serves one exported port. Without a scope, they deny all clients.
+pub(crate) fn single_export(trust: &Trust, scope: Option<&ExportScope>) -> Rbac {
+    let principals = scope.map(|scope| in_scope(trust, scope)).unwrap_or_default();
+    let mut rules = Rbac { action: Action::Allow.into(), ..Rbac::default() };
+    if !principals.is_empty() {
+        rules.policies.insert(
+            "scope".to_owned(),
+            Policy { permissions: vec![permission(Rule::Any(true))], principals },
         );
-        Policy {
-            permissions: vec![if *by_default { permission(Rule::NotRule(Box::new(listed))) } else { listed }],
-            principals: vec![not(any_identity()), gateway(config.trust_domain.as_str())],
+    }
+    rules
+}
+
+/// Workloads of the local trust domain, and those of clusters in the scope of an export.
+fn allowed(ConnectionChecks { trust, exports, .. }: &ConnectionChecks) -> Rbac {
+    let local =
+        ("local trust domain".to_owned(), policy(Rule::Any(true), not_revoked(trust, &trust.trust_domain)));
+    let exports = exports
+        .iter()
+        .map(|(id, scope)| (id.to_string(), policy(names_export(id), one_client(in_scope(trust, scope)))));
+    Rbac { action: Action::Allow.into(), policies: exports.chain([local]).collect() }
+}
+
+/// The rules that also apply to each request of an open connection. `None` if there are none.
+fn denied(ConnectionChecks { trust, exports, mtls_required, .. }: &ConnectionChecks) -> Option<Rbac> {
+    let mut policies = BTreeMap::new();
+    for domain in trust.bundles.keys() {
+        if let Some(revoked) = revoked(trust, domain) {
+            let clients = all_clients(vec![revoked, of_domain(domain)]);
+            policies.insert(format!("revoked in {domain}"), policy(Rule::Any(true), clients));
         }
+    }
+    for (id, scope) in exports.iter().filter(|(_, scope)| **scope != ExportScope::All) {
+        policies.insert(id.to_string(), policy(names_export(id), not(one_client(in_scope(trust, scope)))));
+    }
+    if *mtls_required != PortSet::default() {
+        policies.insert("mTLS required".to_owned(), without_mtls(mtls_required, &trust.trust_domain));
+    }
+    if policies.is_empty() { None } else { Some(Rbac { action: Action::Deny.into(), policies }) }
+}
+
+/// Clients without mTLS on these ports. Those of the local east-west gateway sent plaintext to it.
+fn without_mtls(PortSet { by_default, exceptions }: &PortSet, own: &TrustDomain) -> Policy {
+    let listed = one_request(
+        exceptions.iter().map(|port| permission(Rule::DestinationPort((*port).into()))).collect(),
+    );
+    Policy {
+        permissions: vec![if *by_default { permission(Rule::NotRule(Box::new(listed))) } else { listed }],
+        principals: vec![not(any_identity()), gateway(own.as_str())],
     }
 }
 
-/// Connections to an exported port or one of its subsets, from clients inside or outside of its scope.
-fn export(config: &GatewayConfig, id: &ServicePortId, is_inside: bool) -> Policy {
-    let name = id.subset_sni("*");
-    let (start, end) = name.split_once('*').unwrap_or((&name, &name));
-    let rules = [prefix(start.to_owned()), suffix(end.to_owned())]
-        .map(Rule::RequestedServerName)
-        .map(permission)
-        .into();
-    let clients = one_client(allowed_clients(config, id).iter().map(AllowedClients::principal).collect());
-    policy(Rule::AndRules(Set { rules }), if is_inside { clients } else { not(clients) })
+/// Connections to an exported port or one of its subsets.
+fn names_export(id: &ServicePortId) -> Rule {
+    let (start, end) = id.sni_affixes();
+    Rule::AndRules(Set {
+        rules: [prefix(start), suffix(end)].map(Rule::RequestedServerName).map(permission).into(),
+    })
+}
+
+fn in_scope(trust: &Trust, scope: &ExportScope) -> Vec<Principal> {
+    trust.domains_in(scope).map(|domain| not_revoked(trust, domain)).collect()
+}
+
+fn of_domain(domain: &TrustDomain) -> Principal {
+    authenticated(prefix(format!("spiffe://{domain}/")))
+}
+
+fn not_revoked(trust: &Trust, domain: &TrustDomain) -> Principal {
+    all_clients([of_domain(domain)].into_iter().chain(revoked(trust, domain).map(not)).collect())
+}
+
+/// `None` if the trust domain has no revocations.
+fn revoked(trust: &Trust, domain: &TrustDomain) -> Option<Principal> {
+    let clients = trust.revocations(domain).map(|revoked| match revoked {
+        Revoked::Identity(id) => authenticated(exact(id.to_string())),
+        Revoked::Certificate(serial) => principal(Identifier::FilterState(FilterStateMatcher {
+            key: CLIENT_SERIAL.to_owned(),
+            matcher: Some(filter_state_matcher::Matcher::StringMatch(exact(serial.to_string()))),
+        })),
+    });
+    let clients: Vec<_> = clients.collect();
+    if clients.is_empty() { None } else { Some(one_client(clients)) }
 }

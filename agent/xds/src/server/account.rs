@@ -1,4 +1,4 @@
-//! Who an Envoy on the network belongs to.
+//! The service account of a proxy that connects over the network.
 
 use std::fmt;
 
@@ -9,7 +9,7 @@ use crate::node::NodeInfo;
 
 /// The service account whose token a stream has shown. It replaces what the node's metadata says.
 #[derive(Clone)]
-pub struct Workload {
+pub struct ProxyAccount {
     /// The namespace of the service account.
     pub namespace: Namespace,
     /// Its name.
@@ -20,7 +20,7 @@ pub struct Workload {
     pub revoked: Shared<BoxFuture<'static, ()>>,
 }
 
-impl Workload {
+impl ProxyAccount {
     /// Replaces what a node claims to be.
     pub(crate) fn apply_to(&self, node: &mut NodeInfo) {
         node.id = self.node_id(&node.id);
@@ -34,8 +34,8 @@ impl Workload {
     }
 }
 
-impl fmt::Debug for Workload {
+impl fmt::Debug for ProxyAccount {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Workload({}/{})", self.namespace, self.service_account)
+        write!(f, "ProxyAccount({}/{})", self.namespace, self.service_account)
     }
 }

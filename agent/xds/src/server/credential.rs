@@ -2,13 +2,14 @@
 
 use std::time::{Duration, SystemTime};
 
+use agent_ir::Ir;
 use federation_model::{CaId, SpiffeId, TrustDomain};
 use federation_trust::CertificateIssuer;
 use tokio::time::Instant;
 
 use crate::common::secret;
 use crate::node::NodeInfo;
-use crate::resource::{ByName, Resource};
+use crate::resource::{Resource, ResourceSet};
 
 /// When to retry after a certificate could not be issued.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
@@ -21,11 +22,19 @@ pub(crate) struct Subject {
     pub(crate) description: Option<String>,
 }
 
+impl Subject {
+    pub(crate) fn new(ir: &Ir, node: &NodeInfo) -> Self {
+        let workload = if node.has_telemetry { node.proxy(ir).info() } else { None };
+        let description = workload.map(|workload| workload.description(&ir.trust().cluster));
+        Self { trust_domain: ir.trust().trust_domain.clone(), description }
+    }
+}
+
 /// The certificate of an Envoy, with the CA and the subject for which it was requested.
 #[derive(Debug)]
 pub(crate) struct Credential {
     /// The secrets for Envoy. Empty if the node has no service account, or the certificate could not be issued.
-    pub(crate) secrets: ByName,
+    pub(crate) secrets: ResourceSet,
     /// When to call [`Credential::renew`]. `None` if the node has no service account.
     pub(crate) renew_at: Option<Instant>,
     subject: Subject,
@@ -35,7 +44,8 @@ pub(crate) struct Credential {
 impl Credential {
     /// Issues a certificate for the service account of the node.
     pub(crate) fn issue(issuer: &dyn CertificateIssuer, node: &NodeInfo, subject: Subject) -> Self {
-        let mut credential = Self { secrets: ByName::new(), renew_at: None, subject, ca_id: issuer.ca_id() };
+        let mut credential =
+            Self { secrets: ResourceSet::default(), renew_at: None, subject, ca_id: issuer.ca_id() };
         let (Some(namespace), Some(account)) = (&node.meta.namespace, &node.meta.service_account) else {
             return credential;
         };

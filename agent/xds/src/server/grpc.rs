@@ -16,14 +16,13 @@ use http::{HeaderMap, Request, Response, header};
 use http_body::Frame;
 use http_body_util::StreamBody;
 use prost::Message;
+use tonic::Status;
 use tonic::body::Body;
-use tonic::codec::Codec;
 use tonic::codegen::Service;
 use tonic::server::NamedService;
-use tonic::{Status, Streaming};
-use tonic_prost::ProstCodec;
 
 use super::XdsServer;
+use super::requests::Requests;
 use crate::session::{Delta, Session, Sotw};
 
 /// Size from which a list of resources is shared, in bytes.
@@ -47,9 +46,7 @@ impl AdsService {
 
     fn stream<S: Session>(&self, request: Request<Body>) -> Response<Body> {
         let (workload, recent) = (request.extensions().get().cloned(), self.recent.clone());
-        let decoder = ProstCodec::<S::Response, S::Request>::default().decoder();
-        let requests =
-            Streaming::new_request(decoder, request.into_body(), None, Some(self.max_request_bytes));
+        let requests = Requests::new(request.into_body(), self.max_request_bytes);
         // The first trailers end the body.
         let responses = self.server.serve::<S>(workload, requests).chain(stream::iter([Err(Status::ok(""))]));
         let frames = responses.flat_map(move |response| {

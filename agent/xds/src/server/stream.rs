@@ -9,26 +9,25 @@ use std::time::Instant;
 
 use futures::future::OptionFuture;
 use futures::{Stream, stream};
-use tonic::{Status, Streaming};
+use tonic::Status;
 
 use super::XdsServer;
-use super::account::Workload;
-use super::credential::Credential;
-use super::feed::Feed;
-use super::snapshot::Proxy;
-use crate::encoder::PodDestinations;
-use crate::envoy_filter::patches::ProxyPatches;
+use super::account::ProxyAccount;
+use super::credential::Subject;
+use super::envoy::Envoy;
+use super::requests::Requests;
+use crate::MeshReceiver;
+use crate::config::PublishedIr;
 use crate::node::NodeInfo;
 use crate::resource::{ResourceType, Snapshot};
 use crate::session::{Acknowledgement, Outcome, Session};
 use crate::status::StreamStatus;
-use crate::telemetry::proxy::ProxyTelemetry;
 
 struct AdsStream<S: Session> {
     server: XdsServer,
     /// `None` on the local socket.
-    workload: Option<Workload>,
-    requests: Streaming<S::Request>,
+    account: Option<ProxyAccount>,
+    requests: Requests,
     state: StreamState<S>,
 }
 
@@ -41,11 +40,11 @@ enum StreamState<S: Session> {
 }
 
 struct OpenStream<S: Session> {
-    feed: Feed,
+    feed: MeshReceiver,
     /// The version of the feed in the session, and the sequence number of its configuration.
     version: u64,
     sequence: u64,
-    proxy: Proxy,
+    envoy: Envoy,
     snapshot: Arc<Snapshot>,
     session: S,
     status: StreamStatus,
@@ -59,7 +58,7 @@ impl<S: Session> AdsStream<S> {
     async fn next(mut self) -> Option<(Result<S::Response, Status>, Self)> {
         loop {
             let stop = self.server.stop.clone();
-            let revoked = self.workload.as_ref().map(|workload| workload.revoked.clone());
+            let revoked = self.account.as_ref().map(|account| account.revoked.clone());
             let result = tokio::select! {
                 biased;
                 () = stop.cancelled() => None,
@@ -82,8 +81,8 @@ impl<S: Session> AdsStream<S> {
         match &mut self.state {
             StreamState::Failed => None,
             StreamState::New => {
-                let request = receive(&mut self.requests).await?;
-                match self.server.open::<S>(request, self.workload.as_ref()).await? {
+                let request = self.requests.next().await?;
+                match self.server.open::<S>(request, self.account.as_ref()).await? {
                     Ok(open) => self.state = StreamState::Open(Box::new(open)),
                     Err(status) => return Some(Err(status)),
                 }
@@ -93,7 +92,7 @@ impl<S: Session> AdsStream<S> {
                 if let Some(response) = open.queue.pop_front() {
                     return Some(Ok(Some(response)));
                 }
-                let renew_at = open.proxy.credential.renew_at;
+                let renew_at = open.envoy.credential.renew_at;
                 let renewal = async {
                     match renew_at {
                         Some(at) => tokio::time::sleep_until(at).await,
@@ -101,22 +100,22 @@ impl<S: Session> AdsStream<S> {
                     }
                 };
                 tokio::select! {
-                    request = receive(&mut self.requests) => {
+                    request = self.requests.next() => {
                         let request = request?;
-                        if open.proxy.observe::<S>(&request) {
+                        if open.envoy.observe::<S>(&request) {
                             self.server.update(open, false);
                         }
                         let clusters = open.snapshot.resources(ResourceType::Cluster);
-                        self.server.record_used(&open.proxy, clusters, S::requested_clusters(&request));
+                        open.envoy.record_used(&self.server, clusters, S::requested_clusters(&request));
                         let outcome = open.session.on_request(request);
                         self.server.handle_outcome(open, outcome);
                     }
                     changed = open.feed.changed() => {
-                        changed?;
+                        changed.ok()?;
                         self.server.update(open, false);
                     }
-                    () = open.proxy.connections.reported() => self.server.update(open, false),
-                    Some(Ok(())) = OptionFuture::from(open.proxy.used.as_mut().map(|(_, names)| names.changed())) => {
+                    () = open.envoy.connections.reported() => self.server.update(open, false),
+                    Some(Ok(())) = OptionFuture::from(open.envoy.used.as_mut().map(|(_, names)| names.changed())) => {
                         self.server.update(open, false);
                     }
                     () = renewal => self.server.update(open, true),
@@ -127,22 +126,14 @@ impl<S: Session> AdsStream<S> {
     }
 }
 
-/// Receives the next request; `None` if Envoy closed the stream or disconnected.
-async fn receive<R>(requests: &mut Streaming<R>) -> Option<R> {
-    requests.message().await.unwrap_or_else(|status| {
-        tracing::debug!(%status, "xDS stream closed by Envoy");
-        None
-    })
-}
-
 impl XdsServer {
     pub(super) fn serve<S: Session>(
         &self,
-        workload: Option<Workload>,
-        requests: Streaming<S::Request>,
+        account: Option<ProxyAccount>,
+        requests: Requests,
     ) -> impl Stream<Item = Result<S::Response, Status>> + use<S> {
         stream::unfold(
-            AdsStream { server: self.clone(), workload, requests, state: StreamState::<S>::New },
+            AdsStream { server: self.clone(), account, requests, state: StreamState::<S>::New },
             AdsStream::next,
         )
     }
@@ -151,7 +142,7 @@ impl XdsServer {
     async fn open<S: Session>(
         &self,
         request: S::Request,
-        workload: Option<&Workload>,
+        account: Option<&ProxyAccount>,
     ) -> Option<Result<OpenStream<S>, Status>> {
         let mut node = match NodeInfo::parse(S::node(&request)) {
             Ok(node) => node,
@@ -162,47 +153,34 @@ impl XdsServer {
                 return Some(Err(Status::invalid_argument(format!("{error}{source}"))));
             }
         };
-        if let Some(workload) = workload {
-            workload.apply_to(&mut node);
+        if let Some(account) = account {
+            account.apply_to(&mut node);
         }
         let Some(status) = self.status.add_stream(&node.id, node.version.clone()) else {
             return Some(Err(Status::resource_exhausted("too many Envoys are connected to this agent")));
         };
         let mut feed = match &self.mesh {
-            Some(mesh) if node.meta.pod_ips.is_some() || self.includes_standalone => Feed::Mesh(mesh.clone()),
-            _ => Feed::Imports(self.config.clone()),
+            Some(mesh) if node.meta.pod_ips.is_some() || self.includes_standalone => mesh.clone(),
+            _ => self.config.clone(),
         };
-        let current = feed.first(&node).await?;
+        // An incomplete response would delete resources that Envoy is using.
+        let is_complete = |current: &Option<PublishedIr>| {
+            current.as_ref().is_some_and(|it| node.proxy(&it.ir).has_secrets())
+        };
+        let current = feed.wait_for(is_complete).await.ok()?.clone()?;
         tracing::info!(node = node.id, "Envoy connected");
-        let credential = Credential::issue(&*self.issuer, &node, current.subject(&node));
-        let connections = self.connections.monitor(&node.id);
-        let used = workload.filter(|_| !node.meta.gateway).map(|workload| {
-            let name = format!("{}/{}", workload.namespace, workload.service_account);
-            let clusters = self.used.subscribe(&name);
-            (name, clusters)
-        });
-        let mut proxy = Proxy {
-            node,
-            used,
-            destinations: PodDestinations::default(),
-            credential,
-            connections,
-            filters: String::new(),
-            is_fail_closed: false,
-            telemetry: ProxyTelemetry::default(),
-            patches: ProxyPatches::default(),
-        };
-        proxy.observe::<S>(&request);
-        let snapshot = Arc::new(self.build_snapshot(&current, &mut proxy));
-        self.record_used(&proxy, snapshot.resources(ResourceType::Cluster), S::requested_clusters(&request));
+        let mut envoy = Envoy::new(self, &current.ir, node, account);
+        envoy.observe::<S>(&request);
+        let snapshot = Arc::new(envoy.snapshot(self, &current.ir));
+        envoy.record_used(self, snapshot.resources(ResourceType::Cluster), S::requested_clusters(&request));
         let mut session = S::new(Arc::clone(&snapshot));
         let outcome = session.on_request(request);
-        let (version, sequence, queue) = (current.version, current.config.sequence, VecDeque::new());
+        let (version, sequence, queue) = (current.version, current.sequence, VecDeque::new());
         let mut open = OpenStream {
             feed,
             version,
             sequence,
-            proxy,
+            envoy,
             snapshot,
             session,
             status,
@@ -221,7 +199,7 @@ impl XdsServer {
         }
         if let Some(Acknowledgement::Nack { kind, error }) = &outcome.acknowledgement {
             tracing::warn!(
-                node = open.proxy.node.id,
+                node = open.envoy.state.node.id,
                 kind = kind.short_name(),
                 error,
                 "Envoy rejected xDS resources"
@@ -229,10 +207,9 @@ impl XdsServer {
         }
         let for_listeners = outcome.acknowledgement.as_ref().filter(|it| it.kind() == ResourceType::Listener);
         let has_new_listeners = for_listeners
-            .is_some_and(|it| open.proxy.acknowledge_listeners(it, open.session.accepts_listeners()));
-        let has_rejected_part =
-            open.proxy.telemetry.history.has_rejected() || open.proxy.patches.has_rejected();
-        let is_fail_closed = open.proxy.is_fail_closed;
+            .is_some_and(|it| open.envoy.state.acknowledge_listeners(it, open.session.accepts_listeners()));
+        let has_rejected_part = open.envoy.state.has_rejected_part();
+        let is_fail_closed = open.envoy.is_fail_closed;
         let is_applied =
             open.queue.is_empty() && open.session.is_accepted() && !is_fail_closed && !has_new_listeners;
         if is_applied && let Some(since) = open.pending_since.take() {
@@ -245,13 +222,13 @@ impl XdsServer {
             Some(Acknowledgement::Ack { kind: ResourceType::Listener, .. }) => has_rejected_part,
             _ => false,
         };
-        open.status.record(outcome.acknowledgement.filter(|_| !is_for_replacement), applied_sequence);
+        open.status.record(if is_for_replacement { None } else { outcome.acknowledgement }, applied_sequence);
         if !is_fail_closed && open.session.rejects_filters() {
             tracing::error!(
-                node = open.proxy.node.id,
+                node = open.envoy.state.node.id,
                 "Envoy rejected its security policies, and denies all clients until they change"
             );
-            open.proxy.is_fail_closed = true;
+            open.envoy.is_fail_closed = true;
             self.update(open, false);
         } else if has_new_listeners {
             self.update(open, false);
@@ -261,18 +238,18 @@ impl XdsServer {
     /// Updates the session to the current configuration. It also issues a new certificate if `renew` is set, or if the
     /// CA or the subject changed.
     fn update<S: Session>(&self, open: &mut OpenStream<S>, renew: bool) {
-        let Some(current) = open.feed.current() else { return };
-        let subject = current.subject(&open.proxy.node);
-        if renew || !open.proxy.credential.is_current(&*self.issuer, &subject) {
-            open.proxy.credential.renew(&*self.issuer, &open.proxy.node, subject);
+        let Some(current) = open.feed.borrow_and_update().clone() else { return };
+        let subject = Subject::new(&current.ir, &open.envoy.state.node);
+        if renew || !open.envoy.credential.is_current(&*self.issuer, &subject) {
+            open.envoy.credential.renew(&*self.issuer, &open.envoy.state.node, subject);
         }
-        open.snapshot = Arc::new(self.build_snapshot(&current, &mut open.proxy));
+        open.snapshot = Arc::new(open.envoy.snapshot(self, &current.ir));
         // A renewed certificate alone is no configuration change.
         let is_new_config = std::mem::replace(&mut open.version, current.version) != current.version;
-        open.sequence = current.config.sequence;
+        open.sequence = current.sequence;
         let responses = open.session.on_snapshot(Arc::clone(&open.snapshot));
         if is_new_config && !responses.is_empty() {
-            open.pending_since.get_or_insert(current.config.published_at);
+            open.pending_since.get_or_insert(current.changed_at);
         }
         self.handle_outcome(open, Outcome { responses, acknowledgement: None });
     }

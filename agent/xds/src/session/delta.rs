@@ -8,6 +8,7 @@ use agent_envoy_api::envoy::service::discovery::v3::{
     DeltaDiscoveryRequest, DeltaDiscoveryResponse, Resource as WireResource,
 };
 
+use super::held::HeldVersions;
 use super::subscription::Subscription;
 use super::{Acknowledgement, MAX_NAMES, Outcome, Session};
 use crate::resource::{ResourceType, Snapshot};
@@ -59,7 +60,7 @@ impl Delta {
         let TypeState { subscription, unacknowledged } = self.types.entry(kind).or_default();
         let mut resources = Vec::new();
         let sent = names.iter().filter_map(|name| Some((name, current.get(name)?)));
-        subscription.record_sent(sent.clone());
+        subscription.held.update(current, &names);
         for (name, resource) in sent {
             resources.push(WireResource {
                 name: name.clone(),
@@ -69,7 +70,7 @@ impl Delta {
             });
         }
         subscription.record_removed(&removed);
-        let version = current.version().to_owned();
+        let version = current.version().to_string();
         let sent = SentResponse { version: version.clone(), names: names.into_iter().collect() };
         unacknowledged.insert(self.last_nonce, sent);
         DeltaDiscoveryResponse {
@@ -136,8 +137,10 @@ impl Session for Delta {
     }
 
     fn held_listeners(request: &Self::Request) -> Vec<&str> {
-        let is_listener = ResourceType::from_type_url(&request.type_url) == Some(ResourceType::Listener);
-        request.initial_resource_versions.values().take_while(|_| is_listener).map(String::as_str).collect()
+        if ResourceType::from_type_url(&request.type_url) != Some(ResourceType::Listener) {
+            return Vec::new();
+        }
+        request.initial_resource_versions.values().map(String::as_str).collect()
     }
 
     fn on_request(&mut self, request: Self::Request) -> Outcome<Self::Response> {
@@ -159,7 +162,8 @@ impl Session for Delta {
         let has_no_resources = request.initial_resource_versions.is_empty();
         if is_first {
             // `forget_unsubscribed` below removes those that this request does not subscribe to.
-            subscription.set_held(request.initial_resource_versions.into_iter().take(remaining));
+            let versions = request.initial_resource_versions.into_iter().take(remaining).collect();
+            subscription.held = HeldVersions::reported(versions, current);
             // The legacy wildcard. It remains in force when names are added later. Envoy subscribes to virtual hosts without
             // any name.
             subscription.wildcard = (kind.is_full_state() || kind == ResourceType::VirtualHost)

@@ -8,6 +8,7 @@ use agent_envoy_api::envoy::config::core::v3::Node;
 use agent_envoy_api::envoy::service::discovery::v3::{DiscoveryRequest, DiscoveryResponse};
 use prost_types::Any;
 
+use super::held::HeldVersions;
 use super::subscription::Subscription;
 use super::{Acknowledgement, MAX_NAMES, Outcome, Session};
 use crate::resource::{ResourceType, Snapshot};
@@ -59,16 +60,21 @@ impl Sotw {
         let version = format!("{}{}", current.version(), if retained.is_empty() { "" } else { "+" });
         let mut resources: Vec<Any> = Vec::with_capacity(included.len() + retained.len());
         if kind.is_full_state() && retained.is_empty() {
-            subscription.clear_held();
+            subscription.held = HeldVersions::default();
         }
         let names = included.iter().map(|(name, _)| (*name).clone()).collect();
-        subscription.record_sent(included.iter().copied());
+        subscription.held.update(current, &names);
         for (_, resource) in included {
             resources.push(resource.body.as_ref().clone());
         }
         resources.extend(retained);
         let nonce = self.last_nonce;
-        *last_response = Some(SentResponse { nonce, version: version.clone(), names, acknowledged: false });
+        *last_response = Some(SentResponse {
+            nonce,
+            version: version.clone(),
+            names: Vec::from_iter(names),
+            acknowledged: false,
+        });
         DiscoveryResponse {
             version_info: version,
             resources,
@@ -108,7 +114,9 @@ impl Session for Sotw {
         let current = self.snapshot.resources(kind);
         let TypeState { subscription, explicit, last_response } = self.types.entry(kind).or_default();
         let mut acknowledgement = None;
-        if let Some(last) = last_response.as_mut().filter(|_| !request.response_nonce.is_empty()) {
+        if let Some(last) = last_response
+            && !request.response_nonce.is_empty()
+        {
             if request.response_nonce != last.nonce.to_string() {
                 // Envoy sent this before it read the last response. Its next request repeats the subscription.
                 return Outcome::ignored();

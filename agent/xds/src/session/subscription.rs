@@ -1,8 +1,8 @@
 //! The subscription to one resource type on one stream, and the versions that Envoy has. Both protocol variants use it.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::BTreeSet;
 
+use super::held::HeldVersions;
 use crate::resource::{Resource, Resources};
 
 /// The subscription to one type.
@@ -14,7 +14,7 @@ pub(super) struct Subscription {
     /// Names that are subscribed to explicitly.
     pub(super) names: BTreeSet<String>,
     /// The versions that Envoy has once it has read all sent responses, by resource name.
-    held: BTreeMap<String, Arc<str>>,
+    pub(super) held: HeldVersions,
     /// The resources of rejected responses. They are sent again with the next change of the type.
     rejected: BTreeSet<String>,
 }
@@ -27,13 +27,13 @@ impl Subscription {
 
     /// Whether the resource is subscribed to. One that the wildcard no longer lists stays up to date, because Envoy still uses it.
     pub(super) fn contains(&self, name: &str, current: &Resources) -> bool {
-        self.names.contains(name) || (self.wildcard && (self.held.contains_key(name) || current.lists(name)))
+        self.names.contains(name) || (self.wildcard && (self.held.get(name).is_some() || current.lists(name)))
     }
 
     /// Subscribed resources whose current version Envoy does not have.
     pub(super) fn outdated(&self, current: &Resources) -> BTreeSet<String> {
         let listed = self.wildcard.then(|| current.listed()).into_iter().flatten();
-        let held = self.held.keys().take_while(|_| self.wildcard);
+        let held = self.wildcard.then(|| self.held.names()).into_iter().flatten();
         let named = self.names.iter().chain(held).filter_map(|name| Some((name, current.get(name)?)));
         let outdated = listed.chain(named).filter(|(name, resource)| !self.holds(name, resource));
         outdated.map(|(name, _)| name.clone()).collect()
@@ -41,19 +41,19 @@ impl Subscription {
 
     /// Resources that Envoy has but that no longer exist.
     pub(super) fn removed(&self, current: &Resources) -> BTreeSet<String> {
-        self.held.keys().filter(|name| current.get(name).is_none()).cloned().collect()
+        self.held.names().filter(|name| current.get(name).is_none()).cloned().collect()
     }
 
     /// The same after `previous` was replaced by `current`.
     pub(super) fn removed_since(&self, previous: &Resources, current: &Resources) -> BTreeSet<String> {
         let Some(changed) = current.changed_since(previous) else { return self.removed(current) };
-        let is_removed = |name: &&String| self.held.contains_key(*name) && current.get(name).is_none();
+        let is_removed = |name: &&String| self.held.get(name).is_some() && current.get(name).is_none();
         changed.filter(is_removed).cloned().collect()
     }
 
     /// Resources that Envoy has in another version than the current one.
     pub(super) fn modified(&self, current: &Resources) -> BTreeSet<String> {
-        self.held.keys().filter(|name| self.is_modified(name, current)).cloned().collect()
+        self.held.names().filter(|name| self.is_modified(name, current)).cloned().collect()
     }
 
     /// The same after `previous` was replaced by `current`.
@@ -102,39 +102,21 @@ impl Subscription {
         self.held.get(name) == Some(&resource.version)
     }
 
-    /// Sets the versions that Envoy reports from an earlier stream.
-    pub(super) fn set_held(&mut self, held: impl IntoIterator<Item = (String, String)>) {
-        self.held = held.into_iter().map(|(name, version)| (name, version.into())).collect();
-    }
-
-    /// Records that these resources are sent.
-    pub(super) fn record_sent<'a>(&mut self, sent: impl Iterator<Item = (&'a String, &'a Resource)>) {
-        let versions = sent.map(|(name, resource)| (name.clone(), Arc::clone(&resource.version)));
-        if self.held.is_empty() {
-            // This fills the nodes of the tree. Inserting in order leaves them half empty, for each sidecar and virtual host.
-            self.held = versions.collect();
-        } else {
-            self.held.extend(versions);
-        }
-    }
-
     /// Records that Envoy deletes these resources.
     pub(super) fn record_removed<'a>(&mut self, names: impl IntoIterator<Item = &'a String>) {
         for name in names {
-            self.held.remove(name);
+            self.held.set(name, None);
         }
-    }
-
-    /// Records that the next response replaces everything that Envoy has.
-    pub(super) fn clear_held(&mut self) {
-        self.held.clear();
     }
 
     /// Forgets the versions of resources that are no longer subscribed to, so that a new subscription sends them again.
     pub(super) fn forget_unsubscribed(&mut self) {
-        let (wildcard, names) = (self.wildcard, &self.names);
-        self.held.retain(|name, _| wildcard || names.contains(name));
-        self.rejected.retain(|name| wildcard || names.contains(name));
+        if !self.wildcard {
+            let unsubscribed: Vec<_> =
+                self.held.names().filter(|name| !self.names.contains(*name)).cloned().collect();
+            self.record_removed(&unsubscribed);
+            self.rejected.retain(|name| self.names.contains(name));
+        }
     }
 
     /// Whether Envoy runs without the current version of a resource because it rejected that version.

@@ -8,10 +8,8 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use agent_data_plane::client_rules::ClientRules;
-use agent_data_plane::{
-    DEFAULT_CONNECT_TIMEOUT, EgressListener, ExpectedPeer, GatewayConfig, IngressRoute, ServicePortId,
-    Target, TargetGroup, Via,
-};
+use agent_data_plane::{DEFAULT_CONNECT_TIMEOUT, ExpectedPeer, IngressRoute, ServicePortId, Trust, Via};
+use agent_envoy_api::envoy::config::cluster::v3::Cluster;
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3::HttpConnectionManager;
 use agent_envoy_api::envoy::extensions::filters::network::rbac::v3::Rbac;
 use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
@@ -20,18 +18,19 @@ use agent_envoy_api::envoy::extensions::transport_sockets::tls::v3::{
     self as tls, DownstreamTlsContext, UpstreamTlsContext,
 };
 use agent_envoy_api::envoy::extensions::upstreams::http::v3::HttpProtocolOptions;
+use agent_ir::{Clusterset, Endpoint, ImportedPort, Ir, PortEndpoints, Priority};
 use federation_model::bundle::CaCertificate;
 use federation_model::{AppProtocol, Bundle, ExportScope, TrustDomain};
 use federation_trust::{CertificateIssuer, DomainCa, Lifetime, LocalCa};
 use prost::{Message, Name};
 
 use super::inbound;
-use crate::common::{listener, secret};
+use crate::common::secret;
 use crate::encoder::Encoder;
-use crate::http::route;
 use crate::node::{Inbound, NodeInfo, NodeMeta};
 use crate::resource::{ResourceType, Snapshot};
-use crate::upstream::{cluster, endpoint};
+use crate::standalone::{Ports, outbound};
+use crate::upstream::endpoint;
 
 /// The debug output without empty fields. Packed messages of known types are decoded.
 pub(crate) fn render(message: &impl Debug) -> String {
@@ -78,14 +77,15 @@ fn domain(cluster: &str) -> TrustDomain {
     format!("{cluster}.lab").parse().unwrap()
 }
 
-pub(crate) fn target(address: &str, cluster: &str, via: Via) -> Target {
-    Target {
+pub(crate) fn target(address: &str, cluster: &str, via: Via) -> Endpoint {
+    Endpoint {
         address: address.parse().unwrap(),
         weight: 2,
         cluster: cluster.parse().unwrap(),
         via,
         remote: None,
         zone: None,
+        workload: None,
     }
 }
 
@@ -103,17 +103,17 @@ pub(crate) fn id(service: &str, port: u16) -> ServicePortId {
 
 /// A service with local endpoints in the first priority, and the gateways of `west` and an Envoy of `south` after them.
 /// It contains an empty group and repeated addresses.
-fn echo(id: &ServicePortId) -> EgressListener {
-    let group = |targets| TargetGroup { targets };
+fn echo(id: &ServicePortId) -> PortEndpoints {
+    let group = |targets| Priority { endpoints: targets };
     let west = || mtls(id, "west", gateway_in("west"));
     let south = mtls(id, "south", ExpectedPeer::AnyOfNamespace("demo".parse().unwrap()));
-    EgressListener {
+    PortEndpoints {
         vip: vec!["240.240.0.1".parse().unwrap(), "fd69::1".parse().unwrap()],
-        listen_port: None,
+
         connect_timeout: DEFAULT_CONNECT_TIMEOUT,
         sticky: false,
         app: AppProtocol::Http2,
-        groups: vec![
+        priorities: vec![
             group(vec![
                 target("10.0.0.1:8080", "east", Via::Plain),
                 target("10.0.0.2:8080", "east", Via::Plain),
@@ -133,14 +133,14 @@ fn echo(id: &ServicePortId) -> EgressListener {
     }
 }
 
-pub(crate) fn config() -> GatewayConfig {
-    let plain = |address, vip: &str, app| EgressListener {
+pub(crate) fn config() -> Clusterset {
+    let plain = |address, vip: &str, app| PortEndpoints {
         vip: vec![vip.parse().unwrap()],
-        listen_port: None,
+
         connect_timeout: DEFAULT_CONNECT_TIMEOUT,
         sticky: true,
         app,
-        groups: vec![TargetGroup { targets: vec![target(address, "east", Via::Plain)] }].into(),
+        priorities: vec![Priority { endpoints: vec![target(address, "east", Via::Plain)] }].into(),
     };
     let demo = id("demo/echo", 80);
     let egress = BTreeMap::from([
@@ -165,13 +165,35 @@ pub(crate) fn config() -> GatewayConfig {
             traits: Default::default(),
         },
     )]);
-    GatewayConfig { cluster_domains, ingress, egress, ..agent_data_plane::testing::gateway_config("east") }
+    let imports = egress.into_iter().map(|(id, port)| (id, ImportedPort::new(port).into())).collect();
+    let trust = Trust { cluster_domains, ..Trust::new("east".parse().unwrap(), domain("east")) };
+    Clusterset { exports: ingress, imports, ..Clusterset::new(trust) }
+}
+
+fn ports() -> Ports {
+    config().imports.into_iter().map(|(id, import)| (id, import.port.clone())).collect()
+}
+
+/// The cluster of `demo/echo:80` with these endpoints.
+pub(crate) fn cluster(port: &PortEndpoints) -> Cluster {
+    let id = id("demo/echo", 80);
+    let config =
+        Clusterset { imports: [(id.clone(), ImportedPort::new(port.clone()).into())].into(), ..config() };
+    let node =
+        NodeInfo { id: "a".to_owned(), version: None, has_telemetry: false, meta: NodeMeta::default() };
+    fresh_snapshot(&config, &node)
+        .resources(ResourceType::Cluster)
+        .get(&id.envoy_cluster())
+        .unwrap()
+        .body
+        .to_msg()
+        .unwrap()
 }
 
 #[test]
 fn cluster_verifies_targets_by_their_own_trust_domain() {
     let id = id("demo/echo", 80);
-    insta::assert_snapshot!(render(&cluster::outbound(&id, &echo(&id), &"east".parse().unwrap())));
+    insta::assert_snapshot!(render(&cluster(&echo(&id))));
 }
 
 #[test]
@@ -182,7 +204,7 @@ fn assignment_has_no_priority_gaps_or_duplicate_addresses() {
 
 #[test]
 fn route_domains_are_unique() {
-    let routes = route::outbound_http(&config());
+    let routes = outbound::routes(&ports());
     let hosts: Vec<String> = routes
         .virtual_hosts
         .iter()
@@ -199,7 +221,7 @@ fn route_domains_are_unique() {
 #[test]
 fn tcp_listeners_bind_vips_only_on_request() {
     let listeners = |bind| -> Vec<_> {
-        config().egress.iter().flat_map(|(id, port)| listener::tcp(id, port, bind)).collect()
+        ports().iter().flat_map(|(id, port)| outbound::tcp_listeners(id, port, bind)).collect()
     };
     insta::assert_snapshot!(render(&listeners(true)));
     let unbound = listeners(false);
@@ -270,22 +292,28 @@ fn equal_configurations_have_equal_versions() {
 }
 
 /// The snapshot of a new builder.
-fn fresh_snapshot(config: &GatewayConfig, node: &NodeInfo) -> Snapshot {
-    Encoder::default().encode_imports(&Arc::new(config.clone()), node)
+fn fresh_snapshot(config: &Clusterset, node: &NodeInfo) -> Snapshot {
+    encode(&mut Encoder::default(), config, node)
+}
+
+fn encode(encoder: &mut Encoder, config: &Clusterset, node: &NodeInfo) -> Snapshot {
+    let ir = Ir::without_mesh(config.clone().into(), &mut Default::default());
+    encoder.encode(&ir.into(), &mut encoder.connect(node.clone()))
 }
 
 /// Applies one of several kinds of change to one of the ports.
-fn change(config: &mut GatewayConfig, kind: u8, port: usize) {
-    let keys: Vec<_> = config.egress.keys().cloned().collect();
+fn change(config: &mut Clusterset, kind: u8, port: usize) {
+    let keys: Vec<_> = config.imports.keys().cloned().collect();
     let Some(id) = keys.get(port % keys.len().max(1)) else { return *config = self::config() };
+    let port = &mut Arc::make_mut(config.imports.get_mut(id).unwrap()).port;
     match kind {
-        0 => drop(config.egress.remove(id)),
-        1 => config.egress.get_mut(id).unwrap().groups = Vec::new().into(),
-        2 => config.egress.get_mut(id).unwrap().app = AppProtocol::Tcp,
-        3 => config.egress.get_mut(id).unwrap().app = AppProtocol::Http,
-        4 => config.egress.get_mut(id).unwrap().vip = vec!["240.240.0.9".parse().unwrap()],
-        5 => config.trust_domain = domain("west"),
-        7 => config.egress.get_mut(id).unwrap().sticky ^= true,
+        0 => drop(config.imports.remove(id)),
+        1 => port.priorities = Vec::new().into(),
+        2 => port.app = AppProtocol::Tcp,
+        3 => port.app = AppProtocol::Http,
+        4 => port.vip = vec!["240.240.0.9".parse().unwrap()],
+        5 => Arc::make_mut(&mut config.trust).trust_domain = domain("west"),
+        7 => port.sticky ^= true,
         6 => *config = self::config(),
         _ => {}
     }
@@ -303,7 +331,7 @@ proptest::proptest! {
         let mut config = config();
         for (kind, port) in steps {
             change(&mut config, kind, port);
-            proptest::prop_assert_eq!(encoder.encode_imports(&Arc::new(config.clone()), &node), fresh_snapshot(&config, &node));
+            proptest::prop_assert_eq!(encode(&mut encoder, &config, &node), fresh_snapshot(&config, &node));
         }
     }
 }
@@ -320,7 +348,7 @@ fn secrets_separate_trust_domains_and_omit_invalid_cas() {
         (domain(name), bundle)
     };
     let mut config = config();
-    config.bundles = BTreeMap::from([
+    Arc::make_mut(&mut config.trust).bundles = BTreeMap::from([
         bundle("east", vec![east.ca_certificate()]),
         bundle("west", vec![CaCertificate(vec![1, 2, 3]), west.ca_certificate()]),
         bundle("south", vec![CaCertificate(b"not a certificate".to_vec())]),
@@ -328,8 +356,10 @@ fn secrets_separate_trust_domains_and_omit_invalid_cas() {
     ]);
     let issuer = LocalCa::new(Arc::clone(&east), Duration::from_secs(600));
     let identity = issuer.issue_identity(&"spiffe://east.lab/ns/demo/sa/client".parse().unwrap()).unwrap();
-    let secrets: Vec<_> =
-        secret::certificates(&identity).into_iter().chain(secret::validation_contexts(&config)).collect();
+    let secrets: Vec<_> = secret::certificates(&identity)
+        .into_iter()
+        .chain(secret::validation_contexts(&config.trust))
+        .collect();
     let names: Vec<&str> = secrets.iter().map(|secret| secret.name.as_str()).collect();
     let id = "spiffe://east.lab/ns/demo/sa/client";
     assert_eq!(names, ["default", id, "spiffe://east.lab", "ROOTCA", "spiffe://west.lab", "ALL"]);
@@ -345,6 +375,6 @@ fn secrets_separate_trust_domains_and_omit_invalid_cas() {
     assert_eq!(trust_domains(&secrets[2]), ["east.lab"]);
     assert_eq!(trust_domains(&secrets[3]), ["east.lab"]);
     assert_eq!(trust_domains(&secrets[5]), ["east.lab", "west.lab"]);
-    config.bundles.clear();
-    assert!(secret::validation_contexts(&config).is_empty());
+    Arc::make_mut(&mut config.trust).bundles.clear();
+    assert!(secret::validation_contexts(&config.trust).is_empty());
 }

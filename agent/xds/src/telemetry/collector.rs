@@ -3,17 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_data_plane::EgressListener;
 use agent_envoy_api::envoy::config::cluster::v3::Cluster;
 use agent_envoy_api::envoy::config::core::v3::{GrpcService, HttpService, HttpUri, grpc_service, http_uri};
-use agent_ir::{Backend, BackendId};
+use agent_ir::{Backend, BackendId, PortEndpoints};
 use agent_policy::telemetry::{Collector, CollectorProtocol};
 use agent_policy::{ConnectionLimits, Domain, TrafficPolicy};
 use federation_model::AppProtocol;
 
 use crate::common::messages::duration;
 use crate::resource::Resource;
-use crate::upstream::{Proxy, Upstream};
+use crate::upstream::{ClientKind, Upstream};
 
 /// Maximum number of batches that wait for a collector, and of those in flight. Envoy drops further ones.
 const MAX_BATCHES: u32 = 32;
@@ -38,7 +37,7 @@ pub(crate) fn cluster(collector: &Collector, backend: Option<&Arc<Backend>>) -> 
             subset: None,
             address: None,
         };
-        Backend::new(id, EgressListener::new(app, Vec::new()), TrafficPolicy::default())
+        Backend::new(id, PortEndpoints::new(app, Vec::new()), TrafficPolicy::default())
     });
     backend.port.app = app;
     let max = Some(MAX_BATCHES);
@@ -48,7 +47,7 @@ pub(crate) fn cluster(collector: &Collector, backend: Option<&Arc<Backend>>) -> 
         requests: max,
         ..ConnectionLimits::default()
     });
-    let Upstream { cluster, endpoints, .. } = Upstream::new(name(collector), &backend, Proxy::Ingress);
+    let Upstream { cluster, endpoints, .. } = Upstream::new(name(collector), &backend, ClientKind::Ingress);
     // Batches are no calls of the application, and their failures are dropped telemetry.
     let renamed = |cluster| {
         Resource::new(&Cluster { alt_stat_name: format!("telemetry/{}", collector.service), ..cluster })

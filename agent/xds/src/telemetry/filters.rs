@@ -3,17 +3,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use agent_data_plane::sidecars::SidecarPod;
 use agent_envoy_api::envoy::config::listener::v3::Filter;
 use agent_envoy_api::envoy::extensions::filters::http::lua::v3::Lua;
 use agent_envoy_api::envoy::extensions::filters::network::set_filter_state::v3::Config;
 use agent_policy::Domain;
-use federation_model::{ClusterId, SpiffeId, TrustDomain};
+use federation_model::{ClusterId, ServiceId, SpiffeId, TrustDomain};
 
 use crate::common::filter_state::non_empty_string;
 use crate::common::listener::discovered;
 use crate::common::messages::{extension, inline};
-use crate::resource::{ByName, Resource};
+use crate::resource::{Resource, ResourceSet};
 
 /// The filter state with the service that an inbound connection is for.
 pub(crate) const SERVICE: &str = "isthmus.service";
@@ -35,7 +34,9 @@ pub(super) fn describe_connection() -> Filter {
 #[derive(Debug, PartialEq)]
 pub(crate) struct Pod {
     /// `None` for an ingress gateway.
-    pub(crate) sidecar: Option<std::sync::Arc<SidecarPod>>,
+    pub(crate) port_services: Option<BTreeMap<u16, ServiceId>>,
+    /// The services of which the pod of a sidecar is an endpoint.
+    pub(crate) services: BTreeSet<ServiceId>,
     pub(crate) is_waypoint: bool,
     /// As in its certificate.
     pub(crate) description: String,
@@ -44,9 +45,11 @@ pub(crate) struct Pod {
 }
 
 impl Pod {
-    pub(crate) fn filters(&self) -> ByName {
-        let connection =
-            self.sidecar.as_deref().map(|pod| extension(CONNECTION_FILTER, &connection_filter(pod)));
+    pub(crate) fn filters(&self) -> ResourceSet {
+        let connection = self
+            .port_services
+            .as_ref()
+            .map(|ports| extension(CONNECTION_FILTER, &connection_filter(ports, &self.services)));
         let filters = connection.into_iter().chain([extension(SCRAPE_FILTER, &self.script())]);
         filters.map(|filter| (filter.name.clone(), Resource::new(&filter))).collect()
     }
@@ -68,11 +71,11 @@ impl Pod {
 }
 
 /// The port decides the service, unless the SNI names another one of the pod.
-fn connection_filter(pod: &SidecarPod) -> Config {
+fn connection_filter(port_services: &BTreeMap<u16, ServiceId>, services: &BTreeSet<ServiceId>) -> Config {
     let ports =
-        pod.port_services.iter().map(|(port, service)| format!("{port}:'{}'", Domain::Cluster.host(service)));
+        port_services.iter().map(|(port, service)| format!("{port}:'{}'", Domain::Cluster.host(service)));
     let by_port = format!("%CEL({{{}}}[destination.port])%", ports.collect::<Vec<_>>().join(","));
-    let services: BTreeSet<_> = pod.services.iter().map(|port| &port.service).collect();
+
     let hosts = services
         .into_iter()
         .take(MAX_SERVICES)

@@ -4,19 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use agent_ir::memo::{Memo, MemoTable};
-use agent_ir::{Backend, Ir};
-use agent_policy::telemetry::{Collector, Mode};
+use agent_ir::{Backend, Ir, Proxy, Role};
+use agent_policy::telemetry::Collector;
 use federation_model::SpiffeId;
 
 use super::filters::Pod;
 use super::history::History;
 use super::{Settings, collector, instrument};
 use crate::node::NodeInfo;
-use crate::resource::{ByName, Resource, ResourceType, Resources, Snapshot};
-use crate::role::Role;
+use crate::resource::{Resource, ResourceSet, ResourceType, Resources, Snapshot, Version};
 
 /// The version of some listeners, and that of the telemetry to add.
-type Key = (String, Arc<str>);
+type Key = (Version, Arc<str>);
 
 /// Instrumented listeners, while an Envoy has them. Envoys with the same settings and history share them.
 #[derive(Debug, Default)]
@@ -25,7 +24,7 @@ pub(crate) struct InstrumentedListeners(Mutex<BTreeMap<Key, Weak<Resources>>>);
 impl InstrumentedListeners {
     fn get(&self, listeners: &Resources, history: &History) -> Arc<Resources> {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let key = (listeners.version().to_owned(), history.id());
+        let key = (listeners.version(), history.id());
         all.get(&key).and_then(Weak::upgrade).unwrap_or_else(|| {
             let (versions, suffix) = (history.versions(), history.version_suffix());
             let instrumented = listeners.iter().map(|(name, listener)| {
@@ -44,48 +43,52 @@ impl InstrumentedListeners {
 #[derive(Debug, Default)]
 pub(crate) struct ProxyTelemetry {
     pub(crate) history: History,
-    /// Keeps them in [`InstrumentedListeners`].
+    shared: Arc<InstrumentedListeners>,
+    /// Keeps them in `shared`.
     listeners: Arc<Resources>,
-    filters: Memo<Pod, ByName>,
+    filters: Memo<Pod, ResourceSet>,
     collectors: MemoTable<Collector, Option<Arc<Backend>>, (Resource, Option<Resource>)>,
 }
 
 impl ProxyTelemetry {
+    pub(crate) fn new(shared: Arc<InstrumentedListeners>) -> Self {
+        Self { shared, ..Self::default() }
+    }
+
     /// Instruments the listeners of a snapshot, and adds what they refer to.
-    pub(crate) fn apply(
-        &mut self,
-        ir: &Ir,
-        node: &NodeInfo,
-        role: &Role<'_>,
-        shared: &InstrumentedListeners,
-        snapshot: &mut Snapshot,
-    ) {
-        let Some(class) = role.class(node).filter(|_| !matches!(role, Role::Standalone)) else { return };
-        let (namespace, target) = class.target();
-        let (config, workload) = (&ir.federation, role.workload().unwrap_or_default());
-        let [client, server] =
-            [Mode::Client, Mode::Server].map(|mode| ir.telemetry.signals(namespace, target, mode));
-        self.history.propose(Settings::new(client, server, &workload, &config.cluster));
-        self.listeners = shared.get(snapshot.resources(ResourceType::Listener), &self.history);
+    pub(crate) fn apply(&mut self, proxy: Proxy<'_>, node: &NodeInfo, snapshot: &mut Snapshot) {
+        let (Some([client, server]), Some(namespace)) = (proxy.signals(), proxy.namespace) else { return };
+        let (trust, workload) = (proxy.ir.trust(), proxy.info().unwrap_or_default());
+        self.history.propose(Settings::new(client, server, &workload, &trust.cluster));
+        self.listeners = self.shared.get(snapshot.resources(ResourceType::Listener), &self.history);
         *snapshot.resources_mut(ResourceType::Listener) = Resources::clone(&self.listeners);
 
         let account = node.meta.service_account.as_deref().unwrap_or_default();
-        let pod = Pod {
-            sidecar: if let Role::Sidecar { pod, .. } = role { Some(Arc::clone(pod)) } else { None },
-            is_waypoint: matches!(role, Role::Waypoint(..)),
-            description: workload.description(&config.cluster),
-            id: SpiffeId::workload(&config.trust_domain, namespace, account).ok(),
-            clusters: config.cluster_domains.clone(),
+        let (port_services, services) = match proxy.role {
+            Role::Sidecar(Some(pod)) => (
+                Some(pod.port_services.clone()),
+                proxy.ir.services_of(pod).map(|id| id.service.clone()).collect(),
+            ),
+            Role::Sidecar(None) => (Some(BTreeMap::new()), BTreeSet::new()),
+            _ => (None, BTreeSet::new()),
         };
-        snapshot.add(ResourceType::Extension, ByName::clone(&self.filters.get(pod, Pod::filters)));
-        self.add_collectors(ir, snapshot);
+        let pod = Pod {
+            port_services,
+            services,
+            is_waypoint: matches!(proxy.role, Role::Waypoint(..)),
+            description: workload.description(&trust.cluster),
+            id: SpiffeId::workload(&trust.trust_domain, namespace, account).ok(),
+            clusters: trust.cluster_domains.clone(),
+        };
+        snapshot.add(ResourceType::Extension, ResourceSet::clone(&self.filters.get(pod, Pod::filters)));
+        self.add_collectors(proxy.ir, snapshot);
     }
 
     fn add_collectors(&mut self, ir: &Ir, snapshot: &mut Snapshot) {
         let collectors: BTreeSet<_> =
             self.history.versions().into_iter().flat_map(Settings::collectors).collect();
         let backend =
-            |collector: &Collector| ir.backends.get(&ir.catalog.provider(&collector.service)?).cloned();
+            |collector: &Collector| ir.provider_backend(&ir.catalog.provider(&collector.service)?).cloned();
         let collectors = collectors.into_iter().map(|collector| (collector.clone(), backend(collector)));
         for (to, resources) in
             self.collectors.update(collectors, |to, backend| collector::cluster(to, backend.as_ref()))

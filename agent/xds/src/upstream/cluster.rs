@@ -1,4 +1,5 @@
-//! CDS: one cluster per imported service port.
+//! CDS: the cluster of a service port. Each has an EDS resource of its own, because clusters that share one can hang while warming
+//! (envoy#47302).
 
 mod liveness;
 mod path;
@@ -9,16 +10,17 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use agent_data_plane::{EgressListener, HTTP_POOL_ALPN, ServicePortId, Target};
+use agent_data_plane::HTTP_POOL_ALPN;
 use agent_envoy_api::envoy::config::cluster::v3 as cds;
 use agent_envoy_api::envoy::config::core::v3::{
     BindConfig, HttpProtocolOptions as CommonHttpProtocolOptions, SocketOption, socket_option,
 };
 use agent_envoy_api::envoy::extensions::upstreams::http::v3::{HttpProtocolOptions, http_protocol_options};
 use agent_envoy_api::envoy::r#type::v3::Percent;
+use agent_ir::{Endpoint, PortEndpoints};
 use agent_policy::ConnectionLimits;
 use cds::cluster::{ClusterDiscoveryType, DiscoveryType, LbPolicy};
-use federation_model::{AppProtocol, ClusterId};
+use federation_model::AppProtocol;
 use http_protocol_options::UpstreamProtocolOptions::{ExplicitHttpConfig, UseDownstreamProtocolConfig};
 use http_protocol_options::explicit_http_config::ProtocolConfig;
 
@@ -44,20 +46,8 @@ const MAX_HTTP1_REQUESTS: u32 = 1_000;
 /// the handshake.
 const HTTP2_PRECONNECT_RATIO: f64 = 3.0;
 
-/// The cluster of an imported service port, for a proxy in the cluster `local`.
-///
-/// It has an EDS resource of its own, because clusters that share one can hang while warming (envoy#47302). The name in
-/// statistics has no dots: Envoy ends the cluster name at the first dot, and would create separate metrics per service.
-pub(crate) fn outbound(id: &ServicePortId, port: &EgressListener, local: &ClusterId) -> cds::Cluster {
-    let path = Path::of_import(port, port.has_gateway_target(local), &tls::ALPN_UPSTREAM);
-    cds::Cluster {
-        alt_stat_name: id.to_string(),
-        ..service(id.envoy_cluster(), port, path, &tls::ALPN_UPSTREAM)
-    }
-}
-
 /// The cluster `name` for a service port. `alpn` is offered with mTLS.
-pub(crate) fn service(name: String, port: &EgressListener, path: Path, alpn: &[&str]) -> cds::Cluster {
+pub(crate) fn service(name: String, port: &PortEndpoints, path: Path, alpn: &[&str]) -> cds::Cluster {
     let modes = tls::modes(port);
     let alpn: Vec<_> = alpn.iter().copied().chain(path.announces_pool().then_some(HTTP_POOL_ALPN)).collect();
     let mtls = |mode| tls::upstream(mode, &alpn);
@@ -107,8 +97,8 @@ pub(crate) fn service(name: String, port: &EgressListener, path: Path, alpn: &[&
 
 /// Whether a target has another address or gateway than the first. The listed endpoints of a cluster share their gateways, so their number
 /// does not count, and does not change the cluster.
-fn has_alternative(port: &EgressListener) -> bool {
-    let mut addresses = port.targets().flat_map(Target::addresses);
+fn has_alternative(port: &PortEndpoints) -> bool {
+    let mut addresses = port.endpoints().flat_map(Endpoint::addresses);
     addresses.next().is_some_and(|first| addresses.any(|other| other != first))
 }
 

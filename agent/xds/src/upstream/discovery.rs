@@ -1,11 +1,10 @@
 //! Clusters whose endpoints or server names Envoy finds itself.
 
-use agent_data_plane::Target;
 use agent_envoy_api::envoy::config::cluster::v3::{Cluster, cluster};
 use agent_envoy_api::envoy::config::core::v3::{Address, Pipe, UpstreamHttpProtocolOptions, address};
 use agent_envoy_api::envoy::config::endpoint::v3 as eds;
 use agent_envoy_api::envoy::extensions::upstreams::http::v3::HttpProtocolOptions;
-use agent_ir::{Backend, Discovery};
+use agent_ir::{Backend, Discovery, Endpoint};
 use agent_policy::TlsMode;
 use cluster::{DiscoveryType, DnsLookupFamily, LbConfig, LbPolicy, OriginalDstLbConfig};
 use prost::Message;
@@ -42,7 +41,7 @@ pub(super) fn apply(backend: &Backend, cluster: &mut Cluster) {
             // Most pods have only IPv4.
             cluster.dns_lookup_family = DnsLookupFamily::V4Preferred.into();
             cluster.respect_dns_ttl = true;
-            let lb_endpoints = hosts.iter().zip(backend.port.targets()).map(resolved).collect();
+            let lb_endpoints = hosts.iter().zip(backend.port.endpoints()).map(resolved).collect();
             cluster.load_assignment = Some(endpoint::inline(cluster.name.clone(), lb_endpoints));
             if *first_only { DiscoveryType::LogicalDns } else { DiscoveryType::StrictDns }
         }
@@ -55,7 +54,7 @@ pub(super) fn apply(backend: &Backend, cluster: &mut Cluster) {
 }
 
 /// An endpoint whose name Envoy resolves.
-fn resolved((host, target): (&String, &Target)) -> eds::LbEndpoint {
+fn resolved((host, target): (&String, &Endpoint)) -> eds::LbEndpoint {
     let address = host_address(host.clone(), target.address.port());
     eds::LbEndpoint { load_balancing_weight: Some(target.weight), ..endpoint::at(address) }
 }

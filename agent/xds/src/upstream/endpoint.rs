@@ -1,15 +1,13 @@
-//! EDS: the targets of one imported service port, by priority.
+//! EDS: the endpoints of a service port, by priority.
 
 mod remote;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use agent_data_plane::sidecars::Topology;
-use agent_data_plane::{EgressListener, Target, TargetGroup};
 use agent_envoy_api::envoy::config::core::v3::{Address, Locality, Metadata};
 use agent_envoy_api::envoy::config::endpoint::v3 as eds;
-use agent_ir::Backend;
+use agent_ir::{Backend, Endpoint, PortEndpoints, Priority, Topology};
 use agent_policy::Domain;
 use federation_model::ClusterId;
 
@@ -23,10 +21,10 @@ const MAX_WEIGHT: u32 = 1 << 20;
 /// Envoy rejects an assignment with a lower priority.
 const MAX_PRIORITY: u32 = 128;
 
-/// The load assignment of a cluster, with one priority per group. Empty groups are skipped, because Envoy rejects gaps between
+/// The load assignment of a cluster, with one priority per group. Empty priorities are skipped, because Envoy rejects gaps between
 /// priorities. Each address appears once, because Envoy ignores duplicates and their weights.
-pub(crate) fn assignment(cluster_name: String, port: &EgressListener) -> eds::ClusterLoadAssignment {
-    reordered(cluster_name, port, &port.groups, None)
+pub(crate) fn assignment(cluster_name: String, port: &PortEndpoints) -> eds::ClusterLoadAssignment {
+    reordered(cluster_name, port, &port.priorities, false)
 }
 
 /// The same for clients of a backend at a place. Its endpoints name their workloads for metrics.
@@ -35,41 +33,42 @@ pub(crate) fn of_backend(
     backend: &Backend,
     place: Option<&Topology>,
 ) -> eds::ClusterLoadAssignment {
-    let named = (backend.id.domain != Domain::External).then_some(backend);
-    reordered(cluster_name, &backend.port, &backend.preferring(place).groups, named)
+    let names_workloads = backend.id.domain != Domain::External;
+    reordered(cluster_name, &backend.port, &backend.preferring(place).priorities, names_workloads)
 }
 
-/// `groups` can differ from the priorities of the port, from which the transport sockets of the cluster have their names.
+/// `priorities` can differ from the priorities of the port, from which the transport sockets of the cluster have their names.
 fn reordered(
     cluster_name: String,
-    port: &EgressListener,
-    groups: &[TargetGroup],
-    backend: Option<&Backend>,
+    port: &PortEndpoints,
+    priorities: &[Priority],
+    names_workloads: bool,
 ) -> eds::ClusterLoadAssignment {
     let modes = tls::modes(port);
     let mut seen = BTreeSet::new();
-    let groups = groups.iter().map(|group| by_cluster(group, &mut seen)).filter(|group| !group.is_empty());
-    let endpoints = groups
+    let priorities =
+        priorities.iter().map(|group| by_cluster(group, &mut seen)).filter(|group| !group.is_empty());
+    let endpoints = priorities
         .zip(0..=MAX_PRIORITY)
         .flat_map(|(group, priority)| {
             let modes = &modes;
             group
                 .into_iter()
-                .map(move |(cluster, targets)| locality(modes, cluster, targets, priority, backend))
+                .map(move |(cluster, targets)| locality(modes, cluster, targets, priority, names_workloads))
         })
         .collect();
     eds::ClusterLoadAssignment { cluster_name, endpoints, ..Default::default() }
 }
 
-type Weighted<'a> = BTreeMap<SocketAddr, (&'a Target, u32)>;
+type Weighted<'a> = BTreeMap<SocketAddr, (&'a Endpoint, u32)>;
 
-/// The targets of a group by cluster, without addresses of earlier groups. Adds up the weights of equal addresses.
+/// The targets of a group by cluster, without addresses of earlier priorities. Adds up the weights of equal addresses.
 fn by_cluster<'a>(
-    group: &'a TargetGroup,
+    group: &'a Priority,
     seen: &mut BTreeSet<SocketAddr>,
 ) -> BTreeMap<&'a ClusterId, Weighted<'a>> {
     let mut all: Weighted<'a> = BTreeMap::new();
-    for target in group.targets.iter().filter(|target| !seen.contains(&target.address)) {
+    for target in group.endpoints.iter().filter(|target| !seen.contains(&target.address)) {
         let (_, weight) = all.entry(target.address).or_insert((target, 0));
         *weight = weight.saturating_add(target.weight).clamp(1, MAX_WEIGHT);
     }
@@ -87,9 +86,9 @@ fn locality(
     cluster: &ClusterId,
     targets: Weighted<'_>,
     priority: u32,
-    backend: Option<&Backend>,
+    names_workloads: bool,
 ) -> eds::LocalityLbEndpoints {
-    let endpoint = |(socket_address, (target, weight)): (SocketAddr, (&Target, u32))| {
+    let endpoint = |(socket_address, (target, weight)): (SocketAddr, (&Endpoint, u32))| {
         let socket = struct_of(tls::MATCH_KEY, &tls::mode(modes, target));
         let mut endpoint = eds::LbEndpoint {
             load_balancing_weight: Some(weight),
@@ -99,9 +98,8 @@ fn locality(
             }),
             ..at(address(socket_address))
         };
-        if let Some(backend) = backend {
-            // Ranges of pods can overlap between clusters, but a remote endpoint has a placeholder as its address.
-            let workload = backend.workloads.get(&socket_address.ip()).map(AsRef::as_ref);
+        if names_workloads {
+            let workload = target.workload.as_ref().map(|workload| workload.info.as_ref());
             let metadata = telemetry::peer_metadata(workload, cluster).filter_metadata;
             endpoint.metadata.get_or_insert_default().filter_metadata.extend(metadata);
         }

@@ -2,6 +2,7 @@
 //!
 //! The PROXY header that names the client is inside mTLS. Envoy reads such a header only before TLS, so a tunnel leads to a second listener.
 
+use crate::upstream::Upstream;
 use crate::common::listener::listener_filter;
 use std::time::Duration;
 
@@ -55,7 +56,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(250);
 pub(super) struct PodResources {
     pub(super) tunnel: FilterChain,
     pub(super) listener: (String, Resource),
-    pub(super) clusters: [(String, Resource); 2],
+    pub(super) clusters: [Upstream; 2],
 }
 
 impl PodResources {
@@ -97,7 +98,7 @@ impl PodResources {
                 ..chain(&tunnel, filters.collect())
             },
             listener: (name, Resource::new(&listener)),
-            clusters: [to_listener, to_pod].map(|cluster| (cluster.name.clone(), Resource::new(&cluster))),
+            clusters: [&to_listener, &to_pod].map(Upstream::inline),
         }
     }
 }

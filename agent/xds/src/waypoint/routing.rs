@@ -6,7 +6,7 @@ use agent_envoy_api::envoy::config::listener::v3::FilterChain;
 use agent_envoy_api::envoy::config::route::v3::{RouteConfiguration, VirtualHost};
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3::HttpConnectionManager;
 use agent_envoy_api::envoy::extensions::filters::network::set_filter_state::v3::Config;
-use agent_ir::waypoint::{CLIENT_ALPN, Waypoint, applicable, service_name};
+use agent_ir::waypoint::{CLIENT_ALPN, Waypoint, service_name};
 use agent_ir::{Backend, BackendId, Ir, Routes};
 use agent_policy::HashKey;
 use federation_model::Namespace;
@@ -56,14 +56,21 @@ pub(super) fn chain() -> FilterChain {
 
 /// A virtual host for each service port of the namespace, so that it exists before a client begins to use the waypoint.
 pub(super) fn routes(ir: &Ir, namespace: &Namespace) -> RouteConfiguration {
+    let view = ir.for_waypoints();
     let hosts = of_namespace(ir, namespace).filter(|backend| backend.id.subset.is_none()).map(
         |Backend { id, .. }| {
             let default = Routes { hash: Some(HashKey::Client), ..Routes::default() };
-            let routes = ir.routes.get(id).map_or(&default, AsRef::as_ref);
+            let routes = view.routes().get(id).map_or(&default, AsRef::as_ref);
             VirtualHost {
                 name: cluster_name(id),
                 domains: vec![service_name(id)],
-                routes: virtual_host::routes(id, routes, &cluster_name(id), cluster_name, applicable(routes)),
+                routes: virtual_host::routes(
+                    id,
+                    routes,
+                    &cluster_name(id),
+                    cluster_name,
+                    routes.rules.applicable(view.client),
+                ),
                 metadata: Some(telemetry::service_metadata(&id.host())),
                 ..VirtualHost::default()
             }
@@ -84,8 +91,8 @@ pub(super) fn backends(
     waypoint: &Waypoint,
 ) -> impl Iterator<Item = (String, Backend)> {
     of_namespace(ir, namespace).cloned().map(|mut backend| {
-        backend.port.filter_map_targets(|target| {
-            (target.cluster == ir.federation.cluster && waypoint.serves(&target)).then_some(target)
+        backend.port.filter_map(|endpoint| {
+            (endpoint.cluster == ir.trust().cluster && waypoint.serves(&endpoint)).then_some(endpoint)
         });
         (backend.policy.tls, backend.spans_clusters) = (None, false);
         (cluster_name(&backend.id), backend)
@@ -93,8 +100,8 @@ pub(super) fn backends(
 }
 
 fn of_namespace<'a>(ir: &'a Ir, namespace: &Namespace) -> impl Iterator<Item = &'a Backend> {
-    ir.backends
-        .values()
+    ir.for_waypoints()
+        .backends()
         .map(AsRef::as_ref)
         .filter(move |backend| backend.id.port.service.namespace == *namespace && backend.pod().is_none())
 }

@@ -27,7 +27,7 @@ fn connection_has_the_labels_of_its_peer() {
         description: Some("web-v2:shop:web:v2:web:v2:east:".into()),
         ..key("data/db")
     };
-    let connection = metrics.count(inbound, &config.cluster, &config.cluster_domains).unwrap();
+    let connection = metrics.count(inbound, &config.trust.cluster, &config.trust.cluster_domains).unwrap();
     connection.moved(Direction::ToClient, 30);
     connection.moved(Direction::ToServer, 100);
     let labels = concat!(
@@ -42,7 +42,11 @@ fn connection_has_the_labels_of_its_peer() {
     assert_eq!(scrape(&registry, labels), [1, 0, 30, 100]);
     drop(connection);
     assert_eq!(scrape(&registry, "istio_tcp_connections_closed_total"), [1]);
-    metrics.count(key("data/db").failed(RefusalReason::NoEndpoint), &config.cluster, &config.cluster_domains);
+    metrics.count(
+        key("data/db").failed(RefusalReason::NoEndpoint),
+        &config.trust.cluster,
+        &config.trust.cluster_domains,
+    );
     assert_eq!(scrape(&registry, r#"response_flags="UH""#), [0, 1, 0, 0]);
 }
 
@@ -51,9 +55,9 @@ async fn series_are_bounded_and_expire_without_connections() {
     let mut registry = Registry::default();
     let (metrics, config) =
         (StandardMetrics::register(&mut registry, "isthmus_gateway"), gateway_config("west"));
-    let _open = metrics.count(key("demo/open"), &config.cluster, &config.cluster_domains);
+    let _open = metrics.count(key("demo/open"), &config.trust.cluster, &config.trust.cluster_domains);
     for number in 0..MAX_SERIES + 4 {
-        metrics.count(key(&format!("demo/s{number}")), &config.cluster, &config.cluster_domains);
+        metrics.count(key(&format!("demo/s{number}")), &config.trust.cluster, &config.trust.cluster_domains);
     }
     assert_eq!(scrape(&registry, "opened_total").len(), MAX_SERIES);
     assert_eq!(scrape(&registry, "isthmus_gateway_telemetry_dropped_total"), [5]);

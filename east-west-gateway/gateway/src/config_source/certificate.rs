@@ -38,7 +38,7 @@ impl ConfigSource {
 
     pub(super) async fn renew_if_due(&mut self, client: &mut AgentClient) {
         let Some(applied) = self.proxy.current() else { return };
-        let domain = &applied.config.trust_domain;
+        let domain = &applied.config.trust.trust_domain;
         if !self.schedule.is_due(self.own_identity().as_deref(), &gateway_id(domain)) {
             return;
         }

@@ -53,7 +53,7 @@ pub fn validate(
         Some(base) if base.version == message.base_version => patch::apply(&base.config, message)?,
         _ => return Err(InvalidConfig::Base),
     };
-    let (bundles, invalid) = BundleSet::from_bundles(config.bundles.values());
+    let (bundles, invalid) = BundleSet::from_bundles(config.trust.bundles.values());
     let problems =
         invalid.into_iter().map(|(domain, error)| format!("bundle of {domain}: {error}")).collect();
     Ok(ValidConfig { applied: Arc::new(AppliedConfig { version, config }), bundles, problems })

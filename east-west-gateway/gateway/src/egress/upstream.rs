@@ -83,7 +83,7 @@ pub(crate) async fn connect_first<'a, U, F: Future<Output = Result<U, DialError>
 }
 
 fn path_to(proxy: &ProxyState, target: &Target) -> Arc<PeerPath> {
-    if proxy.current().is_some_and(|applied| applied.config.cluster == target.cluster) {
+    if proxy.current().is_some_and(|applied| applied.config.trust.cluster == target.cluster) {
         return Arc::new(PeerPath::local());
     }
     proxy.peers.path(&peer_of(target))

@@ -112,7 +112,7 @@ async fn accept(
     let limit = Duration::from_secs(proxy.limits.handshake_seconds);
     let (mut client, caller) =
         tls::accept(inbound, Arc::clone(&applied), access, proxy.credentials(), limit).await?;
-    if let Some(cluster) = applied.config.cluster_domains.get(caller.id.trust_domain()) {
+    if let Some(cluster) = applied.config.trust.cluster_domains.get(caller.id.trust_domain()) {
         client.get_mut().0.get_mut().count_in(proxy.metrics.peer_traffic.counters(cluster));
     }
     Ok((client, caller))
@@ -187,7 +187,8 @@ impl Terminated {
             other => refusal(other),
         })?;
         let current = proxy.current();
-        let cluster = current.as_ref().and_then(|it| it.config.cluster_domains.get(caller.id.trust_domain()));
+        let cluster =
+            current.as_ref().and_then(|it| it.config.trust.cluster_domains.get(caller.id.trust_domain()));
         let _admitted = proxy.admission.admit(&target, cluster)?;
         Ok(Self { call: Call { target, caller }, tracked, _admitted })
     }

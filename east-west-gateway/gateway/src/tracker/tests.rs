@@ -3,6 +3,7 @@ use std::num::NonZeroU16;
 use std::sync::OnceLock;
 
 use agent_data_plane::client_rules::ClientRules;
+use agent_data_plane::testing::gateway_config;
 use agent_data_plane::{DEFAULT_CONNECT_TIMEOUT, EgressListener, GatewayConfig, IngressRoute, ServicePortId};
 use east_west_gateway_route::RefusalReason;
 use federation_model::bundle::CaCertificate;
@@ -43,7 +44,7 @@ fn gateway(domain: &str) -> VerifiedPeer {
 
 fn apply(tracker: &ConnectionTracker, change: impl FnOnce(&mut GatewayConfig)) -> usize {
     let applied = applied(change);
-    let (bundles, _) = BundleSet::from_bundles(applied.config.bundles.values());
+    let (bundles, _) = BundleSet::from_bundles(applied.config.trust.bundles.values());
     tracker.apply(applied, Arc::new(bundles))
 }
 
@@ -67,11 +68,14 @@ fn applied(change: impl FnOnce(&mut GatewayConfig)) -> Arc<AppliedConfig> {
         groups: Default::default(),
     };
     let mut config = GatewayConfig {
-        bundles: ["east.lab", "west.lab"].map(|name| (name.parse().unwrap(), bundle(ca(name)))).into(),
-        cluster_domains: BTreeMap::from([("east.lab".parse().unwrap(), "east".parse().unwrap())]),
+        trust: Trust {
+            bundles: ["east.lab", "west.lab"].map(|name| (name.parse().unwrap(), bundle(ca(name)))).into(),
+            cluster_domains: BTreeMap::from([("east.lab".parse().unwrap(), "east".parse().unwrap())]),
+            ..gateway_config("west").trust
+        },
         ingress: BTreeMap::from([(target(), route)]),
         egress: BTreeMap::from([(target(), outbound)]),
-        ..agent_data_plane::testing::gateway_config("west")
+        ..gateway_config("west")
     };
     change(&mut config);
     Arc::new(AppliedConfig { version: "v".to_owned(), config })
@@ -103,10 +107,10 @@ async fn configuration_change_closes_only_forbidden_connections() {
 #[tokio::test]
 async fn new_connection_is_checked_against_current_configuration() {
     let tracker = ConnectionTracker::default();
-    apply(&tracker, |config| config.bundles.clear());
+    apply(&tracker, |config| config.trust.bundles.clear());
     assert_eq!(tracker.register(caller()).err(), Some(CloseReason::TrustWithdrawn));
     assert_eq!(tracker.register(outbound()).err(), Some(CloseReason::TrustWithdrawn));
-    apply(&tracker, |config| config.bundles.values_mut().for_each(|b| b.authorities.clear()));
+    apply(&tracker, |config| config.trust.bundles.values_mut().for_each(|b| b.authorities.clear()));
     assert_eq!(tracker.register(outbound()).err(), Some(CloseReason::TrustWithdrawn));
     assert_eq!(tracker.count(Direction::Ingress) + tracker.count(Direction::Egress), 0);
 }
@@ -139,7 +143,7 @@ async fn drain_closes_remaining_connections() {
 async fn connection_closes_when_ca_of_peer_is_removed() {
     let replace = |by: Vec<CaCertificate>| {
         move |config: &mut GatewayConfig| {
-            config.bundles.get_mut(&"east.lab".parse().unwrap()).unwrap().authorities = by;
+            config.trust.bundles.get_mut(&"east.lab".parse().unwrap()).unwrap().authorities = by;
         }
     };
     let (old, new) = (ca("east.lab").ca_certificate(), new_ca("east.lab").ca_certificate());
@@ -162,7 +166,7 @@ async fn rotation_keeps_connections_and_revocation_closes_them() {
     };
     let rotated = |config: &mut GatewayConfig| {
         end_to_end(config);
-        let bundle = config.bundles.get_mut(east).unwrap();
+        let bundle = config.trust.bundles.get_mut(east).unwrap();
         bundle.authorities = vec![new_ca("east.lab").ca_certificate()];
         bundle.retired = [ca("east.lab").id()].into();
     };
@@ -175,7 +179,7 @@ async fn rotation_keeps_connections_and_revocation_closes_them() {
         move |config: &mut GatewayConfig| {
             rotated(config);
             let revocation = Revoked::Identity(id.parse().unwrap());
-            config.bundles.get_mut(east).unwrap().revoked = [revocation].into();
+            config.trust.bundles.get_mut(east).unwrap().revoked = [revocation].into();
         }
     };
     // The clients of relayed connections are unknown.

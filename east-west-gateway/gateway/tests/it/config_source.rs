@@ -114,7 +114,7 @@ async fn invalid_configuration_is_rejected_and_reported() {
 
     // The broken CA certificate of one cluster is reported and does not affect the others.
     config.ingress.insert(port("demo/echo", 80), route(&["*"], false, &[backend.address]));
-    let south = config.bundles.get_mut(&"south.lab".parse().unwrap()).unwrap();
+    let south = config.trust.bundles.get_mut(&"south.lab".parse().unwrap()).unwrap();
     south.authorities[0].0 = vec![0x30, 0];
     agent.send_config("v3", &config);
     let report = agent.report(|report| report.version == "v3").await;

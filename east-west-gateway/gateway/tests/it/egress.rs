@@ -173,7 +173,7 @@ async fn listeners_and_connections_follow_imports() {
 
     // Removing trust in west closes the connections to it.
     let mut withdrawn = swapped.clone();
-    withdrawn.bundles.get_mut(&"west.lab".parse().unwrap()).unwrap().authorities.clear();
+    withdrawn.trust.bundles.get_mut(&"west.lab".parse().unwrap()).unwrap().authorities.clear();
     agent.send_config("v4", &withdrawn);
     let outcome = tokio::time::timeout(DEADLINE, again.read_exact(&mut answer)).await.unwrap();
     assert!(outcome.is_err());

@@ -118,10 +118,10 @@ impl FakeAgent {
         C: AsyncRead + AsyncWrite + Connected + Unpin + Send + 'static,
         E: Into<Box<dyn std::error::Error + Send + Sync>> + Send + 'static,
     {
-        let domain = config.trust_domain.as_str();
+        let domain = config.trust.trust_domain.as_str();
         let ca = pki.ca(domain);
         let (cert, key) = (ca.cert_pem(), ca.key_pem());
-        let ca = Arc::new(DomainCa::load(&config.trust_domain, &cert, &key).unwrap());
+        let ca = Arc::new(DomainCa::load(&config.trust.trust_domain, &cert, &key).unwrap());
         let config = watch::Sender::new(message(version, config));
         let (reports, seen) = watch::channel(Vec::new());
         let (probed, probes) = watch::channel(Vec::new());

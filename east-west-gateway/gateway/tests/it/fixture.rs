@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::{Duration, SystemTime};
 
 use agent_data_plane::client_rules::ClientRules;
+use agent_data_plane::testing::gateway_config;
 use agent_data_plane::{
     DEFAULT_CONNECT_TIMEOUT, EgressListener, ExpectedPeer, GatewayConfig, IngressRoute, ServicePortId,
     Target, TargetGroup, Via,
@@ -74,9 +75,12 @@ impl TestPki {
     pub(crate) fn config(&self, cluster: &str) -> GatewayConfig {
         let domain = |name: &str| (format!("{name}.lab").parse().unwrap(), name.parse().unwrap());
         GatewayConfig {
-            bundles: self.bundles(),
-            cluster_domains: ["east", "west", "south"].map(domain).into(),
-            ..agent_data_plane::testing::gateway_config(cluster)
+            trust: Trust {
+                bundles: self.bundles(),
+                cluster_domains: ["east", "west", "south"].map(domain).into(),
+                ..gateway_config(cluster).trust
+            },
+            ..gateway_config(cluster)
         }
     }
 }
@@ -134,7 +138,7 @@ pub(crate) fn outbound(vip: IpAddr, groups: Vec<Vec<Target>>) -> EgressListener 
 }
 
 pub(crate) fn local(address: SocketAddr) -> Target {
-    Target { address, weight: 1, cluster: "east".parse().unwrap(), via: Via::Plain, remote: None, zone: None }
+    Target { address, weight: 1, cluster: "east".parse().unwrap(), via: Via::Plain }
 }
 
 pub(crate) fn through_gateway(address: SocketAddr, cluster: &str, to: &ServicePortId) -> Target {
@@ -142,7 +146,7 @@ pub(crate) fn through_gateway(address: SocketAddr, cluster: &str, to: &ServicePo
     let gateway = federation_trust::infra::gateway_id(&trust_domain);
     let expect = ExpectedPeer::OneOf(BTreeSet::from([gateway]));
     let via = Via::Mtls { sni: to.sni(), trust_domain, expect };
-    Target { address, weight: 1, cluster: cluster.parse().unwrap(), via, remote: None, zone: None }
+    Target { address, weight: 1, cluster: cluster.parse().unwrap(), via }
 }
 
 /// Returns an unused loopback address, unique also among parallel test processes.

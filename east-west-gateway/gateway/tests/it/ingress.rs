@@ -155,9 +155,9 @@ async fn connection_is_closed_when_no_longer_allowed() {
     let mut unexported = exported.clone();
     unexported.ingress.clear();
     let mut withdrawn = exported.clone();
-    withdrawn.bundles.remove(&"east.lab".parse().unwrap());
+    withdrawn.trust.bundles.remove(&"east.lab".parse().unwrap());
     let mut left = exported.clone();
-    left.cluster_domains.remove(&"east.lab".parse().unwrap());
+    left.trust.cluster_domains.remove(&"east.lab".parse().unwrap());
     let mut unready = exported.clone();
     unready.ingress.insert(echo.clone(), route(&["*"], false, &[]));
 

@@ -39,7 +39,7 @@ async fn each_kind_of_rule_decides_about_each_kind_of_client() {
         config.ingress.insert(port(&format!("demo/{name}"), 80), of_service);
     }
     let revoked = "spiffe://east.lab/ns/shop/sa/revoked";
-    let bundle = config.bundles.get_mut(&"east.lab".parse().unwrap()).unwrap();
+    let bundle = config.trust.bundles.get_mut(&"east.lab".parse().unwrap()).unwrap();
     bundle.revoked = [Revoked::Identity(revoked.parse().unwrap())].into();
     let agent = FakeAgent::start(&pki, "v1", &config).await;
     let directory = tempfile::tempdir().unwrap();

@@ -54,7 +54,7 @@ impl Tunnels {
             gateways.extend(lookup_host(name).await.into_iter().flatten());
         }
         gateways.shuffle(&mut rand::rng());
-        let trust_domain = &proxy.pod.access.borrow().federation.trust_domain.clone();
+        let trust_domain = &proxy.pod.access.borrow().federation.trust.trust_domain.clone();
         let (expect, first_error) =
             (&ExpectedPeer::OneOf([gateway_id(trust_domain)].into()), OnceLock::new());
         let dial = |address| {

@@ -2,6 +2,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use agent_data_plane::client_rules::{ClientCondition, ClientIdentity, ClientRules, Glob};
+use agent_data_plane::testing::gateway_config;
 use federation_model::export::ExportScope;
 
 use super::*;
@@ -40,9 +41,12 @@ fn config() -> GatewayConfig {
     ];
     let domain = |name: &str| (format!("{name}.lab").parse().unwrap(), name.parse().unwrap());
     GatewayConfig {
-        cluster_domains: ["east", "west", "south"].map(domain).into(),
+        trust: Trust {
+            cluster_domains: ["east", "west", "south"].map(domain).into(),
+            ..gateway_config("west").trust
+        },
         ingress: ingress.map(|(name, route)| (sni::parse(name).unwrap().0, route)).into(),
-        ..agent_data_plane::testing::gateway_config("west")
+        ..gateway_config("west")
     }
 }
 

@@ -12,8 +12,6 @@ fn target(port: u16, weight: u32) -> Target {
         weight,
         cluster: "east".parse().unwrap(),
         via: Via::Plain,
-        remote: None,
-        zone: None,
     }
 }
 

@@ -44,6 +44,9 @@ pub struct Route {
     pub protocol: String,
     /// Where the sidecar connects to, best first.
     pub targets: Vec<Target>,
+    /// The resources that decide about the routes, the targets and mTLS, such as `DestinationRule shop/web`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sources: Vec<String>,
     /// The HTTP routes, in the order in which they are tried. Absent if the agent has an older release.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rules: Option<Vec<Rule>>,
@@ -79,11 +82,11 @@ pub async fn fetch(
 ) -> Result<PodExplanation, Failure> {
     let is_proxy = proxy::status(cluster).await?.proxies.iter().any(|proxy| proxy.name == pod);
     let ambient = if is_proxy { pod.contains(NAME_PREFIX) } else { is_redirected(cluster, pod).await };
-    let mut path = format!("routes/{}/{}", service.namespace, service.name);
-    if request.is_present() {
-        path = format!("{path}?{}", explain_request::query(cluster, pod, request).await?);
+    let mut routes = parse(&routes_page(cluster, service, pod, request).await?, request)?;
+    if !request.is_present() {
+        // For each named client, the agent also evaluates a default request.
+        routes.iter_mut().for_each(|route| route.request = None);
     }
-    let routes = parse(&kubectl::agent_page(cluster, &path).await?, request)?;
     if routes.is_empty() {
         let cause = format!(
             "no Service {} with a cluster IP and a TCP port in this cluster or its imports, and no ServiceEntry with this host",
@@ -93,6 +96,28 @@ pub async fn fetch(
         return Err(Failure::new(Kind::NotFound, cause).hint(hint));
     }
     Ok(PodExplanation { pod: pod.to_owned(), sidecar: is_proxy && !ambient, ambient, routes })
+}
+
+/// The routes as the pod sees them. An agent that does not know the pod, or has an earlier release, gets its namespace and labels.
+async fn routes_page(
+    cluster: &KubectlArgs,
+    service: &ServiceId,
+    pod: &str,
+    request: &RequestArgs,
+) -> Result<String, Failure> {
+    let page = async |query: String| kubectl::agent_page(cluster, &format!("routes/{service}?{query}")).await;
+    if let Ok(page) = page(explain_request::encode([("pod", pod.to_owned())].into_iter(), request)?).await {
+        return Ok(page);
+    }
+    let query = match explain_request::query(cluster, pod, request).await {
+        // A virtual machine, or a pod that does not exist yet.
+        Err(failure) if !request.is_present() && matches!(failure.kind(), Kind::NotFound | Kind::Usage) => {
+            let namespace = pod.split_once('/').map(|(namespace, _)| ("namespace", namespace.to_owned()));
+            explain_request::encode(namespace.into_iter(), request)?
+        }
+        query => query?,
+    };
+    page(query).await
 }
 
 /// False also without the permission to read the pod.
@@ -166,6 +191,9 @@ impl Route {
             Some(rules) => explain_request::rules_to_text(rules),
             None => "The agent has an older release, which does not list HTTP routes\n".to_owned(),
         };
-        table + &rules
+        if self.sources.is_empty() {
+            return table + &rules;
+        }
+        format!("{table}{rules}Resources: {}\n", self.sources.join(", "))
     }
 }

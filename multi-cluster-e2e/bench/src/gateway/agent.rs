@@ -10,6 +10,7 @@ use std::time::{Duration, SystemTime};
 use agent_api::gateway as wire;
 use agent_api::gateway::gateway_control_server::{GatewayControl, GatewayControlServer};
 use agent_data_plane::client_rules::ClientRules;
+use agent_data_plane::testing::gateway_config;
 use agent_data_plane::{GatewayConfig, IngressRoute};
 use anyhow::Context;
 use federation_kit::grpc::{LocalAddr, LocalIncoming};
@@ -59,9 +60,12 @@ pub(crate) fn config(clusters: &[(&str, &DomainCa)]) -> anyhow::Result<GatewayCo
     let bundle = |ca: &DomainCa| Bundle::new(ca.domain().clone(), vec![ca.ca_certificate()], 1, 300);
     let domain = |(cluster, ca): &(&str, &DomainCa)| anyhow::Ok((ca.domain().clone(), cluster.parse()?));
     Ok(GatewayConfig {
-        bundles: clusters.iter().map(|(_, ca)| (ca.domain().clone(), bundle(ca))).collect(),
-        cluster_domains: clusters.iter().map(domain).collect::<anyhow::Result<_>>()?,
-        ..agent_data_plane::testing::gateway_config(cluster)
+        trust: Trust {
+            bundles: clusters.iter().map(|(_, ca)| (ca.domain().clone(), bundle(ca))).collect(),
+            cluster_domains: clusters.iter().map(domain).collect::<anyhow::Result<_>>()?,
+            ..gateway_config(cluster).trust
+        },
+        ..gateway_config(cluster)
     })
 }
 

@@ -28,7 +28,7 @@ pub(super) async fn isthmus(directory: &Path, server: SocketAddr) -> anyhow::Res
     west_config.ingress.insert(port.clone(), route(server, false));
     let expect = ExpectedPeer::OneOf([infra::gateway_id(west.domain())].into());
     let via = Via::Mtls { sni: port.sni(), trust_domain: west.domain().clone(), expect };
-    let target = Target { address: far, weight: 1, cluster: "west".parse()?, via, remote: None, zone: None };
+    let target = Target { address: far, weight: 1, cluster: "west".parse()?, via };
     let mut east_config = config(&[("east", &east), ("west", &west)])?;
     let listener = EgressListener {
         vip: vec![client.ip()],

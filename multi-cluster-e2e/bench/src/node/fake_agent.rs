@@ -4,7 +4,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_ambient::{ConnectionPolicy, Federation, Member, Peer, PodConfig, PodNetwork, Route};
+use agent_ambient::{
+    ConnectionPolicy, Federation, Member, PROTOCOL_VERSION, Peer, PodConfig, PodNetwork, Route,
+};
 use agent_api::gateway::{CalledRequest, CalledResponse};
 use agent_api::node::node_control_server::{NodeControl, NodeControlServer};
 use agent_api::node::{IssueRequest, IssueResponse, NodeReport, NodeUpdate};
@@ -107,7 +109,7 @@ impl FakeAgent {
             .map(|address| (address, Peer { id: identity(), mtls: PortSet::all(), reads_http: false }));
         let changes = json!({
             "is_complete": true,
-            "federation": Federation::from(&config(&[("west", &self.service.ca)])?),
+            "federation": Federation { trust: config(&[("west", &self.service.ca)])?.trust.into(), exports: Arc::default() },
             "routes": Vec::from_iter(routes),
             "peers": Vec::from_iter(peers),
             "pods": Vec::from_iter(pods.iter().map(|pod| (&pod.uid, pod_config(pod)))),
@@ -124,9 +126,11 @@ impl FakeAgent {
     }
 
     async fn send(&self, changes: &Value, pods: &[FakePod]) -> anyhow::Result<()> {
-        self.service
-            .update
-            .send_replace(Some(NodeUpdate { sequence: 1, changes: serde_json::to_vec(changes)? }));
+        self.service.update.send_replace(Some(NodeUpdate {
+            version: PROTOCOL_VERSION,
+            sequence: 1,
+            changes: serde_json::to_vec(changes)?,
+        }));
         let mut reports = self.service.report.subscribe();
         let redirected =
             reports.wait_for(|report| pods.iter().all(|pod| report.redirected.contains_key(&pod.uid)));

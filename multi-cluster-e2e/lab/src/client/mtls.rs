@@ -99,7 +99,7 @@ impl MtlsClient {
             .into_inner();
         let config = configs.message().await?.context("the agent ended the configuration watch")?;
         let config = GatewayConfig::try_from(config)?;
-        let (bundles, _) = BundleSet::from_bundles(config.bundles.values());
+        let (bundles, _) = BundleSet::from_bundles(config.trust.bundles.values());
         Ok(Self { identity: Some(SharedIdentity::new(identity)), bundles: SharedBundles::new(bundles) })
     }
 

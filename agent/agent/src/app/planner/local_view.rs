@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use agent_exports::listing::{EndpointLister, EndpointPod};
+use agent_exports::listing::EndpointLister;
 use agent_exports::{ClusterFacts, LocalView, LocalViewBuilder};
+use agent_ir::Workloads;
 use federation_model::{FederationView, UnixMillis};
 
 use super::MeshPlanner;
@@ -53,14 +54,14 @@ impl LocalViewCache {
         if is_source_new || is_mesh_new {
             let mut view = self.builder.build(&source.objects, now);
             match mesh {
-                Some(mesh) => mesh.apply_to_exports(
+                Some(mesh) => mesh.complete_exports(
                     &mut view,
                     &mut self.lister,
                     &source.objects,
                     federation,
                     &self.facts,
                 ),
-                None => self.lister.apply(&mut view, &self.facts.trust_domain, |_| EndpointPod::default()),
+                None => self.lister.apply(&mut view, &self.facts.trust_domain, &Workloads::default()),
             }
             if view != *self.view {
                 self.view = Arc::new(view);

@@ -3,18 +3,17 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use agent_exports::listing::{EndpointLister, EndpointPod};
+use agent_exports::listing::EndpointLister;
 use agent_exports::{ClusterFacts, LocalView, listing};
 use agent_ir::memo::Memo;
 use agent_objects::source_state::SourceState;
 use agent_objects::{LocalObjects, Table};
-use agent_policy::{AuthorizationPolicy, ByNamespace, SecurityPolicies, WorkloadEntry};
+use agent_policy::{AuthorizationPolicy, ByNamespace, WorkloadEntry};
 use agent_translate::cluster::MeshObjects;
 use agent_translate::ingress::contents::Contents;
-use agent_translate::workloads::peer_authentication::{PeerPolicies, Peers};
-use agent_translate::{Input, MeshSettings, Translation, Translator};
+use agent_translate::{ExportInput, Input, MeshSettings, Translation, Translator};
 use agent_xds::MeshSender;
-use agent_xds::config::PublishedConfig;
+use agent_xds::config::PublishedIr;
 use federation_model::{ClusterId, FederationView};
 use tokio::sync::watch;
 
@@ -116,57 +115,48 @@ impl MeshPlanner {
         has_changed
     }
 
-    pub(super) fn apply_to_exports(
-        &self,
+    pub(super) fn complete_exports(
+        &mut self,
         local: &mut LocalView,
         lister: &mut EndpointLister,
         source: &LocalObjects,
         view: &FederationView,
         facts: &ClusterFacts,
     ) {
-        if let Some(objects) = &self.objects {
-            let policies = PeerPolicies::new(&source.peer_authentications, &self.settings.root);
-            let (peers, labels) = (Peers::new(objects, &policies, &facts.trust_domain), objects.pod_labels());
-            lister.apply(local, &facts.trust_domain, |backend| EndpointPod {
-                identity: peers.identity(&backend.address).cloned(),
-                is_ambient: peers.0.get(&backend.address.ip()).is_some_and(|peer| peer.is_ambient),
-                labels: labels.get(&backend.address.ip()).cloned(),
-            });
-            agent_translate::exports::subsets::add_subsets(
-                local,
-                &agent_translate::routing::destination_rules(&source.destination_rules, &self.settings),
-                &labels,
-            );
-        } else {
+        if self.objects.is_none() {
             listing::keep_published(local, |id| view.exports.get(id)?.get(&facts.cluster).map(AsRef::as_ref));
         }
-        agent_translate::security::shared::share_policies(local, source);
-        let policies = SecurityPolicies {
-            shared: self.shared_policies.clone(),
-            ..self.settings.security_policies(source, &facts.trust_domain)
+        let input = ExportInput {
+            facts,
+            objects: source,
+            mesh: self.objects.as_ref(),
+            shared_policies: &self.shared_policies,
         };
-        agent_translate::exports::authorization::add_gateway_access(local, source, &policies);
+        self.translator.complete_exports(local, lister, input);
     }
 
     /// Translates the resources, and publishes the result if it has changed.
-    pub(super) fn publish(&mut self, source: &SourceState, federation: &PublishedConfig, started: Instant) {
+    pub(super) fn publish(&mut self, source: &SourceState, imports: &PublishedIr, started: Instant) {
         let jwks = &Arc::clone(&self.jwks.borrow_and_update());
         let contents = &Arc::clone(&self.contents.borrow_and_update());
         let envoys = &Arc::clone(&self.envoys.borrow_and_update());
         // Without the JWKS, running proxies would reject valid tokens after a restart of the agent.
         let has_jwks = self.translations.borrow().is_some()
             || jwks::urls(source).iter().all(|url| jwks.contains_key(url));
-        let Some(mesh) = self.objects.as_ref().filter(|_| source.loaded && has_jwks) else { return };
+        if !source.loaded || !has_jwks {
+            return;
+        }
+        let Some(mesh) = &self.objects else { return };
         let translation = self.translator.translate(Input {
             objects: &source.objects,
             mesh,
-            federation: &federation.config,
+            clusterset: &imports.ir.clusterset,
             shared_policies: &self.shared_policies,
             jwks,
             contents,
             envoys,
         });
-        self.ir.set(Arc::clone(&translation.ir), federation.sequence, started);
+        self.ir.set(Arc::clone(&translation.ir), imports.sequence, started);
         self.translations.send_if_modified(|last| last.replace(translation.into()) != *last);
     }
 }

@@ -1,15 +1,14 @@
 //! Tells the east-west gateways which tunnels virtual machines may open.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 
-use agent_ambient::Member;
 use agent_api::node::machine_directory_server::MachineDirectory;
 use agent_api::node::{Machine, Machines, MachinesRequest};
-use agent_ir::{Backend, Ir, NodePod, WorkloadClass};
-use agent_policy::{Call, Connection, EffectivePolicies, Sent, Verdict};
-use agent_xds::Workload;
+use agent_ir::{ClientView, Ir, Workload, WorkloadClass};
+use agent_policy::{Call, Connection, Domain, EffectivePolicies, Sent, Verdict};
+use agent_xds::ProxyAccount;
 use futures::StreamExt;
 use futures::future::ready;
 use futures::stream::BoxStream;
@@ -25,7 +24,7 @@ impl MachineDirectory for NodeControlService {
     async fn watch(&self, request: Request<MachinesRequest>) -> Result<Response<Self::WatchStream>, Status> {
         let caller = request
             .extensions()
-            .get::<Workload>()
+            .get::<ProxyAccount>()
             .ok_or_else(|| Status::unauthenticated("a token is required"))?;
         let mut last = None;
         let changes = WatchStream::new(self.mesh.clone()).filter_map(move |published| {
@@ -47,47 +46,46 @@ impl MachineDirectory for NodeControlService {
 
 fn directory(ir: &Ir) -> Machines {
     let machines: Vec<_> = ir.nodes.keys().filter_map(|name| ir.machine(name)).collect();
-    let targets = ir
-        .backends
-        .values()
-        .take_while(|_| !machines.is_empty())
-        .flat_map(|backend| backend.port.targets().map(move |target| (target, backend)));
-    let endpoints: BTreeMap<_, _> = targets
-        .filter(|(target, _)| target.cluster == ir.federation.cluster)
-        .map(|(target, backend)| (target.address, backend))
-        .collect();
-    let policies = endpoints.iter().filter_map(|(endpoint, backend)| {
-        Some((*endpoint, ir.policies.get(&class(ir, backend, endpoint.ip())?)))
-    });
+    let views = machines.iter().map(|(machine, _)| ir.for_workload(machine));
+    let common = views.clone().take(1).flat_map(|view| view.layers().common.values());
+    let backends = common
+        .chain(views.flat_map(ClientView::own_backends))
+        .filter(|backend| backend.id.domain != Domain::External);
+    let local = backends
+        .flat_map(|backend| backend.port.endpoints())
+        .filter(|endpoint| endpoint.cluster == ir.trust().cluster);
+    let endpoints: BTreeMap<_, _> =
+        local.map(|endpoint| (endpoint.address, endpoint.workload.as_deref())).collect();
+    let policies = endpoints
+        .iter()
+        .filter_map(|(address, &workload)| Some((*address, ir.policies.get(&class(ir, workload?)?))));
     let by_address: Vec<_> = policies.filter(|(_, policies)| policies.http.reads_addresses()).collect();
     Machines {
         machines: machines
             .iter()
-            .filter_map(|(pod, entry)| Some((entry.key_hash.clone()?, machine(ir, pod, &by_address)?)))
+            .filter_map(|(pod, entry)| Some((entry.key_hash.clone()?, machine(ir, pod, &by_address))))
             .collect(),
         endpoints: endpoints.keys().map(ToString::to_string).collect::<BTreeSet<_>>().into_iter().collect(),
     }
 }
 
-/// What selects the policies of a target. The Deployment of an ingress gateway is its workload.
-fn class(ir: &Ir, backend: &Backend, address: IpAddr) -> Option<WorkloadClass> {
-    let workload = backend.workloads.get(&address)?;
-    match ir.pods.get(&address) {
-        Some(pod) => {
-            Some(WorkloadClass::Pods(workload.namespace.parse().ok()?, Some(Arc::clone(&pod.labels))))
-        }
-        None => Some(ir.ingress(&format!("{}/{}", workload.namespace, workload.name))?.class.clone()),
+/// What selects the policies of an endpoint. The Deployment of an ingress gateway is the name of its workload.
+fn class(ir: &Ir, workload: &Workload) -> Option<WorkloadClass> {
+    if workload.mode.has_proxy() {
+        return Some(workload.class());
     }
+    Some(ir.ingress(&format!("{}/{}", workload.namespace, workload.info.name))?.class.clone())
 }
 
 /// A tunnel hides the address of the machine. So policies that read addresses must allow all its traffic with the real one.
-fn machine(ir: &Ir, pod: &NodePod, by_address: &[(SocketAddr, Arc<EffectivePolicies>)]) -> Option<Machine> {
-    let (id, source) = (Member::new(ir, pod)?.id, pod.addresses.first().copied());
+fn machine(ir: &Ir, pod: &Workload, by_address: &[(SocketAddr, Arc<EffectivePolicies>)]) -> Machine {
+    let (id, source) = (&pod.id, pod.addresses.first().copied());
     let denied = by_address.iter().filter_map(|(endpoint, policies)| {
-        let connection = Connection { source, destination: Some(endpoint.ip()), server_name: None };
+        let connection =
+            Connection { source, destination: Some(endpoint.ip()), server_name: None, serial: None };
         let call =
-            Call { client: Some(&id), port: endpoint.port().try_into().ok()?, sent: Sent::Any, connection };
-        (policies.decide(&ir.federation.trust_domain, call).verdict != Verdict::Allowed).then_some(endpoint)
+            Call { client: Some(id), port: endpoint.port().try_into().ok()?, sent: Sent::Any, connection };
+        (policies.decide(&ir.trust().trust_domain, call).verdict != Verdict::Allowed).then_some(endpoint)
     });
     let denied: Vec<_> = denied.collect();
     let others = || denied.iter().map(|endpoint| endpoint.ip()).filter(|address| Some(*address) != source);
@@ -96,5 +94,5 @@ fn machine(ir: &Ir, pod: &NodePod, by_address: &[(SocketAddr, Arc<EffectivePolic
         .values()
         .filter(|waypoint| others().any(|address| waypoint.addresses.contains(&address)));
     let all = routing.flat_map(|waypoint| &waypoint.endpoints).chain(denied.iter().copied());
-    Some(Machine { identity: id.to_string(), denied: all.map(ToString::to_string).collect() })
+    Machine { identity: id.to_string(), denied: all.map(ToString::to_string).collect() }
 }

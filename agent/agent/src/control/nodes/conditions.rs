@@ -30,15 +30,14 @@ impl PodConditions {
                 .and_then(|published| published.ir.nodes.get(proxy).cloned());
             let (redirected, mut has_failed) = (reported.borrow_and_update().redirected.clone(), false);
             for (uid, pod) in node.iter().flat_map(|node| &node.pods) {
-                let Some(&status) =
-                    redirected.get(uid).filter(|status| pod.network.condition != Some(**status))
-                else {
+                let condition = pod.network.as_ref().and_then(|network| network.condition);
+                let Some(&status) = redirected.get(uid).filter(|status| condition != Some(**status)) else {
                     continue;
                 };
                 if let Err(error) =
                     pod_condition::set(&self.0, pod.namespace.as_str(), &pod.name, uid, status).await
                 {
-                    tracing::warn!(namespace = %pod.namespace, pod = pod.name, error = %chain(&error), "cannot set the ambient condition, retrying");
+                    tracing::warn!(namespace = %pod.namespace, pod = %pod.name, error = %chain(&error), "cannot set the ambient condition, retrying");
                     has_failed = true;
                 }
             }

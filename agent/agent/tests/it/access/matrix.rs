@@ -26,7 +26,10 @@ async fn each_kind_of_rule_decides_about_each_kind_of_client() {
     let mut target = Target::start().await;
     let (east, west, partner) = (target.east(), Ca(Arc::clone(&target.sidecar.west.0)), Ca::new("partner"));
     let revoked = "spiffe://west.lab/ns/shop/sa/revoked";
-    let bundle = target.sidecar.gateways.bundles.get_mut(&"west.lab".parse().unwrap()).unwrap();
+    let bundle = Arc::make_mut(&mut target.sidecar.gateways.trust)
+        .bundles
+        .get_mut(&"west.lab".parse().unwrap())
+        .unwrap();
     bundle.revoked = [Revoked::Identity(revoked.parse().unwrap())].into();
 
     let from = |principal: &str| json!([{ "from": [{ "source": { "principals": [principal] } }] }]);

@@ -42,7 +42,7 @@ impl Server {
             proxy_protocol: false,
             traits: Default::default(),
         };
-        mesh.gateways.ingress.insert(id.clone(), route);
+        mesh.gateways.exports.insert(id.clone(), route);
         mesh.add_endpoints("shop", port_name, &[listen]);
         mesh.translate(&[]);
         let inbound = Inbound {
@@ -120,7 +120,7 @@ async fn standalone_envoy_sends_no_greeting_to_a_denied_client() {
         server
             .mesh
             .gateways
-            .ingress
+            .exports
             .values_mut()
             .for_each(|route| route.scope = ExportScope::Clusters([].into()));
         server.mesh.publish(&server.envoy, &[]).await;

@@ -20,7 +20,7 @@ fn clients_use_mtls_only_for_the_ports_of_a_machine_that_has_joined() {
     let config = Cluster::new([machine("one", "192.0.2.1"), pending]).config();
     assert_eq!(
         ["192.0.2.1:5432", "192.0.2.1:22", "192.0.2.2:5432"]
-            .map(|address| config.route(parse(address)).is_some()),
+            .map(|address| config.route("demo/web", parse(address)).is_some()),
         [true, false, false]
     );
 }

@@ -11,7 +11,7 @@ use std::process::{Child, Command};
 use std::time::Instant;
 
 use agent_agent::control::nodes::PodConditions;
-use agent_data_plane::GatewayConfig;
+use agent_ir::Clusterset;
 use agent_kubernetes::connect::{ClientOptions, connect};
 use federation_model::testing::parse;
 use federation_trust::bundle_set::bundle_to_pem;
@@ -47,7 +47,7 @@ struct Mesh {
     /// The node proxies of `web` and of `db`.
     proxies: Vec<Child>,
     cluster: Cluster,
-    federation: GatewayConfig,
+    federation: Clusterset,
     agent: TlsServer,
     api: FakeApi,
     directory: tempfile::TempDir,
@@ -100,9 +100,12 @@ impl Mesh {
         )
     }
 
-    /// The command for a binary of this build, with `config` in the file `name`.
+    /// The command for a binary of this build, with `config` in the file `name`. `ISTHMUS_NODE` names the node proxy of another release.
     fn command(&self, binary: &str, name: &str, config: &str) -> Command {
-        let binary = Path::new(env!("CARGO_BIN_EXE_isthmus-agent")).with_file_name(binary);
+        let binary = match std::env::var_os("ISTHMUS_NODE") {
+            Some(other) if binary == "isthmus-node" => PathBuf::from(other),
+            _ => Path::new(env!("CARGO_BIN_EXE_isthmus-agent")).with_file_name(binary),
+        };
         assert!(binary.exists(), "{} does not exist; run `make programs`", binary.display());
         let mut command = Command::new(binary);
         command.arg("--config").arg(self.write(name, &format!("http_listen = '127.0.0.1:0'\n{config}")));

@@ -10,7 +10,7 @@ use crate::support::resources::{resource, service};
 const ENVOY: &str = "10.0.0.9:15008";
 
 /// Only `web` uses the waypoint.
-fn cluster(resources: Vec<Value>) -> Cluster {
+pub(super) fn cluster(resources: Vec<Value>) -> Cluster {
     let listener = json!({"name": "mesh", "port": 15008, "protocol": "HBONE"});
     let mut gateway =
         resource("Gateway", "way", json!({"gatewayClassName": "isthmus-waypoint", "listeners": [listener]}));
@@ -65,7 +65,7 @@ fn clients_use_a_waypoint_only_if_it_serves_all_endpoints() {
     let target = |protocol, endpoints: &[_]| {
         let route = cluster(service("web", "10.96.0.1", (protocol, 80), endpoints))
             .config()
-            .route(parse("10.96.0.1:80"))
+            .route("demo/web", parse("10.96.0.1:80"))
             .unwrap();
         route.http.as_ref()?.port.targets().next().map(|target| target.address)
     };

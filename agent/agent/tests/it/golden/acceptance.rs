@@ -26,7 +26,7 @@ use tonic::transport::Server;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::agent::Agent;
-use super::outputs::{encode, nodes};
+use super::outputs::{encode_fresh, nodes};
 use super::{CASES, resources};
 use crate::support::certificates::WebCa;
 use crate::support::envoy::Envoy;
@@ -87,7 +87,7 @@ impl Stream {
                     ResourceType::Extension | ResourceType::Endpoint => {}
                     _ => awaited.extend(all.values().map(|resource| resource.version.to_string())),
                 }
-                (kind, Resources::shared(all))
+                (kind, Resources::shared(all.into()))
             });
             let responses = self.session.on_snapshot(Snapshot::new(listed).into());
             self.send(responses);
@@ -147,10 +147,8 @@ fn envoy_accepts_the_resources_of_all_cases() {
             let (mut stream, mut accepted) =
                 (within_deadline(streams.recv()).await.unwrap(), BTreeSet::new());
             for (case, results) in &all {
-                let snapshot = encode(results, proxy, &node);
-                if accepted
-                    .insert(ResourceType::ALL.map(|kind| snapshot.resources(kind).version().to_owned()))
-                {
+                let snapshot = encode_fresh(results, proxy, &node);
+                if accepted.insert(ResourceType::ALL.map(|kind| snapshot.resources(kind).version())) {
                     stream.apply(&snapshot, &certificates, &format!("{proxy} in {case}")).await;
                 }
             }

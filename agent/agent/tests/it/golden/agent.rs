@@ -5,17 +5,16 @@ use std::time::Duration;
 
 use agent_data_plane::ServicePortId;
 use agent_data_plane::sidecars::OutboundTrafficPolicy;
-use agent_exports::listing::{EndpointLister, EndpointPod};
+use agent_exports::listing::EndpointLister;
 use agent_exports::{ClusterFacts, LocalView, derive_local_view};
 use agent_imports::policy::effective_policies;
 use agent_imports::{DesiredState, FailoverContext, PlanConfig, Planner, VipView};
 use agent_inject::ambient::MODE_LABEL;
 use agent_ir::PodNetwork;
 use agent_policy::telemetry::Provider;
-use agent_policy::{Authorizer, AuthorizerProtocol, SecurityPolicies, Semantics};
+use agent_policy::{Authorizer, AuthorizerProtocol, Semantics};
 use agent_translate::cluster::AmbientSettings;
-use agent_translate::workloads::peer_authentication::{PeerPolicies, Peers};
-use agent_translate::{MeshSettings, Translation, Translator};
+use agent_translate::{ExportInput, MeshSettings, Translation, Translator};
 use federation_model::bundle::CaCertificate;
 use federation_model::testing::{self, parse};
 use federation_model::{
@@ -103,7 +102,7 @@ impl Agent {
             FailoverInputs { policies: effective_policies(&east.objects.policies), ..Default::default() };
         let failover = FailoverContext { inputs: inputs.into(), ..FailoverContext::default() };
         let desired = self.planner.plan(&view, &exports, &config, &failover);
-        let translation = east.translate(&mut self.translator, desired.gateway.clone());
+        let translation = east.translate(&mut self.translator, desired.clusterset.clone());
         Results { exports, desired, translation }
     }
 
@@ -115,26 +114,13 @@ impl Agent {
             pod_vips: true,
         };
         let mut local = derive_local_view(&resources.objects, &facts);
-        let source = &resources.objects;
-        let policies = PeerPolicies::new(&source.peer_authentications, &self.settings.root);
-        let (peers, labels) =
-            (Peers::new(&resources.mesh, &policies, &facts.trust_domain), resources.mesh.pod_labels());
-        EndpointLister::default().apply(&mut local, &facts.trust_domain, |backend| EndpointPod {
-            identity: peers.identity(&backend.address).cloned(),
-            is_ambient: peers.0.get(&backend.address.ip()).is_some_and(|peer| peer.is_ambient),
-            labels: labels.get(&backend.address.ip()).cloned(),
-        });
-        agent_translate::exports::subsets::add_subsets(
-            &mut local,
-            &agent_translate::routing::destination_rules(&source.destination_rules, &self.settings),
-            &labels,
-        );
-        agent_translate::security::shared::share_policies(&mut local, source);
-        let policies = SecurityPolicies {
-            shared: resources.shared_policies.clone(),
-            ..self.settings.security_policies(source, &facts.trust_domain)
+        let input = ExportInput {
+            facts: &facts,
+            objects: &resources.objects,
+            mesh: Some(&resources.mesh.clone().into()),
+            shared_policies: &resources.shared_policies,
         };
-        agent_translate::exports::authorization::add_gateway_access(&mut local, source, &policies);
+        self.translator.complete_exports(&mut local, &mut EndpointLister::default(), input);
         local
     }
 

@@ -1,8 +1,10 @@
 //! `explain`, `analyze` and `authz` agree with the resources of Envoy.
 
 use agent_policy::Semantics;
+use serde_json::{Value, json};
 
-use super::outputs::{Outputs, outputs};
+use super::agent::Agent;
+use super::outputs::{Outputs, outputs, pages};
 
 async fn translate(case: &str) -> Outputs {
     outputs(case, Semantics::Isthmus).await
@@ -46,4 +48,39 @@ async fn unknown_provider_denies_in_envoy_and_in_diagnostics() {
     assert!(outputs["sidecar ecds access_deny"].to_string().contains("policy[custom]"));
     assert_eq!(outputs["authz demo/web from shop/cart"][0]["decisions"][0]["verdict"], "refused");
     assert!(outputs["analyze"].to_string().contains("spec.provider.name"));
+}
+
+#[tokio::test]
+async fn explain_shows_plaintext_only_for_the_clients_that_send_it() {
+    for (case, pod, source) in [
+        ("sidecar/tls_disabled_for_client", "shop/cart", Some("DestinationRule shop/web")),
+        ("sidecar/tls_disabled_for_client", "demo/web-1", None),
+        ("ambient/tls_disabled_for_client", "shop/till", Some("DestinationRule shop/web")),
+        ("ambient/origination_for_client", "shop/till", None),
+    ] {
+        let port = explain(case, "demo/web", pod).await;
+        assert_eq!(
+            (port["targets"][0]["mtls"].is_null(), port["sources"][0].as_str()),
+            (source.is_some(), source),
+            "{case}: {port}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn explain_shows_plaintext_for_a_host_that_the_sidecar_resource_leaves_out() {
+    let port = explain("sidecar/egress_hosts", "demo/db", "shop/cart").await;
+    assert_eq!(
+        (&port["targets"][0]["address"], &port["targets"][0]["mtls"]),
+        (&json!("ORIGINAL-DESTINATION:5432"), &Value::Null)
+    );
+    assert_eq!(port["sources"], json!(["Sidecar shop/default"]));
+    assert!(explain("sidecar/egress_hosts", "demo/db", "shop/till").await["targets"][0]["mtls"].is_string());
+}
+
+/// The first port of a service, with Istio's semantics.
+async fn explain(case: &str, service: &str, pod: &str) -> Value {
+    let resources = super::resources(case);
+    let translation = Agent::new(&resources, Semantics::Istio).apply(&resources).translation;
+    pages(&translation).await.get(service, &[("pod", pod)]).await[0].take()
 }

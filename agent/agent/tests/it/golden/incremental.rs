@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use agent_policy::Semantics;
-use agent_xds::encoder::{Encoder, PodDestinations};
+use agent_xds::encoder::Encoder;
 use agent_xds::{ResourceType, Snapshot};
 use proptest::prelude::*;
 use proptest::sample::{Index, select, subsequence};
@@ -11,21 +11,23 @@ use proptest::test_runner::RngSeed;
 use serde_json::{Value, json};
 
 use super::agent::{Agent, Results};
-use super::outputs::nodes;
+use super::outputs::{encode, nodes};
 use super::{CASES, resources};
 
-struct Pipeline(Agent, Encoder, PodDestinations);
+struct Pipeline(Agent, Encoder);
 
 impl Pipeline {
     fn new(semantics: Semantics) -> Self {
-        let mut pods = PodDestinations::default();
-        pods.add(&["10.1.0.2:8080".to_owned()]);
-        Self(Agent::new(&[], semantics), Encoder::default(), pods)
+        Self(Agent::new(&[], semantics), Encoder::default())
     }
 
     fn apply(&mut self, resources: &[Value]) -> (Results, [Snapshot; 7]) {
         let results = self.0.apply(resources);
-        let snapshots = nodes().map(|(_, node)| self.1.encode(&results.translation.ir, &node, &mut self.2));
+        let snapshots = nodes().map(|(name, node)| {
+            let mut envoy = self.1.connect(node);
+            envoy.request_clusters(&["10.1.0.2:8080".to_owned()]);
+            encode(&mut self.1, &results, name, envoy)
+        });
         (results, snapshots)
     }
 }

@@ -5,13 +5,15 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use agent_ambient::Changes;
+use agent_ir::{GatewayEncoder, Ir};
 use agent_objects::source_state::Problem;
 use agent_policy::Semantics;
 use agent_translate::analysis::Inventory;
 use agent_translate::status::RouteStatuses;
 use agent_translate::{Translation, analysis};
 use agent_xds::encoder::Encoder;
-use agent_xds::{MeshSender, NodeInfo, ResourceType, Snapshot};
+use agent_xds::session::Acknowledgement;
+use agent_xds::{EnvoyState, MeshSender, NodeInfo, ResourceType, Snapshot};
 use serde_json::{Value, json};
 
 use super::agent::{Agent, Results, decode};
@@ -42,13 +44,32 @@ pub(super) fn nodes() -> [(&'static str, NodeInfo); 7] {
     ]
 }
 
-/// The resources of an Envoy that has just connected.
-pub(super) fn encode(results: &Results, name: &str, node: &NodeInfo) -> Snapshot {
-    let ir = &results.translation.ir;
+/// The resources of an Envoy that has accepted its EnvoyFilters.
+pub(super) fn encode(
+    encoder: &mut Encoder,
+    results: &Results,
+    name: &str,
+    mut envoy: EnvoyState,
+) -> Snapshot {
+    let mut ir = Arc::clone(&results.translation.ir);
     if name == "imports" {
-        return Encoder::default().encode_imports(&ir.federation, node);
+        ir = Ir::without_mesh(Arc::clone(&ir.clusterset), &mut Default::default()).into();
     }
-    agent_xds::encoder::first_snapshot(ir, node)
+    let mut snapshot = encoder.encode(&ir, &mut envoy);
+    envoy.customize(&ir, &mut snapshot.clone());
+    envoy.acknowledge_listeners(
+        &Acknowledgement::Ack { kind: ResourceType::Listener, version: String::new() },
+        Some(true),
+    );
+    envoy.customize(&ir, &mut snapshot);
+    snapshot
+}
+
+/// The same without cached resources.
+pub(super) fn encode_fresh(results: &Results, name: &str, node: &NodeInfo) -> Snapshot {
+    let mut encoder = Encoder::default();
+    let envoy = encoder.connect(node.clone());
+    encode(&mut encoder, results, name, envoy)
 }
 
 pub(super) async fn outputs(case: &str, semantics: Semantics) -> Outputs {
@@ -75,7 +96,7 @@ pub(super) async fn outputs(case: &str, semantics: Semantics) -> Outputs {
 fn envoys(results: &Results) -> Outputs {
     let mut outputs = Outputs::new();
     for (proxy, node) in nodes() {
-        let snapshot = encode(results, proxy, &node);
+        let snapshot = encode_fresh(results, proxy, &node);
         if snapshot.resources(ResourceType::Listener).iter().next().is_none() {
             continue;
         }
@@ -90,7 +111,8 @@ fn envoys(results: &Results) -> Outputs {
 
 /// The exports, DNS records and the configuration of east-west gateways.
 fn clusterset(Results { exports, desired, .. }: &Results) -> Vec<Output> {
-    let mut outputs = vec![("east-west gateway".to_owned(), json!(desired.gateway))];
+    let mut outputs =
+        vec![("east-west gateway".to_owned(), json!(GatewayEncoder::default().encode(&desired.clusterset)))];
     outputs.extend(
         exports.exports.iter().map(|(id, own)| (format!("published export {id}"), json!(own.export))),
     );

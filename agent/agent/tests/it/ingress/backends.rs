@@ -110,7 +110,7 @@ async fn endpoints_with_a_sidecar_and_other_clusters_get_mtls() {
     let imported = port("demo/web", 15_001);
     let targets = [vec![gateway_target(address, "west", &imported)]];
     let imported_port = egress("240.240.0.1", AppProtocol::Undeclared, targets);
-    gateway.gateways.egress.insert(imported, imported_port);
+    gateway.gateways.imports.insert(imported, imported_port);
     let import =
         json!({"group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": "web", "port": 15001});
     let routes = hosts(&[("here", to(&[("web", 1)])), ("all", json!([{"backendRefs": [import]}]))]);

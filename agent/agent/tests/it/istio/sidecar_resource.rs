@@ -97,7 +97,7 @@ async fn trust_domain_aliases_extend_principals_but_not_to_gateways() {
         .cluster
         .extend([yaml(INGRESS, &[&application]), service("own", "None", ("http", 80), &[inbound])].concat());
     let exported = port("demo/own", 80);
-    sidecar.gateways.ingress.insert(exported.clone(), crate::access::exported_route());
+    sidecar.gateways.exports.insert(exported.clone(), crate::access::exported_route());
     let (west, gateway) = (
         "spiffe://west.lab/ns/demo/sa/web",
         federation_trust::infra::gateway_id(&"west.lab".parse().unwrap()).to_string(),

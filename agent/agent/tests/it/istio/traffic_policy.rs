@@ -1,6 +1,6 @@
 //! Settings of DestinationRules.
 
-use agent_data_plane::proxy_imports::ClusterLocality;
+use agent_ir::ClusterLocality;
 
 use super::*;
 use crate::support::backend::Backend;
@@ -84,7 +84,7 @@ DestinationRule web:
 async fn locality_settings_prefer_the_zone_of_the_client() {
     let mut sidecar = sidecar().await;
     let locality = ClusterLocality { network: "east".parse().unwrap(), region: None, zone: "a".parse().ok() };
-    sidecar.gateways.proxies.localities = std::sync::Arc::new([("east".parse().unwrap(), locality)].into());
+    sidecar.gateways.localities = std::sync::Arc::new([("east".parse().unwrap(), locality)].into());
     for slice in sidecar.cluster.iter_mut().filter(|resource| resource["kind"] == "EndpointSlice") {
         slice["endpoints"][0]["zone"] = if slice["metadata"]["name"] == "web-1" { "a" } else { "b" }.into();
     }

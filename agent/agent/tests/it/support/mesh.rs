@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use agent_agent::control::{Gateways, RequestLimits};
-use agent_data_plane::GatewayConfig;
 use agent_envoy_api::envoy::service::accesslog::v3::access_log_service_server::AccessLogServiceServer;
 use agent_envoy_api::envoy::service::metrics::v3::metrics_service_server::MetricsServiceServer;
 use agent_envoy_api::envoy::service::ratelimit::v3::rate_limit_service_server::RateLimitServiceServer;
+use agent_ir::Clusterset;
 use agent_translate::{Translation, Translator};
 use agent_xds::{
     AdsService, MeshReceiver, MeshSender, PlainTextClients, PlainTextLog, TrafficCollector, XdsServer,
@@ -45,7 +45,7 @@ pub struct Mesh {
     pub cluster: Vec<Value>,
     /// The addresses of services, by their name.
     pub addresses: BTreeMap<String, IpAddr>,
-    pub gateways: GatewayConfig,
+    pub gateways: Clusterset,
     changes: u32,
     /// What pods receive: their address, and the path.
     pub received: mpsc::UnboundedReceiver<(IpAddr, String)>,
@@ -185,7 +185,7 @@ impl Mesh {
         // Only a new sequence number shows when Envoy has the IR.
         self.changes += 1;
         let domain = format!("change-{}.lab", self.changes).parse().unwrap();
-        self.gateways.cluster_domains.insert(domain, self.gateways.cluster.clone());
+        Arc::make_mut(&mut self.gateways.trust).cluster_domains.insert(domain, "east".parse().unwrap());
         let sequence = self.agent.config.set(self.gateways.clone());
         let translation = Resources::decode(self.cluster.iter().chain(resources))
             .translate(&mut self.translator, self.gateways.clone());

@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use agent_data_plane::GatewayConfig;
 use agent_data_plane::sidecars::PortSet;
 use agent_data_plane::workload_info::WorkloadInfo;
 use agent_inject::istio::{self, ProxyConfig};
+use agent_ir::Clusterset;
 use agent_manifests::yaml::{self, Node};
 use agent_objects::{Document, KINDS, LocalObjects, ObjectKey, RouteObject};
 use agent_policy::{AuthorizationPolicy, ByNamespace};
@@ -62,7 +62,7 @@ pub fn settings() -> MeshSettings {
 }
 
 /// Translates resources, and publishes the IR.
-pub fn publish(sender: &MeshSender, resources: &[Value], federation: GatewayConfig) -> Translation {
+pub fn publish(sender: &MeshSender, resources: &[Value], federation: Clusterset) -> Translation {
     let translation = Resources::decode(resources).translate(&mut Translator::new(settings()), federation);
     sender.set(Arc::clone(&translation.ir), 1, Instant::now());
     translation
@@ -93,13 +93,13 @@ impl Resources {
     }
 
     /// Translates once to learn which Secrets are missing, and again with that answer.
-    pub fn translate(mut self, translator: &mut Translator, federation: GatewayConfig) -> Translation {
+    pub fn translate(mut self, translator: &mut Translator, federation: Clusterset) -> Translation {
         let (mesh, federation) = (&self.mesh.into(), &federation.into());
         let mut translate = |contents: &Contents| {
             translator.translate(Input {
                 objects: &self.objects,
                 mesh,
-                federation,
+                clusterset: federation,
                 shared_policies: &self.shared_policies,
                 jwks: &Arc::default(),
                 contents: &contents.clone().into(),

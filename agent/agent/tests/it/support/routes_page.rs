@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 
 use agent_agent::diagnostics;
-use agent_data_plane::GatewayConfig;
+use agent_ir::Clusterset;
 use agent_xds::{MeshReceiver, MeshSender, PlainTextClients};
 use serde_json::Value;
 use tokio::net::TcpListener;
@@ -15,7 +15,7 @@ pub struct RoutesPage {
 
 impl RoutesPage {
     /// Serves the pages about these resources.
-    pub async fn for_resources(resources: &[Value], federation: GatewayConfig) -> Self {
+    pub async fn for_resources(resources: &[Value], federation: Clusterset) -> Self {
         let sender = MeshSender::default();
         super::resources::publish(&sender, resources, federation);
         Self::start(sender.subscribe()).await

@@ -138,8 +138,8 @@ impl Sidecar {
         let local = plain_target(self.start_pod(pod).await);
         let targets = vec![local, gateway_target(address, "west", &id)];
         let listener = egress(&unused_address().to_string(), AppProtocol::Http, [targets]);
-        self.addresses.entry(name.to_owned()).or_insert(listener.vip[0]);
-        self.gateways.egress.insert(id, listener);
+        self.addresses.entry(name.to_owned()).or_insert(listener.port.vip[0]);
+        self.gateways.imports.insert(id, listener);
         calls
     }
 

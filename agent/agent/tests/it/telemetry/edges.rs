@@ -102,8 +102,8 @@ async fn imports_and_edges_have_the_same_failures() {
     let refusing = vec![plain_target((unused_address(), 1).into())];
     for (name, targets) in [("api", targets), ("down", refusing)] {
         let import = egress(&unused_address().to_string(), AppProtocol::Http, [targets]);
-        sidecar.addresses.insert(name.to_owned(), import.vip[0]);
-        sidecar.gateways.egress.insert(port(&format!("demo/{name}"), PORT), import);
+        sidecar.addresses.insert(name.to_owned(), import.port.vip[0]);
+        sidecar.gateways.imports.insert(port(&format!("demo/{name}"), PORT), import);
     }
     sidecar.agent.config.set(sidecar.gateways.clone());
     apply(&mut sidecar, &[]).await;

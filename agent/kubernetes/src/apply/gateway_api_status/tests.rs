@@ -1,7 +1,7 @@
 //! The writer with a fake API server, whose watch a task of the test replaces.
 
 use agent_objects::{Document, HttpRoute, Kind, ObjectKey};
-use agent_translate::translator::translate;
+use agent_translate::testing::{clusterset, translate};
 use federation_kit::drain::{self, DrainTrigger};
 use federation_kit::testing::eventually;
 use http::Method;
@@ -64,7 +64,7 @@ fn observe(fake: &FakeApiServer, path: &str) -> Translation {
     let route = RouteObject::read(&HttpRoute::RESOURCE, &Document::from_json(key.clone(), &json), None);
     let routes = route.map(|route| ((&HttpRoute::RESOURCE, key), Arc::new(route)));
     let mesh = MeshObjects { routes: routes.into_iter().collect(), ..MeshObjects::default() };
-    translate(&Default::default(), mesh, agent_data_plane::testing::gateway_config("east"))
+    translate(&Default::default(), mesh, clusterset())
 }
 
 #[tokio::test(start_paused = true)]

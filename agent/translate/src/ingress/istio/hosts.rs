@@ -7,7 +7,7 @@ use std::sync::Arc;
 use agent_objects::{ObjectKey, ServerKind};
 use agent_policy::{
     Action, Client, Clients, Hostname, HttpHosts, HttpMatch, PortRoute, PortRoutes, Redirect, RedirectPort,
-    RouteKind, ServiceRoutes,
+    RouteKind, ServiceRoutes, Source,
 };
 
 use super::Bound;
@@ -70,6 +70,7 @@ fn redirect(gateway: &ObjectKey) -> PortRoutes {
     };
     PortRoutes(vec![PortRoute {
         source: format!("Gateway {gateway}").into(),
+        resource: Source::new("Gateway", gateway),
         kind: RouteKind::VirtualService,
         clients: Clients::All,
         replaces_others: false,

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ResourceType::{Cluster, Endpoint, Listener};
 use agent_envoy_api::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
 use proptest::prelude::*;
 
@@ -13,7 +14,6 @@ use super::super::fixture::{error_detail, format_resource, resource, snapshot};
 use super::super::{Acknowledgement, Session};
 use super::Delta;
 use crate::resource::{ByName, ResourceType, Resources, Snapshot};
-use ResourceType::{Cluster, Endpoint, Listener};
 
 fn format_response(response: &DeltaDiscoveryResponse) -> String {
     let kind = ResourceType::from_type_url(&response.type_url).unwrap().short_name();
@@ -194,7 +194,7 @@ fn response_is_acknowledged_once() {
     let mut stream = Stream::new(&[(Cluster, "a=1")]);
     stream.subscribe(Cluster, "");
     assert!(!stream.session.is_accepted());
-    let version = stream.session.snapshot.resources(Cluster).version().to_owned();
+    let version = stream.session.snapshot.resources(Cluster).version().to_string();
     assert_eq!(stream.ack(Cluster), Some(Acknowledgement::Ack { kind: Cluster, version }));
     assert!(stream.session.is_accepted());
     assert_eq!(stream.ack(Cluster), None);
@@ -294,7 +294,7 @@ proptest! {
                 .iter()
                 .map(|(name, content)| (name.to_string(), resource(&name.to_string(), &content.to_string())))
                 .collect();
-            let all = Resources::shared(by_name);
+            let all = Resources::shared(by_name.into());
             last.advance(&all);
             let with_changes = last.clone();
             if !is_missed {

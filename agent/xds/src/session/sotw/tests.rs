@@ -3,13 +3,13 @@
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
+use ResourceType::{Cluster, Endpoint, Listener, Route};
 use agent_envoy_api::envoy::service::discovery::v3::{DiscoveryRequest, DiscoveryResponse};
 
 use super::super::fixture::{error_detail, format_resource, snapshot};
 use super::super::{Acknowledgement, Session};
 use super::Sotw;
 use crate::resource::ResourceType;
-use ResourceType::{Cluster, Endpoint, Listener, Route};
 
 const NO_RESPONSE: [&str; 0] = [];
 
@@ -122,7 +122,7 @@ fn response_is_acknowledged_once() {
     let mut stream = Stream::new(&[(Cluster, "a=1")]);
     stream.subscribe(Cluster, "");
     assert!(!stream.session.is_accepted());
-    let version = stream.session.snapshot.resources(Cluster).version().to_owned();
+    let version = stream.session.snapshot.resources(Cluster).version().to_string();
     assert_eq!(
         stream.send(stream.request(Cluster, "")).1,
         Some(Acknowledgement::Ack { kind: Cluster, version })

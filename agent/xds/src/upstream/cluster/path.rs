@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use agent_data_plane::proxy_timing::GATEWAY_CONNECTION_DURATION;
-use agent_data_plane::{EgressListener, HTTP_ALPN, Target, Via, proxy_timing};
+use agent_data_plane::{HTTP_ALPN, Via, proxy_timing};
+use agent_ir::{Endpoint, PortEndpoints};
 use federation_model::AppProtocol;
 
 /// Time until an idle HTTP/1.1 connection is closed. It is shorter than the 5 s after which many servers close theirs:
@@ -46,22 +47,24 @@ pub(crate) enum Pool {
 }
 
 impl Path {
-    /// The path to the targets of a port of an imported service. The cluster offers `alpn`.
-    pub(crate) fn of_import(port: &EgressListener, has_gateway_target: bool, alpn: &[&str]) -> Self {
-        if port.targets().all(|target| target.via == Via::Plain) {
+    /// The path to the endpoints of a port of an imported service. The cluster offers `alpn`.
+    pub(crate) fn of_import(port: &PortEndpoints, has_gateway_target: bool, alpn: &[&str]) -> Self {
+        if port.endpoints().all(|endpoint| endpoint.via == Via::Plain) {
             return Self::Direct;
         }
-        let is_outdated = |target: &Target| target.remote.as_ref().is_some_and(|remote| remote.is_outdated);
+        let is_outdated =
+            |endpoint: &Endpoint| endpoint.remote.as_ref().is_some_and(|remote| remote.is_outdated);
         let selection = match has_gateway_target {
             true => Selection::Gateway,
-            false if port.targets().any(is_outdated) => Selection::ProxyWithOutdatedList,
+            false if port.endpoints().any(is_outdated) => Selection::ProxyWithOutdatedList,
             false => Selection::Proxy,
         };
-        let is_distant = proxy_timing::is_distant(port);
+        let is_distant = proxy_timing::is_distant(port.connect_timeout);
         let is_http = port.app == AppProtocol::Http || alpn.contains(&HTTP_ALPN);
-        let keeps = |target: &Target| target.remote.as_ref().is_some_and(|it| it.class.keeps_connections());
+        let keeps =
+            |endpoint: &Endpoint| endpoint.remote.as_ref().is_some_and(|it| it.class.keeps_connections());
         let pool = match is_distant && is_http {
-            true if port.targets().all(keeps) => Pool::Kept,
+            true if port.endpoints().all(keeps) => Pool::Kept,
             true => Pool::Announced,
             false => Pool::Unannounced,
         };

@@ -1,14 +1,14 @@
 use agent_data_plane::endpoint_selector::EndpointSelector;
-use agent_data_plane::proxy_imports::RemoteEndpoint;
 use agent_data_plane::{ExpectedPeer, HTTP_ALPN, Via, proxy_timing};
+use agent_ir::RemoteEndpoint;
 use federation_model::RoundTrip;
 use federation_model::endpoint_list::{EndpointClass, EndpointId};
 use federation_model::testing::parse;
 
 use super::*;
-use crate::standalone::tests::{render, target};
+use crate::standalone::tests::{cluster, render, target};
 
-fn remote(gateway: &str, keeps_connections: bool) -> Target {
+fn remote(gateway: &str, keeps_connections: bool) -> Endpoint {
     let mut class = EndpointClass::default();
     class.set_keeps_connections(keeps_connections);
     let remote = RemoteEndpoint {
@@ -21,16 +21,12 @@ fn remote(gateway: &str, keeps_connections: bool) -> Target {
     };
     let expect = ExpectedPeer::AnyOfNamespace(parse("demo"));
     let via = Via::Mtls { sni: remote.sni(), trust_domain: parse("west.lab"), expect };
-    Target { remote: Some(remote.into()), ..target(gateway, "west", via) }
+    Endpoint { remote: Some(remote.into()), ..target(gateway, "west", via) }
 }
 
-fn port(app: AppProtocol, round_trip_ms: u32, targets: Vec<Target>) -> EgressListener {
+fn port(app: AppProtocol, round_trip_ms: u32, targets: Vec<Endpoint>) -> PortEndpoints {
     let connect_timeout = proxy_timing::connect_timeout(Some(RoundTrip::from(round_trip_ms * 1_000)));
-    EgressListener { connect_timeout, ..EgressListener::new(app, targets) }
-}
-
-fn cluster(port: &EgressListener) -> cds::Cluster {
-    outbound(&parse("demo/echo:80"), port, &parse("east"))
+    PortEndpoints { connect_timeout, ..PortEndpoints::new(app, targets) }
 }
 
 #[test]

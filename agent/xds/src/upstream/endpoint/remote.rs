@@ -3,8 +3,8 @@
 //! Its first address is a placeholder that fails at once. Envoy then tries the east-west gateways one after the other, the next one after
 //! 300 ms without a TLS handshake (Happy Eyeballs). So a failed gateway does not count against the endpoint.
 
-use agent_data_plane::proxy_imports::RemoteEndpoint;
 use agent_envoy_api::envoy::config::endpoint::v3 as eds;
+use agent_ir::RemoteEndpoint;
 use federation_model::ClusterId;
 
 use crate::common::messages::{address, struct_of};

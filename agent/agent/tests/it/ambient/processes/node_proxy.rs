@@ -1,8 +1,10 @@
 //! Connections of ambient pods.
 
 use std::io::ErrorKind;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use agent_policy::Semantics;
 use federation_kit::testing::eventually;
 use federation_model::revocation::Revoked;
 use federation_model::testing::parse;
@@ -11,6 +13,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::host::{Host, LAST_WORD, RESET, is_open, wait_until_closed};
 use super::{WEB, WEB_SERVICE, isolated, kill, policy, policy_for_account, service, strict};
+use crate::support::resources::resource;
 use crate::support::{DEADLINE, trust_domain, within_deadline};
 
 const OUTSIDER: &str = "10.0.0.9:8080";
@@ -24,6 +27,31 @@ fn strict_pod_accepts_only_mtls() {
         assert!(!mesh.outsider.reaches(WEB).await);
         for address in [WEB, WEB_SERVICE, OUTSIDER] {
             assert!(mesh.db.reaches(address).await, "{address}");
+        }
+    });
+}
+
+#[test]
+fn client_follows_the_tcp_route_of_its_namespace() {
+    isolated(async |mut mesh| {
+        let route = |clients| {
+            let to_outsider = json!([{"route": [{"destination": {"host": "outsider"}}]}]);
+            resource(
+                "VirtualService",
+                "web",
+                json!({"hosts": ["web"], "exportTo": [clients], "tcp": to_outsider}),
+            )
+        };
+        mesh.cluster.semantics = Semantics::Istio;
+        mesh.apply(service("outsider", "10.96.0.2", ("tcp", 80), &[parse(OUTSIDER)]));
+        for (clients, is_routed) in [(".", true), ("shop", false)] {
+            mesh.apply([route(clients)]);
+            let server = if is_routed { &mesh.outsider } else { &mesh.web };
+            let reaches_server = async || {
+                let before = server.accepted.load(Ordering::SeqCst);
+                mesh.db.reaches(WEB_SERVICE).await && server.accepted.load(Ordering::SeqCst) > before
+            };
+            eventually(DEADLINE, reaches_server).await.expect(clients);
         }
     });
 }
@@ -57,7 +85,8 @@ fn policy_closes_only_the_connections_that_it_denies() {
 fn revocation_closes_and_refuses_the_connections_of_an_identity() {
     isolated(async |mut mesh| {
         let mut connection = mesh.db.connect(WEB).await.unwrap();
-        let bundle = mesh.federation.bundles.get_mut(&trust_domain("east")).unwrap();
+        let bundle =
+            Arc::make_mut(&mut mesh.federation.trust).bundles.get_mut(&trust_domain("east")).unwrap();
         bundle.revoked.insert(Revoked::Identity(parse("spiffe://east.lab/ns/demo/sa/db")));
         mesh.apply([]);
         wait_until_closed(&mut connection).await;

@@ -1,49 +1,13 @@
-//! Imported services as Envoys use them, with one target for each listed endpoint of another cluster. East-west gateways do not need
-//! that: they balance connections, and the exporter's gateway selects the endpoint.
+//! The endpoints of other clusters, which a proxy reaches through their east-west gateways.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
+use agent_data_plane::ServicePortId;
+use agent_data_plane::endpoint_selector::EndpointSelector;
 use federation_model::endpoint_list::{EndpointClass, stable_hash};
-use federation_model::ids::{ClusterId, NetworkId, PortName, Region, Zone};
-
-use crate::endpoint_selector::EndpointSelector;
-use crate::{EgressListener, GatewayConfig, ServicePortId, TargetGroup};
-
-/// The part of a [`GatewayConfig`] that only Envoys get.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct ProxyImports {
-    /// The imported TCP ports. Without an entry, Envoys use the targets of the gateways.
-    pub ports: BTreeMap<ServicePortId, Arc<ProxyPort>>,
-    /// Where the clusters are.
-    pub localities: Arc<BTreeMap<ClusterId, ClusterLocality>>,
-}
-
-/// A port of an imported service.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct ProxyPort {
-    /// The targets by priority.
-    pub groups: Arc<Vec<TargetGroup>>,
-    /// Whether a FailoverPolicy sets the priorities.
-    pub has_failover_policy: bool,
-    /// Whether clients prefer endpoints in their zone (`trafficDistribution`).
-    pub prefers_zone: bool,
-    /// Exporters that are unreachable, recovering or being drained.
-    pub impaired: BTreeSet<ClusterId>,
-}
-
-/// Where a cluster is.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ClusterLocality {
-    /// Its network.
-    pub network: NetworkId,
-    /// Its region.
-    pub region: Option<Region>,
-    /// Its zone, if it has only one.
-    pub zone: Option<Zone>,
-}
+use federation_model::ids::PortName;
 
 /// A listed endpoint of another cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -86,14 +50,5 @@ impl fmt::Display for RemoteEndpoint {
             None => self.selector.id.fmt(f)?,
         }
         self.gateways.first().map_or(Ok(()), |gateway| write!(f, " via {gateway}"))
-    }
-}
-
-impl GatewayConfig {
-    /// An imported TCP port with the targets for Envoys.
-    pub fn proxy_port(&self, id: &ServicePortId) -> Option<EgressListener> {
-        let port = self.egress.get(id)?;
-        let groups = self.proxies.ports.get(id).map_or(&port.groups, |port| &port.groups);
-        Some(EgressListener { groups: Arc::clone(groups), ..port.clone() })
     }
 }

@@ -1,0 +1,82 @@
+//! Where a node proxy connects to for one destination address.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use agent_data_plane::{EgressListener, Target};
+use agent_ir::waypoint::{Waypoint, service_name};
+use agent_ir::{Backend, BackendId, Endpoint, PortEndpoints, Priority, Topology};
+use federation_model::{AppProtocol, ClusterId, ServiceId};
+use serde::{Deserialize, Serialize};
+
+/// The targets for one destination address.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Route {
+    /// The service with its DNS name. `None` for the address of a pod.
+    pub service: Option<(ServiceId, Arc<str>)>,
+    /// The targets by priority.
+    pub port: EgressListener,
+    /// The route for HTTP connections, if a waypoint replaces the local targets.
+    pub http: Option<Arc<Self>>,
+    /// The east-west gateways of remote endpoints, by the placeholder address of their target.
+    gateways: BTreeMap<SocketAddr, Vec<SocketAddr>>,
+}
+
+impl Route {
+    /// A route without a service.
+    pub fn to(targets: Vec<Target>) -> Self {
+        let port = EgressListener::new(AppProtocol::Undeclared, targets);
+        Self { service: None, port, http: None, gateways: BTreeMap::new() }
+    }
+
+    /// The route of clients on a node in the cluster `local`.
+    pub(crate) fn new(
+        backend: &Backend,
+        waypoint: Option<&Arc<Waypoint>>,
+        node: &[Topology],
+        local: &ClusterId,
+    ) -> Self {
+        let gateways =
+            |endpoint: &Endpoint| Some((endpoint.address, endpoint.remote.as_ref()?.gateways.clone()));
+        let encode = |port: &PortEndpoints| Self {
+            service: Some((backend.id.port.service.clone(), backend.id.host().into())),
+            port: port.into(),
+            http: None,
+            gateways: port.endpoints().filter_map(gateways).collect(),
+        };
+        let port = backend.preferring(backend.relevant_place(node));
+        let http =
+            waypoint.map(|waypoint| encode(&through(waypoint, port.clone(), &backend.id, local)).into());
+        Self { http, ..encode(&port) }
+    }
+
+    /// The addresses at which a target is reachable, in the order to try them.
+    pub fn addresses<'a>(&'a self, target: &'a Target) -> &'a [SocketAddr] {
+        self.gateways
+            .get(&target.address)
+            .map_or_else(|| std::slice::from_ref(&target.address), Vec::as_slice)
+    }
+}
+
+/// Replaces the local endpoints. The Envoys of the waypoint get the priority and the total weight of the first ones.
+fn through(waypoint: &Waypoint, mut port: PortEndpoints, id: &BackendId, local: &ClusterId) -> PortEndpoints {
+    let count = u32::try_from(waypoint.endpoints.len()).unwrap_or(u32::MAX);
+    let is_local = |endpoint: &Endpoint| endpoint.cluster == *local;
+    let priorities = Arc::make_mut(&mut port.priorities);
+    if priorities.is_empty() {
+        priorities.push(Priority::default());
+    }
+    let first =
+        priorities.iter().position(|priority| priority.endpoints.iter().any(is_local)).unwrap_or_default();
+    for (index, Priority { endpoints }) in priorities.iter_mut().enumerate() {
+        let removed = endpoints.extract_if(.., |endpoint| is_local(endpoint));
+        let total = removed.map(|endpoint| endpoint.weight).fold(0, u32::saturating_add);
+        if index == first {
+            let envoys = waypoint.envoys(service_name(id), local);
+            endpoints.extend(envoys.map(|envoy| Endpoint { weight: (total / count).max(1), ..envoy }));
+        }
+    }
+    priorities.retain(|priority| !priority.endpoints.is_empty());
+    port
+}

@@ -1,0 +1,84 @@
+//! The first part of the IR: trust domains, exports and imports. It needs no pods, routes or Secrets, so east-west gateways get it
+//! without waiting for those.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::num::NonZeroU16;
+use std::sync::Arc;
+
+use agent_data_plane::{IngressRoute, ServicePortId, Trust};
+use agent_policy::{Domain, TrafficPolicy};
+use federation_model::ClusterId;
+
+use crate::{Backend, BackendId, ClusterLocality, PortEndpoints, Priority};
+
+/// Imported service ports.
+pub type Imports = BTreeMap<ServicePortId, Arc<ImportedPort>>;
+
+/// The clusterset, as one cluster sees it. The ServiceExport or ServiceImport of a port has the name of its service.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Clusterset {
+    /// The local cluster, and the trust domains of all clusters.
+    pub trust: Arc<Trust>,
+    /// The east-west gateways of the other clusters.
+    pub gateways: BTreeMap<ClusterId, BTreeSet<SocketAddr>>,
+    /// Where the clusters are.
+    pub localities: Arc<BTreeMap<ClusterId, ClusterLocality>>,
+    /// The local TCP ports that other clusters may connect to.
+    pub exports: BTreeMap<ServicePortId, IngressRoute>,
+    /// The local UDP ports that other clusters may send to.
+    pub udp_exports: BTreeMap<ServicePortId, IngressRoute>,
+    /// The imported TCP ports.
+    pub imports: Imports,
+    /// The imported UDP ports.
+    pub udp_imports: Imports,
+    /// The port of the local east-west gateways for each imported port. Empty if they listen on the VIPs.
+    pub listen_ports: Arc<BTreeMap<ServicePortId, NonZeroU16>>,
+}
+
+/// A port of an imported service, with its exporters in the order of failover.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ImportedPort {
+    /// Has each endpoint that another cluster lists.
+    pub port: PortEndpoints,
+    /// The same priorities with the east-west gateways of other clusters instead of their endpoints.
+    pub by_gateway: Arc<Vec<Priority>>,
+    /// Whether a FailoverPolicy sets the priorities.
+    pub has_failover_policy: bool,
+    /// Whether clients prefer endpoints in their zone (`trafficDistribution`).
+    pub prefers_zone: bool,
+    /// Exporters that are unreachable, recovering or being drained.
+    pub impaired: BTreeSet<ClusterId>,
+}
+
+impl Clusterset {
+    /// A clusterset without services.
+    pub fn new(trust: Trust) -> Self {
+        Self {
+            trust: trust.into(),
+            gateways: BTreeMap::new(),
+            localities: Arc::default(),
+            exports: BTreeMap::new(),
+            udp_exports: BTreeMap::new(),
+            imports: Imports::new(),
+            udp_imports: Imports::new(),
+            listen_ports: Arc::default(),
+        }
+    }
+}
+
+impl ImportedPort {
+    /// A port whose exporters list no endpoints.
+    pub fn new(port: PortEndpoints) -> Self {
+        let by_gateway = Arc::clone(&port.priorities);
+        Self { port, by_gateway, has_failover_policy: false, prefers_zone: false, impaired: BTreeSet::new() }
+    }
+
+    /// The backend without any DestinationRule, for clients in the cluster `local`.
+    pub(crate) fn backend(&self, port: &ServicePortId, local: &ClusterId) -> Backend {
+        let address = self.port.vip.first().copied();
+        let id = BackendId { domain: Domain::Clusterset, port: port.clone(), subset: None, address };
+        let backend = Backend::new(id, self.port.clone(), TrafficPolicy::default());
+        Backend { has_gateway_target: self.port.has_gateway_target(local), ..backend }
+    }
+}

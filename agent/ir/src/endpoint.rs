@@ -1,0 +1,113 @@
+//! The endpoints of a service port, by priority.
+
+mod remote;
+
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use agent_data_plane::{DEFAULT_CONNECT_TIMEOUT, Via};
+use federation_model::{AppProtocol, ClusterId, Zone};
+
+use crate::Workload;
+
+pub use self::remote::RemoteEndpoint;
+
+/// A local pod, an external server, an endpoint of another cluster, or an east-west gateway that stands for all endpoints of its cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Endpoint {
+    /// A placeholder if `remote` is set.
+    pub address: SocketAddr,
+    /// Its share of the traffic in its priority, at least 1.
+    pub weight: u32,
+    /// The cluster that it runs in. External servers have the local cluster.
+    pub cluster: ClusterId,
+    /// Whether clients use mTLS, and the identities that they accept.
+    pub via: Via,
+    /// The zone that it runs in, if known.
+    pub zone: Option<Zone>,
+    /// Set for a local pod or virtual machine behind a Service.
+    pub workload: Option<Arc<Workload>>,
+    /// Set for a listed endpoint of another cluster.
+    pub remote: Option<Arc<RemoteEndpoint>>,
+}
+
+/// Endpoints with the same priority.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Priority {
+    /// At least one endpoint.
+    pub endpoints: Vec<Endpoint>,
+}
+
+/// A port of a local, imported or external service.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PortEndpoints {
+    /// The cluster IPs or VIPs of the service.
+    pub vip: Vec<IpAddr>,
+    /// The application protocol.
+    pub app: AppProtocol,
+    /// How long a proxy waits for a connection to an endpoint.
+    pub connect_timeout: Duration,
+    /// Whether the connections of one client go to the same endpoint.
+    pub sticky: bool,
+    /// A priority is used only if no endpoint of an earlier one is reachable.
+    pub priorities: Arc<Vec<Priority>>,
+}
+
+impl Endpoint {
+    /// An endpoint with weight 1.
+    pub fn new(address: SocketAddr, cluster: ClusterId, via: Via) -> Self {
+        Self { address, weight: 1, cluster, via, zone: None, workload: None, remote: None }
+    }
+
+    /// What a client connects to: its address, or the gateways of a listed endpoint.
+    pub fn addresses(&self) -> &[SocketAddr] {
+        match &self.remote {
+            Some(remote) => &remote.gateways,
+            None => std::slice::from_ref(&self.address),
+        }
+    }
+}
+
+impl PortEndpoints {
+    /// A port without addresses whose endpoints have one priority.
+    pub fn new(app: AppProtocol, endpoints: Vec<Endpoint>) -> Self {
+        let priorities = if endpoints.is_empty() { Vec::new() } else { vec![Priority { endpoints }] };
+        Self {
+            vip: Vec::new(),
+            app,
+            connect_timeout: DEFAULT_CONNECT_TIMEOUT,
+            sticky: false,
+            priorities: priorities.into(),
+        }
+    }
+
+    /// The endpoints of all priorities.
+    pub fn endpoints(&self) -> impl Iterator<Item = &Endpoint> {
+        self.priorities.iter().flat_map(|priority| &priority.endpoints)
+    }
+
+    /// Changes or removes each endpoint. Priorities without an endpoint are removed.
+    pub fn filter_map(&mut self, change: impl Fn(Endpoint) -> Option<Endpoint>) {
+        let priorities = self.priorities.iter().map(|priority| Priority {
+            endpoints: priority.endpoints.iter().cloned().filter_map(&change).collect(),
+        });
+        self.priorities = Arc::new(priorities.filter(|priority| !priority.endpoints.is_empty()).collect());
+    }
+
+    /// Whether an endpoint is an east-west gateway that selects the endpoint itself. `local` is the cluster of the client.
+    pub fn has_gateway_target(&self, local: &ClusterId) -> bool {
+        self.endpoints().any(|endpoint| endpoint.cluster != *local && endpoint.remote.is_none())
+    }
+
+    /// Moves endpoints behind all others, so that they are used only if no other one is reachable.
+    pub fn demote(&mut self, is_demoted: impl Fn(&Endpoint) -> bool) {
+        if !self.endpoints().any(&is_demoted) {
+            return;
+        }
+        let split = |priority: &Priority| priority.endpoints.iter().cloned().partition(&is_demoted);
+        let (last, first): (Vec<Vec<_>>, Vec<Vec<_>>) = self.priorities.iter().map(split).unzip();
+        let priorities = first.into_iter().chain(last).filter(|endpoints| !endpoints.is_empty());
+        self.priorities = Arc::new(priorities.map(|endpoints| Priority { endpoints }).collect());
+    }
+}
