@@ -18,7 +18,7 @@ use std::sync::Arc;
 use agent_inject::gateway::resource_name;
 use agent_ir::Ir;
 use agent_policy::{Client, Domain};
-use agent_xds::{MeshReceiver, PlainTextClients};
+use agent_xds::{MeshReceiver, PlaintextClients};
 use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
 use axum::routing::get;
@@ -41,7 +41,7 @@ type Name = Path<(String, String)>;
 type Parameters = Query<Vec<(String, String)>>;
 
 /// The pages.
-pub fn pages(mesh: MeshReceiver, clients: PlainTextClients) -> Router {
+pub fn pages(mesh: MeshReceiver, clients: PlaintextClients) -> Router {
     let plaintext = async move |mesh| current(&mesh).map(|ir| Json(plaintext::render(&ir, &clients)));
     Router::new()
         .route("/routes/{namespace}/{name}", get(service_page))

@@ -82,7 +82,7 @@ impl Metrics {
         self.count_problems(&Reason::OF_SOURCES, &state.problems);
     }
 
-    /// Updates the number of problems in routing resources.
+    /// Updates the number of problems in mesh resources.
     pub fn routes_checked(&self, problems: &[Problem]) {
         self.count_problems(&Reason::OF_ROUTES, problems);
     }

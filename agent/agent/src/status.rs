@@ -34,7 +34,7 @@ pub struct StatusPage {
     pub join_problem: watch::Receiver<Option<String>>,
     /// The objects of the cluster and their problems.
     pub source: watch::Receiver<Arc<SourceState>>,
-    /// Errors in routing resources that only other objects show.
+    /// Errors in mesh resources that only other objects show.
     pub route_problems: watch::Receiver<Arc<Vec<Problem>>>,
     /// The exports of this cluster.
     pub local: watch::Receiver<Arc<LocalView>>,
@@ -146,11 +146,11 @@ impl StatusPage {
                    "revision": null})
         });
         let valid = local.exports.iter().map(|(service, own)| {
-            let of_leader = view
-                .exports
-                .get(service)
-                .and_then(|exporters| exporters.get(&self.plan.cluster))
-                .filter(|_| is_follower);
+            let of_leader = if is_follower {
+                view.exports.get(service).and_then(|exporters| exporters.get(&self.plan.cluster))
+            } else {
+                None
+            };
             let of_leader = of_leader.map(|export| ItemState::Committed {
                 generation: export.generation,
                 revision: view.revision,

@@ -168,3 +168,25 @@ fn patch<K: Ord, V>(table: &mut BTreeMap<K, V>, patch: Patch<K, V>) {
         };
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use federation_model::testing::parse;
+
+    use super::*;
+
+    #[test]
+    fn route_of_a_class_applies_to_its_pods_from_version_2() {
+        let address = parse("10.96.0.1:80");
+        for (version, expected) in [(1, [false, false]), (PROTOCOL_VERSION, [true, false])] {
+            let changes = Changes {
+                classes: vec![("shop/cart".to_owned(), Some("shop".into()))],
+                class_routes: vec![(("shop".into(), address), Some(Route::to(Vec::new()).into()))],
+                ..Changes::default()
+            };
+            let mut config = NodeConfig::default();
+            changes.in_version(version).apply(&mut config);
+            assert_eq!(["shop/cart", "demo/web"].map(|pod| config.route(pod, address).is_some()), expected);
+        }
+    }
+}

@@ -1,6 +1,6 @@
 //! The part of the IR that a node proxy gets, and its decisions about connections. Pure.
 //!
-//! The JSON of these types is a protocol between releases: see [`PROTOCOL_VERSION`] and the fixtures in `tests/`.
+//! The JSON of these types is a protocol between releases: see [`PROTOCOL_VERSION`] .
 //!
 //! Reading order: [`NodeConfig`] → [`Route`] → [`Member`] → [`ConnectionPolicy`] → [`PodWaypoint`] → [`Changes`].
 

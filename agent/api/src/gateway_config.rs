@@ -9,7 +9,7 @@ pub mod patch;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use agent_data_plane::{EgressListener, GatewayConfig, IngressRoute, ServicePortId, Trust};
+use agent_data_plane::{EgressListener, ExportedPort, GatewayConfig, ServicePortId, Trust};
 use federation_api::convert::{ConvertError, Problem, bundle, field};
 use federation_model::cluster::MAX_GATEWAYS;
 use federation_model::{Bundle, ClusterId, ServiceId, TrustDomain};
@@ -101,7 +101,7 @@ fn trust_bundle(from: wire::TrustBundle) -> Result<(TrustDomain, Bundle), Conver
     Ok((trust_domain, bundle))
 }
 
-fn ingress_route(from: wire::IngressRoute) -> Result<(ServicePortId, IngressRoute), ConvertError> {
+fn ingress_route(from: wire::IngressRoute) -> Result<(ServicePortId, ExportedPort), ConvertError> {
     from.try_into()
 }
 

@@ -23,12 +23,12 @@ pub struct GatewayConfig {
     #[serde(default)]
     pub peers: BTreeMap<ClusterId, BTreeSet<SocketAddr>>,
     /// Services that other clusters may call.
-    pub ingress: BTreeMap<ServicePortId, IngressRoute>,
+    pub ingress: BTreeMap<ServicePortId, ExportedPort>,
     /// Imported services that local clients may call.
     pub egress: BTreeMap<ServicePortId, EgressListener>,
     /// Like `ingress`, for UDP.
     #[serde(default)]
-    pub udp_ingress: BTreeMap<ServicePortId, IngressRoute>,
+    pub udp_ingress: BTreeMap<ServicePortId, ExportedPort>,
     /// Like `egress`, for UDP. The application protocol and the connect timeout have no meaning.
     #[serde(default)]
     pub udp_egress: BTreeMap<ServicePortId, EgressListener>,
@@ -36,7 +36,7 @@ pub struct GatewayConfig {
 
 /// A port of a local service that other clusters may call through the gateway.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct IngressRoute {
+pub struct ExportedPort {
     /// The clusters that may call it.
     pub scope: ExportScope,
     /// Whether all endpoints terminate mTLS themselves, so that the gateway forwards by SNI.
@@ -60,7 +60,7 @@ pub struct IngressRoute {
     pub proxy_protocol: bool,
 }
 
-impl IngressRoute {
+impl ExportedPort {
     /// Authorizes a client whose mTLS the gateway terminates.
     ///
     /// # Errors

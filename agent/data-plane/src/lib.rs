@@ -16,7 +16,7 @@ pub mod testing;
 mod trust;
 pub mod workload_info;
 
-pub use gateway::{GatewayConfig, IngressRoute};
+pub use gateway::{ExportedPort, GatewayConfig};
 pub use protocol::{DETECTION_TIME, HTTP_ALPN, HTTP_DETECTION, HTTP_POOL_ALPN, UNREACHED_HEADER};
 pub use service_port::{InvalidServicePortId, SNI_PREFIX, ServicePortId, sni};
 pub use target::{DEFAULT_CONNECT_TIMEOUT, EgressListener, ExpectedPeer, Target, TargetGroup, Via};

@@ -99,3 +99,33 @@ impl Trust {
         self.bundles.get(domain).into_iter().flat_map(|bundle| &bundle.revoked)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use federation_model::testing::{bundle, parse};
+
+    use super::*;
+
+    #[test]
+    fn revocation_applies_only_in_its_trust_domain() {
+        let mut trust = Trust::new(parse("east"), parse("east.lab"));
+        let revoked = [Revoked::Certificate(parse("1f"))].into();
+        trust.bundles.insert(parse("west.lab"), Bundle { revoked, ..bundle("west.lab", 1, &[1]) });
+        trust.cluster_domains.insert(parse("west.lab"), parse("west"));
+        for (domain, serial, expected) in [
+            ("west.lab", "1f", Err(Denial::Revoked)),
+            ("west.lab", "2f", Ok(())),
+            ("east.lab", "1f", Ok(())),
+            ("partner.lab", "2f", Err(Denial::UnknownDomain(parse("partner.lab")))),
+        ] {
+            let client = parse(&format!("spiffe://{domain}/ns/shop/sa/cart"));
+            let admission = Admission {
+                client: Some(&client),
+                serial: Some(serial),
+                scope: Some(&ExportScope::All),
+                requires_mtls: true,
+            };
+            assert_eq!(trust.admit(admission), expected, "{domain} {serial}");
+        }
+    }
+}

@@ -22,7 +22,7 @@ use k8s_openapi::api::core::v1::ServiceSpec;
 use self::annotations::ExportOptions;
 use self::builder::ExportObjects;
 use self::endpoints::Usable;
-use crate::local::{Backend, InvalidExport, LocalExport, LocalView};
+use crate::local::{InvalidExport, LocalEndpoint, LocalExport, LocalView};
 
 pub use builder::LocalViewBuilder;
 
@@ -142,7 +142,7 @@ pub fn service_backends(
     ports: &[ServicePort],
     slices: &Slices,
     protocol: Protocol,
-) -> Result<Vec<Backend>, InvalidExport> {
+) -> Result<Vec<LocalEndpoint>, InvalidExport> {
     let usable = usable(spec, ExportKind::ClusterSetIp);
     let endpoints = endpoints::parse(Some(slices), ports, None, usable, protocol)?;
     Ok(endpoints.backends)

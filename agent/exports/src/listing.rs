@@ -15,7 +15,7 @@ use federation_model::endpoint_list::{
 use federation_model::export::{MAX_LABEL_VALUE, MAX_NAMES, MAX_QUALIFIED_NAME};
 use federation_model::{Export, ExportKind, MtlsMode, ServiceId, SpiffeId, TrustDomain};
 
-use crate::local::{Backend, LocalExport, LocalView};
+use crate::local::{LocalEndpoint, LocalExport, LocalView};
 
 /// Maximum size of a list in memory. It leaves room for the rest of an export in a message.
 const MAX_LIST_BYTES: usize = 1024 * 1024;
@@ -34,7 +34,7 @@ pub struct EndpointLister {
 impl EndpointLister {
     /// Adds the lists and mTLS modes to the exports.
     pub fn apply(&mut self, view: &mut LocalView, domain: &TrustDomain, workloads: &Workloads) {
-        let pod = |backend: &Backend| workloads.at(backend.address.ip()).cloned();
+        let pod = |backend: &LocalEndpoint| workloads.at(backend.address.ip()).cloned();
         let with_vip = view.exports.iter().filter(|(_, own)| own.export.kind == ExportKind::ClusterSetIp);
         let keep = self.gateways_keep_connections;
         let inputs = with_vip
@@ -53,9 +53,9 @@ pub fn keep_published<'a>(view: &mut LocalView, published: impl Fn(&ServiceId) -
         export.endpoint_list.clone_from(&last.endpoint_list);
         if own.is_mtls_automatic {
             export.mtls = last.mtls.clone();
-            let listed = |backend: &Backend| last.endpoint_list.as_ref()?.endpoints().get(&backend.id);
+            let listed = |backend: &LocalEndpoint| last.endpoint_list.as_ref()?.endpoints().get(&backend.id);
             let identity =
-                |backend: &Backend| Some((backend.address, listed(backend)?.class.identity.clone()?));
+                |backend: &LocalEndpoint| Some((backend.address, listed(backend)?.class.identity.clone()?));
             own.sidecars = own.backends.iter().filter_map(identity).collect();
             own.gateways_forward = last.mtls.is_end_to_end()
                 && own.backends.iter().filter_map(listed).all(|endpoint| endpoint.class.identity.is_some());
@@ -88,7 +88,7 @@ fn list(own: &LocalExport, pods: &Pods, gateways_keep: bool) -> Option<EndpointL
     if !own.export.visible_to_other_clusters() {
         return None;
     }
-    let mut by_id: BTreeMap<EndpointId, Vec<(&Backend, Option<&Workload>)>> = BTreeMap::new();
+    let mut by_id: BTreeMap<EndpointId, Vec<(&LocalEndpoint, Option<&Workload>)>> = BTreeMap::new();
     for (backend, pod) in own.backends.iter().zip(pods) {
         by_id.entry(backend.id).or_default().push((backend, pod.as_deref()));
     }
@@ -105,14 +105,14 @@ fn list(own: &LocalExport, pods: &Pods, gateways_keep: bool) -> Option<EndpointL
         class.set_keeps_connections(
             gateways_keep && ports.iter().all(|(backend, pod)| has_http_proxy(own, backend, *pod)),
         );
-        let Backend { state, zone, hostname, .. } = (*best).clone();
+        let LocalEndpoint { state, zone, hostname, .. } = (*best).clone();
         Some((id, ListedEndpoint { state, zone, hostname, class: class.into() }))
     });
     Some(endpoints.collect::<EndpointList>()).filter(|list| list.estimated_bytes() <= MAX_LIST_BYTES)
 }
 
 /// Whether a sidecar or a gateway terminates mTLS for a backend. A node proxy or an unknown proxy forwards each close of the application.
-fn has_http_proxy(own: &LocalExport, backend: &Backend, pod: Option<&Workload>) -> bool {
+fn has_http_proxy(own: &LocalExport, backend: &LocalEndpoint, pod: Option<&Workload>) -> bool {
     if own.sidecars.contains_key(&backend.address) {
         pod.is_some_and(|pod| !pod.mode.is_ambient())
     } else {

@@ -47,9 +47,9 @@ pub struct LocalExport {
     /// The record for the federation. Its generation and first-seen time are zero.
     pub export: Arc<Export>,
     /// The addresses in this cluster that serve its TCP ports.
-    pub backends: Vec<Backend>,
+    pub backends: Vec<LocalEndpoint>,
     /// The same for its UDP ports.
-    pub udp_backends: Vec<Backend>,
+    pub udp_backends: Vec<LocalEndpoint>,
     /// The Service with the pods. It differs from the exported one for a single pod of a headless Service.
     pub source: ServiceId,
     /// Whether the mTLS mode of each endpoint follows its pod, because no annotation sets it.
@@ -89,7 +89,7 @@ impl LocalExport {
 
 /// One address of this cluster that serves one port of an export.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Backend {
+pub struct LocalEndpoint {
     /// The port of the service.
     pub port: NonZeroU16,
     /// The address and port that serve it.
@@ -106,7 +106,7 @@ pub struct Backend {
     pub hostname: Option<PortName>,
 }
 
-impl Backend {
+impl LocalEndpoint {
     /// A ready backend of which only the address is known.
     pub fn new(port: NonZeroU16, address: SocketAddr) -> Self {
         let id = EndpointId::of(&address.ip().to_string());

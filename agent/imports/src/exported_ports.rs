@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use agent_data_plane::endpoint_selector::{EndpointTraits, Tag, TraitsByAddress};
-use agent_data_plane::{IngressRoute, ServicePortId};
-use agent_exports::local::{Backend, LocalExport};
+use agent_data_plane::{ExportedPort, ServicePortId};
+use agent_exports::local::{LocalEndpoint, LocalExport};
 use federation_model::export::Protocol;
 use federation_model::{ExportKind, ServicePort, SpiffeId};
 
@@ -19,7 +19,7 @@ pub(crate) fn routes(
     service: &VisibleService<'_>,
     protocol: Protocol,
     context: &PlanContext,
-) -> Vec<(ServicePortId, IngressRoute)> {
+) -> Vec<(ServicePortId, ExportedPort)> {
     let Some(own) = service.own else { return Vec::new() };
     let export = &own.export;
     if export.kind != ExportKind::ClusterSetIp
@@ -49,7 +49,7 @@ pub(crate) fn routes(
             let proxy_protocol = own.proxy_protocol;
             (
                 id,
-                IngressRoute {
+                ExportedPort {
                     scope,
                     end_to_end,
                     endpoints,
@@ -65,7 +65,7 @@ pub(crate) fn routes(
 }
 
 fn traits(own: &LocalExport, port: &ServicePort) -> TraitsByAddress {
-    let traits = |backend: &Backend| {
+    let traits = |backend: &LocalEndpoint| {
         let listed = own.export.endpoint_list.as_ref().and_then(|list| list.endpoints().get(&backend.id));
         let class = listed.map(|listed| listed.class.as_ref());
         EndpointTraits {

@@ -31,7 +31,7 @@ use federation_model::{
 };
 
 pub use self::services::{ImportedService, imports};
-pub use planner::Planner;
+pub use planner::ImportPlanner;
 pub use vip_view::VipView;
 
 /// The desired state of one cluster's data plane.
@@ -78,14 +78,14 @@ pub struct FailoverContext {
     pub now: UnixMillis,
 }
 
-/// Computes the desired state. For repeated calls use a [`Planner`], which caches.
+/// Computes the desired state. For repeated calls use a [`ImportPlanner`], which caches.
 pub fn plan(
     view: &FederationView,
     local: &LocalView,
     config: &PlanConfig,
     failover: &FailoverContext,
 ) -> DesiredState {
-    Planner::default().plan(view, local, config, failover)
+    ImportPlanner::default().plan(view, local, config, failover)
 }
 
 /// The cluster of each trust domain. This cluster's own domain comes from its configuration.

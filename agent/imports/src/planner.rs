@@ -18,7 +18,7 @@ use crate::DesiredState;
 
 /// Computes successive plans. Each equals the result of [`plan`](super::plan()) with the same arguments.
 #[derive(Debug, Default)]
-pub struct Planner {
+pub struct ImportPlanner {
     context: Option<PlanContext>,
     services: BTreeMap<ServiceId, PlannedService>,
     trust: Option<Arc<Trust>>,
@@ -53,7 +53,7 @@ impl PlannedService {
     }
 }
 
-impl Planner {
+impl ImportPlanner {
     /// Computes the desired state.
     pub fn plan(
         &mut self,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use agent_data_plane::{IngressRoute, ServicePortId};
+use agent_data_plane::{ExportedPort, ServicePortId};
 use agent_ir::ImportedPort;
 use agent_ir::dns::DnsService;
 use federation_model::export::Protocol;
@@ -18,9 +18,9 @@ use crate::{exported_ports, imported_ports};
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ServicePlan {
     pub(crate) dns: Option<Arc<DnsService>>,
-    pub(crate) exports: Vec<(ServicePortId, IngressRoute)>,
+    pub(crate) exports: Vec<(ServicePortId, ExportedPort)>,
     pub(crate) imports: Vec<(ServicePortId, Arc<ImportedPort>)>,
-    pub(crate) udp_exports: Vec<(ServicePortId, IngressRoute)>,
+    pub(crate) udp_exports: Vec<(ServicePortId, ExportedPort)>,
     pub(crate) udp_imports: Vec<(ServicePortId, Arc<ImportedPort>)>,
     /// When the plan changes without new input.
     pub(crate) next_change_at: Option<UnixMillis>,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use agent_data_plane::{ExpectedPeer, ServicePortId, Via};
-use agent_exports::local::{Backend, LocalExport};
+use agent_exports::local::{LocalEndpoint, LocalExport};
 use agent_ir::Endpoint;
 use federation_model::export::Protocol;
 use federation_model::{Cluster, Export, MtlsMode, ServicePort, SpiffeId, TrustDomain};
@@ -17,7 +17,7 @@ const SCALE: u64 = 1_000;
 pub(crate) fn ready_backends<'a>(
     own: &'a LocalExport,
     port: &ServicePort,
-) -> impl Iterator<Item = &'a Backend> {
+) -> impl Iterator<Item = &'a LocalEndpoint> {
     let backends = if port.protocol == Protocol::Udp { &own.udp_backends } else { &own.backends };
     let number = port.port;
     backends.iter().filter(move |it| it.ready && it.port == number)
@@ -29,7 +29,7 @@ pub(crate) fn local(own: &LocalExport, port: &ServicePort, context: &PlanContext
     let is_tcp = port.protocol == Protocol::Tcp;
     let for_all = (is_tcp && own.gateways_forward)
         .then(|| mtls(&own.export, port, &context.trust_domain, &context.revoked));
-    let target = |backend: &Backend| {
+    let target = |backend: &LocalEndpoint| {
         let via = match (&for_all, own.sidecars.get(&backend.address)) {
             (Some(via), _) => via.clone()?,
             (None, Some(id)) if is_tcp => Via::Mtls {

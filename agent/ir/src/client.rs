@@ -136,3 +136,6 @@ impl<'a> ClientView<'a> {
         if self.is_ambient { None } else { self.tables.sidecars.select(self.client) }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
-use agent_data_plane::{IngressRoute, ServicePortId, Trust};
+use agent_data_plane::{ExportedPort, ServicePortId, Trust};
 use agent_policy::{Domain, TrafficPolicy};
 use federation_model::ClusterId;
 
@@ -25,9 +25,9 @@ pub struct Clusterset {
     /// Where the clusters are.
     pub localities: Arc<BTreeMap<ClusterId, ClusterLocality>>,
     /// The local TCP ports that other clusters may connect to.
-    pub exports: BTreeMap<ServicePortId, IngressRoute>,
+    pub exports: BTreeMap<ServicePortId, ExportedPort>,
     /// The local UDP ports that other clusters may send to.
-    pub udp_exports: BTreeMap<ServicePortId, IngressRoute>,
+    pub udp_exports: BTreeMap<ServicePortId, ExportedPort>,
     /// The imported TCP ports.
     pub imports: Imports,
     /// The imported UDP ports.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use agent_objects::source_state::{Problem, Reason};
 use agent_objects::{GLOBAL_NAMESPACE, PeerAuthentication, Table};
 use agent_policy::{ISTIO_ROOT, RootNamespaces};
-use agent_translate::analysis::RouteFinding;
+use agent_translate::analysis::AnalysisFinding;
 use agent_translate::workloads::peer_authentication::PeerPolicies;
 use agent_translate::{MeshSettings, analysis};
 
@@ -61,8 +61,8 @@ pub fn analyze(files: &[(String, Vec<u8>)], mut settings: MeshSettings) -> Analy
 }
 
 /// Adds the position of its field to a finding.
-fn locate(finding: RouteFinding, found: &[(&str, Vec<Found>)]) -> Option<Problem> {
-    let RouteFinding { kind, key, field, severity, reason, message } = finding;
+fn locate(finding: AnalysisFinding, found: &[(&str, Vec<Found>)]) -> Option<Problem> {
+    let AnalysisFinding { kind, key, field, severity, reason, message } = finding;
     let is_concerned = |found: &&Found| found.id.kind == kind.title() && found.id.key == key;
     // The first definition applies.
     let (file, object) =

@@ -206,7 +206,7 @@ impl Reason {
         Self::Stale,
     ];
 
-    /// Every reason of a problem that [`RouteChecks`](agent_translate::analysis::RouteChecks) find.
+    /// Every reason of a problem that [`Analyzer`](agent_translate::analysis::Analyzer) find.
     pub const OF_ROUTES: [Self; 24] = [
         Self::NotRootNamespace,
         Self::UnknownService,

@@ -1,4 +1,4 @@
-//! Validation errors in routing resources that only other objects or other rules show. The resources apply nevertheless.
+//! Validation errors in mesh resources that only other objects or other rules show. The resources apply nevertheless.
 //!
 //! Reading order: [`inventory`] → [`route_resource`] (VirtualServices, HTTPRoutes and GRPCRoutes) → [`parents`] → [`hidden_rules`] →
 //! [`destination_rule`] → [`external_hosts`] → [`gateways`]; [`access`]; [`telemetry`].
@@ -40,9 +40,9 @@ use crate::routing::service_entries;
 pub(crate) use self::hidden_rules::{includes_path, includes_text};
 pub use inventory::Inventory;
 
-/// A validation error in a routing resource.
+/// A validation error in a mesh resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RouteFinding {
+pub struct AnalysisFinding {
     /// The kind of the resource.
     pub kind: &'static Resource,
     /// Its namespace and name.
@@ -59,21 +59,21 @@ pub struct RouteFinding {
 
 /// Checks the resources of a cluster again when they or the services change.
 #[derive(Debug)]
-pub struct RouteChecks {
+pub struct Analyzer {
     settings: MeshSettings,
-    /// Only the routing resources.
+    /// Only the mesh resources.
     objects: LocalObjects,
     inventory: Inventory,
 }
 
-impl RouteChecks {
+impl Analyzer {
     /// Without resources.
     pub fn new(settings: MeshSettings) -> Self {
         Self { settings, objects: LocalObjects::default(), inventory: Inventory::default() }
     }
 
     /// The findings; `None` if nothing changed that they depend on.
-    pub fn update(&mut self, objects: &LocalObjects, inventory: Inventory) -> Option<Vec<RouteFinding>> {
+    pub fn update(&mut self, objects: &LocalObjects, inventory: Inventory) -> Option<Vec<AnalysisFinding>> {
         let mut resources = LocalObjects {
             istio_gateways: objects.istio_gateways.clone(),
             authorization_policies: objects.authorization_policies.clone(),
@@ -102,7 +102,7 @@ impl RouteChecks {
 }
 
 /// Checks all resources.
-pub fn check(objects: &LocalObjects, inventory: &Inventory, settings: &MeshSettings) -> Vec<RouteFinding> {
+pub fn check(objects: &LocalObjects, inventory: &Inventory, settings: &MeshSettings) -> Vec<AnalysisFinding> {
     let entries = service_entries::entries(objects);
     let (root, rules) = (&settings.root, destination_rules(&objects.destination_rules, settings));
     let mut findings = Vec::new();
@@ -153,7 +153,7 @@ pub fn check(objects: &LocalObjects, inventory: &Inventory, settings: &MeshSetti
 }
 
 /// Checks the resources in files. The cluster can have other services.
-pub fn check_files(objects: &LocalObjects, settings: &MeshSettings) -> Vec<RouteFinding> {
+pub fn check_files(objects: &LocalObjects, settings: &MeshSettings) -> Vec<AnalysisFinding> {
     check(objects, &Inventory::without_federation(objects, None, settings), settings)
 }
 
@@ -167,13 +167,13 @@ struct Checker<'a> {
     settings: &'a MeshSettings,
     rules: &'a DestinationRules,
     entries: &'a service_entries::Entries<'a>,
-    findings: Vec<RouteFinding>,
+    findings: Vec<AnalysisFinding>,
 }
 
 impl<'a> Checker<'a> {
     fn add(&mut self, severity: Severity, reason: Reason, field: FieldPath, message: String) {
         let (kind, key) = (self.kind, self.key.clone());
-        let finding = RouteFinding { kind, key, field, severity, reason, message };
+        let finding = AnalysisFinding { kind, key, field, severity, reason, message };
         // A rule can apply to sidecars and to several gateways.
         if !self.findings.contains(&finding) {
             self.findings.push(finding);
@@ -211,7 +211,7 @@ impl<'a> Checker<'a> {
                 service.id
             ),
         };
-        let is_known = |finding: &RouteFinding| {
+        let is_known = |finding: &AnalysisFinding| {
             finding.message == message && (finding.severity == severity || severity == Severity::Warning)
         };
         if !self.findings.iter().any(is_known) {
@@ -253,10 +253,10 @@ fn list<T: Display>(items: impl IntoIterator<Item = T>) -> String {
     if items.is_empty() { "none".to_owned() } else { items.join(", ") }
 }
 
-impl From<RouteFinding> for Problem {
+impl From<AnalysisFinding> for Problem {
     /// For an object of the API server.
-    fn from(finding: RouteFinding) -> Self {
-        let RouteFinding { kind, key, field, severity, reason, message } = finding;
+    fn from(finding: AnalysisFinding) -> Self {
+        let AnalysisFinding { kind, key, field, severity, reason, message } = finding;
         let field = Some(field.to_string());
         Self { field, ..Self::of_object(severity, reason, Subject::Object(kind, key), message) }
     }

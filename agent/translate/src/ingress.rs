@@ -32,7 +32,7 @@ use serde_json::Value;
 use self::backend_tls::{BackendPolicies, TargetPorts};
 use self::contents::Contents;
 use self::grants::Grants;
-use crate::analysis::RouteFinding;
+use crate::analysis::AnalysisFinding;
 use crate::cluster::RouteKey;
 use crate::status::conditions::Cause;
 
@@ -88,7 +88,7 @@ pub struct Ingresses {
     /// The entries in `status.ancestors` of BackendTLSPolicies, which other controllers also write.
     pub policies: BTreeMap<RouteKey, PlannedStatus>,
     /// Validation errors in Istio Gateways, which have no status.
-    pub problems: Vec<RouteFinding>,
+    pub problems: Vec<AnalysisFinding>,
 }
 
 /// The status that an object should have.
@@ -216,7 +216,9 @@ pub fn plan(input: Input<'_>) -> Ingresses {
         let services = services.map(|to| to.service.id.clone()).collect();
         let target = GatewayTarget::new(&key.name, pods.labels.clone());
         let mut gateway = PlannedGateway { services, ..PlannedGateway::managed(pods, target) }.with(ingress);
-        gateway.pods.take_if(|_| parameters.is_err());
+        if parameters.is_err() {
+            gateway.pods = None;
+        }
         planned.gateways.insert(key.clone(), gateway);
     }
     for (key, policy) in &objects.backend_tls_policies {

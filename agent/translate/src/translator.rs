@@ -1,32 +1,33 @@
 //! The steps of the translation, and their caches.
 
+mod scoped;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use agent_ir::memo::{Memo, MemoTable};
 use agent_ir::{
     AmbientNodes, BackendId, Backends, Catalog, ClientBackends, Clusterset, ExternalPort, Ir, RouteTable,
-    Routes, ScopedTables, Workloads,
+    Routes, Workloads,
 };
 use agent_objects::{LocalObjects, ObjectKey, PeerAuthentication, Table};
 use agent_policy::envoy_filter::{EnvoyFilter, EnvoyFilters};
 use agent_policy::telemetry::{Providers, Telemetries, Telemetry};
 use agent_policy::{
-    AuthorizationPolicy, ByNamespace, Client, DestinationRules, Domain, HashKey, Routing, ServiceRoutes,
-    StreamRule,
+    AuthorizationPolicy, ByNamespace, DestinationRules, Domain, HashKey, Routing, ServiceRoutes, StreamRule,
 };
 use federation_model::{ClusterId, ServiceId, TrustDomain};
 
 use crate::MeshSettings;
+use crate::backends::client_tls;
 use crate::backends::headless::HeadlessPods;
-use crate::backends::{client_tls, headless};
 use crate::catalog::catalog;
 use crate::cluster::MeshObjects;
 use crate::ingress::backends::GatewayPlanner;
 use crate::ingress::contents::{Contents, Reference};
 use crate::ingress::{EnvoyState, Ingresses};
 use crate::routing::{routing, routing_resources};
-use crate::security::{SecurityCache, by_namespace};
+use crate::security::SecurityCache;
 use crate::workloads::peer_authentication::PeerPolicies;
 use crate::workloads::{self, LocalPorts};
 
@@ -193,73 +194,6 @@ impl Translator {
                 workloads::workloads(mesh, &PeerPolicies::new(policies, &self.settings.root), domain, &last)
             },
         )
-    }
-
-    fn scoped_tables(&mut self, context: &Context<'_>, objects: &LocalObjects) -> ScopedTables {
-        let Context { mesh, clusterset, workloads, routing, catalog, settings, contents, .. } = *context;
-        let (rules, headless) = (routing.destination_rules.clone(), context.headless_pods());
-        let services = (mesh.clone(), clusterset.clone());
-        let local_key = (
-            services,
-            workloads.clone(),
-            catalog.clone(),
-            rules.clone(),
-            routing.tcp.clone(),
-            headless.clone(),
-        );
-        let last = self.backends.last().cloned().unwrap_or_default();
-        let backends = self.backends.get(local_key.clone(), |_| context.backends(&headless, &last));
-        let external_key = (catalog.clone(), routing.clone(), workloads.clone());
-        let external = self.external.get(external_key.clone(), |_| context.external_ports());
-        let key = (local_key, external_key, contents.clone());
-        ScopedTables {
-            client_backends: self.client_backends.get(key, |_| context.client_backends(&external, &headless)),
-            routes: self.routes(context, (catalog.clone(), routing.clone(), headless)),
-            sidecars: routing.sidecars.clone(),
-            outbound: settings.outbound,
-            telemetry: self.telemetry.get(objects.telemetries.clone(), |resources| Telemetries {
-                root: settings.root.clone(),
-                resources: by_namespace(resources),
-                providers: settings.telemetry.clone(),
-            }),
-            envoy_filters: self.envoy_filters.get(objects.envoy_filters.clone(), |resources| {
-                let mut resources = by_namespace(resources);
-                resources.retain(|namespace, _| settings.allows_envoy_filters(namespace));
-                EnvoyFilters { root: settings.root.clone(), resources }
-            }),
-            backends,
-            rules,
-            external,
-        }
-    }
-
-    fn routes(
-        &mut self,
-        context: &Context<'_>,
-        key: (Arc<Catalog>, Arc<Routing>, HeadlessPods),
-    ) -> Arc<RouteTable> {
-        self.routes.get(key, |(catalog, routing, headless)| {
-            let ports = catalog.ports().filter_map(|(id, _, entry)| {
-                let resources = routing.http.get(&(id.domain, id.port.service.clone()));
-                // In Envoy, the key for consistent hashing is part of a route.
-                let hash = catalog.hash_key(&id).cloned();
-                let needs_routes = resources.is_some() || hash.is_some();
-                let hash = hash.or_else(|| {
-                    context
-                        .rule_for(&id, &id.port.service.namespace, Client::UNKNOWN)?
-                        .policy
-                        .hash_key(entry.sticky)
-                });
-                needs_routes.then(|| (id, (resources.cloned().unwrap_or_default(), hash, catalog.clone())))
-            });
-            let routes = self.port_routes.update(ports, |id, (resources, hash, catalog)| {
-                Routes::new(id, resources, hash.clone(), catalog)
-            });
-            headless::with_pod_routes(
-                routes.into_iter().map(|(id, routes)| (id.clone(), routes.clone())).collect(),
-                headless,
-            )
-        })
     }
 
     fn authorizers(&self, catalog: &Catalog) -> BTreeMap<String, BackendId> {

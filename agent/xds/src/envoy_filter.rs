@@ -39,7 +39,8 @@ pub(crate) fn patch(original: &Resource, patches: &[&Patch]) -> Resource {
         )
     };
     // All ports of a sidecar share their chains, so a port with patches gets copies.
-    let ports: BTreeSet<_> = patches.iter().filter_map(|patch| patch.port).filter(|_| !is_gateway).collect();
+    let ports: BTreeSet<_> =
+        if is_gateway { BTreeSet::new() } else { patches.iter().filter_map(|patch| patch.port).collect() };
     let (mut copies, mut by_port) = (Vec::new(), Vec::new());
     for port in ports {
         selection::use_matcher(&mut listener);
@@ -113,7 +114,9 @@ fn insert_listener_filters(Listener { listener_filters: filters, .. }: &mut List
         } else {
             position
         };
-        if let Some(index) = chain::index(position, &names).filter(|_| !filters.iter().any(has_type)) {
+        if let Some(index) = chain::index(position, &names)
+            && !filters.iter().any(has_type)
+        {
             let config_type = Some(ConfigType::TypedConfig(json::pack(&filter.type_url, &filter.config)));
             filters.insert(
                 index,

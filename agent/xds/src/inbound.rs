@@ -48,7 +48,7 @@ const INBOUND_PORT: u16 = 15_006;
 type ListenerInput = (PortSet, BTreeMap<u16, AppProtocol>, BTreeMap<u16, SocketAddr>, bool);
 
 /// The listener. Its filter chains depend only on what must close their connections: the first moment at which
-/// all ports require mTLS. [`peers`] and [`access`] have the rules.
+/// all ports require mTLS. [`peers`] and [`security`] have the rules.
 fn listener((required, protocols, forwards, ipv6): &ListenerInput) -> lds::Listener {
     let refused =
         lds::FilterChain { name: REFUSED.to_owned(), filters: vec![refuse()], ..lds::FilterChain::default() };

@@ -1,17 +1,19 @@
 //! The xDS server of the agent. It configures the Envoys of the cluster over ADS with clusters, endpoints, listeners,
-//! routes and secrets for the imported services.
+//! routes and secrets .
 //!
 //! - It sends nothing before the first configuration, because an empty response deletes what an Envoy still serves.
 //! - It sends only changed resources, and never mixes the CA certificates of two trust domains.
 //! - With many services, sidecars get the cluster of one when their workload connects to it ([`used_clusters`]), so their memory
 //!   does not depend on the number of services.
 //!
-//! Reading order: [`node`] (Envoy's metadata) → [`config`] → [`resource`] (names and versions) → [`build`]
-//! (configuration to resources; pure) → [`session`] (protocol; pure) → [`status`] → [`server`] (streams) →
-//! [`bootstrap`] (Envoy's own configuration). [`envoy_stats`] receives statistics for [`traffic`] and [`open_connections`], and
-//! [`plain_text`] connections without mTLS. `telemetry` adds metrics, access logs and traces to the resources of a pod.
+//! Reading order:
+//! 1. [`node`] (Envoy's metadata), [`config`] (the IR arrives) and [`resource`] (names and versions).
+//! 2. [`encoder`], then the path of a request: `outbound`, `inbound`, `ingress`, `waypoint` and `standalone`. These are pure. They share
+//!    `upstream` (clusters), `http` (routes), `security` and [`common`]. `telemetry` and `envoy_filter` change their results.
+//! 3. [`session`] (the protocol; pure), [`server`] (streams), [`status`] and [`bootstrap`].
+//! 4. [`envoy_stats`] receives statistics for [`traffic`] and [`open_connections`], and `plaintext` the connections without mTLS.
 //!
-//! Tests: `build/tests.rs` compares resources with snapshots; `session/*/tests.rs` test the protocol.
+//! Tests: `standalone/tests.rs` compares resources with snapshots; `session/*/tests.rs` test the protocol.
 //! `agent/agent/tests` runs the server over gRPC and with a real Envoy.
 
 pub mod bootstrap;
@@ -51,5 +53,5 @@ pub use status::{NodeStatus, XdsStatus};
 pub use traffic::TrafficCollector;
 pub use used_clusters::UsedClusters;
 
-pub use self::plaintext::{PlainTextClients, PlainTextLog};
+pub use self::plaintext::{PlaintextClients, PlaintextLog};
 pub use self::server::account::ProxyAccount;

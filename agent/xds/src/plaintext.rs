@@ -21,16 +21,16 @@ const MAX_PAIRS: usize = 10_000;
 
 /// The clients of the last hour. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct PlainTextClients(Arc<Mutex<HashMap<(IpAddr, SocketAddr), Instant>>>);
+pub struct PlaintextClients(Arc<Mutex<HashMap<(IpAddr, SocketAddr), Instant>>>);
 
 /// Receives connections from Envoys. Streams end when `stop` is canceled.
 #[derive(Debug, Clone)]
-pub struct PlainTextLog {
-    clients: PlainTextClients,
+pub struct PlaintextLog {
+    clients: PlaintextClients,
     stop: CancellationToken,
 }
 
-impl PlainTextClients {
+impl PlaintextClients {
     fn add(&self, entries: impl IntoIterator<Item = (IpAddr, SocketAddr)>) {
         let now = Instant::now();
         let mut clients = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -54,15 +54,15 @@ impl PlainTextClients {
     }
 }
 
-impl PlainTextLog {
+impl PlaintextLog {
     /// Adds the received connections to `clients`.
-    pub fn new(clients: PlainTextClients, stop: CancellationToken) -> Self {
+    pub fn new(clients: PlaintextClients, stop: CancellationToken) -> Self {
         Self { clients, stop }
     }
 }
 
 #[tonic::async_trait]
-impl AccessLogService for PlainTextLog {
+impl AccessLogService for PlaintextLog {
     async fn stream_access_logs(
         &self,
         request: Request<Streaming<StreamAccessLogsMessage>>,

@@ -1,6 +1,6 @@
 //! Which Envoy has accepted which configuration.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -49,7 +49,7 @@ pub struct XdsStatus(Arc<watch::Sender<Table>>);
 
 #[derive(Debug, Default)]
 struct Table {
-    nodes: BTreeMap<String, Entry>,
+    nodes: HashMap<String, Entry>,
     /// The number of streams so far; the last one's id.
     streams: u64,
 }

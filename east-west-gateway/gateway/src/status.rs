@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_data_plane::{GatewayConfig, IngressRoute, ServicePortId};
+use agent_data_plane::{ExportedPort, GatewayConfig, ServicePortId};
 use east_west_gateway_data_path::health::HealthKey;
 use east_west_gateway_route::health::Failure;
 use federation_model::export::ExportScope;
@@ -66,7 +66,7 @@ fn ingress(config: &GatewayConfig) -> Vec<Value> {
     tcp.chain(config.udp_ingress.iter().map(|port| route(Transport::Udp, port))).collect()
 }
 
-fn route(transport: Transport, (target, route): (&ServicePortId, &IngressRoute)) -> Value {
+fn route(transport: Transport, (target, route): (&ServicePortId, &ExportedPort)) -> Value {
     let scope = match &route.scope {
         ExportScope::All => json!("all"),
         ExportScope::Clusters(named) => json!(named),

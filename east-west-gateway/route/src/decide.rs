@@ -7,7 +7,7 @@
 
 use std::net::SocketAddr;
 
-use agent_data_plane::{Denial, GatewayConfig, IngressRoute, ServicePortId};
+use agent_data_plane::{Denial, ExportedPort, GatewayConfig, ServicePortId};
 use federation_model::ids::ClusterId;
 use federation_model::spiffe_id::SpiffeId;
 
@@ -62,7 +62,7 @@ pub struct Route<'a> {
     /// The cluster of the client.
     pub cluster: &'a ClusterId,
     /// The service port.
-    pub service: &'a IngressRoute,
+    pub service: &'a ExportedPort,
 }
 
 /// Decides by the ClientHello. `random` selects an endpoint for a client that names none.
@@ -141,7 +141,7 @@ pub fn authorize_datagrams<'a>(
 
 fn authorize_route<'a>(
     config: &'a GatewayConfig,
-    route: Option<&'a IngressRoute>,
+    route: Option<&'a ExportedPort>,
     caller: &SpiffeId,
 ) -> Result<Route<'a>, RefusalReason> {
     let cluster = authorize_session(config, caller)?;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use agent_data_plane::IngressRoute;
+use agent_data_plane::ExportedPort;
 use agent_data_plane::endpoint_selector::{EndpointSelector, EndpointTraits};
 
 use crate::client_key::ClientKey;
@@ -13,7 +13,7 @@ use crate::refusal::RefusalReason;
 /// The ready endpoints that a client has asked for.
 #[derive(Debug)]
 pub struct Candidates<'a> {
-    route: &'a IngressRoute,
+    route: &'a ExportedPort,
     endpoints: Vec<SocketAddr>,
     selector: Option<EndpointSelector>,
 }
@@ -23,7 +23,7 @@ impl<'a> Candidates<'a> {
     ///
     /// # Errors
     /// With [`RefusalReason::UnknownSubset`].
-    pub fn new(route: &'a IngressRoute, subset: &str) -> Result<Self, RefusalReason> {
+    pub fn new(route: &'a ExportedPort, subset: &str) -> Result<Self, RefusalReason> {
         let selector = EndpointSelector::parse(subset);
         let endpoints = match &selector {
             Some(selector) => {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use agent_exports::LocalView;
-use agent_imports::{FailoverContext, PlanConfig, Planner, VipView};
+use agent_imports::{FailoverContext, ImportPlanner, PlanConfig, VipView};
 use anyhow::{Context, ensure};
 use federation_model::export::{ExportScope, Locality};
 use federation_model::{Cluster, ClusterId, Export, FederationView, ServiceId, VipRanges, testing};
@@ -48,7 +48,7 @@ pub fn measure(clusters: usize, services: usize, changes: usize) -> anyhow::Resu
         PlanConfig { cluster, trust_domain, bundle: None, vip_view, listen_ports: None, namespaces: None };
     let (local, conditions) = (LocalView::default(), FailoverContext::default());
 
-    let mut planner = Planner::default();
+    let mut planner = ImportPlanner::default();
     let start = Instant::now();
     let mut last = planner.plan(&view, &local, &config, &conditions);
     let full_plan = start.elapsed();

@@ -24,7 +24,7 @@ use federation_trust::{LocalCa, SharedIdentity};
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
-use super::analysis::RouteCheckTask;
+use super::analysis::AnalysisTask;
 use super::endpoint_lists::Capability;
 use super::federation::FederationTask;
 use super::gateway_hosts::{GatewayHosts, HostResolver};
@@ -70,7 +70,7 @@ pub struct Agent {
     shared_identity: Option<IdentityMirror>,
     leadership: Leadership,
     mesh: Option<MeshPlanner>,
-    route_checks: Option<RouteCheckTask>,
+    analysis: Option<AnalysisTask>,
     ir: Option<MeshReceiver>,
     view: watch::Sender<Arc<FederationView>>,
     local: watch::Sender<Arc<LocalView>>,
@@ -134,7 +134,7 @@ impl Agent {
         let (tasks, drain) = (&process.tasks, &process.drain);
         tasks.spawn("admin", self.admin.run(drain.clone()));
         tasks.spawn("source", self.source.run(drain.clone()));
-        if let Some(checks) = self.route_checks {
+        if let Some(checks) = self.analysis {
             tasks.spawn("routing checks", checks.run(drain.clone()));
         }
         tasks.spawn_fallible("dns", self.dns.run(drain.signaled()));
@@ -217,7 +217,7 @@ impl Agent {
             config: Arc::clone(&self.config),
             instance: self.data.instance().clone(),
             plan_config: Arc::new(self.plan_config),
-            planner: agent_imports::Planner::default(),
+            planner: agent_imports::ImportPlanner::default(),
             source: self.source_state,
             view: self.view.subscribe(),
             local_views,

@@ -1,10 +1,10 @@
-//! Checks the routing resources of the cluster, and reports validation errors in logs, metrics and `/status`.
+//! Checks the mesh resources of the cluster, and reports validation errors in logs, metrics and `/status`.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use agent_translate::MeshSettings;
-use agent_translate::analysis::{Inventory, RouteChecks};
+use agent_translate::analysis::{Analyzer, Inventory};
 use federation_kit::drain::DrainWatcher;
 use tokio::sync::watch;
 
@@ -17,7 +17,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// The task, not started yet.
 #[derive(Debug)]
-pub(super) struct RouteCheckTask {
+pub(super) struct AnalysisTask {
     pub(super) settings: MeshSettings,
     pub(super) source: watch::Receiver<Arc<SourceState>>,
     pub(super) translations: Translations,
@@ -27,10 +27,10 @@ pub(super) struct RouteCheckTask {
     pub(super) problems: watch::Sender<Arc<Vec<Problem>>>,
 }
 
-impl RouteCheckTask {
+impl AnalysisTask {
     /// Checks after each change until the drain.
     pub(super) async fn run(mut self, drain: DrainWatcher) {
-        let mut checks = RouteChecks::new(self.settings.clone());
+        let mut checks = Analyzer::new(self.settings.clone());
         let (mut in_resources, mut reported) = (Vec::new(), None);
         loop {
             let source = Arc::clone(&self.source.borrow_and_update());
@@ -72,8 +72,8 @@ impl RouteCheckTask {
         let last = self.problems.send_replace(Arc::new(problems.clone()));
         for problem in Problem::added(&problems, &last) {
             match problem.severity {
-                Severity::Error => tracing::error!(%problem, "requests fail because of a routing resource"),
-                Severity::Warning => tracing::warn!(%problem, "validation error in a routing resource"),
+                Severity::Error => tracing::error!(%problem, "requests fail because of a mesh resource"),
+                Severity::Warning => tracing::warn!(%problem, "validation error in a mesh resource"),
             }
         }
     }
@@ -110,15 +110,8 @@ mod tests {
         let settings = MeshSettings::default();
         let (trigger, watcher) = drain::channel();
         let task = tokio::spawn(
-            RouteCheckTask {
-                settings,
-                source: source_seen,
-                translations,
-                knows_pods: true,
-                metrics,
-                problems,
-            }
-            .run(watcher),
+            AnalysisTask { settings, source: source_seen, translations, knows_pods: true, metrics, problems }
+                .run(watcher),
         );
         let found = problems_seen.wait_for(|found| !found.is_empty()).await.unwrap().clone();
         let found: Vec<String> = found.iter().map(ToString::to_string).collect();

@@ -48,7 +48,7 @@ pub(super) struct Planner {
     pub(super) instance: InstanceId,
     pub(super) plan_config: Arc<PlanConfig>,
     /// Caches the plan of each service.
-    pub(super) planner: agent_imports::Planner,
+    pub(super) planner: agent_imports::ImportPlanner,
     pub(super) source: watch::Receiver<Arc<SourceState>>,
     pub(super) view: watch::Receiver<Arc<FederationView>>,
     pub(super) local_views: LocalViewCache,

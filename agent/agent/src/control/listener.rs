@@ -10,7 +10,7 @@ use agent_envoy_api::envoy::service::accesslog::v3::access_log_service_server::A
 use agent_envoy_api::envoy::service::metrics::v3::metrics_service_server::MetricsServiceServer;
 use agent_envoy_api::envoy::service::ratelimit::v3::rate_limit_service_server::RateLimitServiceServer;
 use agent_xds::{
-    AdsService, MeshReceiver, PlainTextClients, PlainTextLog, TrafficCollector, UsedClusters, XdsServer,
+    AdsService, MeshReceiver, PlaintextClients, PlaintextLog, TrafficCollector, UsedClusters, XdsServer,
     XdsStatus,
 };
 use federation_kit::bind::BindError;
@@ -55,7 +55,7 @@ pub struct LocalApi {
     stop: CancellationToken,
     reports: GatewayReports,
     status: XdsStatus,
-    plaintext: PlainTextClients,
+    plaintext: PlaintextClients,
 }
 
 impl LocalApi {
@@ -76,7 +76,7 @@ impl LocalApi {
         let xds =
             XdsServer::new(config.clone(), Arc::clone(&issuer), status.clone(), stop.child_token(), registry);
         let control = GatewayControlService::new(config, issuer, reports.clone(), stop.child_token());
-        let plaintext = PlainTextClients::default();
+        let plaintext = PlaintextClients::default();
         Ok(Self { incoming, tls: None, limits: None, xds, control, stop, reports, status, plaintext })
     }
 
@@ -137,7 +137,7 @@ impl LocalApi {
     }
 
     /// Clients that send plaintext to sidecars.
-    pub fn plain_text_clients(&self) -> PlainTextClients {
+    pub fn plain_text_clients(&self) -> PlaintextClients {
         self.plaintext.clone()
     }
 
@@ -159,7 +159,7 @@ impl LocalApi {
             streams.cancel();
             futures::future::pending::<()>().await;
         };
-        let plaintext = PlainTextLog::new(plaintext, streams.child_token());
+        let plaintext = PlaintextLog::new(plaintext, streams.child_token());
         let (xds_for_pods, stats_of_pods) = (xds.clone(), (reports.traffic, plaintext.clone()));
         let local = Server::builder()
             .add_service(AdsService::new(xds, MAX_LOCAL_MESSAGE_BYTES))

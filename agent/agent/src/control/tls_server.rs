@@ -10,7 +10,7 @@ use agent_api::node::node_control_server::NodeControlServer;
 use agent_envoy_api::envoy::service::accesslog::v3::access_log_service_server::AccessLogServiceServer;
 use agent_envoy_api::envoy::service::metrics::v3::metrics_service_server::MetricsServiceServer;
 use agent_envoy_api::envoy::service::ratelimit::v3::rate_limit_service_server::RateLimitServiceServer;
-use agent_xds::{AdsService, PlainTextLog, TrafficCollector, XdsServer, XdsStatus};
+use agent_xds::{AdsService, PlaintextLog, TrafficCollector, XdsServer, XdsStatus};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Server;
 
@@ -31,7 +31,7 @@ const MAX_STATS_BYTES: usize = 16 << 20;
 pub(super) async fn serve_tls(
     tls: Tls,
     control: GatewayControlService,
-    (xds, (traffic, plaintext)): (XdsServer, (TrafficCollector, PlainTextLog)),
+    (xds, (traffic, plaintext)): (XdsServer, (TrafficCollector, PlaintextLog)),
     status: XdsStatus,
     stop: CancellationToken,
 ) -> Result<(), tonic::transport::Error> {

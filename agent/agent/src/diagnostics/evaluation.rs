@@ -25,12 +25,12 @@ pub(super) fn evaluate<'a>(
         skipped.push(json!({ "source": route.source, "reason": reason }));
     }
     let has_rules = rules.0.iter().any(rules.applicable(client));
-    let destinations = |forward: &Forward| match requested.filter(|_| forward.to.is_empty()) {
-        Some(backend) => {
+    let destinations = |forward: &Forward| match requested {
+        Some(backend) if forward.to.is_empty() => {
             let to = format!("{}:{}", backend.id.host(), backend.id.port.port);
             vec![json!({ "to": to, "share": 1_000, "status": null, "targets": render_targets(backend) })]
         }
-        None => destinations(forward, |to| backend(to, rule?.kind.into())),
+        _ => destinations(forward, |to| backend(to, rule?.kind.into())),
     };
     let (action, destinations) = match rule.map(|rule| rule.action.as_ref()) {
         Some(action @ Action::Forward(forward)) => (action.to_string(), destinations(forward)),

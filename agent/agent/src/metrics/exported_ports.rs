@@ -105,11 +105,9 @@ impl Collector for ExportedPortCollector {
 
 #[cfg(test)]
 mod tests {
-    use std::num::NonZeroU16;
 
-    use agent_data_plane::{DEFAULT_CONNECT_TIMEOUT, Target, TargetGroup, Via};
+    use agent_data_plane::Via;
     use agent_ir::Endpoint;
-    use federation_model::AppProtocol;
     use federation_model::policy::{FailoverPolicy, Scope};
 
     use super::*;

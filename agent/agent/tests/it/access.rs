@@ -17,7 +17,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use agent_data_plane::IngressRoute;
+use agent_data_plane::ExportedPort;
 use agent_data_plane::client_rules::ClientRules;
 use federation_kit::testing::eventually;
 use federation_model::ExportScope;
@@ -74,8 +74,8 @@ async fn respond(mut stream: impl AsyncRead + AsyncWrite + Unpin, request: &str)
 }
 
 /// An export for all clusters, whose pods have sidecars.
-pub fn exported_route() -> IngressRoute {
-    IngressRoute {
+pub fn exported_route() -> ExportedPort {
+    ExportedPort {
         scope: ExportScope::All,
         end_to_end: true,
         endpoints: Arc::default(),

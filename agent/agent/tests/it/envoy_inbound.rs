@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use agent_data_plane::client_rules::ClientRules;
-use agent_data_plane::{IngressRoute, ServicePortId};
+use agent_data_plane::{ExportedPort, ServicePortId};
 use agent_xds::bootstrap::Protocol;
 use agent_xds::{Inbound, NodeMeta};
 use federation_kit::testing::eventually;
@@ -27,8 +27,8 @@ fn ok(body: &str) -> (u16, String) {
     (200, body.to_owned())
 }
 
-fn route(scope: ExportScope) -> IngressRoute {
-    IngressRoute {
+fn route(scope: ExportScope) -> ExportedPort {
+    ExportedPort {
         scope,
         end_to_end: true,
         endpoints: Arc::default(),

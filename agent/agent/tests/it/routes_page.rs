@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use agent_agent::diagnostics;
-use agent_data_plane::IngressRoute;
+use agent_data_plane::ExportedPort;
 use agent_data_plane::client_rules::ClientRules;
 use agent_ir::Clusterset;
 use agent_policy::Client;
@@ -301,8 +301,8 @@ fn rules_about_exported_services_are_reported() {
     assert_eq!(serde_json::to_value(rules).unwrap(), expected);
 }
 
-pub(crate) fn exported() -> IngressRoute {
-    IngressRoute {
+pub(crate) fn exported() -> ExportedPort {
+    ExportedPort {
         scope: ExportScope::All,
         end_to_end: true,
         endpoints: Arc::default(),

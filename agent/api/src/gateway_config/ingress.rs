@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 use agent_data_plane::client_rules::ClientRules;
 use agent_data_plane::endpoint_selector::{EndpointTraits, Tag};
-use agent_data_plane::{IngressRoute, ServicePortId};
+use agent_data_plane::{ExportedPort, ServicePortId};
 use federation_model::endpoint_list::EndpointId;
 use federation_model::export::{ExportScope, MAX_NAMES};
 
 use super::{ConvertError, Problem, clients, field, service_port};
 use crate::gateway as wire;
 
-impl TryFrom<wire::IngressRoute> for (ServicePortId, IngressRoute) {
+impl TryFrom<wire::IngressRoute> for (ServicePortId, ExportedPort) {
     type Error = ConvertError;
     fn try_from(from: wire::IngressRoute) -> Result<Self, ConvertError> {
         let id = service_port(&from.namespace, &from.service, from.port)?;
@@ -44,7 +44,7 @@ impl TryFrom<wire::IngressRoute> for (ServicePortId, IngressRoute) {
         let traits = Arc::new(field::map("traits", from.traits, usize::MAX, traits)?);
         Ok((
             id,
-            IngressRoute { scope, end_to_end, endpoints, traits, sticky, subsets, clients, proxy_protocol },
+            ExportedPort { scope, end_to_end, endpoints, traits, sticky, subsets, clients, proxy_protocol },
         ))
     }
 }
@@ -56,8 +56,8 @@ fn traits(from: wire::EndpointTraits) -> Result<(SocketAddr, EndpointTraits), Co
     Ok((field::socket_address("address", &address)?, traits))
 }
 
-impl From<(&ServicePortId, &IngressRoute)> for wire::IngressRoute {
-    fn from((id, route): (&ServicePortId, &IngressRoute)) -> Self {
+impl From<(&ServicePortId, &ExportedPort)> for wire::IngressRoute {
+    fn from((id, route): (&ServicePortId, &ExportedPort)) -> Self {
         let (all_clusters, clusters) = match &route.scope {
             ExportScope::All => (true, Vec::new()),
             ExportScope::Clusters(clusters) => (false, clusters.iter().map(ToString::to_string).collect()),

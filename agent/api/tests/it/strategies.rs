@@ -6,8 +6,8 @@ use std::sync::Arc;
 use agent_data_plane::client_rules::{ClientCondition, ClientIdentity, ClientRule, ClientRules, Glob};
 use agent_data_plane::endpoint_selector::{EndpointTraits, Tag};
 use agent_data_plane::{
-    DEFAULT_CONNECT_TIMEOUT, EgressListener, ExpectedPeer, GatewayConfig, IngressRoute, ServicePortId,
-    Target, TargetGroup, Via,
+    DEFAULT_CONNECT_TIMEOUT, EgressListener, ExpectedPeer, ExportedPort, GatewayConfig, ServicePortId,
+    Target, TargetGroup, Trust, Via,
 };
 use federation_model::{AppProtocol, *};
 use proptest::collection::{btree_map, btree_set, vec};
@@ -39,11 +39,11 @@ fn client_rule() -> impl Strategy<Value = ClientRule> {
     vec(condition, 0..3)
 }
 
-fn ingress_route() -> impl Strategy<Value = IngressRoute> {
+fn ingress_route() -> impl Strategy<Value = ExportedPort> {
     let clients = (vec(client_rule(), 0..3), vec(vec(client_rule(), 0..3), 0..3))
         .prop_map(|(deny, allow)| ClientRules { deny, allow });
     (scope(), any::<bool>(), btree_set(socket_address(), 0..4).prop_map(Arc::new), clients).prop_map(
-        |(scope, end_to_end, endpoints, clients)| IngressRoute {
+        |(scope, end_to_end, endpoints, clients)| ExportedPort {
             clients,
             traits: Arc::new(
                 endpoints

@@ -12,12 +12,12 @@ use federation_model::{Endpoint, PortName, ServicePort, Zone};
 use k8s_openapi::api::discovery::v1::{Endpoint as KubeEndpoint, EndpointSlice};
 
 use super::{invalid_field, ports, shorten};
-use crate::local::{Backend, InvalidExport};
+use crate::local::{InvalidExport, LocalEndpoint};
 
 /// The endpoints of one Service.
 #[derive(Debug, Default)]
 pub(super) struct ServiceEndpoints {
-    pub(super) backends: Vec<Backend>,
+    pub(super) backends: Vec<LocalEndpoint>,
     pub(super) localities: Vec<Locality>,
     pub(super) endpoints: Vec<Endpoint>,
     /// Why there are none, although slices list some.
@@ -105,7 +105,7 @@ pub(super) fn parse(
         EndpointState::Ready
     };
     endpoints.values_mut().for_each(|found| found.endpoint.ready = found.state == serving);
-    let unused = unused.filter(|_| endpoints.is_empty());
+    let unused = if endpoints.is_empty() { unused } else { None };
     Ok(ServiceEndpoints { unused, ..summarize(endpoints, protocol)? })
 }
 
@@ -123,7 +123,7 @@ fn summarize(
         for MatchedPort { port, target, .. } in ports.into_iter().filter(|m| m.protocol == protocol) {
             let address = SocketAddr::new(address, target.get());
             let Endpoint { ready, zone, hostname, .. } = endpoint.clone();
-            let backend = backends.entry((port, address)).or_insert(Backend {
+            let backend = backends.entry((port, address)).or_insert(LocalEndpoint {
                 port,
                 address,
                 ready,

@@ -8,7 +8,7 @@ use federation_model::endpoint_list::{EndpointState, stable_hash};
 use federation_model::export::{Locality, Protocol, SessionAffinity};
 use federation_model::{Export, ExportKind, PortName, ServiceId, ServiceName};
 
-use crate::local::{Backend, LocalExport};
+use crate::local::{LocalEndpoint, LocalExport};
 
 /// Maximum number of pods with a VIP in one export. Each takes a Service and a port of the gateways in every cluster.
 const MAX_PODS: usize = 100;
@@ -37,10 +37,10 @@ pub(super) fn split(headless: &mut LocalExport) -> Vec<LocalExport> {
 
 fn pod_export(headless: &LocalExport, hostname: &PortName) -> Option<LocalExport> {
     // Like the address of a pod, its VIP also works while the pod is not ready. Only DNS omits it.
-    let of_pod = |backends: &[Backend]| -> Vec<Backend> {
+    let of_pod = |backends: &[LocalEndpoint]| -> Vec<LocalEndpoint> {
         let backends = backends.iter().filter(|backend| backend.hostname.as_ref() == Some(hostname));
         backends
-            .map(|backend| Backend { ready: true, state: EndpointState::Ready, ..backend.clone() })
+            .map(|backend| LocalEndpoint { ready: true, state: EndpointState::Ready, ..backend.clone() })
             .collect()
     };
     let (backends, udp_backends) = (of_pod(&headless.backends), of_pod(&headless.udp_backends));

@@ -21,8 +21,11 @@ fn behind_gateways(export: &Export, domain: &TrustDomain) -> Vec<String> {
     };
     let sctp = unreachable(Protocol::Sctp, "gateways do not forward SCTP");
     let is_end_to_end = !SpiffeId::gateway(domain).is_some_and(|gateway| export.has_datagrams_from(&gateway));
-    let udp =
-        unreachable(Protocol::Udp, "UDP has no mTLS that ends at the endpoints").filter(|_| is_end_to_end);
+    let udp = if is_end_to_end {
+        unreachable(Protocol::Udp, "UDP has no mTLS that ends at the endpoints")
+    } else {
+        None
+    };
     let local = (export.internal_traffic_policy == InternalTrafficPolicy::Local).then(|| {
         "internalTrafficPolicy Local has no effect for clients in other clusters: gateways use all endpoints"
             .to_owned()

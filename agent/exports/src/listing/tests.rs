@@ -22,10 +22,14 @@ fn pods(view: &LocalView, mode: DataPlaneMode) -> Workloads {
 }
 
 fn export(ready: &[u16], unready: &[u16]) -> LocalExport {
-    let backend =
-        |host: &u16| Backend::new(parse("80"), parse(&format!("10.1.{}.{}:8080", host / 250, host % 250)));
-    let unready =
-        unready.iter().map(|host| Backend { ready: false, state: EndpointState::NotReady, ..backend(host) });
+    let backend = |host: &u16| {
+        LocalEndpoint::new(parse("80"), parse(&format!("10.1.{}.{}:8080", host / 250, host % 250)))
+    };
+    let unready = unready.iter().map(|host| LocalEndpoint {
+        ready: false,
+        state: EndpointState::NotReady,
+        ..backend(host)
+    });
     let backends = ready.iter().map(backend).chain(unready).collect();
     LocalExport { backends, ..LocalExport::new(testing::export("east", "demo/web")) }
 }

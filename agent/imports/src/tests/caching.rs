@@ -12,7 +12,7 @@ use proptest::prelude::*;
 
 use super::fixture;
 use super::invariants::{CLUSTERS, Offer, SERVICES, offer, views};
-use crate::{FailoverContext, PlanConfig, Planner, plan};
+use crate::{FailoverContext, ImportPlanner, PlanConfig, plan};
 
 /// An event between two plans.
 #[derive(Debug, Clone)]
@@ -97,7 +97,7 @@ proptest! {
     ) {
         let (mut view, mut local) = (FederationView::default(), LocalView::default());
         let mut config = fixture::config("east");
-        let (mut planner, mut failover) = (Planner::default(), FailoverContext::default());
+        let (mut planner, mut failover) = (ImportPlanner::default(), FailoverContext::default());
         for event in &events {
             apply_event(event, &mut view, &mut local, &mut config, &mut failover);
             let desired = planner.plan(&view, &local, &config, &failover);

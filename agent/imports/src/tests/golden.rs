@@ -1,5 +1,5 @@
 //! Golden files: YAML in; exports and plans out, as text. To accept intended changes, run
-//! `INSTA_UPDATE=always cargo test -p agent-plan golden` and review the diff.
+//! `INSTA_UPDATE=always cargo test -p agent-imports golden` and review the diff.
 
 use super::fixture::{self, Clusterset};
 use super::render;

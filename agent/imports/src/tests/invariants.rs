@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use agent_data_plane::Via;
-use agent_exports::local::{Backend, LocalExport, LocalView};
+use agent_exports::local::{LocalEndpoint, LocalExport, LocalView};
 use agent_ir::GatewayEncoder;
 use federation_model::export::{Protocol, ServicePort};
 use federation_model::{
@@ -97,9 +97,12 @@ pub(super) fn views(offers: &[Offer], joined: &[bool], alive: &[bool]) -> (Feder
             Arc::make_mut(exporters).insert(export.cluster.clone(), Arc::new(export.clone()));
         }
         if own && offer.offered {
-            let backend = |(index, port): (u32, &ServicePort)| Backend {
+            let backend = |(index, port): (u32, &ServicePort)| LocalEndpoint {
                 ready: index < offer.ready,
-                ..Backend::new(port.port, ([10, 0, 0, u8::try_from(index).unwrap()], port.port.get()).into())
+                ..LocalEndpoint::new(
+                    port.port,
+                    ([10, 0, 0, u8::try_from(index).unwrap()], port.port.get()).into(),
+                )
             };
             let tcp = export.ports.iter().filter(|p| p.protocol == Protocol::Tcp);
             let backends = tcp.flat_map(|port| (0..2).map(move |index| backend((index, port)))).collect();

@@ -1,5 +1,5 @@
 use super::fixture::{Clusterset, config};
-use crate::{FailoverContext, Planner};
+use crate::{FailoverContext, ImportPlanner};
 
 const EXPORT: &str = "
 kind: Namespace
@@ -15,7 +15,7 @@ metadata: {name: echo, namespace: demo}";
 #[test]
 fn services_resolve_only_in_existing_namespaces() {
     let clusterset = Clusterset::new(&[("east", ""), ("west", EXPORT)]);
-    let (mut planner, mut config) = (Planner::default(), config("east"));
+    let (mut planner, mut config) = (ImportPlanner::default(), config("east"));
     let mut names = |namespaces: Option<&[&str]>| {
         config.namespaces = namespaces.map(|all| all.iter().map(|name| name.parse().unwrap()).collect());
         let local = &clusterset.locals[&config.cluster];

@@ -32,13 +32,16 @@ pub(super) fn import(
         families: if supported(ImportField::IpFamilies) { families } else { Vec::new() },
         ips,
         session_affinity: merged.session_affinity,
-        internal_traffic_policy: Some(merged.internal_traffic_policy)
-            .filter(|_| supported(ImportField::InternalTrafficPolicy))
-            .unwrap_or_default(),
-        traffic_distribution: merged
-            .traffic_distribution
-            .clone()
-            .filter(|_| supported(ImportField::TrafficDistribution)),
+        internal_traffic_policy: if supported(ImportField::InternalTrafficPolicy) {
+            merged.internal_traffic_policy
+        } else {
+            Default::default()
+        },
+        traffic_distribution: if supported(ImportField::TrafficDistribution) {
+            merged.traffic_distribution.clone()
+        } else {
+            None
+        },
         labels: metadata::importable_labels(&merged.labels),
         annotations: metadata::importable_annotations(&merged.annotations),
     };

@@ -27,7 +27,7 @@ impl<'a> ImportedService<'a> {
 pub(super) fn services<'a>(input: &'a Input, observed: &ObservedObjects) -> Vec<ImportedService<'a>> {
     let is_exported = |id: &ServiceId| observed.exports.get(id).is_some_and(|export| !export.deleting);
     let services = input.catalog.services.iter().filter_map(|(id, service)| {
-        let with_unchecked = service.merged_with_unchecked.as_ref().filter(|_| is_exported(id));
+        let with_unchecked = if is_exported(id) { service.merged_with_unchecked.as_ref() } else { None };
         let merged: &MergedService = with_unchecked.or(service.merged.as_ref())?;
         Some(ImportedService { id, vip: service.vip.as_ref(), import: &merged.import, merged })
     });

@@ -69,7 +69,9 @@ fn endpoint(given: &Endpoint, family: IpFamily) -> Option<SliceEndpoint> {
         || given.target_ref.is_some()
         || given.hints.is_some()
         || conditions.is_some_and(|c| c.serving.is_some() || c.terminating.is_some());
-    (!has_other_fields && IpFamily::of(address) == family).then_some(())?;
+    if has_other_fields || IpFamily::of(address) != family {
+        return None;
+    }
     Some(SliceEndpoint {
         address,
         ready: conditions.and_then(|c| c.ready)?,

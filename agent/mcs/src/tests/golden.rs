@@ -1,5 +1,5 @@
 //! Golden files: a federation and an API server as YAML in, all writes of the controller out. To accept intended
-//! changes, run `INSTA_UPDATE=always cargo test -p agent-plan mcs` and review the diff.
+//! changes, run `INSTA_UPDATE=always cargo test -p agent-mcs golden` and review the diff.
 
 use std::fmt::Write;
 

@@ -38,11 +38,8 @@ impl Checker<'_> {
             .catalog
             .get(Domain::Cluster, &service.id)
             .is_some_and(|entry| entry.spans_clusters);
-        let local = self
-            .inventory
-            .endpoints
-            .get(&service.id)
-            .filter(|_| service.domain != Some(Domain::Clusterset) && !is_extended);
+        let is_local = service.domain != Some(Domain::Clusterset) && !is_extended;
+        let local = if is_local { self.inventory.endpoints.get(&service.id) } else { None };
         let endpoints: Vec<_> = local.into_iter().flatten().collect();
         for (name, subset) in &rule.subsets {
             let is_by_topology = subset.labels.keys().any(|label| label.starts_with(TOPOLOGY_LABELS));
@@ -82,9 +79,10 @@ impl Checker<'_> {
         let is_own =
             |entry: &&RuleEntry| own.as_ref() == Some(&entry.namespace) && entry.name == self.key.name;
         // Istio merges them.
-        let Some(other) = applied.first().filter(|_| !is_istio && !applied.iter().any(is_own)) else {
+        if is_istio || applied.iter().any(is_own) {
             return false;
-        };
+        }
+        let Some(other) = applied.first() else { return false };
         let message = format!(
             "is ignored, because DestinationRule {other} has the same host: only the oldest one applies, so merge them"
         );

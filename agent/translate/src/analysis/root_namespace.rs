@@ -8,13 +8,13 @@ use agent_policy::{
     gateway_labels,
 };
 
-use super::RouteFinding;
+use super::AnalysisFinding;
 use crate::MeshSettings;
 
 pub(super) fn check(
     objects: &LocalObjects,
     MeshSettings { root, semantics, .. }: &MeshSettings,
-) -> Vec<RouteFinding> {
+) -> Vec<AnalysisFinding> {
     let mesh_wide = Selection::Pods([].into());
     let peers = objects.peer_authentications.iter().filter(|(_, policy)| policy.selector.is_empty());
     let peers = peers.map(|(key, _)| (&PeerAuthentication::RESOURCE, key, &mesh_wide));
@@ -39,7 +39,7 @@ pub(super) fn check(
             _ => return None,
         };
         let field = FieldPath::of(&["metadata", "namespace"]);
-        Some(RouteFinding {
+        Some(AnalysisFinding {
             kind,
             key: key.clone(),
             field,

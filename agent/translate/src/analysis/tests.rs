@@ -73,14 +73,14 @@ fn resources_are_checked_after_a_change_of_what_they_depend_on() {
         ..LocalObjects::default()
     };
     let mut view = clusterset();
-    let mut checks = RouteChecks::new(settings("isthmus-system"));
+    let mut checks = Analyzer::new(settings("isthmus-system"));
     let mut update = |mesh: &MeshObjects,
                       view: &Clusterset|
      -> Option<Vec<(Severity, &'static str, String)>> {
         let findings =
             checks.update(&objects, Inventory::new(&translate(&objects, mesh.clone(), view.clone())))?;
         let describe =
-            |finding: RouteFinding| (finding.severity, finding.reason.as_str(), finding.field.to_string());
+            |finding: AnalysisFinding| (finding.severity, finding.reason.as_str(), finding.field.to_string());
         Some(findings.into_iter().map(describe).collect())
     };
     let empty_subset = (Severity::Warning, "empty_subset", "spec.subsets".to_owned());
@@ -105,7 +105,7 @@ fn routes_that_are_only_for_gateways_are_not_checked() {
         let rule = json!({ "backendRefs": [{ "kind": "Bucket", "name": "a" }] });
         let route = decode::<HttpRoute>(&json!({ "parentRefs": [parent], "rules": [rule] }));
         let objects = LocalObjects { http_routes: [route].into(), ..LocalObjects::default() };
-        let mut checks = RouteChecks::new(settings("isthmus-system"));
+        let mut checks = Analyzer::new(settings("isthmus-system"));
         let findings = checks.update(
             &objects,
             Inventory::without_federation(&objects, Some(&mesh("web")), &MeshSettings::default()),
@@ -143,7 +143,7 @@ fn policies_are_compared_with_pods_and_trust_domains() {
     ] {
         let objects =
             LocalObjects { authorization_policies: [decode(&spec)].into(), ..LocalObjects::default() };
-        let mut checks = RouteChecks::new(settings("isthmus-system"));
+        let mut checks = Analyzer::new(settings("isthmus-system"));
         let findings = checks
             .update(&objects, Inventory::new(&translate(&objects, mesh.clone(), view.clone())))
             .unwrap();

@@ -50,7 +50,7 @@ pub fn target_ports(objects: &LocalObjects, mesh: &MeshObjects) -> TargetPorts {
 fn service(policy: &ObjectKey, target: &PolicyTarget) -> Option<ServiceId> {
     let is_service = (target.group.as_str(), target.kind.as_str()) == ("", "Service");
     let key = ObjectKey { namespace: policy.namespace.clone(), name: target.name.as_str().into() };
-    key.service_id().filter(|_| is_service)
+    if is_service { key.service_id() } else { None }
 }
 
 impl BackendPolicies {
@@ -101,7 +101,7 @@ impl BackendPolicies {
 
     /// Whether the policy for a destination is invalid.
     pub(super) fn forbid(&self, to: &Destination) -> bool {
-        let Some(port) = to.port.filter(|_| to.service.domain == Some(Domain::Cluster)) else { return false };
+        let (Some(port), Some(Domain::Cluster)) = (to.port, to.service.domain) else { return false };
         let id = ServicePortId { service: to.service.id.clone(), port };
         self.ports.get(&id).is_some_and(Result::is_err)
     }

@@ -23,7 +23,7 @@ use self::certificates::Certificates;
 use self::servers::PlannedServer;
 use super::PlannedGateway;
 use super::contents::Contents;
-use crate::analysis::RouteFinding;
+use crate::analysis::AnalysisFinding;
 
 pub use self::certificates::references;
 pub use self::workloads::{GatewayWorkload, workloads};
@@ -34,7 +34,7 @@ pub struct IstioGateways {
     /// By their namespace, and a name that no Kubernetes object can have.
     pub envoys: BTreeMap<ObjectKey, PlannedGateway>,
     /// Missing certificates and pods, and conflicts between Gateways with different selectors.
-    pub problems: Vec<RouteFinding>,
+    pub problems: Vec<AnalysisFinding>,
 }
 
 /// A server with the VirtualServices of its Gateway.
@@ -91,7 +91,7 @@ pub fn plan(
         }
         planned.envoys.insert(workload.key.clone(), workload.planned.clone().with(ingress));
     }
-    planned.problems.extend(unserved.into_iter().map(|key| RouteFinding {
+    planned.problems.extend(unserved.into_iter().map(|key| AnalysisFinding {
 kind: &IstioGateway::RESOURCE,
 key: key.clone(),
 field: FieldPath::of(&["spec", "selector"]),

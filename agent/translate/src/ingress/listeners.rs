@@ -186,7 +186,9 @@ impl<'a> Planner<'a> {
             }
             let verifies_clients =
                 clients.as_ref().is_some_and(|clients| clients.mode == ClientCertificateMode::Required);
-            if let Some(mode) = istio_mode.filter(|_| !verifies_clients) {
+            if let Some(mode) = istio_mode
+                && !verifies_clients
+            {
                 let mode = if mode == "OPTIONAL_MUTUAL" {
                     ClientCertificateMode::Optional
                 } else {

@@ -67,7 +67,7 @@ pub fn with_times(status: Value, existing: &Value, now: &Time) -> Value {
         Value::Object(mut fields) => {
             if fields.contains_key("observedGeneration") {
                 let is_same = existing.get("status") == fields.get("status");
-                let time = existing.get("lastTransitionTime").filter(|_| is_same);
+                let time = if is_same { existing.get("lastTransitionTime") } else { None };
                 fields.insert("lastTransitionTime".to_owned(), time.cloned().unwrap_or_else(|| json!(now)));
                 return fields.into();
             }

@@ -1,4 +1,4 @@
-//! Reads traffic from the standard metrics. `build/telemetry/metrics.rs` has the format of their key.
+//! Reads traffic from the standard metrics. `telemetry/metrics.rs` has the format of their key.
 
 use std::sync::Arc;
 

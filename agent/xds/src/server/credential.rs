@@ -1,11 +1,12 @@
 //! The certificate that an Envoy uses for mTLS.
 
+use std::pin::Pin;
 use std::time::{Duration, SystemTime};
 
 use agent_ir::Ir;
 use federation_model::{CaId, SpiffeId, TrustDomain};
 use federation_trust::CertificateIssuer;
-use tokio::time::Instant;
+use tokio::time::{Sleep, sleep};
 
 use crate::common::secret;
 use crate::node::NodeInfo;
@@ -35,8 +36,8 @@ impl Subject {
 pub(crate) struct Credential {
     /// The secrets for Envoy. Empty if the node has no service account, or the certificate could not be issued.
     pub(crate) secrets: ResourceSet,
-    /// When to call [`Credential::renew`]. `None` if the node has no service account.
-    pub(crate) renew_at: Option<Instant>,
+    /// Completes when it is time for [`Credential::renew`]. `None` if the node has no service account.
+    pub(crate) renewal: Option<Pin<Box<Sleep>>>,
     subject: Subject,
     ca_id: CaId,
 }
@@ -45,7 +46,7 @@ impl Credential {
     /// Issues a certificate for the service account of the node.
     pub(crate) fn issue(issuer: &dyn CertificateIssuer, node: &NodeInfo, subject: Subject) -> Self {
         let mut credential =
-            Self { secrets: ResourceSet::default(), renew_at: None, subject, ca_id: issuer.ca_id() };
+            Self { secrets: ResourceSet::default(), renewal: None, subject, ca_id: issuer.ca_id() };
         let (Some(namespace), Some(account)) = (&node.meta.namespace, &node.meta.service_account) else {
             return credential;
         };
@@ -69,7 +70,7 @@ impl Credential {
                 tracing::error!(node = node.id, %id, error, "cannot issue a certificate for Envoy");
             }
         }
-        credential.renew_at = Some(Instant::now() + renew_in);
+        credential.renewal = Some(Box::pin(sleep(renew_in)));
         credential
     }
 

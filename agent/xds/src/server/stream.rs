@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use futures::future::OptionFuture;
-use futures::{Stream, stream};
+use futures::{FutureExt, Stream, StreamExt, stream};
 use tonic::Status;
 
 use super::XdsServer;
@@ -55,17 +55,9 @@ struct OpenStream<S: Session> {
 
 impl<S: Session> AdsStream<S> {
     /// The next response. `None` ends the stream.
-    async fn next(mut self) -> Option<(Result<S::Response, Status>, Self)> {
+    async fn next(mut self: Box<Self>) -> Option<(Result<S::Response, Status>, Box<Self>)> {
         loop {
-            let stop = self.server.stop.clone();
-            let revoked = self.account.as_ref().map(|account| account.revoked.clone());
-            let result = tokio::select! {
-                biased;
-                () = stop.cancelled() => None,
-                Some(()) = OptionFuture::from(revoked) => None,
-                result = self.handle_event() => result,
-            };
-            match result? {
+            match self.handle_event().await? {
                 Ok(Some(response)) => return Some((Ok(response), self)),
                 Ok(None) => {}
                 Err(status) => {
@@ -82,7 +74,7 @@ impl<S: Session> AdsStream<S> {
             StreamState::Failed => None,
             StreamState::New => {
                 let request = self.requests.next().await?;
-                match self.server.open::<S>(request, self.account.as_ref()).await? {
+                match Box::pin(self.server.open::<S>(request, self.account.as_ref())).await? {
                     Ok(open) => self.state = StreamState::Open(Box::new(open)),
                     Err(status) => return Some(Err(status)),
                 }
@@ -92,13 +84,6 @@ impl<S: Session> AdsStream<S> {
                 if let Some(response) = open.queue.pop_front() {
                     return Some(Ok(Some(response)));
                 }
-                let renew_at = open.envoy.credential.renew_at;
-                let renewal = async {
-                    match renew_at {
-                        Some(at) => tokio::time::sleep_until(at).await,
-                        None => std::future::pending().await,
-                    }
-                };
                 tokio::select! {
                     request = self.requests.next() => {
                         let request = request?;
@@ -118,7 +103,9 @@ impl<S: Session> AdsStream<S> {
                     Some(Ok(())) = OptionFuture::from(open.envoy.used.as_mut().map(|(_, names)| names.changed())) => {
                         self.server.update(open, false);
                     }
-                    () = renewal => self.server.update(open, true),
+                    Some(()) = OptionFuture::from(open.envoy.credential.renewal.as_mut()) => {
+                        self.server.update(open, true);
+                    }
                 }
                 Some(Ok(None))
             }
@@ -132,10 +119,14 @@ impl XdsServer {
         account: Option<ProxyAccount>,
         requests: Requests,
     ) -> impl Stream<Item = Result<S::Response, Status>> + use<S> {
-        stream::unfold(
-            AdsStream { server: self.clone(), account, requests, state: StreamState::<S>::New },
-            AdsStream::next,
-        )
+        // Polling a token takes its lock, so each stream has its own.
+        let stopped = self.stop.child_token().cancelled_owned();
+        let revoked = match &account {
+            Some(account) => account.revoked.clone().left_future(),
+            None => std::future::pending().right_future(),
+        };
+        let stream = AdsStream { server: self.clone(), account, requests, state: StreamState::<S>::New };
+        stream::unfold(Box::new(stream), AdsStream::next).take_until(stopped).take_until(revoked)
     }
 
     /// Handles the first request of a stream. It waits for the first configuration.

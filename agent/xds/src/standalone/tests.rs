@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use agent_data_plane::client_rules::ClientRules;
-use agent_data_plane::{DEFAULT_CONNECT_TIMEOUT, ExpectedPeer, IngressRoute, ServicePortId, Trust, Via};
+use agent_data_plane::{DEFAULT_CONNECT_TIMEOUT, ExpectedPeer, ExportedPort, ServicePortId, Trust, Via};
 use agent_envoy_api::envoy::config::cluster::v3::Cluster;
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3::HttpConnectionManager;
 use agent_envoy_api::envoy::extensions::filters::network::rbac::v3::Rbac;
@@ -154,7 +154,7 @@ pub(crate) fn config() -> Clusterset {
     let scope = ExportScope::Clusters(BTreeSet::from(["west".parse().unwrap()]));
     let ingress = BTreeMap::from([(
         id("demo/shop", 443),
-        IngressRoute {
+        ExportedPort {
             scope,
             end_to_end: true,
             endpoints: Arc::default(),

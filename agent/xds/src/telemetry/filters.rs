@@ -77,7 +77,7 @@ fn connection_filter(port_services: &BTreeMap<u16, ServiceId>, services: &BTreeS
     let by_port = format!("%CEL({{{}}}[destination.port])%", ports.collect::<Vec<_>>().join(","));
 
     let hosts = services
-        .into_iter()
+        .iter()
         .take(MAX_SERVICES)
         .flat_map(|service| [Domain::Cluster, Domain::Clusterset].map(|domain| domain.host(service)));
     let by_sni = hosts

@@ -2,8 +2,8 @@
 //!
 //! The PROXY header that names the client is inside mTLS. Envoy reads such a header only before TLS, so a tunnel leads to a second listener.
 
-use crate::upstream::Upstream;
 use crate::common::listener::listener_filter;
+use crate::upstream::Upstream;
 use std::time::Duration;
 
 use agent_envoy_api::envoy::config::cluster::v3::{Cluster, cluster::DiscoveryType};

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_data_plane::{HTTP_POOL_ALPN, IngressRoute, ServicePortId};
+use agent_data_plane::{ExportedPort, HTTP_POOL_ALPN, ServicePortId};
 use east_west_gateway_data_path::dial::FirstData;
 use east_west_gateway_data_path::standard_metrics::{Reporter, SeriesKey};
 use east_west_gateway_route::pick::{Choice, MAX_ATTEMPTS};
@@ -30,7 +30,7 @@ use crate::{proxy_header, relay, tunnel};
 
 /// The endpoints to try after mTLS was terminated, in order of preference.
 pub(crate) fn order(
-    route: &IngressRoute,
+    route: &ExportedPort,
     subset: &str,
     client: Option<ClientKey>,
 ) -> Result<Vec<SocketAddr>, RefusalReason> {

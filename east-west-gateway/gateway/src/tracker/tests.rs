@@ -4,7 +4,9 @@ use std::sync::OnceLock;
 
 use agent_data_plane::client_rules::ClientRules;
 use agent_data_plane::testing::gateway_config;
-use agent_data_plane::{DEFAULT_CONNECT_TIMEOUT, EgressListener, GatewayConfig, IngressRoute, ServicePortId};
+use agent_data_plane::{
+    DEFAULT_CONNECT_TIMEOUT, EgressListener, ExportedPort, GatewayConfig, ServicePortId, Trust,
+};
 use east_west_gateway_route::RefusalReason;
 use federation_model::bundle::CaCertificate;
 use federation_model::{AppProtocol, Bundle, ExportScope, Revoked, TrustDomain};
@@ -49,7 +51,7 @@ fn apply(tracker: &ConnectionTracker, change: impl FnOnce(&mut GatewayConfig)) -
 }
 
 fn applied(change: impl FnOnce(&mut GatewayConfig)) -> Arc<AppliedConfig> {
-    let route = IngressRoute {
+    let route = ExportedPort {
         scope: ExportScope::All,
         end_to_end: false,
         endpoints: Arc::default(),

@@ -9,10 +9,9 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::{Duration, SystemTime};
 
 use agent_data_plane::client_rules::ClientRules;
-use agent_data_plane::testing::gateway_config;
 use agent_data_plane::{
-    DEFAULT_CONNECT_TIMEOUT, EgressListener, ExpectedPeer, GatewayConfig, IngressRoute, ServicePortId,
-    Target, TargetGroup, Via,
+    DEFAULT_CONNECT_TIMEOUT, EgressListener, ExpectedPeer, ExportedPort, GatewayConfig, ServicePortId,
+    Target, TargetGroup, Trust, Via,
 };
 use east_west_gateway_gateway::app::{Addresses, Gateway};
 use east_west_gateway_gateway::config::{AgentAddress, Config, Egress, Limits};
@@ -74,13 +73,14 @@ impl TestPki {
     /// The configuration of a gateway without exports and imports.
     pub(crate) fn config(&self, cluster: &str) -> GatewayConfig {
         let domain = |name: &str| (format!("{name}.lab").parse().unwrap(), name.parse().unwrap());
+        let empty = agent_data_plane::testing::gateway_config(cluster);
         GatewayConfig {
             trust: Trust {
                 bundles: self.bundles(),
                 cluster_domains: ["east", "west", "south"].map(domain).into(),
-                ..gateway_config(cluster).trust
+                ..empty.trust
             },
-            ..gateway_config(cluster)
+            ..empty
         }
     }
 }
@@ -108,12 +108,12 @@ pub(crate) fn port(service: &str, port: u16) -> ServicePortId {
     ServicePortId { service: service.parse().unwrap(), port: NonZeroU16::new(port).unwrap() }
 }
 
-pub(crate) fn route(scope: &[&str], end_to_end: bool, endpoints: &[SocketAddr]) -> IngressRoute {
+pub(crate) fn route(scope: &[&str], end_to_end: bool, endpoints: &[SocketAddr]) -> ExportedPort {
     let scope = match scope {
         ["*"] => ExportScope::All,
         named => ExportScope::Clusters(named.iter().map(|name| name.parse().unwrap()).collect()),
     };
-    IngressRoute {
+    ExportedPort {
         scope,
         end_to_end,
         endpoints: Arc::new(endpoints.iter().copied().collect()),

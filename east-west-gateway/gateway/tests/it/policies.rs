@@ -1,6 +1,6 @@
 //! Policies at a gateway, for pods without a sidecar. `agent/agent/tests/it/access/matrix.rs` has the same cases for a sidecar.
 
-use agent_data_plane::IngressRoute;
+use agent_data_plane::ExportedPort;
 use agent_data_plane::client_rules::{ClientCondition, ClientIdentity, ClientRule, ClientRules, Glob};
 use east_west_gateway_route::RefusalReason;
 use federation_model::Revoked;
@@ -35,7 +35,7 @@ async fn each_kind_of_rule_decides_about_each_kind_of_client() {
     let mut config = pki.config("west");
     for (name, clients, _) in &rules {
         let of_service =
-            IngressRoute { clients: clients.clone(), ..route(&["*"], false, &[backend.address]) };
+            ExportedPort { clients: clients.clone(), ..route(&["*"], false, &[backend.address]) };
         config.ingress.insert(port(&format!("demo/{name}"), 80), of_service);
     }
     let revoked = "spiffe://east.lab/ns/shop/sa/revoked";

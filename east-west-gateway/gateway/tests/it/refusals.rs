@@ -1,6 +1,6 @@
 //! Refused connections: unauthorized clients cannot find out which services exist.
 
-use agent_data_plane::IngressRoute;
+use agent_data_plane::ExportedPort;
 use agent_data_plane::client_rules::ClientRules;
 use east_west_gateway_route::{PROBE_NAME, RefusalReason};
 
@@ -34,7 +34,7 @@ impl West {
         config.ingress.insert(port("demo/secret", 80), route(&["south"], false, &[backend.address]));
         config.ingress.insert(port("demo/proxied", 80), route(&["west"], true, &[backend.address]));
         let clients = ClientRules { allow: vec![Vec::new()], ..ClientRules::default() };
-        let closed = IngressRoute { clients, ..route(&["*"], false, &[backend.address]) };
+        let closed = ExportedPort { clients, ..route(&["*"], false, &[backend.address]) };
         config.ingress.insert(port("demo/closed", 80), closed);
         let agent = FakeAgent::start(&pki, "v1", &config).await;
         let directory = tempfile::tempdir().unwrap();

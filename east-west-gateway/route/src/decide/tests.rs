@@ -1,6 +1,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use agent_data_plane::Trust;
 use agent_data_plane::client_rules::{ClientCondition, ClientIdentity, ClientRules, Glob};
 use agent_data_plane::testing::gateway_config;
 use federation_model::export::ExportScope;
@@ -12,13 +13,13 @@ const SECRET: &str = "outbound_.8080_._.secret.demo.svc.clusterset.local";
 const PROXIED: &str = "outbound_.443_._.proxied.demo.svc.clusterset.local";
 const HIDDEN: &str = "outbound_.443_._.hidden.demo.svc.clusterset.local";
 
-fn route(scope: &[&str], end_to_end: bool) -> IngressRoute {
+fn route(scope: &[&str], end_to_end: bool) -> ExportedPort {
     let scope = match scope {
         ["*"] => ExportScope::All,
         named => ExportScope::Clusters(named.iter().map(|name| name.parse().unwrap()).collect()),
     };
     let endpoints = Arc::new(BTreeSet::from(["10.0.0.1:80".parse().unwrap()]));
-    IngressRoute {
+    ExportedPort {
         scope,
         end_to_end,
         endpoints,

@@ -19,7 +19,7 @@ fn labels(version: &str) -> BTreeMap<String, String> {
     [("version".to_owned(), version.to_owned())].into()
 }
 
-fn route(pods: &[Pod]) -> IngressRoute {
+fn route(pods: &[Pod]) -> ExportedPort {
     let traits = pods.iter().map(|&(port, account, version)| {
         let traits = EndpointTraits {
             id: EndpointId(port.into()),
@@ -30,7 +30,7 @@ fn route(pods: &[Pod]) -> IngressRoute {
         (SocketAddr::from(([10, 0, 0, 1], port)), traits)
     });
     let traits: BTreeMap<_, _> = traits.collect();
-    IngressRoute {
+    ExportedPort {
         scope: ExportScope::All,
         end_to_end: pods.iter().all(|(_, account, _)| account.is_some()),
         endpoints: Arc::new(traits.keys().copied().collect()),
@@ -43,7 +43,7 @@ fn route(pods: &[Pod]) -> IngressRoute {
 }
 
 /// Whether the gateway forwards TLS, and the ports of the endpoints that it tries.
-fn select(route: &IngressRoute, subset: &str, random: u64) -> (bool, Vec<u16>) {
+fn select(route: &ExportedPort, subset: &str, random: u64) -> (bool, Vec<u16>) {
     let candidates = Candidates::new(route, subset).unwrap();
     let relayed = candidates.for_relay(Choice::new(random, None), 4);
     let is_relayed = relayed.is_some();

@@ -11,7 +11,7 @@ use agent_api::gateway as wire;
 use agent_api::gateway::gateway_control_server::{GatewayControl, GatewayControlServer};
 use agent_data_plane::client_rules::ClientRules;
 use agent_data_plane::testing::gateway_config;
-use agent_data_plane::{GatewayConfig, IngressRoute};
+use agent_data_plane::{ExportedPort, GatewayConfig, Trust};
 use anyhow::Context;
 use federation_kit::grpc::{LocalAddr, LocalIncoming};
 use federation_model::{Bundle, ExportScope};
@@ -70,8 +70,8 @@ pub(crate) fn config(clusters: &[(&str, &DomainCa)]) -> anyhow::Result<GatewayCo
 }
 
 /// An export with one endpoint.
-pub(crate) fn route(server: SocketAddr, end_to_end: bool) -> IngressRoute {
-    IngressRoute {
+pub(crate) fn route(server: SocketAddr, end_to_end: bool) -> ExportedPort {
+    ExportedPort {
         scope: ExportScope::All,
         end_to_end,
         endpoints: Arc::new([server].into()),

@@ -160,7 +160,6 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "agent-inject",
             "east-west-gateway-data-path",
             "east-west-gateway-route",
-            "federation-api",
             "federation-kit",
             "federation-model",
             "federation-trust",

@@ -19,7 +19,7 @@ use tokio::sync::watch;
 
 use super::identity::Installation;
 use super::{Agent, ReadinessGates};
-use crate::app::analysis::RouteCheckTask;
+use crate::app::analysis::AnalysisTask;
 use crate::app::api_server::ApiServer;
 use crate::app::gateway_hosts::GatewayHosts;
 use crate::app::kubernetes::{KubernetesTasks, Parts};
@@ -104,7 +104,7 @@ impl Agent {
             None => None,
         };
         let (route_problems, route_problems_seen) = watch::channel(Arc::default());
-        let route_checks = mesh.as_ref().map(|mesh| RouteCheckTask {
+        let analysis = mesh.as_ref().map(|mesh| AnalysisTask {
             settings: mesh.settings.clone(),
             source: source_state.clone(),
             translations: mesh.translations.clone(),
@@ -236,7 +236,7 @@ impl Agent {
             replicas,
             leadership,
             mesh: mesh_planner,
-            route_checks,
+            analysis,
             ir,
             view,
             local,

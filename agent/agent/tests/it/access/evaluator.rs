@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use agent_data_plane::IngressRoute;
+use agent_data_plane::ExportedPort;
 use agent_policy::{Call, Connection, ConnectionChecks, Request, Sent, Verdict};
 use federation_kit::testing::eventually;
 use federation_model::testing::parse;
@@ -93,7 +93,7 @@ fn case() -> impl Strategy<Value = Case> {
 async fn apply(target: &mut Target, case: &Case, forward: &Value) -> ConnectionChecks {
     let clusterset = &mut target.sidecar.gateways;
     let export =
-        case.scope.clone().map(|scope| (port("demo/web", 80), IngressRoute { scope, ..exported_route() }));
+        case.scope.clone().map(|scope| (port("demo/web", 80), ExportedPort { scope, ..exported_route() }));
     clusterset.exports = export.into_iter().collect();
     for (domain, bundle) in &mut Arc::make_mut(&mut clusterset.trust).bundles {
         let revoked =

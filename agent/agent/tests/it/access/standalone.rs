@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use agent_data_plane::IngressRoute;
+use agent_data_plane::ExportedPort;
 use agent_xds::bootstrap::Protocol;
 use agent_xds::{Inbound, NodeMeta};
 use federation_kit::testing::eventually;
@@ -32,7 +32,7 @@ impl Server {
     async fn start(port_name: &str, backend: SocketAddr, protocol: Protocol, omitted: &[&str]) -> Self {
         let (mut mesh, id) = (Mesh::start().await, port("demo/shop", PORT));
         let listen = SocketAddr::new(unused_address(), 15_006);
-        let route = IngressRoute {
+        let route = ExportedPort {
             scope: ExportScope::All,
             end_to_end: true,
             endpoints: Default::default(),

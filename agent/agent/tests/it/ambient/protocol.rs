@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use agent_ambient::Changes;
 use agent_data_plane::endpoint_selector::EndpointSelector;
-use agent_data_plane::{ExpectedPeer, IngressRoute, Via};
+use agent_data_plane::{ExpectedPeer, ExportedPort, Via};
 use agent_ir::{Clusterset, RemoteEndpoint};
 use federation_kit::testing::fixtures;
 use federation_model::testing::{bundle, parse};
@@ -43,7 +43,7 @@ fn clusterset() -> Clusterset {
     clusterset.imports.insert(id.clone(), egress("240.0.0.1", AppProtocol::Http, priorities));
     clusterset.exports.insert(
         id,
-        IngressRoute { scope: ExportScope::Clusters([parse("west")].into()), ..exported_route() },
+        ExportedPort { scope: ExportScope::Clusters([parse("west")].into()), ..exported_route() },
     );
     clusterset.exports.insert(port("demo/db", 80), exported_route());
     clusterset

@@ -8,7 +8,7 @@ use agent_data_plane::sidecars::OutboundTrafficPolicy;
 use agent_exports::listing::EndpointLister;
 use agent_exports::{ClusterFacts, LocalView, derive_local_view};
 use agent_imports::policy::effective_policies;
-use agent_imports::{DesiredState, FailoverContext, PlanConfig, Planner, VipView};
+use agent_imports::{DesiredState, FailoverContext, ImportPlanner, PlanConfig, VipView};
 use agent_inject::ambient::MODE_LABEL;
 use agent_ir::PodNetwork;
 use agent_policy::telemetry::Provider;
@@ -50,7 +50,7 @@ pub(super) struct Agent {
     pub(super) settings: MeshSettings,
     /// The CA certificates of each trust domain. Snapshots have none, because keys are random.
     pub(super) authorities: Vec<CaCertificate>,
-    planner: Planner,
+    planner: ImportPlanner,
     translator: Translator,
 }
 
@@ -75,7 +75,7 @@ impl Agent {
             settings.authorizers = Arc::new([("authorizer".to_owned(), authorizer)].into());
         }
         let translator = Translator::new(settings.clone());
-        Self { settings, authorities: Vec::new(), planner: Planner::default(), translator }
+        Self { settings, authorities: Vec::new(), planner: ImportPlanner::default(), translator }
     }
 
     pub(super) fn apply(&mut self, resources: &[Value]) -> Results {

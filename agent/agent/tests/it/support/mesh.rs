@@ -12,7 +12,7 @@ use agent_envoy_api::envoy::service::ratelimit::v3::rate_limit_service_server::R
 use agent_ir::Clusterset;
 use agent_translate::{Translation, Translator};
 use agent_xds::{
-    AdsService, MeshReceiver, MeshSender, PlainTextClients, PlainTextLog, TrafficCollector, XdsServer,
+    AdsService, MeshReceiver, MeshSender, PlaintextClients, PlaintextLog, TrafficCollector, XdsServer,
     XdsStatus,
 };
 use axum::Router;
@@ -50,7 +50,7 @@ pub struct Mesh {
     /// What pods receive: their address, and the path.
     pub received: mpsc::UnboundedReceiver<(IpAddr, String)>,
     report: mpsc::UnboundedSender<(IpAddr, String)>,
-    pub plain_text: PlainTextClients,
+    pub plain_text: PlaintextClients,
     pub east: Ca,
     pub west: Ca,
 }
@@ -76,8 +76,8 @@ impl Mesh {
         let xds = XdsServer::new(receiver, east.issuer(), status.clone(), stop.clone(), registry);
         let (xds, traffic) = (xds.with_standalone_mesh(mesh_seen), TrafficCollector::default());
         let incoming = LocalIncoming::bind(&address).await.unwrap();
-        let plain_text = PlainTextClients::default();
-        let log = PlainTextLog::new(plain_text.clone(), stop.clone());
+        let plain_text = PlaintextClients::default();
+        let log = PlaintextLog::new(plain_text.clone(), stop.clone());
         let server = Server::builder()
             .add_service(MetricsServiceServer::new(xds.stats(traffic.clone())))
             .add_service(AdsService::new(xds, usize::MAX))

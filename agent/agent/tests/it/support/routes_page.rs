@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use agent_agent::diagnostics;
 use agent_ir::Clusterset;
-use agent_xds::{MeshReceiver, MeshSender, PlainTextClients};
+use agent_xds::{MeshReceiver, MeshSender, PlaintextClients};
 use serde_json::Value;
 use tokio::net::TcpListener;
 
@@ -24,7 +24,7 @@ impl RoutesPage {
     pub async fn start(mesh: MeshReceiver) -> Self {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let address = listener.local_addr().unwrap();
-        let pages = diagnostics::pages(mesh, PlainTextClients::default());
+        let pages = diagnostics::pages(mesh, PlaintextClients::default());
         tokio::spawn(async move { axum::serve(listener, pages).await.unwrap() });
         Self { address, client: reqwest::Client::builder().no_proxy().tls_certs_only([]).build().unwrap() }
     }

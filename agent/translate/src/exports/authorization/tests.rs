@@ -1,4 +1,4 @@
-use agent_exports::local::Backend;
+use agent_exports::local::LocalEndpoint;
 use agent_objects::Document;
 use federation_model::{ServiceId, SpiffeId, TrustDomain, testing};
 use serde_json::{Value, json};
@@ -29,7 +29,7 @@ fn access(specs: &[Value], protocol: Protocol) -> ([bool; 3], Option<String>) {
     let mut export = testing::export("east", "demo/web");
     export.ports[0].protocol = protocol;
     let [tcp, udp] = [Protocol::Tcp, Protocol::Udp].map(|of| {
-        let backend = Backend::new(80.try_into().unwrap(), address);
+        let backend = LocalEndpoint::new(80.try_into().unwrap(), address);
         Vec::from_iter((of == protocol).then_some(backend))
     });
     let own = LocalExport {

@@ -9,7 +9,7 @@ use agent_policy::{Certificate, ClientCertificates};
 
 use super::GatewayWorkload;
 use super::servers::PlannedServer;
-use crate::analysis::RouteFinding;
+use crate::analysis::AnalysisFinding;
 use crate::ingress::contents::{Contents, Reference, first_valid};
 
 /// Finds certificates, and collects those in use.
@@ -17,7 +17,7 @@ pub(super) struct Certificates<'a> {
     contents: &'a Contents,
     lookup: Lookup<'a>,
     pub(super) used: BTreeMap<String, Arc<Certificate>>,
-    pub(super) problems: Vec<RouteFinding>,
+    pub(super) problems: Vec<AnalysisFinding>,
 }
 
 /// All Secrets that Istio Gateways may use.
@@ -116,7 +116,7 @@ impl<'a> Certificates<'a> {
     }
 
     fn report(&mut self, server: &PlannedServer<'_>, message: String) {
-        self.problems.push(RouteFinding {
+        self.problems.push(AnalysisFinding {
             kind: &IstioGateway::RESOURCE,
             key: server.gateway.clone(),
             field: FieldPath::of(&["spec", "servers"]).index(server.position).key("tls"),

@@ -8,7 +8,7 @@ use agent_objects::source_state::{Reason, Severity};
 use agent_objects::{FieldPath, IstioGateway, Kind, ObjectKey, Server, ServerKind, Table};
 use agent_policy::{Hostname, gateway_labels};
 
-use crate::analysis::RouteFinding;
+use crate::analysis::AnalysisFinding;
 
 /// A server of a Gateway.
 #[derive(Debug)]
@@ -78,8 +78,8 @@ pub(super) fn plan<'a>(
 
 impl PlannedServer<'_> {
     /// Reports its conflict.
-    pub(crate) fn finding(&self) -> Option<RouteFinding> {
-        Some(RouteFinding {
+    pub(crate) fn finding(&self) -> Option<AnalysisFinding> {
+        Some(AnalysisFinding {
             message: format!(
                 "is ignored, because {}: remove one of them, or use another selector",
                 self.conflict.as_ref()?

@@ -24,7 +24,9 @@ pub(super) fn forward(
     let (to, missing) = destination(&forward.to, context);
     let missing = missing.map(|share| {
         let mut route = respond(forward.missing_status.unwrap_or(503), "", converted.clone());
-        if let Some(matching) = route.r#match.as_mut().filter(|_| share != Share::ALL) {
+        if let Some(matching) = route.r#match.as_mut()
+            && share != Share::ALL
+        {
             let share = RuntimeFractionalPercent { default_value: Some(filters::fraction(share)) };
             matching.runtime_fraction = Some(share);
         }

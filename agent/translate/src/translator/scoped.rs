@@ -1,0 +1,83 @@
+//! The steps for the tables that depend on the client.
+
+use std::sync::Arc;
+
+use agent_ir::{Catalog, RouteTable, Routes, ScopedTables};
+use agent_objects::LocalObjects;
+use agent_policy::envoy_filter::EnvoyFilters;
+use agent_policy::telemetry::Telemetries;
+use agent_policy::{Client, Routing};
+
+use super::{Context, Translator};
+use crate::backends::headless;
+use crate::backends::headless::HeadlessPods;
+use crate::security::by_namespace;
+
+impl Translator {
+    pub(super) fn scoped_tables(&mut self, context: &Context<'_>, objects: &LocalObjects) -> ScopedTables {
+        let Context { mesh, clusterset, workloads, routing, catalog, settings, contents, .. } = *context;
+        let (rules, headless) = (routing.destination_rules.clone(), context.headless_pods());
+        let services = (mesh.clone(), clusterset.clone());
+        let local_key = (
+            services,
+            workloads.clone(),
+            catalog.clone(),
+            rules.clone(),
+            routing.tcp.clone(),
+            headless.clone(),
+        );
+        let last = self.backends.last().cloned().unwrap_or_default();
+        let backends = self.backends.get(local_key.clone(), |_| context.backends(&headless, &last));
+        let external_key = (catalog.clone(), routing.clone(), workloads.clone());
+        let external = self.external.get(external_key.clone(), |_| context.external_ports());
+        let key = (local_key, external_key, contents.clone());
+        ScopedTables {
+            client_backends: self.client_backends.get(key, |_| context.client_backends(&external, &headless)),
+            routes: self.routes(context, (catalog.clone(), routing.clone(), headless)),
+            sidecars: routing.sidecars.clone(),
+            outbound: settings.outbound,
+            telemetry: self.telemetry.get(objects.telemetries.clone(), |resources| Telemetries {
+                root: settings.root.clone(),
+                resources: by_namespace(resources),
+                providers: settings.telemetry.clone(),
+            }),
+            envoy_filters: self.envoy_filters.get(objects.envoy_filters.clone(), |resources| {
+                let mut resources = by_namespace(resources);
+                resources.retain(|namespace, _| settings.allows_envoy_filters(namespace));
+                EnvoyFilters { root: settings.root.clone(), resources }
+            }),
+            backends,
+            rules,
+            external,
+        }
+    }
+
+    fn routes(
+        &mut self,
+        context: &Context<'_>,
+        key: (Arc<Catalog>, Arc<Routing>, HeadlessPods),
+    ) -> Arc<RouteTable> {
+        self.routes.get(key, |(catalog, routing, headless)| {
+            let ports = catalog.ports().filter_map(|(id, _, entry)| {
+                let resources = routing.http.get(&(id.domain, id.port.service.clone()));
+                // In Envoy, the key for consistent hashing is part of a route.
+                let hash = catalog.hash_key(&id).cloned();
+                let needs_routes = resources.is_some() || hash.is_some();
+                let hash = hash.or_else(|| {
+                    context
+                        .rule_for(&id, &id.port.service.namespace, Client::UNKNOWN)?
+                        .policy
+                        .hash_key(entry.sticky)
+                });
+                needs_routes.then(|| (id, (resources.cloned().unwrap_or_default(), hash, catalog.clone())))
+            });
+            let routes = self.port_routes.update(ports, |id, (resources, hash, catalog)| {
+                Routes::new(id, resources, hash.clone(), catalog)
+            });
+            headless::with_pod_routes(
+                routes.into_iter().map(|(id, routes)| (id.clone(), routes.clone())).collect(),
+                headless,
+            )
+        })
+    }
+}
