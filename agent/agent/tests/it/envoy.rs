@@ -113,11 +113,8 @@ async fn envoy_routes_traffic_and_accepts_changes(protocol: Protocol) {
 
     // Change only endpoints.
     let (other, _) = remote_gateway(&west, &gateway_id, trusted, "west-2").await;
-    Arc::make_mut(config.imports.get_mut(&added).unwrap()).port.priorities =
-        egress("::1", AppProtocol::Http, [vec![gateway_target(other, "west", &added)]])
-            .port
-            .priorities
-            .clone();
+    let groups = [vec![gateway_target(other, "west", &added)]];
+    config.imports.insert(added.clone(), egress("240.240.0.5", AppProtocol::Http, groups));
     apply(&agent, &envoy, config.clone()).await;
     wait_served_by(proxy, added_host, "west-2").await;
 

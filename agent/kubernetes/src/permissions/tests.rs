@@ -17,7 +17,7 @@ fn rules_are_unique_and_specific() {
 #[test]
 fn secrets_are_never_listed() {
     for rule in RULES.iter().filter(|rule| rule.resource == "secrets") {
-        if rule.scope == Ingress {
+        if rule.scope == Secrets {
             assert_eq!(rule.verbs, ["get"], "{rule}");
             continue;
         }

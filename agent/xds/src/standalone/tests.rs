@@ -267,9 +267,9 @@ fn resources_depend_on_node_settings() {
     ");
     let outbound = Some("127.0.0.1:15001".parse().unwrap());
     insta::assert_snapshot!(names(NodeMeta { outbound, inbound: vec![inbound("shop")], ..NodeMeta::default() }), @r"
-    cds: outbound|5432||db.data.svc.clusterset.local outbound|8080||echo.demo.svc.clusterset.local outbound|80||echo.demo.svc.clusterset.local outbound|80||zz.demo.svc.clusterset.local inbound|443|gated|127.0.0.1:8080 inbound|443||127.0.0.1:8080 linger_timer
+    cds: outbound|5432||db.data.svc.clusterset.local outbound|8080||echo.demo.svc.clusterset.local outbound|80||echo.demo.svc.clusterset.local outbound|80||zz.demo.svc.clusterset.local linger_timer inbound|443|gated|127.0.0.1:8080 inbound|443||127.0.0.1:8080
     eds: outbound|5432||db.data.svc.clusterset.local outbound|8080||echo.demo.svc.clusterset.local outbound|80||echo.demo.svc.clusterset.local outbound|80||zz.demo.svc.clusterset.local
-    lds: 240.240.0.2_5432 inbound_10.0.0.5:15006 outbound_http
+    lds: 240.240.0.2_5432 outbound_http inbound_10.0.0.5:15006
     ecds: 
     rds: outbound_http
     vhds: 
