@@ -27,7 +27,7 @@ pub(crate) enum ClientKind {
     Sidecar,
     Ingress,
     Standalone,
-    /// A standalone Envoy outside of the mesh. It reads no metadata.
+    /// A standalone Envoy outside of the mesh. It reads no metadata, has no traffic policy, and also ejects local endpoints.
     WithoutMesh,
 }
 
@@ -100,10 +100,10 @@ impl Upstream {
         };
         if proxy != ClientKind::WithoutMesh {
             cluster.metadata = Some(telemetry::service_metadata(&id.host()));
+            traffic_policy::apply(policy, port.app, path, &mut cluster);
         }
         cluster.per_connection_buffer_limit_bytes =
             (proxy == ClientKind::Ingress).then_some(ingress::BUFFER_LIMIT);
-        traffic_policy::apply(policy, port.app, path, &mut cluster);
         let origination = match (&backend.tls, &policy.tls) {
             (Some(tls), _) => Some(ingress::tls::to_backend(tls, port.app)),
             (None, Some(TlsMode::Server(tls))) => Some(server_tls::socket(tls, backend)),

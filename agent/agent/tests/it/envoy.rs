@@ -38,7 +38,8 @@ async fn get(proxy: SocketAddr, host: &str) -> (u16, String) {
 /// Waits until the server `name` responds to requests for this host.
 async fn wait_served_by(proxy: SocketAddr, host: &str, name: &str) {
     let is_served = async || http_get(proxy, host, "/").await.is_ok_and(|response| response == ok(name));
-    eventually(DEADLINE, is_served).await.unwrap();
+    let served = eventually(DEADLINE, is_served).await;
+    assert!(served.is_ok(), "{host} is not served by {name}: {:?}", http_get(proxy, host, "/").await);
 }
 
 fn ok(body: &str) -> (u16, String) {
