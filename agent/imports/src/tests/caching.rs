@@ -80,7 +80,7 @@ fn apply_event(
         Event::Reachable(index, reachable) => {
             let links = &mut Arc::make_mut(&mut failover.inputs).links;
             let cluster: ClusterId = CLUSTERS[*index].parse().unwrap();
-            let took = Some(Duration::from_millis(9)).filter(|_| *reachable);
+            let took = if *reachable { Some(Duration::from_millis(9)) } else { None };
             let round_trip = took.map(|took| Percentiles { p50: took, p90: took, p99: took });
             let measurement = LinkMeasurement { reachable: *reachable, round_trip, loss_percent: 0 };
             let link = Link::update(links.get(&cluster), &measurement, failover.now);
