@@ -27,7 +27,7 @@ use federation_kit::grpc::LocalAddr;
 use federation_model::{ClusterId, Gateway, IpFamily, NamedGateway, NetworkId, Region, TrustDomain, Zone};
 
 use crate::ca::CaSource;
-use crate::ca::workload_files::Workload;
+use crate::ca::workload_files::FileWorkload;
 
 pub use environment::Environment;
 pub use kubernetes::{AccountName, ControlConfig, KubernetesConfig};
@@ -84,7 +84,7 @@ pub struct Config {
     /// Lifetime of the certificates of gateways and workloads. They are renewed after half of it.
     pub certificate_lifetime: Duration,
     /// Workloads that receive certificate files.
-    pub workloads: Vec<Workload>,
+    pub workloads: Vec<FileWorkload>,
     /// The text of the file, for `/config`. It contains paths of secrets, but no secrets.
     pub text: String,
 }

@@ -41,7 +41,7 @@ pub fn is_requested(labels: &Labels, reads_istio_label: bool) -> Option<bool> {
         "none" => Some(false),
         _ => None,
     };
-    mode(MODE_LABEL).or_else(|| mode(ISTIO_MODE_LABEL).filter(|_| reads_istio_label))
+    mode(MODE_LABEL).or_else(|| if reads_istio_label { mode(ISTIO_MODE_LABEL) } else { None })
 }
 
 /// Whether a pod has a sidecar of any mesh, or is a gateway.

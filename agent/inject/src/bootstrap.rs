@@ -13,7 +13,7 @@ use federation_model::TrustDomain;
 use serde_json::{Value, json};
 
 use crate::probes::Probe;
-use crate::scrape::Target;
+use crate::scrape::ScrapeTarget;
 use crate::{Settings, as_object};
 
 /// The port of the readiness endpoint.
@@ -60,7 +60,7 @@ pub struct Pod {
     /// Its probes and hooks.
     pub probes: Vec<Probe>,
     /// Where its application serves metrics.
-    pub scrape_targets: Vec<Target>,
+    pub scrape_targets: Vec<ScrapeTarget>,
     /// The name of its application in traces, without the namespace. Empty if no label has it.
     pub application: String,
 }

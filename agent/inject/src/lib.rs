@@ -133,7 +133,7 @@ pub fn inject(pod: &mut Value, settings: &Settings) -> Result<(), NotInjected> {
         }
     }
     check(pod)?;
-    let scrape_targets = scrape::targets(&annotations).filter(|_| settings.telemetry);
+    let scrape_targets = if settings.telemetry { scrape::targets(&annotations) } else { None };
     let scrape = scrape_targets.as_ref().map(|_| scrape::annotations()).unwrap_or_default();
     let for_bootstrap = bootstrap::Pod {
         is_gateway: false,

@@ -72,8 +72,10 @@ fn redirect_one(handler: &mut Map<String, Value>, ports: &Value, probes: &mut Ve
         return;
     };
     // With a host, the probe is for another machine.
-    let is_elsewhere = field(&action, &["host"]).and_then(Value::as_str).is_some_and(|host| !host.is_empty());
-    let Some(target) = resolve(field(&action, &["port"]), ports).filter(|_| !is_elsewhere) else { return };
+    if field(&action, &["host"]).and_then(Value::as_str).is_some_and(|host| !host.is_empty()) {
+        return;
+    }
+    let Some(target) = resolve(field(&action, &["port"]), ports) else { return };
     let text = |name| field(&action, &[name]).and_then(Value::as_str);
     let check = match kind {
         "httpGet" => {

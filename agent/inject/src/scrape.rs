@@ -17,7 +17,7 @@ const TARGETS_KEY: &str = "prometheus.istio.io/scrape-targets";
 
 /// Where the application serves metrics.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Target {
+pub struct ScrapeTarget {
     /// A port of the pod.
     pub port: u16,
     /// The path, with its query.
@@ -32,7 +32,7 @@ pub(crate) fn annotations() -> Annotations {
 }
 
 /// The targets to merge. `None` if the annotations must stay: the pod says so, or the proxy could not replace its targets.
-pub(crate) fn targets(annotations: &Annotations) -> Option<Vec<Target>> {
+pub(crate) fn targets(annotations: &Annotations) -> Option<Vec<ScrapeTarget>> {
     let get = |key: &str| annotations.get(key).map(|value| value.trim());
     let is_off = |key| get(key).is_some_and(|value| value.eq_ignore_ascii_case("false"));
     let has_tls = get("prometheus.io/scheme").is_some_and(|scheme| scheme != "http");
@@ -52,14 +52,14 @@ pub(crate) fn targets(annotations: &Annotations) -> Option<Vec<Target>> {
     (targets.len() <= MAX_TARGETS).then_some(targets)
 }
 
-fn target(port: &str, path: &str) -> Option<Target> {
+fn target(port: &str, path: &str) -> Option<ScrapeTarget> {
     // The copy of a pod with a sidecar has the port of the proxy.
     let port = port.trim().parse().ok().filter(|port| ![0, METRICS_PORT].contains(port))?;
     let path = match path.trim() {
         "" => PATH.to_owned(),
         path => format!("/{}", path.strip_prefix('/').unwrap_or(path)),
     };
-    path.bytes().all(|byte| byte.is_ascii_graphic()).then_some(Target { port, path })
+    path.bytes().all(|byte| byte.is_ascii_graphic()).then_some(ScrapeTarget { port, path })
 }
 
 #[cfg(test)]
@@ -88,8 +88,11 @@ mod tests {
         ] {
             let map =
                 annotations.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
-            let text = |all: Vec<Target>| {
-                all.iter().map(|Target { port, path }| format!("{port}{path}")).collect::<Vec<_>>().join(" ")
+            let text = |all: Vec<ScrapeTarget>| {
+                all.iter()
+                    .map(|ScrapeTarget { port, path }| format!("{port}{path}"))
+                    .collect::<Vec<_>>()
+                    .join(" ")
             };
             assert_eq!(targets(&map).map(text).as_deref(), expected, "{annotations:?}");
         }

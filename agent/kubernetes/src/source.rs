@@ -43,7 +43,7 @@ use self::kinds::{Nodes, Pods, kinds};
 use self::message::OffReason;
 use self::metrics::Metrics;
 use self::publisher::Publisher;
-use self::watch::{Route, Watcher};
+use self::watch::{WatchPath, Watcher};
 
 /// Messages that may wait for the publisher. If there are more, the watches wait.
 const QUEUE: usize = 1024;
@@ -126,12 +126,12 @@ impl KubernetesSource {
         for kind in kinds() {
             let resource = kind.resource();
             let (sender, route) = channel::channel(match resource {
-                resource if *resource == Nodes::RESOURCE => Route::Off(OffReason::NotNeeded),
+                resource if *resource == Nodes::RESOURCE => WatchPath::Off(OffReason::NotNeeded),
                 resource if *resource == Pods::RESOURCE && !self.options.sidecars => {
-                    Route::Off(OffReason::NotNeeded)
+                    WatchPath::Off(OffReason::NotNeeded)
                 }
-                resource if resource.is_built_in() => Route::At(resource.path("v1").into()),
-                _ => Route::Unknown,
+                resource if resource.is_built_in() => WatchPath::At(resource.path("v1").into()),
+                _ => WatchPath::Unknown,
             });
             routes.0.insert(resource, sender);
             let (client, out, rediscover) = (self.client.clone(), out.clone(), Arc::clone(&rediscover));

@@ -94,9 +94,10 @@ impl Contents {
     fn add(&mut self, document: &Node, node: &Node, base: &FieldPath) {
         let read = match type_of(node) {
             Ok(Type::Object(kind)) => read(kind, node, node.to_json()).inspect_err(|finding| {
-                let replacement = fail_closed(&kind.resource, &node.to_json())
-                    .filter(|_| finding.verdict != Verdict::Unused);
-                self.replacements.extend(replacement.and_then(|value| read(kind, node, value).ok()));
+                if finding.verdict != Verdict::Unused {
+                    let replacement = fail_closed(&kind.resource, &node.to_json());
+                    self.replacements.extend(replacement.and_then(|value| read(kind, node, value).ok()));
+                }
             }),
             Ok(Type::List(items)) => {
                 for (index, item) in items.iter().enumerate() {
@@ -201,9 +202,11 @@ fn convert_booleans(value: &mut Value, path: &[Step]) -> bool {
         }
         Some((Step::Key(key), rest)) => value.get_mut(key).is_some_and(|value| convert_booleans(value, rest)),
         Some((Step::Index(_), rest)) => {
-            let items = value.as_array_mut().into_iter().flatten();
-            // Counts them, so that all are converted.
-            items.filter_map(|item| convert_booleans(item, rest).then_some(())).count() > 0
+            let mut is_converted = false;
+            for item in value.as_array_mut().into_iter().flatten() {
+                is_converted |= convert_booleans(item, rest);
+            }
+            is_converted
         }
     }
 }

@@ -15,7 +15,7 @@ pub use builder::CatalogBuilder;
 
 /// All services. Built by a [`CatalogBuilder`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Catalog {
+pub struct ClustersetCatalog {
     /// How current the federation's view is.
     pub freshness: Freshness,
     /// Whether this cluster is a member of the federation.

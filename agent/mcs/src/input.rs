@@ -9,7 +9,7 @@ use agent_data_plane::ServicePortId;
 use agent_imports::PlanConfig;
 use federation_model::{IpFamily, ServiceId, TrustDomain};
 
-use super::catalog::Catalog;
+use super::catalog::ClustersetCatalog;
 
 /// The state of the federation and of this cluster.
 #[derive(Debug, Clone)]
@@ -21,7 +21,7 @@ pub struct Input {
     /// IP families that pods of this cluster use, preferred one first. Never empty.
     pub families: Vec<IpFamily>,
     /// The services of the federation and of this cluster.
-    pub catalog: Arc<Catalog>,
+    pub catalog: Arc<ClustersetCatalog>,
     /// Progress of this cluster's exports. An export without an entry has not been sent.
     pub publish_states: Arc<BTreeMap<ServiceId, PublishState>>,
     /// Addresses of this cluster's gateways that are ready for egress traffic.

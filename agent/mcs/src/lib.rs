@@ -27,7 +27,7 @@ pub mod parse;
 pub mod render;
 
 pub use action::{Action, Object};
-pub use catalog::{Catalog, CatalogBuilder, Freshness};
+pub use catalog::{CatalogBuilder, ClustersetCatalog, Freshness};
 pub use desired::{DesiredObjects, desired_objects};
 pub use diff::{diff, unmanaged_objects};
 pub use egress_ports::{EgressPorts, PortRange};

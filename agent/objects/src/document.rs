@@ -67,7 +67,8 @@ impl Finding {
         let mut message = error.inner().to_string();
         // serde writes: unknown field `a`, expected one of `b`, `c`.
         let quoted: Vec<&str> = message.split('`').skip(1).step_by(2).collect();
-        if let Some((name, known)) = quoted.split_first().filter(|_| message.starts_with("unknown "))
+        if message.starts_with("unknown ")
+            && let Some((name, known)) = quoted.split_first()
             && let Some(similar) = checks::similar(name, known)
         {
             message = format!("{message}; did you mean {similar}?");

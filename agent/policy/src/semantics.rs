@@ -30,7 +30,10 @@ impl Semantics {
 
     /// Completes the rules of a VirtualService.
     pub fn complete_routes(self, mut routes: HttpRoutes) -> HttpRoutes {
-        for rule in routes.rules.iter_mut().filter(|_| self.is_istio()) {
+        if !self.is_istio() {
+            return routes;
+        }
+        for rule in &mut routes.rules {
             let Action::Forward(forward) = &mut rule.action else { continue };
             if let Some(PathRewrite::Prefix(prefix)) = &forward.path {
                 forward.path = Some(PathRewrite::LiteralPrefix(prefix.clone()));
@@ -44,7 +47,9 @@ impl Semantics {
 
     /// Completes the settings of a DestinationRule.
     pub fn complete_policy(self, mut policy: TrafficPolicy) -> TrafficPolicy {
-        if let Some(outliers) = policy.outliers.as_mut().filter(|_| self.is_istio()) {
+        if self.is_istio()
+            && let Some(outliers) = &mut policy.outliers
+        {
             outliers.server_errors.get_or_insert(5);
             outliers.interval.get_or_insert(Duration::from_secs(10));
             outliers.ejection_time.get_or_insert(Duration::from_secs(30));

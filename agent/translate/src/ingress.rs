@@ -112,7 +112,7 @@ pub struct RouteResult {
 }
 
 /// Resolves references between objects.
-struct Planner<'a> {
+struct IngressPlanner<'a> {
     grants: Grants<'a>,
     backends: BackendPolicies,
     contents: &'a Contents,
@@ -164,7 +164,7 @@ pub(crate) fn only_waypoints(objects: &LocalObjects) -> LocalObjects {
 /// Plans all Gateways.
 pub fn plan(input: Input<'_>) -> Ingresses {
     let Input { objects, namespaces, ports, contents, states, exposure } = input;
-    let planner = Planner {
+    let planner = IngressPlanner {
         grants: Grants(&objects.reference_grants),
         backends: BackendPolicies::new(objects, ports, contents),
         contents,
@@ -235,7 +235,7 @@ pub fn plan(input: Input<'_>) -> Ingresses {
     planned
 }
 
-impl<'a> Planner<'a> {
+impl<'a> IngressPlanner<'a> {
     /// The ListenerSets for a Gateway, the oldest first, and whether the Gateway allows them.
     fn listener_sets(
         &self,

@@ -9,7 +9,7 @@ use super::node::{METADATA_KEY, NodeMeta};
 
 /// The variant of the xDS protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Protocol {
+pub enum XdsProtocol {
     /// Responses contain only changes.
     Delta,
     /// State of the world.
@@ -31,7 +31,7 @@ pub struct Bootstrap {
     /// The address of the agent.
     pub agent: LocalAddr,
     /// The protocol variant.
-    pub protocol: Protocol,
+    pub protocol: XdsProtocol,
 }
 
 /// Interval of the statistics for the agent. They are also the input of the health of traffic.
@@ -50,8 +50,8 @@ fn value(bootstrap: &Bootstrap) -> Value {
         LocalAddr::Tcp(address) => socket(*address),
     };
     let api = match bootstrap.protocol {
-        Protocol::Delta => "DELTA_GRPC",
-        Protocol::Sotw => "GRPC",
+        XdsProtocol::Delta => "DELTA_GRPC",
+        XdsProtocol::Sotw => "GRPC",
     };
     let ads = json!({ "ads": {}, "resource_api_version": "V3" });
     let meta = serde_json::to_value(&bootstrap.meta).unwrap_or_default();

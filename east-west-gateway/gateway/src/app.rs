@@ -21,7 +21,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use crate::config::Config;
 use crate::config_source::{AgentEndpoint, ConfigSource, ConfigSourceParts, ReadinessGates, Store};
 use crate::egress::{Egress, EgressOptions, EgressState, socket};
-use crate::listen::Protocol;
+use crate::listen::InboundProtocol;
 use crate::listen::threads::Listeners;
 use crate::machines::MachineAccess;
 use crate::metrics::Metrics;
@@ -62,9 +62,11 @@ impl Gateway {
     /// Binds all listeners and applies the configuration on disk.
     pub async fn bind(config: &Config, process: &Process) -> Result<Self, Failure> {
         let store = Store::open(&config.data_dir)?;
-        let ingress = Listeners::bind(config.listen, Protocol::Mesh)?;
-        let hbone =
-            config.hbone_listen.map(|address| Listeners::bind(address, Protocol::Hbone)).transpose()?;
+        let ingress = Listeners::bind(config.listen, InboundProtocol::Mesh)?;
+        let hbone = config
+            .hbone_listen
+            .map(|address| Listeners::bind(address, InboundProtocol::Hbone))
+            .transpose()?;
         let admin = AdminServer::bind(config.http_listen, process.readiness.clone()).await?;
         let addresses = Addresses {
             ingress: ingress.address(),

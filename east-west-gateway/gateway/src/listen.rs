@@ -31,7 +31,7 @@ pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// What clients of a listener speak.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Protocol {
+pub enum InboundProtocol {
     /// mTLS with the service as its SNI.
     Mesh,
     /// HBONE.
@@ -50,7 +50,12 @@ pub struct Accepted {
 }
 
 /// Accepts connections until the drain begins. Then the listener closes, and open connections continue.
-pub async fn serve(listener: TcpListener, protocol: Protocol, proxy: Arc<ProxyState>, drain: DrainWatcher) {
+pub async fn serve(
+    listener: TcpListener,
+    protocol: InboundProtocol,
+    proxy: Arc<ProxyState>,
+    drain: DrainWatcher,
+) {
     let next = || accept(&listener, &proxy, &proxy.ingress_permits);
     let spawn = |accepted| {
         let handled = handle(Arc::clone(&proxy), protocol, accepted);
@@ -88,7 +93,7 @@ pub async fn accept(listener: &TcpListener, proxy: &ProxyState, permits: &Arc<Se
 
 /// A relayed connection remains, so it should not need the memory of what came before. A future keeps its arguments until it ends, which is
 /// why this function is not `async`.
-fn handle(proxy: Arc<ProxyState>, protocol: Protocol, accepted: Accepted) -> impl Future<Output = ()> {
+fn handle(proxy: Arc<ProxyState>, protocol: InboundProtocol, accepted: Accepted) -> impl Future<Output = ()> {
     let connecting = Box::pin(connect(Arc::clone(&proxy), protocol, accepted));
     async move {
         if let Some(mut relayed) = connecting.await {
@@ -97,7 +102,11 @@ fn handle(proxy: Arc<ProxyState>, protocol: Protocol, accepted: Accepted) -> imp
     }
 }
 
-async fn connect(proxy: Arc<ProxyState>, protocol: Protocol, accepted: Accepted) -> Option<Box<Relayed>> {
+async fn connect(
+    proxy: Arc<ProxyState>,
+    protocol: InboundProtocol,
+    accepted: Accepted,
+) -> Option<Box<Relayed>> {
     let Accepted { stream, client, mut permit } = accepted;
     match ingress(&proxy, protocol, stream, client, &mut permit).await {
         Ok(relayed) => relayed.map(|relayed| relayed.with_permit(permit)),
@@ -112,24 +121,27 @@ async fn connect(proxy: Arc<ProxyState>, protocol: Protocol, accepted: Accepted)
 /// Handles a connection. If it must be relayed, it is only connected.
 async fn ingress(
     proxy: &Arc<ProxyState>,
-    protocol: Protocol,
+    protocol: InboundProtocol,
     stream: TcpStream,
     client: SocketAddr,
     permit: &mut OwnedSemaphorePermit,
 ) -> Result<Option<Box<Relayed>>, RefusalReason> {
     let Some(inbound) = read_hello(proxy, stream, client).await? else { return Ok(None) };
-    let Some(applied) = proxy.current().filter(|_| proxy.identity.get().is_some()) else {
+    let applied = proxy.current().ok_or(RefusalReason::NotReady)?;
+    if proxy.identity.get().is_none() {
         return Err(RefusalReason::NotReady);
-    };
+    }
     match (protocol, &proxy.machines, inbound.hello.server_name.as_deref()) {
-        (Protocol::Mesh, Some(machines), Some(AGENT_NAME)) => {
+        (InboundProtocol::Mesh, Some(machines), Some(AGENT_NAME)) => {
             machines.forward_to_agent(proxy, inbound).await.map(|()| None)
         }
-        (Protocol::Mesh, Some(machines), Some(TUNNEL_NAME)) => {
+        (InboundProtocol::Mesh, Some(machines), Some(TUNNEL_NAME)) => {
             machines.tunnel(proxy, applied, inbound).await.map(|()| None)
         }
-        (Protocol::Mesh, ..) => route(proxy, applied, inbound, permit).await,
-        (Protocol::Hbone, ..) => ingress::serve_session(proxy, applied, inbound, permit).await.map(|()| None),
+        (InboundProtocol::Mesh, ..) => route(proxy, applied, inbound, permit).await,
+        (InboundProtocol::Hbone, ..) => {
+            ingress::serve_session(proxy, applied, inbound, permit).await.map(|()| None)
+        }
     }
 }
 

@@ -9,7 +9,7 @@ use agent_data_plane::GatewayConfig;
 use east_west_gateway_data_path::link::PeerPath;
 
 use self::traffic::PeerTraffic;
-use crate::probe::Peer;
+use crate::probe::RemoteGateway;
 use crate::tunnel::client::{Pool, PoolContext, PoolStatus};
 
 /// The addresses of other clusters that this gateway has used.
@@ -18,7 +18,7 @@ pub struct Peers {
     /// What their pools share.
     pub context: Arc<PoolContext>,
     traffic: PeerTraffic,
-    pools: Mutex<BTreeMap<Peer, Arc<Pool>>>,
+    pools: Mutex<BTreeMap<RemoteGateway, Arc<Pool>>>,
 }
 
 impl Peers {
@@ -28,7 +28,7 @@ impl Peers {
     }
 
     /// The sessions with an address.
-    pub fn pool(&self, peer: &Peer) -> Arc<Pool> {
+    pub fn pool(&self, peer: &RemoteGateway) -> Arc<Pool> {
         let create = || {
             let path = PeerPath::new(self.traffic.counters(&peer.cluster));
             Arc::new(Pool::new(peer.address, path, Arc::clone(&self.context)))
@@ -37,12 +37,12 @@ impl Peers {
     }
 
     /// The path to an address.
-    pub fn path(&self, peer: &Peer) -> Arc<PeerPath> {
+    pub fn path(&self, peer: &RemoteGateway) -> Arc<PeerPath> {
         Arc::clone(&self.pool(peer).path)
     }
 
     /// The sessions with an address, for the status page.
-    pub fn status(&self, peer: &Peer) -> PoolStatus {
+    pub fn status(&self, peer: &RemoteGateway) -> PoolStatus {
         self.lock().get(peer).map(|pool| pool.status()).unwrap_or_default()
     }
 
@@ -53,7 +53,7 @@ impl Peers {
         self.traffic.retain(|cluster| config.trust.cluster_domains.values().any(|known| known == cluster));
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Peer, Arc<Pool>>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<RemoteGateway, Arc<Pool>>> {
         self.pools.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -27,7 +27,7 @@ const MAX_CONCURRENT: usize = 64;
 
 /// A gateway of another cluster.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Peer {
+pub struct RemoteGateway {
     /// Its cluster.
     pub cluster: ClusterId,
     /// Its address.
@@ -37,19 +37,19 @@ pub struct Peer {
 /// Probe results for all remote gateways. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub struct PeerLinks {
-    all: Arc<watch::Sender<BTreeMap<Peer, Link>>>,
+    all: Arc<watch::Sender<BTreeMap<RemoteGateway, Link>>>,
     /// Address of the last gateway that a connection found unreachable.
     probe_requests: watch::Sender<Option<SocketAddr>>,
 }
 
 impl PeerLinks {
     /// The current results.
-    pub fn all(&self) -> BTreeMap<Peer, Link> {
+    pub fn all(&self) -> BTreeMap<RemoteGateway, Link> {
         self.all.borrow().clone()
     }
 
     /// Notifies after each probe.
-    pub fn subscribe(&self) -> watch::Receiver<BTreeMap<Peer, Link>> {
+    pub fn subscribe(&self) -> watch::Receiver<BTreeMap<RemoteGateway, Link>> {
         self.all.subscribe()
     }
 
@@ -58,7 +58,7 @@ impl PeerLinks {
         self.probe_requests.send_replace(Some(address));
     }
 
-    fn with(&self, change: impl FnOnce(&mut BTreeMap<Peer, Link>)) {
+    fn with(&self, change: impl FnOnce(&mut BTreeMap<RemoteGateway, Link>)) {
         self.all.send_modify(change);
     }
 }
@@ -84,20 +84,21 @@ pub async fn run(proxy: Arc<ProxyState>, drain: DrainWatcher) {
     }
 }
 
-fn peers(proxy: &ProxyState) -> BTreeMap<Peer, TrustDomain> {
+fn peers(proxy: &ProxyState) -> BTreeMap<RemoteGateway, TrustDomain> {
     let Some(applied) = proxy.current() else { return BTreeMap::new() };
     let config = &applied.config;
     let of = |(domain, cluster): (&TrustDomain, &ClusterId)| {
         let gateways = config.peers.get(cluster).into_iter().flatten();
-        let peer =
-            |address: &SocketAddr| (Peer { cluster: cluster.clone(), address: *address }, domain.clone());
+        let peer = |address: &SocketAddr| {
+            (RemoteGateway { cluster: cluster.clone(), address: *address }, domain.clone())
+        };
         gateways.map(peer).collect::<Vec<_>>()
     };
     config.trust.cluster_domains.iter().flat_map(of).collect()
 }
 
 /// Removes the results and metrics of clusters and gateways that are no longer peers.
-fn remove_old_peers(proxy: &ProxyState, peers: &BTreeMap<Peer, TrustDomain>) {
+fn remove_old_peers(proxy: &ProxyState, peers: &BTreeMap<RemoteGateway, TrustDomain>) {
     let clusters: BTreeSet<&ClusterId> = peers.keys().map(|peer| &peer.cluster).collect();
     proxy.links.with(|links| {
         for removed in links.keys().filter(|peer| !clusters.contains(&peer.cluster)) {

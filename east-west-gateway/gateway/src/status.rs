@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use crate::config_source::AgentStatus;
 use crate::egress::{EgressState, ListenerState, ListenerStatus};
 use crate::metrics::Direction;
-use crate::probe::{Link, Peer};
+use crate::probe::{Link, RemoteGateway};
 use crate::proxy_state::ProxyState;
 use crate::transport::Transport;
 use crate::tunnel::client::PoolStatus;
@@ -96,7 +96,7 @@ fn listener(listener: &ListenerStatus) -> Value {
     })
 }
 
-fn link(peer: &Peer, link: &Link, sessions: PoolStatus) -> Value {
+fn link(peer: &RemoteGateway, link: &Link, sessions: PoolStatus) -> Value {
     let millis = |time: Duration| (time.as_secs_f64() * 1e5).round() / 1e2;
     json!({
         "cluster": peer.cluster,

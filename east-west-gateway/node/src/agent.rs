@@ -154,7 +154,8 @@ impl Session<'_> {
             let id = pod.access.borrow().member.id.clone();
             *is_current =
                 pod.identity.get().is_some_and(|it| *is_current || renewal::is_current(&it, &bundles.load()));
-            if schedule.is_due(pod.identity.get().filter(|_| *is_current).as_deref(), &id) {
+            let current_identity = |is_current: bool| if is_current { pod.identity.get() } else { None };
+            if schedule.is_due(current_identity(*is_current).as_deref(), &id) {
                 let client = &mut *client;
                 let sign = |csr| async move {
                     Ok(client.issue(IssueRequest { pod_uid: uid.clone(), csr }).await?.into_inner().chain)
@@ -172,7 +173,7 @@ impl Session<'_> {
                     }
                 }
             }
-            next.push(schedule.next(pod.identity.get().filter(|_| *is_current).as_deref(), &id));
+            next.push(schedule.next(current_identity(*is_current).as_deref(), &id));
         }
         next.into_iter().min()
     }

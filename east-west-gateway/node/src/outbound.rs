@@ -50,11 +50,10 @@ pub(crate) async fn serve(proxy: Arc<PodProxy>, accepted: Accepted) {
             let is_http =
                 if needs_detection { detect_http(&mut stream, &mut buffered).await } else { Ok(false) };
             let Ok(is_http) = is_http else { return };
-            let route = route
-                .http
-                .as_ref()
-                .filter(|_| is_http || route.port.app != AppProtocol::Undeclared)
-                .unwrap_or(&route);
+            let route = match &route.http {
+                Some(http) if is_http || route.port.app != AppProtocol::Undeclared => http,
+                _ => &route,
+            };
             let key = route.port.sticky.then(|| ClientKey::of(source.ip()));
             // Boxed, so that an open connection does not keep the memory of its attempts.
             Box::pin(Dialer { proxy: &proxy, route, is_http, key }.connect(destination.port())).await
@@ -123,9 +122,11 @@ impl Dialer<'_> {
     async fn dial(&self, target: &Target, address: SocketAddr) -> Result<Connected, DialError> {
         let is_local = self.proxy.pod.access.borrow().federation.trust.cluster == target.cluster;
         let connect = |first| async move {
-            match self.proxy.node.tunnels.as_ref().filter(|_| is_local) {
-                Some(tunnels) => Box::pin(tunnels.open(self.proxy, address, target.via != Via::Plain)).await,
-                None => self
+            match &self.proxy.node.tunnels {
+                Some(tunnels) if is_local => {
+                    Box::pin(tunnels.open(self.proxy, address, target.via != Via::Plain)).await
+                }
+                _ => self
                     .proxy
                     .connect(address, TO_PEER, first, STEP_TIMEOUT)
                     .await

@@ -151,8 +151,10 @@ pub(crate) async fn serve(
                 let Some((request, mut respond)) = request.transpose().map_err(io::Error::other)? else {
                     return Ok(());
                 };
-                let permit = Arc::clone(permits).try_acquire_owned().ok().filter(|_| Instant::now() < end);
-                if let Some(permit) = permit && let Ok(to_client) = respond.send_response(Response::new(()), false) {
+                if Instant::now() < end
+                    && let Ok(permit) = Arc::clone(permits).try_acquire_owned()
+                    && let Ok(to_client) = respond.send_response(Response::new(()), false)
+                {
                     accept(TunnelStream::new(to_client, request.into_body()), permit);
                 } else {
                     respond.send_reset(Reason::REFUSED_STREAM);

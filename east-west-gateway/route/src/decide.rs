@@ -58,7 +58,7 @@ pub enum Decision {
 
 /// An authorized call.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Route<'a> {
+pub struct AuthorizedRoute<'a> {
     /// The cluster of the client.
     pub cluster: &'a ClusterId,
     /// The service port.
@@ -98,8 +98,11 @@ fn decide_service(
     let candidates = Candidates::new(route, &subset)?;
     // A gateway that offers a session may not know the identities of sidecars yet.
     let may_relay = route.end_to_end || (is_exported && !offers_session(hello));
-    let client =
-        hello.alpn.iter().find_map(|protocol| ClientKey::from_alpn(protocol)).filter(|_| route.sticky);
+    let client = if route.sticky {
+        hello.alpn.iter().find_map(|protocol| ClientKey::from_alpn(protocol))
+    } else {
+        None
+    };
     Ok(match may_relay.then(|| candidates.for_relay(Choice::new(random, client), MAX_ATTEMPTS)).flatten() {
         Some(endpoints) => Decision::Relay { target, endpoints },
         None => Decision::Terminate { target, subset },
@@ -126,7 +129,7 @@ pub fn authorize<'a>(
     config: &'a GatewayConfig,
     target: &ServicePortId,
     caller: &SpiffeId,
-) -> Result<Route<'a>, RefusalReason> {
+) -> Result<AuthorizedRoute<'a>, RefusalReason> {
     authorize_route(config, config.ingress.get(target), caller)
 }
 
@@ -135,7 +138,7 @@ pub fn authorize_datagrams<'a>(
     config: &'a GatewayConfig,
     target: &ServicePortId,
     caller: &SpiffeId,
-) -> Result<Route<'a>, RefusalReason> {
+) -> Result<AuthorizedRoute<'a>, RefusalReason> {
     authorize_route(config, config.udp_ingress.get(target), caller)
 }
 
@@ -143,11 +146,11 @@ fn authorize_route<'a>(
     config: &'a GatewayConfig,
     route: Option<&'a ExportedPort>,
     caller: &SpiffeId,
-) -> Result<Route<'a>, RefusalReason> {
+) -> Result<AuthorizedRoute<'a>, RefusalReason> {
     let cluster = authorize_session(config, caller)?;
     let route = route.ok_or(RefusalReason::UnknownName)?;
     match route.authorize(&config.trust, caller) {
-        Ok(()) => Ok(Route { cluster, service: route }),
+        Ok(()) => Ok(AuthorizedRoute { cluster, service: route }),
         Err(Denial::NotExported(_)) => Err(RefusalReason::NotExportedToCaller),
         Err(_) => Err(RefusalReason::PolicyDenied),
     }

@@ -27,6 +27,7 @@ pub use client_hello::{ClientHello, HelloError, HelloParser, Progress};
 pub use client_key::ClientKey;
 pub use client_protocol::ClientProtocol;
 pub use decide::{
-    Decision, PROBE_NAME, Route, authorize, authorize_datagrams, authorize_probe, authorize_session, decide,
+    AuthorizedRoute, Decision, PROBE_NAME, authorize, authorize_datagrams, authorize_probe,
+    authorize_session, decide,
 };
 pub use refusal::RefusalReason;

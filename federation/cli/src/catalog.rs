@@ -10,7 +10,7 @@ use federation_model::{ClusterId, FederationView, ServiceId, UnixMillis};
 
 /// The whole catalog, or the part that one cluster may see.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Catalog {
+pub struct CatalogView {
     /// Clusters, exports, bundles and VIPs.
     pub view: FederationView,
     /// The leader's clock when the catalog was read. Ages are relative to it.
@@ -21,7 +21,7 @@ pub struct Catalog {
     pub unhealthy_calls: BTreeMap<ServiceId, CallHealth>,
 }
 
-impl Catalog {
+impl CatalogView {
     /// Ranks the clusters that serve requests of cluster `from` to a port of `service`.
     pub fn rank(&self, from: &ClusterId, service: &ServiceId, port: NonZeroU16) -> Ranking {
         self.rank_in(&self.view, from, service, port)

@@ -21,7 +21,7 @@ use tonic::Code;
 use zeroize::Zeroizing;
 
 use crate::arguments::ConnectionArgs;
-use crate::catalog::Catalog;
+use crate::catalog::CatalogView;
 use crate::diagnose::{self, OperatorCertificate};
 use crate::failure::{Failure, Kind};
 use crate::home::Home;
@@ -131,9 +131,9 @@ impl Client {
     }
 
     /// Reads the whole catalog, or the part that cluster `visible_to` may see.
-    pub async fn catalog(&self, visible_to: Option<&ClusterId>) -> Result<Catalog, Failure> {
+    pub async fn catalog(&self, visible_to: Option<&ClusterId>) -> Result<CatalogView, Failure> {
         let catalog = self.call(self.admin.catalog(visible_to)).await?;
-        Ok(Catalog {
+        Ok(CatalogView {
             view: catalog.view,
             now: catalog.leader_time,
             failover_inputs: catalog.failover_inputs,

@@ -51,7 +51,7 @@ pub struct CreatedToken {
 
 /// The catalog at one revision.
 #[derive(Debug, Clone)]
-pub struct Catalog {
+pub struct CatalogSnapshot {
     /// The visible clusters, exports, bundles and VIPs.
     pub view: FederationView,
     /// The leader's clock.
@@ -222,20 +222,21 @@ impl AdminClient {
 
     /// Reads the part of the catalog that `cluster` may see, or all of it. Tries the next server also if a response
     /// is invalid, because the servers may run different versions.
-    pub async fn catalog(&self, cluster: Option<&ClusterId>) -> Result<Catalog, ClientError> {
+    pub async fn catalog(&self, cluster: Option<&ClusterId>) -> Result<CatalogSnapshot, ClientError> {
         let as_cluster = &cluster.map(ToString::to_string).unwrap_or_default();
         first_response(&self.servers(), |server| async move {
             let request = wire::CatalogRequest { as_cluster: as_cluster.clone() };
             let (mut stub, activity) = self.stub(&server);
             let response =
                 call(&server, &activity, self.timing.response_timeout, stub.catalog(request)).await?;
-            Catalog::try_from(response).map_err(|error| ClientError::InvalidResponse { server, error })
+            CatalogSnapshot::try_from(response)
+                .map_err(|error| ClientError::InvalidResponse { server, error })
         })
         .await
     }
 }
 
-impl TryFrom<wire::CatalogResponse> for Catalog {
+impl TryFrom<wire::CatalogResponse> for CatalogSnapshot {
     type Error = ConvertError;
     fn try_from(from: wire::CatalogResponse) -> Result<Self, ConvertError> {
         let mut view = FederationView { revision: Revision(from.revision), ..FederationView::default() };

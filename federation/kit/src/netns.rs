@@ -97,8 +97,11 @@ pub fn find<'a>(uids: impl Iterator<Item = &'a String>, node: NetworkId) -> BTre
     // The names of control groups have `-` or `_`, depending on the kubelet's cgroup driver.
     let wanted: Vec<_> =
         uids.map(|uid| (uid, [format!("pod{uid}"), format!("pod{}", uid.replace('-', "_"))])).collect();
+    if wanted.is_empty() {
+        return BTreeMap::new();
+    }
     let mut found = BTreeMap::<String, (u64, Network)>::new();
-    let processes = fs::read_dir("/proc").into_iter().filter(|_| !wanted.is_empty()).flatten().flatten();
+    let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
     for process in processes.map(|entry| entry.path()) {
         let Ok(groups) = fs::read_to_string(process.join("cgroup")) else { continue };
         let Some((uid, _)) = wanted.iter().find(|(_, names)| names.iter().any(|name| groups.contains(name)))
@@ -110,9 +113,11 @@ pub fn find<'a>(uids: impl Iterator<Item = &'a String>, node: NetworkId) -> BTre
             start_time(&process).filter(|time| found.get(*uid).is_none_or(|(first, _)| time < first));
         // If the process has ended, its number may belong to another one.
         let network = Network::open(&process).ok().filter(|network| network.id != node);
-        let network =
-            network.filter(|_| fs::read_to_string(process.join("cgroup")).is_ok_and(|now| now == groups));
-        found.extend(started.zip(network).map(|first| ((*uid).clone(), first)));
+        if let Some(first) = started.zip(network)
+            && fs::read_to_string(process.join("cgroup")).is_ok_and(|now| now == groups)
+        {
+            found.insert((*uid).clone(), first);
+        }
     }
     found.into_iter().map(|(uid, (_, network))| (uid, network)).collect()
 }

@@ -20,7 +20,7 @@ pub trait Condition {
 impl Condition for bool {
     type Value = ();
     fn value(self) -> Option<()> {
-        self.then_some(())
+        if self { Some(()) } else { None }
     }
 }
 

@@ -54,7 +54,7 @@ use self::fair_queue::Origin;
 use self::heartbeats::FollowerHealth;
 use self::join_state::JoinGate;
 use self::membership::MembershipManager;
-use self::propose::{Proposer, Route};
+use self::propose::{ProposalRoute, Proposer};
 use self::shared_data::SharedData;
 use self::time::ClustersetTime;
 use crate::peer::MAX_PEER_MESSAGE_BYTES;
@@ -63,7 +63,7 @@ use crate::peer::listener::PeerListener;
 use crate::peer::pool::PeerConnections;
 use crate::peer::server::RaftService;
 use crate::peer::wire::Committed;
-use crate::store::catalog::Catalog;
+use crate::store::catalog::CatalogStore;
 use crate::store::db::Db;
 use crate::store::identity::StoreIdentity;
 use crate::store::open::{Store, open};
@@ -87,7 +87,7 @@ pub struct Node {
 struct Inner {
     id: ServerId,
     raft: Raft,
-    catalog: Arc<Catalog>,
+    catalog: Arc<CatalogStore>,
     time: ClustersetTime,
     network: Network,
     manager: MembershipManager,
@@ -261,7 +261,7 @@ impl Node {
     /// rejected command is an outcome, not an error.
     pub async fn propose(&self, commands: Vec<Command>) -> Result<Committed, ProposeError> {
         let proposer = self.running(|running| running.proposer.clone()).ok_or(ProposeError::Stopped)?;
-        proposer.propose(Origin::of(&commands), commands, Route::Anywhere, PROPOSE_TIMEOUT).await
+        proposer.propose(Origin::of(&commands), commands, ProposalRoute::Anywhere, PROPOSE_TIMEOUT).await
     }
 
     /// Reads the applied state and its recent changes at one revision. `reader` must be fast and must not
@@ -344,9 +344,10 @@ impl Node {
             matched: metrics.replication.as_ref().and_then(|all| all.get(id)?.map(|log_id| log_id.index)),
         });
         let FollowerHealth { quorum_at, stalled } = self.inner.followers.borrow().clone();
-        let heartbeat_millis = quorum_at
-            .filter(|_| leadership.is_leader())
-            .and_then(|at| u64::try_from(at.elapsed().as_millis()).ok());
+        let heartbeat_millis = match quorum_at {
+            Some(at) if leadership.is_leader() => u64::try_from(at.elapsed().as_millis()).ok(),
+            _ => None,
+        };
         let reported_by =
             |leader| Some(self.inner.member_answers.borrow().get(&leader)?.as_ref().ok()?.stalled.clone());
         NodeStatus {

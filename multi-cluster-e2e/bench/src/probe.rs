@@ -69,7 +69,7 @@ impl AcknowledgedVersions {
     ) -> Option<Duration> {
         let attempt = || async {
             let now = Self::get(observer, cluster).await.ok()?;
-            now.all_differ(self).then_some(())
+            if now.all_differ(self) { Some(()) } else { None }
         };
         repeat(attempt, start).await
     }
@@ -100,7 +100,7 @@ async fn request(address: SocketAddr, host: &str, service: &str) -> Option<()> {
     while stream.read_buf(&mut bytes).await.ok()? > 0 {
         let text = String::from_utf8_lossy(&bytes);
         if let Some(responding) = responding_service(&text) {
-            return (responding == service).then_some(());
+            return if responding == service { Some(()) } else { None };
         }
         if text.contains("\r\n\r\n") && !text.starts_with(SUCCESS) {
             return None;

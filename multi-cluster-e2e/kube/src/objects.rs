@@ -221,6 +221,14 @@ impl Objects {
         Ok(wait_until(&format!("{} {namespace}/{name}", kind.kind), timeout, poll).await?.0)
     }
 
+    /// Waits until an object does not exist.
+    ///
+    /// # Errors
+    /// If that does not happen in time. The error contains the object's last state.
+    pub async fn wait_deleted(&self, kind: Kind, key: (&str, &str), timeout: Duration) -> anyhow::Result<()> {
+        self.wait_until(kind, key, timeout, |found| if found.is_none() { Some(()) } else { None }).await
+    }
+
     fn api(&self, resource: &ApiResource, namespace: &str) -> Api<DynamicObject> {
         if namespace.is_empty() {
             Api::all_with(self.client.clone(), resource)

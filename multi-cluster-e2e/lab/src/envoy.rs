@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use agent_xds::bootstrap::{self, Bootstrap, Protocol};
+use agent_xds::bootstrap::{self, Bootstrap, XdsProtocol};
 use agent_xds::{Inbound, NodeMeta};
 use anyhow::{Context, bail};
 use federation_kit::grpc::LocalAddr;
@@ -38,7 +38,7 @@ pub struct EnvoySpec {
     /// The node metadata, which selects its configuration.
     pub meta: NodeMeta,
     /// The xDS protocol variant.
-    pub protocol: Protocol,
+    pub protocol: XdsProtocol,
 }
 
 /// Starts the Envoy of a cluster, if it has one. It routes its clients' HTTP requests by the Host header.
@@ -60,7 +60,8 @@ pub(crate) fn start_for_cluster(lab: &Lab, cluster: &LabCluster) -> anyhow::Resu
             backend: pod.address,
         });
     }
-    let spec = EnvoySpec { name: cluster.envoy_name(), admin: envoy.admin, meta, protocol: Protocol::Delta };
+    let spec =
+        EnvoySpec { name: cluster.envoy_name(), admin: envoy.admin, meta, protocol: XdsProtocol::Delta };
     start(lab, cluster, spec)
 }
 

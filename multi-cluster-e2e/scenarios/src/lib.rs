@@ -96,6 +96,16 @@ pub async fn wait_status<T>(
     Ok(wait_until(what, TIMEOUT, check).await?.0)
 }
 
+/// Waits until `matches` is true for the `/status` of the daemon at `address`.
+pub async fn wait_status_matches(
+    lab: &Lab,
+    address: SocketAddr,
+    what: &str,
+    matches: impl Fn(&serde_json::Value) -> bool,
+) -> anyhow::Result<()> {
+    wait_status(lab, address, what, |status| if matches(status) { Some(()) } else { None }).await
+}
+
 /// Waits until `service` responds to a client in cluster `from`, and returns the cluster that responded.
 pub async fn answering_cluster(lab: &Lab, from: &str, service: &str) -> anyhow::Result<String> {
     let url = format!("http://{service}.demo.svc.clusterset.local:8080/");

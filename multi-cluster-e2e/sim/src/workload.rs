@@ -47,8 +47,12 @@ fn random_scope(simulation: &Simulation, clusters: &[ClusterId]) -> ExportScope 
     if simulation.random.permille(500) {
         return ExportScope::All;
     }
-    let named: BTreeSet<ClusterId> =
-        clusters.iter().filter(|_| simulation.random.permille(400)).cloned().collect();
+    let mut named = BTreeSet::new();
+    for cluster in clusters {
+        if simulation.random.permille(400) {
+            named.insert(cluster.clone());
+        }
+    }
     ExportScope::Clusters(named)
 }
 

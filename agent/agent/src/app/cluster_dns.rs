@@ -73,7 +73,10 @@ impl ClusterDns {
     }
 
     async fn configure(&self) -> Result<(), CoreDnsError> {
-        let Some(restart) = self.manage.filter(|_| *self.writes.borrow()) else { return Ok(()) };
+        let Some(restart) = self.manage else { return Ok(()) };
+        if !*self.writes.borrow() {
+            return Ok(());
+        }
         let address = coredns::service_address(&self.client.0, &self.service).await?;
         let edited = coredns::apply(&self.client.0, address, restart).await?;
         if edited.change != CorefileChange::None {

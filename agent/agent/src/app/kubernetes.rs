@@ -154,7 +154,7 @@ impl KubernetesTasks {
             sidecars: None,
             pods_without_sidecar,
             controller,
-            gateway_api_status: parts.translations.filter(|_| kubernetes.write),
+            gateway_api_status: if kubernetes.write { parts.translations } else { None },
             problems: kubernetes.write.then_some(parts.problems),
             planner,
             saved_ports,

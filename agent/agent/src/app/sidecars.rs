@@ -181,7 +181,7 @@ async fn follow_namespaces(
     drain: DrainWatcher,
 ) {
     while let Some(translation) = next(&mut translations, &drain).await {
-        let of_nodes = NODE_ACCOUNT.0.parse().ok().filter(|_| has_ambient);
+        let of_nodes = if has_ambient { NODE_ACCOUNT.0.parse().ok() } else { None };
         let of_gateways = translation.ingresses.gateways.keys().filter_map(|key| key.namespace.parse().ok());
         let all = translation
             .mesh

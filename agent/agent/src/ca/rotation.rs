@@ -105,8 +105,8 @@ impl CaRotation {
     pub fn trust(&mut self, published: Option<&Bundle>, now: u64) -> ClusterTrust {
         let progress = published.and_then(|published| published.rotation);
         self.retired.extend(published.iter().flat_map(|published| &published.retired));
-        if let Some(published) =
-            published.filter(|_| progress.is_some_and(|progress| progress.step == Step::Retiring))
+        if let Some(published) = published
+            && progress.is_some_and(|progress| progress.step == Step::Retiring)
             && self.next.is_none()
         {
             // The process that removed the other CA may have ended before it published that.
@@ -133,7 +133,8 @@ impl CaRotation {
         let is_incoming_known =
             published.and_then(|published| published.incoming).is_none_or(|id| ids.contains(&id));
         let is_finished = progress.is_some_and(|progress| progress.step == Step::Retiring);
-        ClusterTrust { bundle, signing_ca, rotation: progress.filter(|_| is_incoming_known || is_finished) }
+        let rotation = if is_incoming_known || is_finished { progress } else { None };
+        ClusterTrust { bundle, signing_ca, rotation }
     }
 }
 

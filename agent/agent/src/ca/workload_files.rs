@@ -20,7 +20,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(10);
 /// A workload that reads its certificate from a directory: `cert.pem` (chain, leaf first), `key.pem` (mode 0600) and
 /// `bundle.pem` (the CA certificates of the cluster's trust domain).
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Workload {
+pub struct FileWorkload {
     /// The identity in the certificate.
     pub id: SpiffeId,
     /// The directory of the files.
@@ -36,7 +36,7 @@ enum WorkloadError {
     File(#[from] FileError),
 }
 
-impl Workload {
+impl FileWorkload {
     /// Writes the files at start, after half of the certificate's lifetime, and whenever the trust configuration
     /// changes, until the drain.
     pub async fn maintain_files(
@@ -109,7 +109,7 @@ mod tests {
         let (sender, receiver) = watch::channel(Arc::clone(&first));
         let issuer = Arc::new(LocalCa::new(Arc::clone(&first.signing_ca), Duration::from_secs(3_600)));
         let id = workload_id(&domain, "demo", "echo").unwrap();
-        let workload = Workload { id: id.clone(), directory: directory.path().to_owned() };
+        let workload = FileWorkload { id: id.clone(), directory: directory.path().to_owned() };
         let (trigger, drain) = federation_kit::drain::channel();
         let task = tokio::spawn(workload.maintain_files(Arc::clone(&issuer) as _, receiver, drain));
 
@@ -118,7 +118,7 @@ mod tests {
             let identity = Identity::from_pem(&read("cert.pem")?, &read("key.pem")?).ok()?;
             let (bundles, _) = BundleSet::from_bundles([&trust.bundle]);
             let verified = identity.verify(&bundles, UnixTime::now()).ok()?;
-            (verified.id == id && read("bundle.pem")? == bundle_to_pem(&trust.bundle)).then_some(())
+            (verified.id == id && read("bundle.pem")? == bundle_to_pem(&trust.bundle)).then_some(verified)
         };
         let timeout = Duration::from_secs(60);
         federation_kit::testing::eventually(timeout, async || issued_by(&first).await).await.unwrap();

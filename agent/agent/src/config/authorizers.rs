@@ -17,7 +17,7 @@ pub(super) struct RawAuthorizer {
     /// `namespace/name:port` of the Service.
     service: String,
     /// `grpc` or `http`.
-    protocol: Protocol,
+    protocol: RawAuthorizerProtocol,
     /// How long a request waits for the decision. Default: 600.
     timeout_millis: Option<u32>,
     /// Whether requests are allowed if there is no decision.
@@ -39,7 +39,7 @@ pub(super) struct RawAuthorizer {
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "lowercase")]
-enum Protocol {
+enum RawAuthorizerProtocol {
     Grpc,
     Http,
 }
@@ -52,8 +52,8 @@ pub(super) fn parse(
         let key = format!("sidecars.authorizers.{name}");
         let service = problems.parse(&format!("{key}.service"), &raw.service);
         let protocol = match raw.protocol {
-            Protocol::Grpc => AuthorizerProtocol::Grpc,
-            Protocol::Http => AuthorizerProtocol::Http {
+            RawAuthorizerProtocol::Grpc => AuthorizerProtocol::Grpc,
+            RawAuthorizerProtocol::Http => AuthorizerProtocol::Http {
                 path_prefix: raw.path_prefix,
                 request_headers: raw.request_headers,
                 forwarded_headers: raw.forwarded_headers,

@@ -148,7 +148,7 @@ pub(super) fn parse(raw: RawSidecars, problems: &mut Problems) -> Option<Sidecar
         root_namespaces: raw
             .root_namespaces
             .into_iter()
-            .chain(ISTIO_ROOT.parse().ok().filter(|_| raw.semantics.is_istio()))
+            .chain(if raw.semantics.is_istio() { ISTIO_ROOT.parse().ok() } else { None })
             .collect(),
         authorizers: authorizers.into(),
         semantics: raw.semantics,

@@ -24,7 +24,7 @@ pub(super) struct RawTelemetry {
 #[serde(deny_unknown_fields)]
 struct RawProvider {
     /// `otlp-grpc` or `otlp-http` for access logs and traces, `zipkin` for traces, `stdout` for access logs.
-    protocol: Protocol,
+    protocol: RawProviderProtocol,
     /// `namespace/name:port` of the collector's Service. Not for `stdout`.
     service: Option<String>,
     /// The line of an access log entry, with Envoy's command operators.
@@ -35,7 +35,7 @@ struct RawProvider {
 
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-enum Protocol {
+enum RawProviderProtocol {
     Stdout,
     OtlpGrpc,
     OtlpHttp,
@@ -70,7 +70,7 @@ pub(super) fn parse(raw: RawTelemetry, problems: &mut Problems) -> Providers {
 impl RawProvider {
     fn parse(self, key: &str, problems: &mut Problems) -> Option<Provider> {
         let format = match (self.protocol, self.text, self.fields) {
-            (Protocol::Zipkin, Some(_), _) | (Protocol::Zipkin, _, Some(_)) => {
+            (RawProviderProtocol::Zipkin, Some(_), _) | (RawProviderProtocol::Zipkin, _, Some(_)) => {
                 Err("has a log format, but zipkin takes only traces")
             }
             (_, Some(_), Some(_)) => Err("has both text and fields"),
@@ -79,12 +79,12 @@ impl RawProvider {
         };
         let service = self.service.map(|service| problems.parse(&format!("{key}.service"), &service));
         let provider = match (self.protocol, service) {
-            (Protocol::Stdout, None) => format.map(Provider::Stdout),
-            (Protocol::Stdout, Some(_)) => Err("has a service, which stdout does not use"),
+            (RawProviderProtocol::Stdout, None) => format.map(Provider::Stdout),
+            (RawProviderProtocol::Stdout, Some(_)) => Err("has a service, which stdout does not use"),
             (_, None) => Err("needs a service, such as observability/collector:4317"),
-            (Protocol::Zipkin, Some(service)) => format.and(Ok(Provider::Zipkin(service?))),
+            (RawProviderProtocol::Zipkin, Some(service)) => format.and(Ok(Provider::Zipkin(service?))),
             (protocol, Some(service)) => {
-                let is_grpc = matches!(protocol, Protocol::OtlpGrpc);
+                let is_grpc = matches!(protocol, RawProviderProtocol::OtlpGrpc);
                 let protocol =
                     if is_grpc { CollectorProtocol::OtlpGrpc } else { CollectorProtocol::OtlpHttp };
                 let collector = Collector { service: service?, protocol };

@@ -185,8 +185,9 @@ fn bearer_token(headers: &HeaderMap) -> Option<&str> {
     let mut values = headers.get_all(AUTHORIZATION).iter().chain(headers.get_all(TOKEN_HEADER));
     let (value, None) = (values.next()?.to_str().ok()?, values.next()) else { return None };
     let token = match value.split_once(' ') {
-        Some((scheme, token)) => token.get(..).filter(|_| scheme.eq_ignore_ascii_case("bearer"))?,
-        None => value.get(..).filter(|_| headers.contains_key(TOKEN_HEADER))?,
+        Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => token,
+        None if headers.contains_key(TOKEN_HEADER) => value,
+        _ => return None,
     };
     let well_formed = !token.is_empty()
         && token.len() <= MAX_TOKEN_BYTES

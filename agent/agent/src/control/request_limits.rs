@@ -154,7 +154,10 @@ fn find<'a>(policies: &'a SecurityPolicies, id: &str, caller: Option<&str>) -> O
     let mut parts = id.splitn(3, '/');
     let (namespace, name, index) = (parts.next()?, parts.next()?, parts.next()?);
     let is_relevant = policies.root.contains(namespace) || caller.is_none_or(|caller| caller == namespace);
-    let policy = policies.limits.get(namespace).filter(|_| is_relevant)?.get(name)?;
+    if !is_relevant {
+        return None;
+    }
+    let policy = policies.limits.get(namespace)?.get(name)?;
     policy.limits.get(index.parse::<usize>().ok()?)
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use agent_ir::Clusterset;
 use agent_xds::NodeMeta;
-use agent_xds::bootstrap::Protocol;
+use agent_xds::bootstrap::XdsProtocol;
 use federation_kit::testing::eventually;
 use federation_model::AppProtocol;
 use federation_trust::infra;
@@ -46,7 +46,7 @@ fn ok(body: &str) -> (u16, String) {
     (200, body.to_owned())
 }
 
-async fn envoy_routes_traffic_and_accepts_changes(protocol: Protocol) {
+async fn envoy_routes_traffic_and_accepts_changes(protocol: XdsProtocol) {
     let (east, west) = (Ca::new("east"), Ca::new("west"));
     let agent = LocalApiServer::start(&east).await;
     let trusted = bundles([&east, &west]);
@@ -130,15 +130,15 @@ async fn envoy_routes_traffic_and_accepts_changes(protocol: Protocol) {
 
 #[tokio::test]
 async fn envoy_routes_traffic_and_accepts_changes_with_delta_xds() {
-    envoy_routes_traffic_and_accepts_changes(Protocol::Delta).await;
+    envoy_routes_traffic_and_accepts_changes(XdsProtocol::Delta).await;
 }
 
 #[tokio::test]
 async fn envoy_routes_traffic_and_accepts_changes_with_sotw_xds() {
-    envoy_routes_traffic_and_accepts_changes(Protocol::Sotw).await;
+    envoy_routes_traffic_and_accepts_changes(XdsProtocol::Sotw).await;
 }
 
-async fn envoy_keeps_serving_while_the_agent_restarts(protocol: Protocol) {
+async fn envoy_keeps_serving_while_the_agent_restarts(protocol: XdsProtocol) {
     let (east, west) = (Ca::new("east"), Ca::new("west"));
     let agent = LocalApiServer::start(&east).await;
     let gateway_id = infra::gateway_id(&trust_domain("west"));
@@ -183,12 +183,12 @@ async fn envoy_keeps_serving_while_the_agent_restarts(protocol: Protocol) {
 
 #[tokio::test]
 async fn envoy_keeps_serving_while_the_agent_restarts_with_delta_xds() {
-    envoy_keeps_serving_while_the_agent_restarts(Protocol::Delta).await;
+    envoy_keeps_serving_while_the_agent_restarts(XdsProtocol::Delta).await;
 }
 
 #[tokio::test]
 async fn envoy_keeps_serving_while_the_agent_restarts_with_sotw_xds() {
-    envoy_keeps_serving_while_the_agent_restarts(Protocol::Sotw).await;
+    envoy_keeps_serving_while_the_agent_restarts(XdsProtocol::Sotw).await;
 }
 
 #[tokio::test]
@@ -209,7 +209,7 @@ async fn envoy_retries_requests_that_a_gateway_could_not_deliver() {
     agent.config.set(config);
     let proxy = SocketAddr::new(unused_address(), 15001);
     let meta = NodeMeta { outbound: Some(proxy), ..workload() };
-    let envoy = Envoy::start(&agent, "client", Protocol::Delta, meta, &ALL_TYPES[..4]).await;
+    let envoy = Envoy::start(&agent, "client", XdsProtocol::Delta, meta, &ALL_TYPES[..4]).await;
     envoy.wait_ready(1).await;
     for _ in 0..10 {
         assert_eq!(get(proxy, "echo.demo.svc.clusterset.local").await, ok("south"));
@@ -247,7 +247,7 @@ async fn envoy_rejects_gateways_with_an_unexpected_identity() {
     agent.config.set(config);
     let proxy = SocketAddr::new(unused_address(), 15001);
     let meta = NodeMeta { outbound: Some(proxy), ..workload() };
-    let envoy = Envoy::start(&agent, "client", Protocol::Delta, meta, &ALL_TYPES).await;
+    let envoy = Envoy::start(&agent, "client", XdsProtocol::Delta, meta, &ALL_TYPES).await;
     envoy.wait_ready(1).await;
     for service in ["workload", "east"] {
         let (status, body) = get(proxy, &format!("{service}.demo.svc.clusterset.local")).await;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use agent_ir::{Clusterset, ImportedPort, PortEndpoints};
 use agent_xds::NodeMeta;
-use agent_xds::bootstrap::Protocol;
+use agent_xds::bootstrap::XdsProtocol;
 use federation_model::AppProtocol;
 use federation_trust::infra;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -65,7 +65,7 @@ impl Setup {
 
 async fn start_envoy(agent: &LocalApiServer, node: &str, proxy: SocketAddr) -> Envoy {
     let meta = NodeMeta { outbound: Some(proxy), bind_vips: true, ..workload() };
-    let envoy = Envoy::start(agent, node, Protocol::Delta, meta, &["cds", "eds", "lds", "rds"]).await;
+    let envoy = Envoy::start(agent, node, XdsProtocol::Delta, meta, &["cds", "eds", "lds", "rds"]).await;
     envoy.wait_stat("listener_manager.total_listeners_warming", 0).await;
     envoy.wait_stat("cluster_manager.warming_clusters", 0).await;
     envoy

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use agent_data_plane::client_rules::ClientRules;
 use agent_data_plane::{ExportedPort, ServicePortId};
-use agent_xds::bootstrap::Protocol;
+use agent_xds::bootstrap::XdsProtocol;
 use agent_xds::{Inbound, NodeMeta};
 use federation_kit::testing::eventually;
 use federation_model::{ExportScope, Revoked};
@@ -59,7 +59,7 @@ async fn end_to_end_mode_allows_only_clients_in_scope() {
     let (shop, not_exported) = (SocketAddr::new(address, 15006), SocketAddr::new(address, 15007));
     let inbound = vec![inbound("shop", shop, backend), inbound("secret", not_exported, backend)];
     let meta = NodeMeta { outbound: Some(SocketAddr::new(address, 15001)), inbound, ..workload() };
-    let envoy = Envoy::start(&agent, "server", Protocol::Delta, meta, &["cds", "lds", "rds", "sds"]).await;
+    let envoy = Envoy::start(&agent, "server", XdsProtocol::Delta, meta, &["cds", "lds", "rds", "sds"]).await;
     envoy.wait_ready(3).await;
 
     let sni = port("demo/shop", 80).sni();
@@ -112,7 +112,7 @@ async fn workload_can_have_thousands_of_connections() {
     agent.config.set(config);
     let (listen, backend) = (SocketAddr::new(unused_address(), 15006), Backend::start("shop").await);
     let meta = NodeMeta { inbound: vec![inbound("shop", listen, backend.address())], ..workload() };
-    let envoy = Envoy::start(&agent, "server", Protocol::Delta, meta, &["cds", "lds", "sds"]).await;
+    let envoy = Envoy::start(&agent, "server", XdsProtocol::Delta, meta, &["cds", "lds", "sds"]).await;
     envoy.wait_ready(1).await;
     let (identity, trusted) = (east.identity("spiffe://east.lab/ns/demo/sa/client"), bundles([&east]));
     let mut open = Vec::new();
@@ -138,9 +138,15 @@ async fn revoked_client_receives_no_greeting_without_runtime_values() {
     agent.config.set(config);
     let listen = SocketAddr::new(unused_address(), 15006);
     let meta = NodeMeta { inbound: vec![inbound("shop", listen, greeting_server().await)], ..workload() };
-    let envoy =
-        Envoy::start_without(&["layered_runtime"], &agent, "server", Protocol::Delta, meta, &["lds", "sds"])
-            .await;
+    let envoy = Envoy::start_without(
+        &["layered_runtime"],
+        &agent,
+        "server",
+        XdsProtocol::Delta,
+        meta,
+        &["lds", "sds"],
+    )
+    .await;
     envoy.wait_ready(1).await;
     for (id, is_greeted) in ids.iter().zip([true, false]) {
         let mut stream =

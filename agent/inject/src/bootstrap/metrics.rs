@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{ADMIN, METRICS_PORT, application, filter, http_listener, lua, manager, static_cluster};
 use crate::as_object;
-use crate::scrape::{self, Target};
+use crate::scrape::{self, ScrapeTarget};
 
 pub(super) const ALL_STATS: &str = "/stats/prometheus";
 /// The statistics at [`scrape::PATH`]. All those of clusters would be thousands of series, so it has only what the alerts need.
@@ -15,7 +15,7 @@ const FILTER: &str = r"^(istio|server|tracing|access_logs)\.|\.upstream_rq_(tota
 /// The filter that gives the standard metrics their labels. The agent sends its script.
 const LABELS: &str = "telemetry_labels";
 
-pub(super) fn listener(targets: &[Target]) -> Value {
+pub(super) fn listener(targets: &[ScrapeTarget]) -> Value {
     let lua_type = "type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua";
     let labels = json!({ "name": LABELS, "config_discovery": {
         "config_source": { "ads": {}, "resource_api_version": "V3" },
@@ -25,8 +25,10 @@ pub(super) fn listener(targets: &[Target]) -> Value {
         "apply_default_config_without_warming": true,
     } });
     let merge = (!targets.is_empty()).then(|| {
-        let targets: String =
-            targets.iter().map(|Target { port, path }| format!("{{{port},{}}},", lua::quote(path))).collect();
+        let targets: String = targets
+            .iter()
+            .map(|ScrapeTarget { port, path }| format!("{{{port},{}}},", lua::quote(path)))
+            .collect();
         let constants = format!("local PATH, TARGETS = '{}', {{{targets}}}", scrape::PATH);
         filter(
             "envoy.filters.http.lua",
@@ -57,7 +59,7 @@ pub(super) fn with_buffer_limit(mut listener_or_cluster: Value) -> Value {
     listener_or_cluster
 }
 
-pub(super) fn clusters(targets: &[Target]) -> impl Iterator<Item = Value> {
+pub(super) fn clusters(targets: &[ScrapeTarget]) -> impl Iterator<Item = Value> {
     let ports: BTreeSet<u16> = targets.iter().map(|target| target.port).collect();
     ports.into_iter().map(|port| {
         let cluster = static_cluster(&format!("application_metrics_{port}"), "$(POD_IP)", port);

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{envoy, unprivileged_ports};
-use crate::options::PodOptions;
+use crate::options::{Annotations, PodOptions};
 use crate::{Settings, VERSION_ANNOTATION, array, as_object, object, object_value, scrape};
 
 /// The label of gateway pods whose Deployment the user owns.
@@ -34,7 +34,8 @@ pub(crate) fn complete(pod: &mut Value, settings: &Settings, options: &PodOption
     let metadata = object_value(pod, "metadata");
     object(metadata, "labels").insert(GATEWAY_POD_LABEL.to_owned(), json!("envoy"));
     let version = settings.version.clone().map(|version| (VERSION_ANNOTATION.to_owned(), version));
-    let annotations = scrape::annotations().into_iter().filter(|_| settings.telemetry).chain(version);
+    let scrape = if settings.telemetry { scrape::annotations() } else { Annotations::new() };
+    let annotations = scrape.into_iter().chain(version);
     object(metadata, "annotations").extend(annotations.map(|(name, value)| (name, value.into())));
     true
 }

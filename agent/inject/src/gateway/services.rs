@@ -171,7 +171,7 @@ impl GatewayPods {
             spec.cluster_ip = address;
         }
         spec.external_traffic_policy =
-            parameters.external_traffic_policy.filter(|_| kind != ServiceType::ClusterIP);
+            if kind == ServiceType::ClusterIP { None } else { parameters.external_traffic_policy };
         let mut metadata = self.metadata(name);
         metadata.annotations.get_or_insert_default().extend(parameters.service_annotations);
         Service { metadata, spec: Some(spec), status: None }

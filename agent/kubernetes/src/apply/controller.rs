@@ -26,7 +26,7 @@ use super::observed_cache::ObservedCache;
 use super::outcome::{Outcome, classify};
 use super::request::{AppliedMetadata, Request, request};
 use super::status::ApplyStatus;
-use super::target::Target;
+use super::target::WriteTarget;
 use super::work_queue::{MAX_IN_FLIGHT, WorkQueue, WriteProblem};
 use crate::call;
 
@@ -221,7 +221,7 @@ impl Controller {
         // Writes catch their panics, and are aborted only together with the controller.
         let Ok(FinishedWrite { action, applied, outcome, duration }) = write else { return };
         let now = Instant::now();
-        let target = Target::of(&action);
+        let target = WriteTarget::of(&action);
         self.metrics.write_finished(&target, &outcome, duration);
         match self.queue.complete(&action, &outcome, now) {
             None => {}
@@ -285,7 +285,7 @@ impl Controller {
 async fn write(client: Client, action: Arc<Action>, request: Request) -> FinishedWrite {
     let start = Instant::now();
     let Request { method, path, content_type, body, applied } = request;
-    let part = Target::of(&action).part;
+    let part = WriteTarget::of(&action).part;
     let response: Pin<Box<dyn Future<Output = _> + Send>> =
         Box::pin(async move { call::call(&client, method, &path, content_type, METADATA, body).await });
     let outcome = match AssertUnwindSafe(response).catch_unwind().await {

@@ -41,7 +41,7 @@ const PAUSE: (Duration, Duration) = (Duration::from_millis(200), Duration::from_
 type Update<'a> = Box<dyn Fn(&Value) -> Option<Value> + Send + Sync + 'a>;
 
 /// An object whose status this writer maintains.
-struct Target<'a> {
+struct StatusTarget<'a> {
     key: &'a RouteKey,
     /// The version of the spec that the status is about.
     generation: i64,
@@ -83,7 +83,7 @@ pub async fn run(
                 () = drain.wait() => return,
             };
             if let Some(result) = result {
-                if let Some(error) = result.as_ref().err().filter(|_| !failing) {
+                if !failing && let Err(error) = &result {
                     tracing::warn!(error, "cannot write the status of Gateways or routes, retrying");
                 }
                 failing = result.is_err();
@@ -110,17 +110,17 @@ fn routes<'a>(
     mesh: &'a MeshObjects,
     statuses: &'a RouteStatuses<'a>,
     now: &'a Time,
-) -> impl Iterator<Item = Target<'a>> {
+) -> impl Iterator<Item = StatusTarget<'a>> {
     mesh.routes.iter().map(move |(key, route)| {
         let update =
             move |status: &Value| shared(status, "parents", |own| statuses.entries(key, route, own, now));
         let known = json!({ "parents": route.status });
-        Target { key, generation: route.generation, known, update: Box::new(update) }
+        StatusTarget { key, generation: route.generation, known, update: Box::new(update) }
     })
 }
 
 /// The BackendTLSPolicies. Other controllers have entries in their status.
-fn policies<'a>(ingresses: &'a Ingresses, now: &'a Time) -> impl Iterator<Item = Target<'a>> {
+fn policies<'a>(ingresses: &'a Ingresses, now: &'a Time) -> impl Iterator<Item = StatusTarget<'a>> {
     ingresses.policies.iter().map(move |(key, planned)| {
         let entries = move |own: &[Value]| match with_times(planned.status.clone(), &own.into(), now) {
             Value::Array(entries) => entries,
@@ -128,7 +128,7 @@ fn policies<'a>(ingresses: &'a Ingresses, now: &'a Time) -> impl Iterator<Item =
         };
         let update = move |status: &Value| shared(status, "ancestors", entries);
         let (generation, known) = (planned.generation, planned.known.clone());
-        Target { key, generation, known, update: Box::new(update) }
+        StatusTarget { key, generation, known, update: Box::new(update) }
     })
 }
 
@@ -144,7 +144,7 @@ fn shared(status: &Value, list: &str, entries: impl Fn(&[Value]) -> Vec<Value>) 
 }
 
 /// The GatewayClasses, Gateways and ListenerSets of this controller.
-fn gateways<'a>(ingresses: &'a Ingresses, now: &'a Time) -> impl Iterator<Item = Target<'a>> {
+fn gateways<'a>(ingresses: &'a Ingresses, now: &'a Time) -> impl Iterator<Item = StatusTarget<'a>> {
     ingresses.statuses.iter().map(move |(key, planned)| {
         let update = move |status: &Value| {
             let wanted = with_times(planned.status.clone(), status, now);
@@ -153,19 +153,19 @@ fn gateways<'a>(ingresses: &'a Ingresses, now: &'a Time) -> impl Iterator<Item =
             (!is_current).then_some(wanted)
         };
         let (generation, known) = (planned.generation, planned.known.clone());
-        Target { key, generation, known, update: Box::new(update) }
+        StatusTarget { key, generation, known, update: Box::new(update) }
     })
 }
 
 /// Writes what is outdated and not paused. Returns the first error, or `None` if there is nothing to write.
 async fn write_outdated(
     client: &Client,
-    targets: Vec<Target<'_>>,
+    targets: Vec<StatusTarget<'_>>,
     pauses: &mut BTreeMap<RouteKey, Pause>,
     start: Instant,
 ) -> Option<Result<(), String>> {
     pauses.retain(|_, pause| start < pause.forgotten_at);
-    let is_due = |target: &Target<'_>| {
+    let is_due = |target: &StatusTarget<'_>| {
         let is_paused = pauses.get(target.key).is_some_and(|pause| start < pause.until);
         !is_paused && (target.update)(&target.known).is_some()
     };
@@ -188,7 +188,7 @@ async fn write_outdated(
 }
 
 /// Updates the status of one object.
-async fn write(client: &Client, target: &Target<'_>) -> Result<(), String> {
+async fn write(client: &Client, target: &StatusTarget<'_>) -> Result<(), String> {
     let (kind, name) = target.key;
     let path = kind.object_path("v1", name);
     let describe = |message: String| format!("{} {name}: {message}", kind.kind);
@@ -198,9 +198,11 @@ async fn write(client: &Client, target: &Target<'_>) -> Result<(), String> {
         }
         other => return check(classify(Part::status, other)).map_err(describe),
     };
-    // Otherwise, the watch is about to deliver a new version.
-    let is_same = current.metadata.generation == target.generation;
-    let Some(status) = (target.update)(&current.status).filter(|_| is_same) else { return Ok(()) };
+    // The watch is about to deliver a new version.
+    if current.metadata.generation != target.generation {
+        return Ok(());
+    }
+    let Some(status) = (target.update)(&current.status) else { return Ok(()) };
     let response = current.patch_status(client, &path, status).await;
     check(classify(Part::status, response)).map_err(describe)
 }

@@ -180,14 +180,15 @@ async fn apply(client: &Client, objects: &[Value]) -> Result<EnvoyState, String>
         let mut object = object.clone();
         let is_fixed =
             object.pointer("/metadata/annotations").is_some_and(|all| all.get(FIXED_REPLICAS).is_some());
-        let replicas = object
-            .get_mut("spec")
-            .filter(|_| !is_fixed)
-            .and_then(|spec| spec.as_object_mut()?.remove("replicas"));
+        let replicas = if is_fixed {
+            None
+        } else {
+            object.get_mut("spec").and_then(|spec| spec.as_object_mut()?.remove("replicas"))
+        };
         let apply = format!("{path}?fieldManager={FIELD_MANAGER}&force=true");
         let mut result = call::patch(client, &apply, call::APPLY, &object).await;
-        if let Some(replicas) =
-            replicas.filter(|_| result.as_ref().is_ok_and(|it| it.status == StatusCode::CREATED))
+        if let Some(replicas) = replicas
+            && result.as_ref().is_ok_and(|it| it.status == StatusCode::CREATED)
         {
             result =
                 call::patch(client, &path, call::MERGE, &json!({ "spec": { "replicas": replicas } })).await;

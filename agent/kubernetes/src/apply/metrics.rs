@@ -10,7 +10,7 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
 
 use super::outcome::Outcome;
-use super::target::{Kind, Part, Target};
+use super::target::{Kind, Part, WriteTarget};
 
 /// The outcome of a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, EncodeLabelValue)]
@@ -97,7 +97,7 @@ impl Metrics {
         metrics
     }
 
-    pub(super) fn write_finished(&self, target: &Target, outcome: &Outcome, duration: Duration) {
+    pub(super) fn write_finished(&self, target: &WriteTarget, outcome: &Outcome, duration: Duration) {
         let labels = WriteLabels { kind: target.kind(), part: target.part, outcome: outcome.into() };
         self.writes.get_or_create(&labels).inc();
         self.write_seconds.observe(duration.as_secs_f64());

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::outcome::Written;
 use super::overlay::{self, ObjectVersion};
 use super::request::AppliedMetadata;
-use super::target::{Kind, Part, Target};
+use super::target::{Kind, Part, WriteTarget};
 
 /// How long a completed write counts without confirmation by a watch. This is longer than any watch should take. After
 /// that the object is compared with the watch's state again, and written again if it differs.
@@ -89,7 +89,7 @@ impl ObservedCache {
         written: Written,
         now: Instant,
     ) {
-        let Target { object, part } = Target::of(&action);
+        let WriteTarget { object, part } = WriteTarget::of(&action);
         let merged = self.merged.get_or_insert_with(|| Box::new(ObservedObjects::clone(&self.observed)));
         overlay::apply(merged, &action, &applied, &written);
         let new = || UnconfirmedWrites { object: None, status: None, deletion: None, last_write: now };

@@ -61,12 +61,12 @@ pub enum Part {
 
 /// The object and the part that a write is for.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) struct Target {
+pub(super) struct WriteTarget {
     pub(super) object: Object,
     pub(super) part: Part,
 }
 
-impl Target {
+impl WriteTarget {
     pub(super) fn of(action: &Action) -> Self {
         let part = match action {
             Action::ApplyImport { .. }
@@ -90,12 +90,12 @@ impl Target {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct QueueKey {
     pub(super) priority: Priority,
-    pub(super) target: Target,
+    pub(super) target: WriteTarget,
 }
 
 impl QueueKey {
     pub(super) fn of(action: &Action) -> Self {
-        Self { priority: Priority::of(action), target: Target::of(action) }
+        Self { priority: Priority::of(action), target: WriteTarget::of(action) }
     }
 }
 

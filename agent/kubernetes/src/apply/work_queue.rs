@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::outcome::Outcome;
 use super::retry::{FailureReason, RetryState};
 use super::status::{ApplyStatus, FailedWrite, PausedWrites};
-use super::target::{Kind, Part, Priority, QueueKey, Target};
+use super::target::{Kind, Part, Priority, QueueKey, WriteTarget};
 use super::write_conflicts::WriteConflicts;
 
 /// Maximum number of concurrent writes.
@@ -33,7 +33,7 @@ pub(super) struct WorkQueue {
     /// Writes that wait for a time or for other content.
     delayed: BTreeMap<QueueKey, Arc<Action>>,
     in_flight: HashMap<Object, Arc<Action>>,
-    retries: HashMap<Target, RetryState>,
+    retries: HashMap<WriteTarget, RetryState>,
     pauses: BTreeMap<(Kind, Part), Pause>,
     conflicts: WriteConflicts,
 }
@@ -72,7 +72,7 @@ impl WorkQueue {
             self.ready.insert(key, action);
         }
         let (ready, in_flight) = (&self.ready, &self.in_flight);
-        let targets: HashSet<&Target> = ready.keys().map(|key| &key.target).collect();
+        let targets: HashSet<&WriteTarget> = ready.keys().map(|key| &key.target).collect();
         self.retries.retain(|target, _| targets.contains(target) || in_flight.contains_key(&target.object));
         self.pauses.retain(|_, pause| now < pause.until);
         self.conflicts.prune(now);
@@ -124,7 +124,7 @@ impl WorkQueue {
         outcome: &Outcome,
         now: Instant,
     ) -> Option<WriteProblem> {
-        let target = Target::of(action);
+        let target = WriteTarget::of(action);
         self.in_flight.remove(&target.object);
         let previous = self.retries.remove(&target);
         let previous_reason = previous.as_ref().map(|retry| retry.reason);
@@ -170,7 +170,7 @@ impl WorkQueue {
 
     /// Objects that the API server rejects, with its messages.
     pub(super) fn rejected(&self) -> impl Iterator<Item = (&Object, &str)> {
-        let is_rejected = |(target, retry): &(&Target, &RetryState)| {
+        let is_rejected = |(target, retry): &(&WriteTarget, &RetryState)| {
             target.part == Part::object
                 && matches!(retry.reason, FailureReason::Refused | FailureReason::Denied)
         };
@@ -183,7 +183,7 @@ impl WorkQueue {
     /// Pauses all writes of the target's kind and part. Returns whether they were paused before.
     fn pause(
         &mut self,
-        target: &Target,
+        target: &WriteTarget,
         duration: Duration,
         reason: FailureReason,
         message: &str,
@@ -221,7 +221,7 @@ impl WorkQueue {
             && self.delayed.keys().all(|key| self.cannot_succeed(&key.target))
     }
 
-    fn cannot_succeed(&self, target: &Target) -> bool {
+    fn cannot_succeed(&self, target: &WriteTarget) -> bool {
         let rejected = self
             .retries
             .get(target)
@@ -231,14 +231,14 @@ impl WorkQueue {
             || self.conflicts.targets().any(|other| other == target)
     }
 
-    fn is_blocked(&self, target: &Target, action: &Action, now: Instant) -> bool {
+    fn is_blocked(&self, target: &WriteTarget, action: &Action, now: Instant) -> bool {
         let paused = self.pauses.get(&(target.kind(), target.part)).is_some_and(|pause| now < pause.until);
         paused
             || self.retries.get(target).is_some_and(|retry| retry.blocks(action, now))
             || self.conflicts.blocks(target, action, now)
     }
 
-    fn retry_at(&self, target: &Target, action: &Action) -> Option<Instant> {
+    fn retry_at(&self, target: &WriteTarget, action: &Action) -> Option<Instant> {
         let retry = self.retries.get(target).filter(|retry| retry.applies_to(action));
         if retry.is_some_and(|retry| retry.retry_at().is_none()) {
             return None;
@@ -250,7 +250,7 @@ impl WorkQueue {
 
     /// The state for `/status`, with at most `limit` objects in each list. Unmanaged objects are not included.
     pub(super) fn status(&self, limit: usize) -> ApplyStatus {
-        let mut failed: Vec<(&Target, &RetryState)> =
+        let mut failed: Vec<(&WriteTarget, &RetryState)> =
             self.retries.iter().filter(|(_, retry)| retry.is_reported()).collect();
         failed.sort_by_key(|(target, _)| *target);
         let more = failed.len().saturating_sub(limit);
@@ -280,7 +280,7 @@ impl WorkQueue {
 }
 
 /// Names the missing rule as `kubectl` does.
-fn missing_permission(target: &Target, verb: &str) -> String {
+fn missing_permission(target: &WriteTarget, verb: &str) -> String {
     let (resource, group) = target.kind().resource();
     let sub = if target.part == Part::status { "/status" } else { "" };
     let dot = if group.is_empty() { "" } else { "." };

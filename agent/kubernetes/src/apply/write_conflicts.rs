@@ -8,7 +8,7 @@ use std::time::Duration;
 use agent_mcs::Action;
 use tokio::time::Instant;
 
-use super::target::Target;
+use super::target::WriteTarget;
 
 /// The period in which writes are counted, and the pause between writes during a conflict.
 pub(super) const WINDOW: Duration = Duration::from_secs(60);
@@ -21,7 +21,7 @@ pub(super) const MAX_RESTORES: usize = 5;
 /// Recent writes by target. Entries older than two windows are removed.
 #[derive(Debug, Default)]
 pub(super) struct WriteConflicts {
-    history: HashMap<Target, WriteHistory>,
+    history: HashMap<WriteTarget, WriteHistory>,
     next_pruning: Option<Instant>,
 }
 
@@ -35,7 +35,7 @@ struct WriteHistory {
 
 impl WriteConflicts {
     /// Records a successful write. Returns whether a conflict has just begun.
-    pub(super) fn record(&mut self, target: &Target, action: &Action, now: Instant) -> bool {
+    pub(super) fn record(&mut self, target: &WriteTarget, action: &Action, now: Instant) -> bool {
         let content_hash = hash(action);
         let new = || WriteHistory { content_hash, writes: VecDeque::new(), in_conflict: false };
         let history = self.history.entry(target.clone()).or_insert_with(new);
@@ -54,12 +54,12 @@ impl WriteConflicts {
     }
 
     /// Whether `action` must wait because of a conflict.
-    pub(super) fn blocks(&self, target: &Target, action: &Action, now: Instant) -> bool {
+    pub(super) fn blocks(&self, target: &WriteTarget, action: &Action, now: Instant) -> bool {
         self.retry_at(target, action).is_some_and(|at| now < at)
     }
 
     /// The end of the pause for `action` during a conflict. It may have passed.
-    pub(super) fn retry_at(&self, target: &Target, action: &Action) -> Option<Instant> {
+    pub(super) fn retry_at(&self, target: &WriteTarget, action: &Action) -> Option<Instant> {
         let history = self.history.get(target).filter(|history| history.in_conflict)?;
         let last = *history.writes.back()?;
         let pause = if matches!(action, Action::ApplyDerivedStatus { .. }) { VIP_PAUSE } else { WINDOW };
@@ -67,7 +67,7 @@ impl WriteConflicts {
     }
 
     /// Targets with a conflict.
-    pub(super) fn targets(&self) -> impl Iterator<Item = &Target> {
+    pub(super) fn targets(&self) -> impl Iterator<Item = &WriteTarget> {
         self.history.iter().filter(|(_, history)| history.in_conflict).map(|(target, _)| target)
     }
 
@@ -112,7 +112,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn sixth_restore_within_a_minute_is_a_conflict_and_delays_writes() {
         let (mut conflicts, action) = (WriteConflicts::default(), property("a"));
-        let target = Target::of(&action);
+        let target = WriteTarget::of(&action);
         let begins: Vec<bool> = (0..8).map(|_| conflicts.record(&target, &action, Instant::now())).collect();
         assert_eq!(begins, [false, false, false, false, false, false, true, false]);
         assert!(conflicts.blocks(&target, &action, Instant::now()));
@@ -132,7 +132,7 @@ mod tests {
             DerivedContent { import, ports: vec![], session_affinity, selector: false, vips: vec![] };
         let (mut conflicts, action) =
             (WriteConflicts::default(), Action::ApplyDerivedStatus { name, content });
-        let target = Target::of(&action);
+        let target = WriteTarget::of(&action);
         for _ in 0..50 {
             conflicts.record(&target, &action, Instant::now());
             tokio::time::advance(VIP_PAUSE).await;
@@ -143,13 +143,13 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn alternating_content_is_no_conflict_and_old_entries_are_removed() {
         let mut conflicts = WriteConflicts::default();
-        let target = Target::of(&property("a"));
+        let target = WriteTarget::of(&property("a"));
         for round in 0..20 {
             assert!(!conflicts.record(&target, &property(["a", "b"][round % 2]), Instant::now()));
         }
         tokio::time::advance(3 * WINDOW).await;
         let other = Action::ApplyProperty { name: "x".into(), value: "y".into() };
-        conflicts.record(&Target::of(&other), &other, Instant::now());
+        conflicts.record(&WriteTarget::of(&other), &other, Instant::now());
         conflicts.prune(Instant::now());
         assert_eq!(conflicts.history.len(), 1);
     }

@@ -24,7 +24,7 @@ use self::schema::{ImportFields, Schema};
 use self::served::{Served, custom_kinds, discover};
 use super::kinds::{ClusterProperties, ServiceImports};
 use super::message::{Message, OffReason};
-use super::watch::Route;
+use super::watch::WatchPath;
 use crate::connect::ApiServerError;
 
 /// Interval of the discovery.
@@ -38,11 +38,11 @@ const BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::fro
 
 /// The routes of all watches.
 #[derive(Debug, Default)]
-pub(super) struct Routes(pub(super) BTreeMap<&'static Resource, watch::Sender<Route>>);
+pub(super) struct Routes(pub(super) BTreeMap<&'static Resource, watch::Sender<WatchPath>>);
 
 impl Routes {
     /// Starts, moves or stops the watch of a kind.
-    pub(super) fn set(&self, resource: &Resource, route: Route) {
+    pub(super) fn set(&self, resource: &Resource, route: WatchPath) {
         if let Some(sender) = self.0.get(resource) {
             send_if_changed(sender, route);
         }
@@ -116,7 +116,7 @@ impl Discovery {
         }
         self.start_watches(&served);
         for kind in custom_kinds().filter(|kind| !served.contains_key(kind)) {
-            self.routes.set(kind, Route::Off(OffReason::NotServed));
+            self.routes.set(kind, WatchPath::Off(OffReason::NotServed));
         }
         let version = |kind: &Resource| {
             let served = served.get(kind)?;
@@ -142,7 +142,7 @@ impl Discovery {
 
     fn start_watches(&self, served: &Served) {
         for (kind, version) in served {
-            self.routes.set(kind, Route::At(kind.path(version).into()));
+            self.routes.set(kind, WatchPath::At(kind.path(version).into()));
         }
     }
 }

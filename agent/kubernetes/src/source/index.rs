@@ -133,7 +133,7 @@ impl Index {
                     let has_valid_version = || {
                         !self.problems.fails_closed(kind.resource(), &key) && kind.keys(self).contains(&key)
                     };
-                    let fallback = fallback.filter(|_| !has_valid_version());
+                    let fallback = if fallback.is_some() && has_valid_version() { None } else { fallback };
                     let invalid = Invalid { cause: finding.to_string(), fails_closed: fallback.is_some() };
                     let problems = Touched::problems(self.problems.set(kind.resource(), &key, invalid));
                     fallback.map_or(problems, |insert| insert(self).and(problems))

@@ -20,7 +20,7 @@ use super::metrics::Metrics;
 use super::problems;
 use super::snapshot::Snapshot;
 use super::status::{SourceStatus, WatchState};
-use super::watch::Route;
+use super::watch::WatchPath;
 use crate::connect::ApiServerError;
 
 /// How long the API server may fail at the start before the snapshot is used.
@@ -218,8 +218,11 @@ impl Publisher {
         if touched.gateways || mesh.is_some() {
             let nodes = &Nodes::RESOURCE;
             let needed = self.index.gateways.needs_nodes() || self.index.mesh.is_enabled();
-            let route =
-                if needed { Route::At(nodes.path("v1").into()) } else { Route::Off(OffReason::NotNeeded) };
+            let route = if needed {
+                WatchPath::At(nodes.path("v1").into())
+            } else {
+                WatchPath::Off(OffReason::NotNeeded)
+            };
             routes.set(nodes, route);
         }
         if let Some(mesh) = mesh {
@@ -268,7 +271,8 @@ impl Publisher {
 
     /// Returns whether the problems changed, and logs new ones.
     fn update_problems(&mut self) -> bool {
-        let stale = self.snapshot.as_ref().filter(|_| self.loaded != Loaded::No).map(|snapshot| {
+        let used_snapshot = if self.loaded == Loaded::No { None } else { self.snapshot.as_ref() };
+        let stale = used_snapshot.map(|snapshot| {
             format!(
                 "not all kinds could be listed since the start; for the others a snapshot is used that was {} s old \
                  then",
@@ -295,8 +299,8 @@ impl Publisher {
         let readable = |kind| !self.board.is_denied(kind);
         let served = self.served.clone().unwrap_or_default();
         Capabilities {
-            exports: served.exports.filter(|_| readable(&ServiceExport::RESOURCE)),
-            imports: served.imports.filter(|_| readable(&ServiceImports::RESOURCE)),
+            exports: if readable(&ServiceExport::RESOURCE) { served.exports } else { None },
+            imports: if readable(&ServiceImports::RESOURCE) { served.imports } else { None },
             properties: served.properties && readable(&ClusterProperties::RESOURCE),
             ..served
         }

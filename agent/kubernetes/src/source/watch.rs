@@ -24,4 +24,4 @@ mod request;
 mod watcher;
 
 pub(super) use request::get;
-pub(super) use watcher::{Route, Watcher};
+pub(super) use watcher::{WatchPath, Watcher};

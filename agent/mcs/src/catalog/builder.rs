@@ -8,12 +8,12 @@ use agent_exports::local::{LocalExport, LocalView};
 use federation_model::sorted_lookup::SortedLookup;
 use federation_model::{ClusterId, Export, Exporters, FederationView, Import, Revision, ServiceId};
 
-use super::{Catalog, CatalogService, ExportValidity, Exporter, Freshness, MergedService};
+use super::{CatalogService, ClustersetCatalog, ExportValidity, Exporter, Freshness, MergedService};
 
 /// Keeps the last catalog and its inputs, so that only services with a changed export are merged again.
 #[derive(Debug, Default)]
 pub struct CatalogBuilder {
-    last: Arc<Catalog>,
+    last: Arc<ClustersetCatalog>,
     inputs: BTreeMap<ServiceId, ServiceInputs>,
 }
 
@@ -44,8 +44,8 @@ impl CatalogBuilder {
         view: &FederationView,
         local: &LocalView,
         confirmed: bool,
-    ) -> Arc<Catalog> {
-        let catalog = Catalog {
+    ) -> Arc<ClustersetCatalog> {
+        let catalog = ClustersetCatalog {
             freshness: match view.revision {
                 Revision(0) => Freshness::Unknown,
                 _ if confirmed => Freshness::Confirmed,

@@ -86,7 +86,7 @@ fn federation() -> impl Strategy<Value = Federation> {
             gateways: Some(gateways.into_iter().map(|text| text.parse().unwrap()).collect()),
             unknown: flags.0,
             not_a_member: flags.1,
-            without_vip: services.into_iter().filter(|_| flags.2).take(1).collect(),
+            without_vip: if flags.2 { services.into_iter().take(1).collect() } else { BTreeSet::new() },
             expired: if flags.2 { ["west".parse().unwrap()].into() } else { BTreeSet::new() },
             ..Federation::default()
         }

@@ -18,8 +18,8 @@ const MAX_WEIGHT: u32 = 1_000_000;
 /// `HTTPBackendRef` or `GRPCBackendRef`.
 #[derive(Debug, Deserialize)]
 #[serde(try_from = "BackendFields")]
-pub(super) struct Backend {
-    target: Target,
+pub(super) struct RouteBackendRef {
+    target: BackendObjectReference,
     weight: u32,
     request: HeaderChanges,
     response: HeaderChanges,
@@ -38,10 +38,10 @@ struct BackendFields {
     filters: Filters,
 }
 
-/// `BackendObjectReference`.
+/// The object that a backend or a mirror refers to.
 #[derive(Debug, Deserialize)]
 #[serde(try_from = "TargetFields")]
-struct Target {
+struct BackendObjectReference {
     /// `None`: the kind is not supported. The status reports that.
     name: Option<BackendName>,
     namespace: Option<Namespace>,
@@ -62,7 +62,7 @@ struct TargetFields {
 #[derive(Debug, Deserialize)]
 #[serde(try_from = "StreamBackendFields")]
 pub(super) struct StreamBackend {
-    target: Target,
+    target: BackendObjectReference,
     weight: u32,
 }
 
@@ -81,14 +81,14 @@ struct StreamBackendFields {
 #[derive(Debug, Deserialize)]
 #[serde(try_from = "MirrorFields")]
 pub(super) struct Mirror {
-    target: Target,
+    target: BackendObjectReference,
     share: Share,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct MirrorFields {
-    backend_ref: Target,
+    backend_ref: BackendObjectReference,
     percent: Option<u32>,
     fraction: Option<Fraction>,
 }
@@ -100,7 +100,7 @@ struct Fraction {
     denominator: Option<u32>,
 }
 
-impl TryFrom<TargetFields> for Target {
+impl TryFrom<TargetFields> for BackendObjectReference {
     type Error = String;
 
     fn try_from(fields: TargetFields) -> Result<Self, String> {
@@ -138,12 +138,12 @@ fn checked(weight: Option<u32>) -> Result<u32, String> {
     }
 }
 
-impl TryFrom<BackendFields> for Backend {
+impl TryFrom<BackendFields> for RouteBackendRef {
     type Error = String;
 
     fn try_from(fields: BackendFields) -> Result<Self, String> {
         let BackendFields { group, kind, name, namespace, port, weight, filters } = fields;
-        let target = Target::try_from(TargetFields { group, kind, name, namespace, port })?;
+        let target = BackendObjectReference::try_from(TargetFields { group, kind, name, namespace, port })?;
         let weight = checked(weight)?;
         let Filters { request, response, redirect: None, rewrite: None, cors: None, mirrors } = filters
         else {
@@ -180,14 +180,14 @@ impl TryFrom<MirrorFields> for Mirror {
     }
 }
 
-impl Target {
+impl BackendObjectReference {
     fn resolve(self, own: &Namespace) -> Option<Destination> {
         let service = self.name?.in_namespace(self.namespace.unwrap_or_else(|| own.clone()));
         Some(Destination { service, port: self.port, subset: None })
     }
 }
 
-impl Backend {
+impl RouteBackendRef {
     pub(super) fn resolve(self, own: &Namespace) -> WeightedDestination {
         let Self { target, weight, request, response } = self;
         WeightedDestination { to: target.resolve(own), weight, request, response }

@@ -134,7 +134,10 @@ impl TryFrom<String> for Time {
 /// The first number with its unit, and the rest.
 fn component(text: &str) -> Option<(Duration, &str)> {
     let (digits, rest) = text.split_at(text.find(|c: char| !c.is_ascii_digit())?);
-    let number = digits.parse::<u64>().ok().filter(|_| digits.len() <= 5)?;
+    if digits.len() > 5 {
+        return None;
+    }
+    let number = digits.parse::<u64>().ok()?;
     let millis = [("ms", 1), ("h", 3_600_000), ("m", 60_000), ("s", 1_000)];
     let unit = |(unit, millis): (&str, u64)| {
         Some((Duration::from_millis(number * millis), rest.strip_prefix(unit)?))

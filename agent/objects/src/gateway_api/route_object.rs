@@ -108,7 +108,8 @@ impl RouteObject {
         };
         let (gateways, others): (Vec<_>, Vec<_>) =
             spec.parent_refs.0.into_iter().partition(ParentRef::is_gateway);
-        let parents: Vec<_> = others.into_iter().filter(|_| is_for_services).filter_map(parent).collect();
+        let parents: Vec<_> =
+            if is_for_services { others.into_iter().filter_map(parent).collect() } else { Vec::new() };
         let status: Vec<_> = status.parents.0.into_iter().filter(Self::is_own).collect();
         if parents.is_empty() && gateways.is_empty() && status.is_empty() {
             return None;

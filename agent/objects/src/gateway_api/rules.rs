@@ -6,7 +6,7 @@ use agent_policy::{Action, Forward, HttpMatch, HttpRule, Path, PathRewrite, Retr
 use federation_model::Namespace;
 use serde::Deserialize;
 
-use super::backends::Backend;
+use super::backends::RouteBackendRef;
 use super::fields::{Subdomain, Time, Unsupported};
 use super::filters::{Filters, HeaderModifier};
 use super::grpc_matches::GrpcRouteMatch;
@@ -24,7 +24,7 @@ pub(super) struct HttpRouteRule {
     name: Option<Subdomain>,
     matches: List<HttpRouteMatch, 64>,
     filters: Filters,
-    backend_refs: List<Backend, 16>,
+    backend_refs: List<RouteBackendRef, 16>,
     timeouts: Timeouts,
     retry: Option<Retry>,
     #[serde(rename = "sessionPersistence")]
@@ -38,7 +38,7 @@ pub(super) struct GrpcRouteRule {
     name: Option<Subdomain>,
     matches: List<GrpcRouteMatch, 64>,
     filters: Filters,
-    backend_refs: List<Backend, 16>,
+    backend_refs: List<RouteBackendRef, 16>,
     #[serde(rename = "sessionPersistence")]
     _session_persistence: Option<Unsupported>,
 }
@@ -92,7 +92,7 @@ impl super::Rule for HttpRouteRule {
             let (total, each) = (limit(self.timeouts.request), limit(self.timeouts.backend_request));
             forward.retries = self.retry.map(|retry| retry.translate(each));
             // Without retries, the only attempt takes as long as the request.
-            let single = each.filter(|_| forward.retries.is_none());
+            let single = if forward.retries.is_none() { each } else { None };
             forward.timeout = total.into_iter().chain(single).min();
         }
         Ok(HttpRule { name: self.name.map(|Subdomain(name)| name), matches, action })
@@ -146,7 +146,7 @@ fn check_prefix(filters: &Filters, matches: &[HttpMatch]) -> Result<(), String> 
 /// `missing_status` is the answer if there is no backend.
 fn action(
     filters: Filters,
-    backends: List<Backend, 16>,
+    backends: List<RouteBackendRef, 16>,
     missing_status: u16,
     namespace: &Namespace,
 ) -> Result<Action, String> {

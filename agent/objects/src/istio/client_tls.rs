@@ -60,8 +60,9 @@ impl TryFrom<Fields> for Tls {
     fn try_from(fields: Fields) -> Result<Self, Self::Error> {
         let text = |line: Option<Line>| line.and_then(Line::non_empty);
         let (is_mutual, sni) = (fields.mode == Mode::Mutual, text(fields.sni));
+        let certificate = text(fields.client_certificate).zip(text(fields.private_key));
         let files = TlsFiles {
-            certificate: text(fields.client_certificate).zip(text(fields.private_key)).filter(|_| is_mutual),
+            certificate: if is_mutual { certificate } else { None },
             authorities: text(fields.ca_certificates).filter(|path| !SYSTEM.contains(&path.as_str())),
             crl: text(fields.ca_crl),
         };

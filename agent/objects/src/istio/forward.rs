@@ -12,13 +12,13 @@ use crate::list::List;
 /// Istio's `Destination`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Target {
+pub(super) struct IstioDestination {
     host: Host,
     subset: Option<SubsetName>,
     port: Option<PortSelector>,
 }
 
-impl Target {
+impl IstioDestination {
     /// The service that a resource of this namespace means.
     pub(super) fn into_destination(self, namespace: &Namespace) -> Destination {
         Destination {
@@ -33,7 +33,7 @@ impl Target {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct WeightedTarget {
-    destination: Target,
+    destination: IstioDestination,
     /// Envoy adds the weights, and the sum must fit into 32 bits.
     weight: Option<Number<0, 1_000_000>>,
     #[serde(default)]
@@ -78,7 +78,7 @@ impl Targets {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct MirrorPolicy {
-    destination: Target,
+    destination: IstioDestination,
     percentage: Option<Percentage>,
 }
 

@@ -113,7 +113,7 @@ struct ServerFields {
 #[expect(dead_code, reason = "fields without an effect are allowed")]
 struct PortFields {
     number: GatewayPort,
-    protocol: Protocol,
+    protocol: ServerProtocol,
     name: Option<String>,
     /// Deprecated. As in Istio, it has no effect.
     target_port: Option<u32>,
@@ -138,14 +138,14 @@ impl TryFrom<Port> for GatewayPort {
 /// A protocol, as far as Envoy distinguishes it.
 #[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
-pub(super) enum Protocol {
+pub(super) enum ServerProtocol {
     Http,
     Https,
     Tls,
     Tcp,
 }
 
-impl TryFrom<String> for Protocol {
+impl TryFrom<String> for ServerProtocol {
     type Error = String;
 
     fn try_from(name: String) -> Result<Self, String> {

@@ -3,7 +3,7 @@
 use agent_policy::{ClientCertificateMode, TlsOptions, TlsVersion};
 use serde::Deserialize;
 
-use super::gateway::{Protocol, ServerKind, ServerTls};
+use super::gateway::{ServerKind, ServerProtocol, ServerTls};
 use super::values::{Name, Unsupported};
 use crate::checks::{self, short};
 use crate::list::List;
@@ -122,16 +122,16 @@ impl TlsFields {
     ///
     /// # Errors
     /// With a field below that of the server.
-    pub(super) fn into_kind(tls: Option<Self>, protocol: Protocol) -> Result<ServerKind, Finding> {
+    pub(super) fn into_kind(tls: Option<Self>, protocol: ServerProtocol) -> Result<ServerKind, Finding> {
         let error = |field: &[&str], message: &str| Err(Finding::new(FieldPath::of(field), message));
         let Some(tls) = tls else {
             return match protocol {
-                Protocol::Http => Ok(ServerKind::Http { redirect: false }),
-                Protocol::Tcp => Ok(ServerKind::Tcp),
-                Protocol::Https | Protocol::Tls => error(&["tls"], "is missing"),
+                ServerProtocol::Http => Ok(ServerKind::Http { redirect: false }),
+                ServerProtocol::Tcp => Ok(ServerKind::Tcp),
+                ServerProtocol::Https | ServerProtocol::Tls => error(&["tls"], "is missing"),
             };
         };
-        if protocol == Protocol::Http {
+        if protocol == ServerProtocol::Http {
             return match tls.mode {
                 Mode::Passthrough => Ok(ServerKind::Http { redirect: tls.https_redirect }),
                 Mode::Terminate(_) | Mode::Mesh => error(&["tls", "mode"], "needs the protocol HTTPS or TLS"),
@@ -145,7 +145,7 @@ impl TlsFields {
             Mode::Mesh if options != TlsOptions::default() => {
                 return error(&["tls"], "other fields are not supported with ISTIO_MUTUAL");
             }
-            Mode::Mesh => return Ok(ServerKind::Mesh { is_http: protocol == Protocol::Https }),
+            Mode::Mesh => return Ok(ServerKind::Mesh { is_http: protocol == ServerProtocol::Https }),
             Mode::Terminate(clients) => clients,
         };
         let names = tls.credential_names.0.into_iter().chain(tls.credential_name);
@@ -162,7 +162,7 @@ impl TlsFields {
             return error(&["tls", "credentialName"], "is missing: name a Secret with a certificate");
         }
         let tls = ServerTls { credentials, clients: authorities.zip(clients), options };
-        Ok(if protocol == Protocol::Https { ServerKind::Https(tls) } else { ServerKind::Tls(tls) })
+        Ok(if protocol == ServerProtocol::Https { ServerKind::Https(tls) } else { ServerKind::Tls(tls) })
     }
 
     /// Errors have the name of a field.

@@ -104,7 +104,8 @@ impl TryFrom<Operations> for Changes {
             return Err(format!("{:?} cannot be changed here", short(name)));
         }
         let has_variables = set.values().chain(add.values()).any(|value| value.literal().is_none());
-        let text = |value: HeaderValue| value.literal().filter(|_| !has_variables).unwrap_or(value.0);
+        let text =
+            |value: HeaderValue| if has_variables { value.0 } else { value.literal().unwrap_or(value.0) };
         let pairs = |map: BTreeMap<HeaderName, HeaderValue>| {
             map.into_iter().map(|(HeaderName(name), value)| (name, text(value))).collect()
         };

@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use super::cors::CorsPolicy;
 use super::fault::FaultRule;
-use super::forward::{MirrorPolicy, Target, Targets};
+use super::forward::{IstioDestination, MirrorPolicy, Targets};
 use super::headers::{Headers, RequestChanges};
 use super::http_match::Match;
 use super::places::Matches;
@@ -36,7 +36,7 @@ pub(super) struct HttpRoute {
     timeout: Option<Time>,
     retries: Option<RetryRule>,
     fault: Option<FaultRule>,
-    mirror: Option<Target>,
+    mirror: Option<IstioDestination>,
     mirrors: List<MirrorPolicy, MAX_MATCHES>,
     /// Deprecated.
     #[serde(alias = "mirror_percent")]

@@ -8,7 +8,7 @@ use serde::Deserialize;
 
 use super::host::{ExportTo, concerns_services};
 use super::values::{Line, Port};
-use super::workload_entry::{Endpoint, Selector};
+use super::workload_entry::{Selector, WorkloadEntrySpec};
 use super::{Manifest, resource};
 use crate::checks::short;
 use crate::list::List;
@@ -27,7 +27,7 @@ struct Spec {
     #[serde(default)]
     resolution: Mode,
     #[serde(default)]
-    endpoints: List<Endpoint, 1_000>,
+    endpoints: List<WorkloadEntrySpec, 1_000>,
     workload_selector: Option<Selector>,
     #[serde(default)]
     export_to: ExportTo,
@@ -63,13 +63,13 @@ pub(super) struct PortFields {
     #[serde(default)]
     name: String,
     #[serde(default)]
-    protocol: Protocol,
+    protocol: ServicePortProtocol,
     target_port: Option<Port>,
 }
 
 #[derive(Clone, Copy, Default, Deserialize)]
 #[serde(try_from = "String")]
-enum Protocol {
+enum ServicePortProtocol {
     Http,
     Http2,
     Tls,
@@ -77,7 +77,7 @@ enum Protocol {
     Tcp,
 }
 
-impl TryFrom<String> for Protocol {
+impl TryFrom<String> for ServicePortProtocol {
     type Error = String;
 
     fn try_from(name: String) -> Result<Self, String> {
@@ -125,11 +125,11 @@ impl From<PortFields> for EntryPort {
             target: target_port.unwrap_or(number).0,
             name,
             app: match protocol {
-                Protocol::Http => AppProtocol::Http,
-                Protocol::Http2 => AppProtocol::Http2,
-                Protocol::Tls | Protocol::Tcp => AppProtocol::Tcp,
+                ServicePortProtocol::Http => AppProtocol::Http,
+                ServicePortProtocol::Http2 => AppProtocol::Http2,
+                ServicePortProtocol::Tls | ServicePortProtocol::Tcp => AppProtocol::Tcp,
             },
-            tls: matches!(protocol, Protocol::Tls),
+            tls: matches!(protocol, ServicePortProtocol::Tls),
         }
     }
 }

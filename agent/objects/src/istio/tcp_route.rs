@@ -6,7 +6,7 @@ use agent_policy::Destination;
 use federation_model::Namespace;
 use serde::Deserialize;
 
-use super::forward::Target;
+use super::forward::IstioDestination;
 use super::places::Matches;
 use super::values::{Number, Port, Unsupported};
 use crate::list::List;
@@ -34,14 +34,14 @@ struct Match {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct WeightedTarget {
-    destination: Target,
+    destination: IstioDestination,
     weight: Option<Number<0, 1_000_000>>,
 }
 
 /// The destinations of a rule. One of them has a weight.
 #[derive(Deserialize)]
 #[serde(try_from = "List<WeightedTarget, 100>")]
-pub(super) struct Targets(Vec<(Target, u32)>);
+pub(super) struct Targets(Vec<(IstioDestination, u32)>);
 
 impl TryFrom<List<WeightedTarget, 100>> for Targets {
     type Error = &'static str;
@@ -51,7 +51,7 @@ impl TryFrom<List<WeightedTarget, 100>> for Targets {
         let weighted = |WeightedTarget { destination, weight }| {
             (destination, if is_only { 1 } else { weight.map_or(0, |weight| weight.0) })
         };
-        let targets: Vec<(Target, u32)> = targets.into_iter().map(weighted).collect();
+        let targets: Vec<(IstioDestination, u32)> = targets.into_iter().map(weighted).collect();
         if targets.iter().all(|(_, weight)| *weight == 0) {
             return Err("has no destination with a weight");
         }

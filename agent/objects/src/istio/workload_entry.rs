@@ -16,11 +16,11 @@ use crate::{Document, Finding, Kind, Resource};
 /// Longest path of a Unix socket on Linux, in bytes.
 const MAX_SOCKET_PATH: usize = 107;
 
-/// An endpoint.
+/// The spec of a WorkloadEntry, or an endpoint of a ServiceEntry.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[expect(dead_code, reason = "fields without an effect are allowed")]
-pub(super) struct Endpoint {
+pub(super) struct WorkloadEntrySpec {
     address: EndpointAddress,
     #[serde(default)]
     ports: BTreeMap<String, Port>,
@@ -65,8 +65,8 @@ impl TryFrom<String> for EndpointAddress {
     }
 }
 
-impl From<Endpoint> for WorkloadEntry {
-    fn from(endpoint: Endpoint) -> Self {
+impl From<WorkloadEntrySpec> for WorkloadEntry {
+    fn from(endpoint: WorkloadEntrySpec) -> Self {
         Self {
             address: endpoint.address.0,
             ports: endpoint.ports.into_iter().map(|(name, port)| (name, port.0)).collect(),
@@ -82,7 +82,7 @@ impl From<Endpoint> for WorkloadEntry {
 struct Manifest {
     #[serde(default)]
     metadata: Metadata,
-    spec: Endpoint,
+    spec: WorkloadEntrySpec,
 }
 
 #[derive(Default, Deserialize)]

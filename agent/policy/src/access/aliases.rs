@@ -15,8 +15,10 @@ pub struct TrustDomainAliases(pub BTreeSet<TrustDomain>);
 impl TrustDomainAliases {
     /// Adds the equal clients to each condition, also to negated ones. `own` is the local trust domain.
     pub fn expand(&self, policies: &mut ByNamespace<AuthorizationPolicy>, own: &TrustDomain) {
-        let policies =
-            policies.values_mut().flat_map(|named| named.values_mut()).filter(|_| !self.0.is_empty());
+        if self.0.is_empty() {
+            return;
+        }
+        let policies = policies.values_mut().flat_map(|named| named.values_mut());
         for AuthorizationRule { from, when, .. } in
             policies.flat_map(|policy| &mut Arc::make_mut(policy).rules)
         {

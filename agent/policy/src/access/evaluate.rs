@@ -59,8 +59,9 @@ impl Evaluator<'_> {
 
     /// An east-west gateway hides the address of its client, which can then be in any range.
     fn source(&self, ranges: &[IpRange], grants: bool) -> Option<bool> {
-        let client = self.call.client.filter(|_| self.is_sidecar);
-        if client.is_some_and(|client| client.is_gateway() || client.trust_domain() != self.own) {
+        if self.is_sidecar
+            && self.call.client.is_some_and(|client| client.is_gateway() || client.trust_domain() != self.own)
+        {
             return Some(!grants);
         }
         is_in(ranges, self.call.connection.source)

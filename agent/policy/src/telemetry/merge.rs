@@ -100,8 +100,10 @@ fn logs(
         selected.retain(|name, _| named.is_empty() || named.contains(name));
         for rule in rules {
             selected.extend(rule.providers.iter().map(|name| (name, (rule.disabled, rule.filter.as_ref()))));
-            for (disabled, filter) in selected.values_mut().filter(|_| rule.providers.is_empty()) {
-                (*disabled, *filter) = (rule.disabled, rule.filter.as_ref().or(*filter));
+            if rule.providers.is_empty() {
+                for (disabled, filter) in selected.values_mut() {
+                    (*disabled, *filter) = (rule.disabled, rule.filter.as_ref().or(*filter));
+                }
             }
         }
     }

@@ -9,14 +9,14 @@ use agent_objects::{
 };
 use agent_policy::{Hostname, HttpRoutes, RouteKind};
 
-use super::Planner;
+use super::IngressPlanner;
 use super::listeners::PlannedListener;
 use crate::cluster::RouteKey;
 use crate::status::conditions::Cause;
 
 /// A route for Gateways.
 #[derive(Debug, Clone)]
-pub(super) struct Route<'a> {
+pub(super) struct GatewayRoute<'a> {
     pub(super) key: RouteKey,
     pub(super) parents: &'a [ParentRef],
     pub(super) hostnames: &'a [Hostname],
@@ -34,20 +34,20 @@ pub(super) enum Rules<'a> {
 /// A route that a listener serves, with the hosts that both have.
 #[derive(Debug, Clone)]
 pub(super) struct Attached<'a> {
-    pub(super) route: Arc<Route<'a>>,
+    pub(super) route: Arc<GatewayRoute<'a>>,
     pub(super) hostnames: Vec<Hostname>,
 }
 
 /// The routes for Gateways, the oldest first.
-pub(super) fn routes(objects: &LocalObjects) -> Vec<Arc<Route<'_>>> {
-    let http = objects.http_routes.iter().map(|(key, route)| Route {
+pub(super) fn routes(objects: &LocalObjects) -> Vec<Arc<GatewayRoute<'_>>> {
+    let http = objects.http_routes.iter().map(|(key, route)| GatewayRoute {
         key: (&HttpRoute::RESOURCE, key.clone()),
         parents: &route.gateways,
         hostnames: &route.hostnames,
         created: &route.routes.created,
         rules: Rules::Http(RouteKind::Http, &route.routes),
     });
-    let grpc = objects.grpc_routes.iter().map(|(key, route)| Route {
+    let grpc = objects.grpc_routes.iter().map(|(key, route)| GatewayRoute {
         key: (&GrpcRoute::RESOURCE, key.clone()),
         parents: &route.gateways,
         hostnames: &route.hostnames,
@@ -57,7 +57,7 @@ pub(super) fn routes(objects: &LocalObjects) -> Vec<Arc<Route<'_>>> {
     let tls = objects.tls_routes.iter().map(|(key, route)| (&TlsRoute::RESOURCE, key, &route.0));
     let tcp = objects.tcp_routes.iter().map(|(key, route)| (&TcpRoute::RESOURCE, key, &route.0));
     let udp = objects.udp_routes.iter().map(|(key, route)| (&UdpRoute::RESOURCE, key, &route.0));
-    let streams = tls.chain(tcp).chain(udp).map(|(kind, key, route)| Route {
+    let streams = tls.chain(tcp).chain(udp).map(|(kind, key, route)| GatewayRoute {
         key: (kind, key.clone()),
         parents: &route.parents,
         hostnames: &route.hostnames,
@@ -70,11 +70,11 @@ pub(super) fn routes(objects: &LocalObjects) -> Vec<Arc<Route<'_>>> {
     routes.into_iter().map(Arc::new).collect()
 }
 
-impl<'a> Planner<'a> {
+impl<'a> IngressPlanner<'a> {
     /// Adds the route to the listeners that `parent` selects.
     pub(super) fn attach(
         &self,
-        route: &Arc<Route<'a>>,
+        route: &Arc<GatewayRoute<'a>>,
         parent: &ParentRef,
         listeners: &mut [PlannedListener<'a>],
     ) -> Result<(), Cause> {

@@ -10,17 +10,17 @@ use agent_policy::{
     Certificate, Decrypted, Destination, Hostname, Ingress, Targets, TcpPort, TlsHost, TlsOptions,
 };
 
-use super::Planner;
-use super::attachment::{Attached, Route, Rules};
+use super::IngressPlanner;
+use super::attachment::{Attached, GatewayRoute, Rules};
 use super::contents::Reasons;
 use super::grants::Referrer;
-use super::listeners::{PlannedListener, Protocol};
+use super::listeners::{ListenerProtocol, PlannedListener};
 use crate::status::conditions::Cause;
 
 /// A certificate with its name in [`Ingress::certificates`].
 type NamedCertificate = (String, Arc<Certificate>);
 
-impl<'a> Planner<'a> {
+impl<'a> IngressPlanner<'a> {
     /// The certificate of a Gateway for services that ask for one, with its name.
     pub(super) fn client_certificate(
         &self,
@@ -47,7 +47,7 @@ impl<'a> Planner<'a> {
         let mut ingress = Ingress { backend_tls: self.backends.settings(name), ..Ingress::default() };
         ingress.certificates.extend(certificate);
         for listener in listeners.iter().filter(|listener| listener.is_programmed()) {
-            let is_udp = listener.protocol == Some(Protocol::Udp);
+            let is_udp = listener.protocol == Some(ListenerProtocol::Udp);
             ports.entry((is_udp, listener.listener.port)).or_default().push(listener);
             ingress.certificates.extend(listener.certificates.iter().cloned());
         }
@@ -63,10 +63,10 @@ impl<'a> Planner<'a> {
 
     fn tcp_port(&self, listeners: &[&PlannedListener<'a>]) -> TcpPort {
         match listeners.first().and_then(|listener| listener.protocol) {
-            Some(Protocol::Http) => {
+            Some(ListenerProtocol::Http) => {
                 TcpPort::Http(listeners.iter().flat_map(|listener| self.hosts(listener, listeners)).collect())
             }
-            Some(Protocol::Https | Protocol::Tls(_)) => TcpPort::Tls(
+            Some(ListenerProtocol::Https | ListenerProtocol::Tls(_)) => TcpPort::Tls(
                 listeners.iter().flat_map(|listener| self.tls_hosts(listener, listeners)).collect(),
             ),
             _ => TcpPort::Tcp(self.oldest(listeners)),
@@ -87,7 +87,7 @@ impl<'a> Planner<'a> {
                 then,
             },
         };
-        if listener.protocol == Some(Protocol::Https) {
+        if listener.protocol == Some(ListenerProtocol::Https) {
             let hosts = Decrypted::Http(self.hosts(listener, listeners));
             return [(listener.hostname.clone(), terminate(hosts))].into();
         }
@@ -96,7 +96,7 @@ impl<'a> Planner<'a> {
             for host in hostnames.iter().filter(|host| super::hosts::is_own(listener, listeners, host)) {
                 let to = || self.targets(route);
                 hosts.entry(host.clone()).or_insert_with(|| match listener.protocol {
-                    Some(Protocol::Tls(ListenerTlsMode::Passthrough)) => TlsHost::Passthrough(to()),
+                    Some(ListenerProtocol::Tls(ListenerTlsMode::Passthrough)) => TlsHost::Passthrough(to()),
                     _ => terminate(Decrypted::Tcp(to())),
                 });
             }
@@ -110,7 +110,7 @@ impl<'a> Planner<'a> {
         routes.next().map(|attached| self.targets(&attached.route)).unwrap_or_default()
     }
 
-    fn targets(&self, route: &Route<'_>) -> Targets {
+    fn targets(&self, route: &GatewayRoute<'_>) -> Targets {
         let Rules::Stream(rules) = &route.rules else { return Targets::new() };
         let from = referrer(route);
         let allow = |to: &Destination| self.can_use(from, to);
@@ -123,7 +123,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Why the route must not use one of its destinations.
-    pub(super) fn check_destinations(&self, route: &Route<'_>) -> Option<Cause> {
+    pub(super) fn check_destinations(&self, route: &GatewayRoute<'_>) -> Option<Cause> {
         let denied = destinations(&route.rules)
             .into_iter()
             .find(|to| !self.grants.allow_destination(referrer(route), to))?;
@@ -140,7 +140,7 @@ pub(super) fn destinations<'r>(rules: &Rules<'r>) -> BTreeSet<&'r Destination> {
     }
 }
 
-pub(super) fn referrer<'r>(route: &'r Route<'_>) -> Referrer<'r> {
+pub(super) fn referrer<'r>(route: &'r GatewayRoute<'_>) -> Referrer<'r> {
     let (resource, key) = &route.key;
     Referrer { kind: resource.kind, namespace: &key.namespace }
 }

@@ -9,15 +9,15 @@ use agent_policy::{
     ValueMatch,
 };
 
-use super::Planner;
-use super::attachment::{Attached, Route, Rules};
+use super::IngressPlanner;
+use super::attachment::{Attached, GatewayRoute, Rules};
 use super::build::referrer;
 use super::listeners::PlannedListener;
 
 /// Resources with rules, by the host that they are for.
 type RoutesByHost = BTreeMap<Hostname, Vec<ServiceRoutes>>;
 
-impl<'a> Planner<'a> {
+impl<'a> IngressPlanner<'a> {
     /// The hosts of a listener. Those for which another one of the `listeners` on the port is more specific are left out, so that a
     /// request never follows the rules of another listener.
     pub(super) fn hosts(
@@ -41,7 +41,12 @@ impl<'a> Planner<'a> {
     }
 
     /// The rules without destinations that the route must not use.
-    fn permitted_routes(&self, route: &Route<'_>, kind: RouteKind, rules: &HttpRoutes) -> ServiceRoutes {
+    fn permitted_routes(
+        &self,
+        route: &GatewayRoute<'_>,
+        kind: RouteKind,
+        rules: &HttpRoutes,
+    ) -> ServiceRoutes {
         let mut rules = rules.clone();
         let from = referrer(route);
         for rule in &mut rules.rules {

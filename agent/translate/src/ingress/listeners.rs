@@ -9,7 +9,7 @@ use agent_objects::listener::{Listener, ListenerTls, ListenerTlsMode};
 use agent_objects::{Gateway, ObjectKey};
 use agent_policy::{Certificate, ClientCertificateMode, ClientCertificates, ENVOY_PORTS, Hostname};
 
-use super::Planner;
+use super::IngressPlanner;
 use super::attachment::Attached;
 use super::contents::{Reasons, client_ca_secrets, first_valid};
 use super::grants::Referrer;
@@ -20,7 +20,7 @@ pub(super) type Owner<'a> = (&'static str, &'a ObjectKey);
 
 /// What the listener does with connections. Listeners with different protocols cannot share a port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Protocol {
+pub(super) enum ListenerProtocol {
     Http,
     /// HTTP over TLS.
     Https,
@@ -38,7 +38,7 @@ pub(super) struct PlannedListener<'a> {
     pub(super) owner: Owner<'a>,
     pub(super) listener: &'a Listener,
     /// `None` if it is not supported.
-    pub(super) protocol: Option<Protocol>,
+    pub(super) protocol: Option<ListenerProtocol>,
     pub(super) hostname: Hostname,
     /// The kinds of routes that it accepts.
     pub(super) kinds: Vec<&'static str>,
@@ -52,7 +52,7 @@ pub(super) struct PlannedListener<'a> {
     pub(super) routes: Vec<Attached<'a>>,
 }
 
-impl Protocol {
+impl ListenerProtocol {
     fn parse(listener: &Listener) -> Option<Self> {
         let mode = listener.tls.as_ref().map(|tls| tls.mode).unwrap_or_default();
         match listener.protocol.as_str() {
@@ -90,15 +90,17 @@ impl Protocol {
 
 impl<'a> PlannedListener<'a> {
     pub(super) fn is_programmed(&self) -> bool {
-        let ends_tls =
-            matches!(self.protocol, Some(Protocol::Https | Protocol::Tls(ListenerTlsMode::Terminate)));
+        let ends_tls = matches!(
+            self.protocol,
+            Some(ListenerProtocol::Https | ListenerProtocol::Tls(ListenerTlsMode::Terminate))
+        );
         self.accepted.is_ok()
-            && (!self.kinds.is_empty() || self.protocol == Some(Protocol::Waypoint))
+            && (!self.kinds.is_empty() || self.protocol == Some(ListenerProtocol::Waypoint))
             && (!ends_tls || self.is_mesh_mtls || !self.certificates.is_empty())
     }
 }
 
-impl<'a> Planner<'a> {
+impl<'a> IngressPlanner<'a> {
     /// The listeners of `gateway` and of the `sets` that it allows. If two conflict, the first one is used.
     pub(super) fn listeners(
         &self,
@@ -110,11 +112,11 @@ impl<'a> Planner<'a> {
         let of_sets = sets.iter().flat_map(|(key, listeners)| {
             listeners.iter().map(move |listener| (("ListenerSet", *key), listener))
         });
-        let mut used: BTreeMap<(bool, NonZeroU16), Vec<(Protocol, Hostname)>> = BTreeMap::new();
+        let mut used: BTreeMap<(bool, NonZeroU16), Vec<(ListenerProtocol, Hostname)>> = BTreeMap::new();
         let plan = |(owner, listener): (Owner<'a>, &'a Listener)| {
             let mut planned = self.listener(gateway, owner, listener);
             let Some(protocol) = planned.protocol else { return planned };
-            let others = used.entry((protocol == Protocol::Udp, listener.port)).or_default();
+            let others = used.entry((protocol == ListenerProtocol::Udp, listener.port)).or_default();
             match conflict(protocol, &planned.hostname, others) {
                 Some(cause) => {
                     planned.accepted = Err(cause);
@@ -135,7 +137,11 @@ impl<'a> Planner<'a> {
         listener: &'a Listener,
     ) -> PlannedListener<'a> {
         let is_waypoint = super::is_waypoint(gateway);
-        let protocol = if is_waypoint { Protocol::of_waypoint(listener) } else { Protocol::parse(listener) };
+        let protocol = if is_waypoint {
+            ListenerProtocol::of_waypoint(listener)
+        } else {
+            ListenerProtocol::parse(listener)
+        };
         let mut accepted = match protocol {
             None if is_waypoint => Err(Cause::new(
                 "UnsupportedProtocol",
@@ -150,14 +156,17 @@ impl<'a> Planner<'a> {
             }
             Some(_) => Ok(()),
         };
-        let supported = protocol.map(Protocol::kinds).unwrap_or_default();
+        let supported = protocol.map(ListenerProtocol::kinds).unwrap_or_default();
         let (kinds, mut refs) = kinds(listener, supported);
         let mut certificates = Vec::new();
         let mut clients = None;
         let istio_mode = listener.tls.as_ref().and_then(ListenerTls::terminate_mode);
         let is_mesh_mtls = istio_mode == Some("ISTIO_MUTUAL");
         if !is_mesh_mtls
-            && matches!(protocol, Some(Protocol::Https | Protocol::Tls(ListenerTlsMode::Terminate)))
+            && matches!(
+                protocol,
+                Some(ListenerProtocol::Https | ListenerProtocol::Tls(ListenerTlsMode::Terminate))
+            )
         {
             let from = Referrer { kind: owner.0, namespace: &owner.1.namespace };
             let reasons = Reasons { invalid: "InvalidCertificateRef", invalid_kind: "InvalidCertificateRef" };
@@ -258,7 +267,11 @@ fn kinds(listener: &Listener, supported: &[&'static str]) -> (Vec<&'static str>,
     (found, result)
 }
 
-fn conflict(protocol: Protocol, hostname: &Hostname, others: &[(Protocol, Hostname)]) -> Option<Cause> {
+fn conflict(
+    protocol: ListenerProtocol,
+    hostname: &Hostname,
+    others: &[(ListenerProtocol, Hostname)],
+) -> Option<Cause> {
     if others.iter().any(|(other, _)| !protocol.shares_port_with(*other)) {
         return Some(Cause::new("ProtocolConflict", "another listener uses the port with another protocol"));
     }

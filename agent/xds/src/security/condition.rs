@@ -19,7 +19,7 @@ use crate::http::rules::text;
 
 /// What a connection carries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Protocol {
+pub(super) enum RbacProtocol {
     Http,
     Tcp,
 }
@@ -31,7 +31,7 @@ pub(super) struct RuleEncoder<'a> {
     pub(super) own: &'a TrustDomain,
     /// Whether the rules let clients in.
     pub(super) grants: bool,
-    pub(super) protocol: Protocol,
+    pub(super) protocol: RbacProtocol,
     /// Otherwise, the rules are for an ingress gateway.
     pub(super) is_sidecar: bool,
 }
@@ -116,7 +116,7 @@ impl RuleEncoder<'_> {
             return in_range;
         }
         let mut hidden = behind_gateway(self.own);
-        if is_forwarded && self.protocol == Protocol::Http {
+        if is_forwarded && self.protocol == RbacProtocol::Http {
             let named = header("x-forwarded-for", HeaderMatchSpecifier::PresentMatch(true));
             hidden = all_clients(vec![hidden, not(principal(Identifier::Header(named)))]);
         }

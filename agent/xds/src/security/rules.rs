@@ -7,7 +7,7 @@ use agent_envoy_api::envoy::extensions::filters::network::rbac::v3::Rbac as TcpF
 use agent_policy::{Authorization, EffectivePolicies, NamedRule, RuleSet};
 use federation_model::TrustDomain;
 
-use super::condition::{Protocol, RuleEncoder, ambiguous_path, tunnel};
+use super::condition::{RbacProtocol, RuleEncoder, ambiguous_path, tunnel};
 use super::ext_authz;
 
 /// The filters for HTTP and for other connections: audit, deny, allow, and allow by shared policies. `own` is the local trust domain.
@@ -36,7 +36,7 @@ pub(super) fn filters(policies: &EffectivePolicies, own: &TrustDomain) -> ([Http
         };
         [marks, stage(deny, Action::Deny), stage(local, Action::Allow), stage(shared, Action::Allow)]
     };
-    let mut http = stages(&policies.http, Protocol::Http);
+    let mut http = stages(&policies.http, RbacProtocol::Http);
     let [_, deny, ..] = &mut http;
     for (is_denied, name, rule) in [
         (policies.denies_tunnels, "tunnel", tunnel()),
@@ -48,7 +48,7 @@ pub(super) fn filters(policies: &EffectivePolicies, own: &TrustDomain) -> ([Http
             rules.policies.insert(name.to_owned(), rule);
         }
     }
-    let tcp = stages(&policies.tcp, Protocol::Tcp).map(
+    let tcp = stages(&policies.tcp, RbacProtocol::Tcp).map(
         |HttpFilter { rules, shadow_rules, shadow_rules_stat_prefix }| TcpFilter {
             rules,
             shadow_rules,

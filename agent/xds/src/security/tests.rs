@@ -2,9 +2,9 @@
 
 use agent_policy::{Attribute, AuthorizationRule, ClientIdentity, Condition, Glob};
 
-use super::condition::{Protocol, RuleEncoder};
+use super::condition::{RbacProtocol, RuleEncoder};
 
-fn rule(grants: bool, protocol: Protocol, attribute: Attribute, is_negated: bool) -> String {
+fn rule(grants: bool, protocol: RbacProtocol, attribute: Attribute, is_negated: bool) -> String {
     let own = "east.lab".parse().unwrap();
     let rule =
         AuthorizationRule { when: vec![Condition { attribute, is_negated }], ..AuthorizationRule::default() };
@@ -23,7 +23,7 @@ fn wildcards_never_grant_access_to_other_trust_domains() {
     for identity in identities {
         let names_own = |grants, is_negated| {
             let attribute = Attribute::Identity(vec![identity.clone()]);
-            let rule = rule(grants, Protocol::Tcp, attribute, is_negated);
+            let rule = rule(grants, RbacProtocol::Tcp, attribute, is_negated);
             // The local gateway has no identity for policies.
             let rule = rule.replace("east.lab/isthmus/gateway", "");
             rule.contains("east.lab") || rule.contains("east\\\\.lab")
@@ -39,7 +39,7 @@ fn wildcards_never_grant_access_to_other_trust_domains() {
 fn conditions_that_no_client_can_meet_are_valid_for_envoy() {
     let without_slash = Glob::Exact("issuer".to_owned());
     for attribute in [Attribute::Identity(Vec::new()), Attribute::TokenSubject(vec![without_slash])] {
-        let rule = rule(true, Protocol::Http, attribute, false);
+        let rule = rule(true, RbacProtocol::Http, attribute, false);
         assert!(rule.contains("NotId") && !rule.contains("ids: []"), "{rule}");
     }
 }
@@ -47,6 +47,6 @@ fn conditions_that_no_client_can_meet_are_valid_for_envoy() {
 #[test]
 fn suffix_never_matches_the_subject_of_a_certificate() {
     let identity = ClientIdentity::Principal(Glob::Suffix("east:".to_owned()));
-    let rule = rule(true, Protocol::Http, Attribute::Identity(vec![identity]), false);
+    let rule = rule(true, RbacProtocol::Http, Attribute::Identity(vec![identity]), false);
     assert!(!rule.contains("east:") && rule.contains(r#"Exact("spiffe://")"#), "{rule}");
 }

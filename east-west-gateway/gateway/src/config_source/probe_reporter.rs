@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout};
 use super::{AgentClient, CALL_TIMEOUT};
 use crate::peers::traffic::PeerTraffic;
 use crate::probe::summary::summary;
-use crate::probe::{Link, Peer, PeerLinks};
+use crate::probe::{Link, PeerLinks, RemoteGateway};
 
 /// Report interval while the reachability of all clusters is unchanged.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
@@ -19,7 +19,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub(super) struct ProbeReporter {
     gateway: String,
-    links: watch::Receiver<BTreeMap<Peer, Link>>,
+    links: watch::Receiver<BTreeMap<RemoteGateway, Link>>,
     traffic: PeerTraffic,
     last_report: Option<(Instant, Reachability)>,
 }

@@ -16,7 +16,7 @@ use federation_kit::exit::chain;
 use federation_trust::verify::VerifiedPeer;
 use tokio::net::TcpStream;
 
-use crate::probe::Peer;
+use crate::probe::RemoteGateway;
 use crate::proxy_state::ProxyState;
 use crate::transport::Transport;
 use crate::tunnel::request::ConnectRequest;
@@ -89,8 +89,8 @@ fn path_to(proxy: &ProxyState, target: &Target) -> Arc<PeerPath> {
     proxy.peers.path(&peer_of(target))
 }
 
-pub(crate) fn peer_of(target: &Target) -> Peer {
-    Peer { cluster: target.cluster.clone(), address: target.address }
+pub(crate) fn peer_of(target: &Target) -> RemoteGateway {
+    RemoteGateway { cluster: target.cluster.clone(), address: target.address }
 }
 
 /// Records a failure of a target for all services.

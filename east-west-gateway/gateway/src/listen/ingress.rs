@@ -232,7 +232,7 @@ impl Call {
     ) -> Result<TcpStream, RefusalReason> {
         let now = proxy.current().ok_or(RefusalReason::NotReady)?;
         let route = authorize(&now.config, &self.target, &self.caller.id)?.service;
-        let order = order(route, subset, key.filter(|_| route.sticky))?;
+        let order = order(route, subset, if route.sticky { key } else { None })?;
         let mut server = proxy.dial_endpoint(&order, FirstData::Unknown).await.inspect_err(|reason| {
             proxy.count(|| self.series().failed(*reason));
         })?;

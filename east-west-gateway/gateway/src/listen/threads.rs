@@ -14,7 +14,7 @@ use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
-use super::{Protocol, serve};
+use super::{InboundProtocol, serve};
 use crate::egress::socket::{BACKLOG, socket};
 use crate::proxy_state::ProxyState;
 
@@ -22,7 +22,7 @@ use crate::proxy_state::ProxyState;
 #[derive(Debug)]
 pub struct Listeners {
     address: SocketAddr,
-    protocol: Protocol,
+    protocol: InboundProtocol,
     sockets: Vec<std::net::TcpListener>,
 }
 
@@ -36,7 +36,7 @@ impl Listeners {
     ///
     /// # Errors
     /// If another process uses the address, or it is not available.
-    pub fn bind(address: SocketAddr, protocol: Protocol) -> Result<Self, BindError> {
+    pub fn bind(address: SocketAddr, protocol: InboundProtocol) -> Result<Self, BindError> {
         let bind = || {
             // Another gateway could share the address with these listeners, but not with this one.
             let address = socket(address, false, false)?.local_addr()?;
@@ -105,15 +105,15 @@ mod tests {
 
     #[tokio::test]
     async fn address_belongs_to_one_process() {
-        let listeners = Listeners::bind("127.0.0.1:0".parse().unwrap(), Protocol::Mesh).unwrap();
+        let listeners = Listeners::bind("127.0.0.1:0".parse().unwrap(), InboundProtocol::Mesh).unwrap();
         assert!(
-            Listeners::bind(listeners.address(), Protocol::Mesh)
+            Listeners::bind(listeners.address(), InboundProtocol::Mesh)
                 .unwrap_err()
                 .to_string()
                 .contains("another process")
         );
         let address = listeners.address();
         drop(listeners);
-        assert_eq!(Listeners::bind(address, Protocol::Mesh).unwrap().address(), address);
+        assert_eq!(Listeners::bind(address, InboundProtocol::Mesh).unwrap().address(), address);
     }
 }

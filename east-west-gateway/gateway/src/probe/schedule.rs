@@ -15,7 +15,7 @@ use futures::future::{Fuse, FusedFuture};
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
-use super::Peer;
+use super::RemoteGateway;
 use super::link::ProbeResult;
 use super::ping::{self, HOLD_INTERVAL, PingError};
 use crate::proxy_state::ProxyState;
@@ -28,7 +28,7 @@ const CERTIFICATE_CHECK: Duration = Duration::from_millis(100);
 /// Probes one gateway periodically. The connection of a probe stays until that of the next one works, so lost SYNs cause no silence.
 pub(super) async fn probe_periodically(
     proxy: &ProxyState,
-    peer: &Peer,
+    peer: &RemoteGateway,
     domain: &TrustDomain,
     permits: &Semaphore,
 ) {
@@ -94,7 +94,7 @@ pub(super) async fn probe_periodically(
 async fn probe(
     proxy: &ProxyState,
     path: &Arc<PeerPath>,
-    peer: &Peer,
+    peer: &RemoteGateway,
     domain: &TrustDomain,
     failures: Option<u32>,
 ) -> Result<(ProbeResult, PeerStream), PingError> {
@@ -114,10 +114,10 @@ async fn probe(
 }
 
 /// Records the measurement of a link.
-fn record_link(proxy: &ProxyState, peer: &Peer, answer: Result<ProbeResult, PingError>) {
+fn record_link(proxy: &ProxyState, peer: &RemoteGateway, answer: Result<ProbeResult, PingError>) {
     let answer = answer.map_err(|error| chain(&error).to_string());
     proxy.metrics.record_probe(&peer.cluster, answer.as_ref().ok());
-    let Peer { cluster, address } = peer;
+    let RemoteGateway { cluster, address } = peer;
     proxy.links.with(|links| {
         let link = links.entry(peer.clone()).or_default();
         let answered = link.is_reachable();

@@ -7,11 +7,11 @@ use agent_api::gateway as wire;
 use east_west_gateway_data_path::link::TcpCounters;
 use federation_model::ClusterId;
 
-use super::{Link, Peer};
+use super::{Link, RemoteGateway};
 use crate::peers::traffic::PeerTraffic;
 
 /// Returns the nearest reachable gateway of each cluster. A cluster is reachable if any of its gateways is.
-pub fn summary(links: &BTreeMap<Peer, Link>, traffic: &PeerTraffic) -> Vec<wire::ProbedCluster> {
+pub fn summary(links: &BTreeMap<RemoteGateway, Link>, traffic: &PeerTraffic) -> Vec<wire::ProbedCluster> {
     let mut nearest: BTreeMap<&ClusterId, &Link> = BTreeMap::new();
     let rank = |link: &Link| (link.is_down(), link.round_trip_percentile(50).unwrap_or(Duration::MAX));
     for (peer, link) in links {
@@ -77,8 +77,8 @@ mod tests {
     use super::*;
     use crate::probe::link::ProbeResult;
 
-    fn peer(cluster: &str, port: u16) -> Peer {
-        Peer { cluster: cluster.parse().unwrap(), address: ([127, 0, 0, 1], port).into() }
+    fn peer(cluster: &str, port: u16) -> RemoteGateway {
+        RemoteGateway { cluster: cluster.parse().unwrap(), address: ([127, 0, 0, 1], port).into() }
     }
 
     fn link(answers: &[Option<u64>]) -> Link {

@@ -6,7 +6,7 @@ use agent_data_plane::ServicePortId;
 use east_west_gateway_route::{RefusalReason, sni};
 use h2::ext::Protocol;
 use http::header::FORWARDED;
-use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode, Uri};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode};
 
 use crate::transport::Transport;
 
@@ -70,17 +70,20 @@ impl ConnectRequest {
     /// # Errors
     /// If it does not name a service port.
     pub fn from_http<T>(request: &Request<T>) -> Result<Self, RefusalReason> {
-        let uri = Some(request.uri()).filter(|_| request.method() == Method::CONNECT);
+        if request.method() != Method::CONNECT {
+            return Err(RefusalReason::InvalidName);
+        }
         let (transport, named) = match request.extensions().get::<Protocol>() {
             None => {
-                let authority = uri.and_then(|uri| uri.authority());
+                let authority = request.uri().authority();
                 (Transport::Tcp, authority.and_then(|it| it.as_str().rsplit_once(':')))
             }
-            Some(protocol) => {
-                let path = uri.filter(|_| *protocol == CONNECT_UDP).map(Uri::path);
-                let named = path.and_then(|path| path.strip_prefix(UDP_PATH)?.strip_suffix('/'));
+            Some(protocol) if *protocol == CONNECT_UDP => {
+                let named =
+                    request.uri().path().strip_prefix(UDP_PATH).and_then(|rest| rest.strip_suffix('/'));
                 (Transport::Udp, named.and_then(|named| named.split_once('/')))
             }
+            Some(_) => return Err(RefusalReason::InvalidName),
         };
         let (host, port) = named.ok_or(RefusalReason::InvalidName)?;
         let header = |name| request.headers().get(name).and_then(|value: &HeaderValue| value.to_str().ok());

@@ -119,7 +119,7 @@ async fn handle(proxy: Arc<ProxyState>, caller: VerifiedPeer, from: SocketAddr, 
     let move_key = MoveToken::offered(stream.request.headers()).map(|token| (caller.id.clone(), token));
     let connected = async {
         let request = ConnectRequest::from_http(&stream.request)?;
-        let client = request.client.filter(|_| caller.id.is_gateway()).unwrap_or(from);
+        let client = if caller.id.is_gateway() { request.client.unwrap_or(from) } else { from };
         if request.transport == Transport::Udp {
             return datagrams::ingress::Opened::new(&proxy, &request, &caller, client).map(Server::Datagrams);
         }

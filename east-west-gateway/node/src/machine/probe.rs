@@ -63,7 +63,9 @@ async fn check(Probe { tcp_socket, http_get, exec, .. }: &Probe) -> Result<(), P
         let (program, arguments) = exec.command.split_first().ok_or("the command is empty")?;
         let status =
             Command::new(program).args(arguments).stdout(Stdio::null()).kill_on_drop(true).status().await?;
-        status.success().then_some(()).ok_or_else(|| format!("{program}: {status}"))?;
+        if !status.success() {
+            return Err(format!("{program}: {status}").into());
+        }
     }
     Ok(())
 }

@@ -112,7 +112,10 @@ async fn join(file: &Path) -> Result<(), Failure> {
 /// Any call uses up the token, so this sends empty statistics.
 async fn authenticate(agents: &[AgentEndpoint]) -> Result<(), Failure> {
     let (started, mut problem) = (Instant::now(), String::new());
-    for agent in agents.iter().cycle().take_while(|_| started.elapsed() < RETRY_TIME) {
+    for agent in agents.iter().cycle() {
+        if started.elapsed() >= RETRY_TIME {
+            break;
+        }
         let mut client = Client::new(agent.open(None).await.or_exit(Exit::Usage)?.channel);
         let result = timeout(RETRY_TIME / 3, client.called(CalledRequest::default())).await;
         problem = match result.unwrap_or_else(|_| Err(tonic::Status::deadline_exceeded("no response"))) {
@@ -164,8 +167,8 @@ fn systemctl(arguments: &[&str]) -> Result<(), Failure> {
         .args(arguments)
         .status()
         .is_ok_and(|status| status.success());
-    has_succeeded
-        .then_some(())
-        .ok_or_else(|| format!("`systemctl {}` failed; systemd is required", arguments.join(" ")))
-        .or_exit(Exit::Unavailable)
+    if has_succeeded {
+        return Ok(());
+    }
+    Err(format!("`systemctl {}` failed; systemd is required", arguments.join(" "))).or_exit(Exit::Unavailable)
 }

@@ -140,7 +140,7 @@ fn apply_header(line: &[u8], framing: &mut Option<Framing>) -> Option<()> {
     } else {
         return Some(());
     };
-    (*framing.get_or_insert(declared) == declared).then_some(())
+    if *framing.get_or_insert(declared) == declared { Some(()) } else { None }
 }
 
 fn begin_body(kind: Kind, status: Option<u64>, framing: Option<Framing>) -> Option<Step> {

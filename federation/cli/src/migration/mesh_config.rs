@@ -72,10 +72,10 @@ fn access_log(fields: &mut Fields, installation: &mut Installation) {
         None if is_json => "envoy-json",
         None => "envoy",
         Some(text) => {
-            let (key, format) = serde_json::from_str::<Value>(&text)
-                .ok()
-                .filter(|_| is_json)
-                .map_or_else(|| ("text", text.into()), |it| ("fields", it));
+            let (key, format) = match serde_json::from_str::<Value>(&text) {
+                Ok(fields) if is_json => ("fields", fields),
+                _ => ("text", text.into()),
+            };
             installation.set("telemetry/providers/access-log", json!({"protocol": "stdout", key: format}));
             "access-log"
         }

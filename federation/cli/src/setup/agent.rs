@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::helm::with_defaults;
 use super::rollout::{self, Until};
-use super::target::Target;
+use super::target::TargetCluster;
 use super::{AGENT, GATEWAY, problem};
 use crate::arguments::ConnectionArgs;
 use crate::client::Client;
@@ -15,16 +15,16 @@ use crate::json::Fields;
 const TOKEN_SECONDS: u64 = 3_600;
 
 /// The Secret in which the agent keeps its identity, if an agent has run in this cluster.
-pub(crate) async fn identity(target: &Target<'_>) -> Result<Option<Value>, Failure> {
+pub(crate) async fn identity(target: &TargetCluster<'_>) -> Result<Option<Value>, Failure> {
     Ok(target.cluster.get(&["secret", AGENT]).await?.pop())
 }
 
 pub(crate) async fn install(
-    target: &Target<'_>,
+    target: &TargetCluster<'_>,
     connection: &ConnectionArgs,
     values: &Value,
 ) -> Result<(), Failure> {
-    let Target { helm, cluster, name, progress, .. } = target;
+    let TargetCluster { helm, cluster, name, progress, .. } = target;
     let all = with_defaults(values);
     let has_joined =
         identity(target).await?.is_some_and(|secret| !secret.text("/data/membership.json").is_empty());
@@ -50,7 +50,10 @@ pub(crate) async fn install(
     target.home.update(|saved| saved.clusters.entry(name.clone()).or_default().is_installed = true).await
 }
 
-async fn gateway_addresses(target: &Target<'_>, connection: &ConnectionArgs) -> Result<String, Failure> {
+async fn gateway_addresses(
+    target: &TargetCluster<'_>,
+    connection: &ConnectionArgs,
+) -> Result<String, Failure> {
     let view = Client::connect(connection).await?.catalog(None).await?.view;
     let Some(registered) = view.clusters.get(&target.name) else {
         let next = format!("{} logs deployment/{AGENT}", target.cluster.kubectl_text());

@@ -11,7 +11,7 @@ use federation_trust::pem::write_certificates;
 use serde_json::{Value, json};
 
 use super::problem;
-use super::target::Target;
+use super::target::TargetCluster;
 use crate::failure::{Failure, Kind};
 use crate::json::Fields;
 use crate::verbs::ca;
@@ -33,7 +33,7 @@ pub(crate) enum ClusterCa {
 impl ClusterCa {
     /// Validates the CA, and changes nothing. `root` is the shared root of the clusterset, for clusters without another CA.
     pub(crate) async fn plan(
-        target: &Target<'_>,
+        target: &TargetCluster<'_>,
         clusterset: &TrustDomain,
         root: Option<&Path>,
     ) -> Result<Self, Failure> {
@@ -83,7 +83,7 @@ impl ClusterCa {
         if matches!(self, Self::Store(_)) { Self::secret_values() } else { Value::Null }
     }
 
-    pub(crate) async fn store(&self, target: &Target<'_>) -> Result<(), Failure> {
+    pub(crate) async fn store(&self, target: &TargetCluster<'_>) -> Result<(), Failure> {
         let Self::Store(ca) = self else { return Ok(()) };
         target.progress.step(format_args!("storing the CA of {} in the Secret {SECRET}", ca.domain()));
         let files = json!({
@@ -102,7 +102,7 @@ fn is_due(present: &DomainCa, new: &DomainCa) -> bool {
     remaining(present) < remaining(new) / 2
 }
 
-fn trust_domain(target: &Target<'_>, clusterset: &TrustDomain) -> Result<TrustDomain, Failure> {
+fn trust_domain(target: &TargetCluster<'_>, clusterset: &TrustDomain) -> Result<TrustDomain, Failure> {
     let domain = match target.all_values().text("/trustDomain") {
         "" => TrustDomain::of_cluster(&target.name, clusterset).map_err(|error| error.to_string()),
         given => given.parse::<TrustDomain>().map_err(|error| error.to_string()),
@@ -123,7 +123,7 @@ fn issue(root: &Path, domain: &TrustDomain) -> Result<DomainCa, Failure> {
 
 /// The CA in the Secret `namespace/name`, and the format of the Secret.
 async fn read(
-    target: &Target<'_>,
+    target: &TargetCluster<'_>,
     key: &str,
     domain: &TrustDomain,
 ) -> Result<(DomainCa, &'static str), Failure> {

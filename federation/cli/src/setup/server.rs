@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use super::helm::{Helm, with_defaults};
 use super::rollout::{self, Until};
-use super::target::Target;
+use super::target::TargetCluster;
 use super::{SERVER, problem};
 use crate::arguments::{ConnectionArgs, MembersCommand};
 use crate::client::Client;
@@ -31,7 +31,7 @@ pub(crate) const MEMBERS_LOCK: &str = "members";
 /// A server of a cluster that is being installed.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Server<'a> {
-    pub(crate) target: &'a Target<'a>,
+    pub(crate) target: &'a TargetCluster<'a>,
     pub(crate) clusterset: &'a TrustDomain,
     /// The servers that run already. None for the first one.
     pub(crate) group: &'a [Member],
@@ -90,7 +90,7 @@ impl Server<'_> {
 
     /// The addresses, as far as they are known before the Service exists. Those of a member cannot change.
     fn member(&self, id: u64, balancer: Option<&str>) -> Member {
-        let Target { arguments, facts, .. } = self.target;
+        let TargetCluster { arguments, facts, .. } = self.target;
         let values = self.target.all_values();
         let service = values.at("/server/service");
         let (found, api, raft) = match service.text("/type") {
@@ -127,7 +127,7 @@ impl Server<'_> {
 
     /// The server and the manifests that [`Self::start`] would apply first.
     pub(crate) async fn dry_run(&self) -> Result<(Member, String), Failure> {
-        let Target { helm, cluster, server, saved, .. } = self.target;
+        let TargetCluster { helm, cluster, server, saved, .. } = self.target;
         let own = self.member(self.id(saved), None);
         let manifests = helm.manifests(cluster, server, &self.values(&own)).await?;
         Ok((own, manifests))
@@ -135,7 +135,7 @@ impl Server<'_> {
 
     /// Installs the release. The first server is ready afterwards; another one runs, and waits for [`Self::add`].
     pub(crate) async fn start(&self) -> Result<Member, Failure> {
-        let Target { helm, cluster, home, name, progress, .. } = self.target;
+        let TargetCluster { helm, cluster, home, name, progress, .. } = self.target;
         let save = |saved: &mut Clusterset, own: Member| {
             saved.clusters.entry(name.clone()).or_default().server = Some(own)
         };
@@ -162,7 +162,7 @@ impl Server<'_> {
 
     /// An existing Secret stays, because an operator may have rotated the CA.
     async fn store_ca(&self) -> Result<(), Failure> {
-        let Target { cluster, home, .. } = self.target;
+        let TargetCluster { cluster, home, .. } = self.target;
         let values = self.target.all_values();
         let secret = values.text("/server/ca/secret");
         if !cluster.get(&["secret", secret]).await?.is_empty() {
@@ -180,7 +180,7 @@ impl Server<'_> {
 
     /// ServiceLB of k3s lists the addresses of the nodes, one by one as its pods start.
     async fn wait_for_balancer(&self) -> Result<String, Failure> {
-        let Target { facts, progress, .. } = self.target;
+        let TargetCluster { facts, progress, .. } = self.target;
         let read = async || progress.retry(async || self.balancer().await).await;
         let mut host = read().await?;
         let deadline = Instant::now() + PREFERRED_NODE_TIMEOUT;
@@ -217,7 +217,7 @@ impl Server<'_> {
 
     /// Makes a started server a voter.
     pub(crate) async fn add(&self, own: &Member, connection: &ConnectionArgs) -> Result<(), Failure> {
-        let Target { helm, cluster, home, progress, .. } = self.target;
+        let TargetCluster { helm, cluster, home, progress, .. } = self.target;
         let _lock = home.lock(MEMBERS_LOCK).await?;
         progress.step(format_args!("adding server {} at {} to the Raft group", own.id, own.api));
         let Member { id, api, raft } = own.clone();

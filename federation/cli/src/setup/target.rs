@@ -31,7 +31,7 @@ pub(crate) const AGENT_VALUES: [&str; 11] = [
 
 /// A cluster, before its installation.
 #[derive(Debug)]
-pub(crate) struct Target<'a> {
+pub(crate) struct TargetCluster<'a> {
     pub(crate) arguments: &'a NewClusterArgs,
     pub(crate) progress: Progress,
     pub(crate) home: Home,
@@ -53,7 +53,7 @@ pub(crate) async fn releases(helm: &Helm, cluster: &Cluster) -> Result<(Release,
     tokio::try_join!(helm.release(cluster, &agent, "isthmus"), helm.release(cluster, &server, SERVER))
 }
 
-impl<'a> Target<'a> {
+impl<'a> TargetCluster<'a> {
     pub(crate) async fn read(home: Home, arguments: &'a NewClusterArgs) -> Result<Self, Failure> {
         let (progress, saved) = (Progress::new(arguments.chart.timeout), home.load()?);
         let cluster = saved.open(arguments.context.as_deref(), arguments.system_namespace.as_deref()).await?;

@@ -7,7 +7,7 @@ use federation_api::federation::RemoveClusterRequest;
 use federation_model::{Cluster, ClusterId, Lease};
 use serde::Serialize;
 
-use crate::catalog::Catalog;
+use crate::catalog::CatalogView;
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::output::{Report, Table, format_age};
@@ -76,7 +76,7 @@ pub async fn remove(client: &Client, cluster: &ClusterId) -> Result<Removed, Fai
 }
 
 /// Creates the report from the whole catalog.
-pub fn report(catalog: &Catalog) -> ClusterList {
+pub fn report(catalog: &CatalogView) -> ClusterList {
     let view = &catalog.view;
     let row = |cluster: &Cluster| {
         let (alive, lease_millis) = match cluster.lease {

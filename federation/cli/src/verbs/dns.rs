@@ -16,7 +16,7 @@ use serde::Serialize;
 
 use super::explain::{self, Outcome};
 use crate::arguments::parse_service;
-use crate::catalog::Catalog;
+use crate::catalog::CatalogView;
 use crate::client::Client;
 use crate::failure::{Failure, Kind};
 use crate::output::Report;
@@ -58,8 +58,8 @@ pub async fn fetch(
 /// # Errors
 /// If the name or the type is invalid.
 pub fn report(
-    all: &Catalog,
-    visible: &Catalog,
+    all: &CatalogView,
+    visible: &CatalogView,
     name: &str,
     record_type: &str,
     from: &ClusterId,
@@ -93,7 +93,7 @@ pub fn report(
 }
 
 /// The records that the agent of the cluster makes.
-fn table(visible: &Catalog, cluster: &Cluster) -> Option<Arc<DnsTable>> {
+fn table(visible: &CatalogView, cluster: &Cluster) -> Option<Arc<DnsTable>> {
     let config = PlanConfig {
         cluster: cluster.id.clone(),
         trust_domain: cluster.trust_domain.clone(),
@@ -109,7 +109,7 @@ fn table(visible: &Catalog, cluster: &Cluster) -> Option<Arc<DnsTable>> {
 /// A service such as `echo.demo` stands for its full name.
 fn full_name(text: &str) -> Result<Name, Failure> {
     let is_short = !text.ends_with('.') && !text.contains(".svc.");
-    let service = parse_service(text).ok().filter(|_| is_short);
+    let service = if is_short { parse_service(text).ok() } else { None };
     let full = service.map_or_else(|| text.trim_end_matches('.').to_owned(), |service| service.host());
     Name::from_ascii(format!("{full}.")).map_err(|error| {
         Failure::new(Kind::Usage, format!("invalid name {text}: {error}"))
@@ -146,7 +146,13 @@ fn why_found(table: &DnsTable, name: &Name) -> String {
     format!("{kind}. A Kubernetes cluster without the namespace {} answers NXDOMAIN instead", id.namespace)
 }
 
-fn why_missing(all: &Catalog, visible: &Catalog, table: &DnsTable, name: &Name, from: &ClusterId) -> String {
+fn why_missing(
+    all: &CatalogView,
+    visible: &CatalogView,
+    table: &DnsTable,
+    name: &Name,
+    from: &ClusterId,
+) -> String {
     let Some(service) = service_of(name) else {
         return "names of this form do not exist".to_owned();
     };

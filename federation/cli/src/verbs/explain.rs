@@ -15,7 +15,7 @@ use serde::Serialize;
 
 pub use self::endpoints::EndpointRow;
 use super::services::scope_of;
-use crate::catalog::Catalog;
+use crate::catalog::CatalogView;
 use crate::client::Client;
 use crate::failure::{Failure, Kind};
 use crate::output::{Report, Table, format_age, format_share};
@@ -98,12 +98,12 @@ pub struct PortRouting {
     /// Scope of the failover policy that applies, for example `shop/*`; absent for the defaults.
     pub policy: Option<String>,
     /// Exporting clusters, best first.
-    pub order: Vec<Route>,
+    pub order: Vec<ExporterRoute>,
 }
 
 /// Routing to one exporting cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Route {
+pub struct ExporterRoute {
     /// Share of the requests, in thousandths.
     pub share: u32,
     /// Failover tier; 0 is best. Clusters without a share are used in this order if all others are unreachable.
@@ -126,7 +126,10 @@ pub async fn fetch(client: &Client, service: &ServiceId, from: &ClusterId) -> Re
 }
 
 /// Reads the whole catalog, and the part that cluster `from` may see.
-pub(super) async fn catalogs(client: &Client, from: &ClusterId) -> Result<(Catalog, Catalog), Failure> {
+pub(super) async fn catalogs(
+    client: &Client,
+    from: &ClusterId,
+) -> Result<(CatalogView, CatalogView), Failure> {
     let all = client.catalog(None).await?;
     if !all.view.clusters.contains_key(from) {
         let names: Vec<&str> = all.view.clusters.keys().map(ClusterId::as_str).collect();
@@ -138,7 +141,12 @@ pub(super) async fn catalogs(client: &Client, from: &ClusterId) -> Result<(Catal
 }
 
 /// Creates the report from the whole catalog and the part that cluster `from` may see.
-pub fn report(all: &Catalog, visible: &Catalog, service: &ServiceId, from: &ClusterId) -> Explanation {
+pub fn report(
+    all: &CatalogView,
+    visible: &CatalogView,
+    service: &ServiceId,
+    from: &ClusterId,
+) -> Explanation {
     let mut exports: Vec<&Export> =
         all.view.exports.get(service).into_iter().flat_map(|e| e.values().map(AsRef::as_ref)).collect();
     exports.sort_by_key(|export| (export.first_seen, export.cluster.clone()));
@@ -185,7 +193,7 @@ pub fn report(all: &Catalog, visible: &Catalog, service: &ServiceId, from: &Clus
             .as_ref()
             .map(|_| unhealthy.map_or(HealthState::Healthy, |health| health.state).as_str()),
         health_reason: import.as_ref().and(unhealthy).map(reason),
-        vip: visible.view.vips.get(service).filter(|_| !headless).map(|vip| vip.v4.to_string()),
+        vip: if headless { None } else { visible.view.vips.get(service).map(|vip| vip.v4.to_string()) },
         exporters: exports.iter().map(row).collect(),
         conflicts: import
             .iter()
@@ -197,7 +205,7 @@ pub fn report(all: &Catalog, visible: &Catalog, service: &ServiceId, from: &Clus
 }
 
 fn routing(
-    visible: &Catalog,
+    visible: &CatalogView,
     from: &ClusterId,
     service: &ServiceId,
     port: &ImportPort,
@@ -222,8 +230,9 @@ fn routing(
         let cluster = visible.view.clusters.get(&ranked.cluster);
         let traffic = cluster.map(|cluster| cluster.traffic).unwrap_or_default();
         // The client cluster reaches its own endpoints without a gateway.
-        let gateways = cluster.filter(|_| ranked.cluster != *from).into_iter().flat_map(|c| &c.gateways);
-        Route {
+        let remote = if ranked.cluster == *from { None } else { cluster };
+        let gateways = remote.into_iter().flat_map(|cluster| &cluster.gateways);
+        ExporterRoute {
             share: ranked.share,
             tier: ranked.tier,
             gateways: gateways.map(|gateway| gateway.address.to_string()).collect(),
@@ -245,7 +254,7 @@ fn routing(
 }
 
 /// Whether the gateways of an exporter forward datagrams to its endpoints.
-fn accepts_datagrams(visible: &Catalog, service: &ServiceId) -> bool {
+fn accepts_datagrams(visible: &CatalogView, service: &ServiceId) -> bool {
     let exports = visible.view.exports.get(service).into_iter().flat_map(|exports| exports.values());
     exports.filter_map(|export| Some((export, visible.view.clusters.get(&export.cluster)?))).any(
         |(export, cluster)| {
@@ -323,7 +332,9 @@ impl Report for Explanation {
         }
         text.push_str(&endpoints::to_text(&self.exporters));
         for port in &self.ports {
-            if let Some(problem) = port.problem.filter(|_| port.order.is_empty()) {
+            if let Some(problem) = port.problem
+                && port.order.is_empty()
+            {
                 text.push_str(&format!("\nPort {} is not reachable: {problem}\n", port.port));
                 continue;
             }

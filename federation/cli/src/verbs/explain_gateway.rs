@@ -6,7 +6,7 @@ use agent_translate::routing::service_entries::host_name;
 use federation_model::ServiceId;
 use serde::Serialize;
 
-use super::explain_pod::Route;
+use super::explain_pod::ServicePortRoute;
 use super::{explain_request, proxy};
 use crate::arguments::{KubectlArgs, RequestArgs};
 use crate::failure::{Failure, Kind};
@@ -21,7 +21,7 @@ pub struct GatewayExplanation {
     /// The host that the client requests.
     pub host: String,
     /// The ports of the Gateway.
-    pub ports: Vec<Route>,
+    pub ports: Vec<ServicePortRoute>,
 }
 
 /// Asks the agent of the cluster.
@@ -50,7 +50,7 @@ impl Report for GatewayExplanation {
     fn to_text(&self) -> String {
         let Self { gateway, host, ports } = self;
         let mut text = format!("Requests for {host} to the Gateway {gateway}:\n");
-        for Route { port, protocol, request, .. } in ports {
+        for ServicePortRoute { port, protocol, request, .. } in ports {
             let result = request.as_ref().map(explain_request::Evaluation::to_text).unwrap_or_default();
             // Writing to a String cannot fail.
             let _ = write!(text, "\nport {port}, {protocol}\n{result}");

@@ -28,12 +28,12 @@ pub struct PodExplanation {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub ambient: bool,
     /// The ports of the service, in this cluster and in the clusterset.
-    pub routes: Vec<Route>,
+    pub routes: Vec<ServicePortRoute>,
 }
 
 /// One port of a service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Route {
+pub struct ServicePortRoute {
     /// The name that clients use.
     pub host: String,
     /// The port.
@@ -43,7 +43,7 @@ pub struct Route {
     /// The application protocol.
     pub protocol: String,
     /// Where the sidecar connects to, best first.
-    pub targets: Vec<Target>,
+    pub targets: Vec<RouteTarget>,
     /// The resources that decide about the routes, the targets and mTLS, such as `DestinationRule shop/web`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sources: Vec<String>,
@@ -60,7 +60,7 @@ pub struct Route {
 
 /// An endpoint, or a gateway of another cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Target {
+pub struct RouteTarget {
     /// Targets with a higher number are used if all with a lower number are unreachable.
     pub priority: u32,
     /// Its address.
@@ -128,8 +128,9 @@ async fn is_redirected(cluster: &KubectlArgs, pod: &str) -> bool {
 }
 
 /// Parses the page of the agent.
-pub fn parse(page: &str, request: &RequestArgs) -> Result<Vec<Route>, Failure> {
-    let routes: Vec<Route> = serde_json::from_str(page).map_err(|error| proxy::other_version(&error))?;
+pub fn parse(page: &str, request: &RequestArgs) -> Result<Vec<ServicePortRoute>, Failure> {
+    let routes: Vec<ServicePortRoute> =
+        serde_json::from_str(page).map_err(|error| proxy::other_version(&error))?;
     if request.is_present() && routes.iter().any(|route| route.request.is_none()) {
         let cause = "the agent of the cluster has an older release, which cannot explain requests";
         return Err(
@@ -140,7 +141,7 @@ pub fn parse(page: &str, request: &RequestArgs) -> Result<Vec<Route>, Failure> {
 }
 
 /// The cells of a target in a table.
-pub(super) fn target_cells(target: &Target) -> [String; 5] {
+pub(super) fn target_cells(target: &RouteTarget) -> [String; 5] {
     [
         target.priority.to_string(),
         target.address.clone(),
@@ -164,7 +165,7 @@ impl Report for PodExplanation {
             )
         };
         for route in &self.routes {
-            let Route { host, port, protocol, .. } = route;
+            let ServicePortRoute { host, port, protocol, .. } = route;
             let remark = match &route.waypoint {
                 Some(name) if self.ambient => format!(", through the waypoint {name}"),
                 None if self.ambient && route.rules.iter().any(|rules| !rules.is_empty()) => {
@@ -179,7 +180,7 @@ impl Report for PodExplanation {
     }
 }
 
-impl Route {
+impl ServicePortRoute {
     fn to_text(&self) -> String {
         if let Some(request) = &self.request {
             return request.to_text();

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use serde::{Deserialize, Serialize};
 
-use super::explain_pod::{Target, target_cells};
+use super::explain_pod::{RouteTarget, target_cells};
 use crate::arguments::{KubectlArgs, RequestArgs};
 use crate::failure::{Failure, Kind};
 use crate::kubectl;
@@ -56,7 +56,7 @@ pub struct Destination {
     /// The status that clients get if it does not exist.
     pub status: Option<u16>,
     /// Its endpoints.
-    pub targets: Vec<Target>,
+    pub targets: Vec<RouteTarget>,
 }
 
 /// The query of the agent's page for a request of a pod.

@@ -16,7 +16,7 @@ use crate::json::{Fields, merged, without_nulls};
 use crate::output::{Report, print};
 use crate::setup::cluster_ca::ClusterCa;
 use crate::setup::server::Server;
-use crate::setup::target::Target;
+use crate::setup::target::TargetCluster;
 use crate::setup::{Manifests, agent, problem, report_all};
 
 const DEFAULT_NAME: &str = "mesh";
@@ -38,7 +38,7 @@ pub(super) async fn run(
     arguments: &InstallArgs,
     output: Format,
 ) -> Result<(), Failure> {
-    let target = Target::read(Home::new(connection), &arguments.target).await?;
+    let target = TargetCluster::read(Home::new(connection), &arguments.target).await?;
     let clusterset = &name(&target, arguments)?;
     check_home(&target, clusterset)?;
     let (problems, _) =
@@ -87,7 +87,7 @@ pub(super) async fn run(
     print(&installed, output)
 }
 
-fn name(target: &Target<'_>, arguments: &InstallArgs) -> Result<TrustDomain, Failure> {
+fn name(target: &TargetCluster<'_>, arguments: &InstallArgs) -> Result<TrustDomain, Failure> {
     let others = [target.given.text("/clusterset"), &target.saved.name];
     let name = others.into_iter().find(|name| !name.is_empty()).unwrap_or(DEFAULT_NAME);
     let name = arguments.clusterset.clone().map_or_else(|| name.parse(), Ok);
@@ -95,8 +95,8 @@ fn name(target: &Target<'_>, arguments: &InstallArgs) -> Result<TrustDomain, Fai
 }
 
 /// The directory must be new, or belong to an earlier run in this cluster.
-fn check_home(target: &Target<'_>, clusterset: &TrustDomain) -> Result<(), Failure> {
-    let Target { home, saved, cluster, .. } = target;
+fn check_home(target: &TargetCluster<'_>, clusterset: &TrustDomain) -> Result<(), Failure> {
+    let TargetCluster { home, saved, cluster, .. } = target;
     let (directory, context) = (home.0.display(), &cluster.context);
     let elsewhere = "for another clusterset, select another directory with --home";
     let has_first_server = saved.servers().first().is_some_and(|(_, first)| first.context == *context);
@@ -123,7 +123,7 @@ fn check_home(target: &Target<'_>, clusterset: &TrustDomain) -> Result<(), Failu
 }
 
 /// The rename leaves no partial CA after an interruption.
-fn create_ca(target: &Target<'_>, clusterset: &TrustDomain) -> Result<(), Failure> {
+fn create_ca(target: &TargetCluster<'_>, clusterset: &TrustDomain) -> Result<(), Failure> {
     let directory = target.home.ca();
     if directory.exists() {
         return Ok(());

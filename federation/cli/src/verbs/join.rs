@@ -16,7 +16,7 @@ use crate::output::{Report, note, print};
 use crate::setup::cluster_ca::ClusterCa;
 use crate::setup::probes::{self, Probe};
 use crate::setup::server::{self, Server};
-use crate::setup::target::Target;
+use crate::setup::target::TargetCluster;
 use crate::setup::{Manifests, agent, facts, problem, report_all};
 
 /// A cluster that has joined.
@@ -54,7 +54,7 @@ pub(super) async fn run(
     output: Format,
 ) -> Result<(), Failure> {
     let (target, federation) = tokio::try_join!(
-        Target::read(Home::new(connection), &arguments.target),
+        TargetCluster::read(Home::new(connection), &arguments.target),
         Federation::read(connection)
     )?;
     let clusterset = &federation.name;
@@ -110,7 +110,7 @@ pub(super) async fn run(
 
 /// Installs the agent, and starts the server if the cluster gets one.
 async fn install(
-    target: &Target<'_>,
+    target: &TargetCluster<'_>,
     server: Option<Server<'_>>,
     connection: &ConnectionArgs,
     values: &Value,
@@ -126,8 +126,8 @@ async fn install(
     Ok(Some(own))
 }
 
-async fn conflict(target: &Target<'_>, federation: &Federation) -> Result<Option<Failure>, Failure> {
-    let Target { name, saved, home, .. } = target;
+async fn conflict(target: &TargetCluster<'_>, federation: &Federation) -> Result<Option<Failure>, Failure> {
+    let TargetCluster { name, saved, home, .. } = target;
     if !saved.clusters.is_empty() && saved.name != federation.name.as_str() {
         let cause = format!(
             "the servers belong to the clusterset {}, and {} to {}",
@@ -146,7 +146,7 @@ async fn conflict(target: &Target<'_>, federation: &Federation) -> Result<Option
 }
 
 /// A probe for the first other cluster whose API server answers.
-async fn peer(target: &Target<'_>, view: &FederationView) -> Option<(ClusterId, Probe)> {
+async fn peer(target: &TargetCluster<'_>, view: &FederationView) -> Option<(ClusterId, Probe)> {
     let others =
         target.saved.clusters.iter().filter(|(name, saved)| **name != target.name && saved.is_installed);
     for (name, saved) in others.filter(|(name, _)| view.clusters.contains_key(*name)) {
@@ -161,7 +161,7 @@ async fn peer(target: &Target<'_>, view: &FederationView) -> Option<(ClusterId, 
 
 /// Starts the probe, which also proves that the nodes get the image, and connects to the servers from there.
 async fn check_servers(
-    target: &Target<'_>,
+    target: &TargetCluster<'_>,
     probe: &Probe,
     deployment: &Value,
     values: &Value,

@@ -3,7 +3,7 @@
 use federation_model::{Export, ExportKind, ExportScope, Import, MtlsMode, ServiceId};
 use serde::Serialize;
 
-use crate::catalog::Catalog;
+use crate::catalog::CatalogView;
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::output::{Report, Table};
@@ -59,16 +59,16 @@ pub async fn fetch(client: &Client, all: bool) -> Result<ServiceList, Failure> {
 }
 
 /// Creates the report from the whole catalog.
-pub fn report(catalog: &Catalog) -> ServiceList {
+pub fn report(catalog: &CatalogView) -> ServiceList {
     let services = catalog.services().into_iter().map(|id| row(catalog, id)).collect();
     ServiceList { revision: catalog.view.revision.0, services }
 }
 
-fn row(catalog: &Catalog, id: &ServiceId) -> ServiceRow {
+fn row(catalog: &CatalogView, id: &ServiceId) -> ServiceRow {
     let exports = catalog.view.exports.get(id);
     let import = exports.and_then(|exports| Import::merge(exports.values().map(AsRef::as_ref)));
     let headless = import.as_ref().is_some_and(|import| import.kind == ExportKind::Headless);
-    let vip = catalog.view.vips.get(id).filter(|_| !headless);
+    let vip = if headless { None } else { catalog.view.vips.get(id) };
     let mut oldest_first: Vec<_> =
         exports.into_iter().flat_map(|exports| exports.values().map(AsRef::as_ref)).collect();
     oldest_first.sort_by_key(|export| (export.first_seen, export.cluster.clone()));

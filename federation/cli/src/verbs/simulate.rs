@@ -8,7 +8,7 @@ use federation_model::failover::scenario::Scenario;
 use federation_model::{ClusterId, Export, ExportKind, FederationView, Import, ServiceId};
 use serde::Serialize;
 
-use crate::catalog::Catalog;
+use crate::catalog::CatalogView;
 use crate::client::Client;
 use crate::failure::{Failure, Kind};
 use crate::output::{Report, Table, format_share};
@@ -74,7 +74,7 @@ pub async fn fetch(
 /// # Errors
 /// When the scenario or `service` names an object that does not exist.
 pub fn report(
-    catalog: &Catalog,
+    catalog: &CatalogView,
     scenario: &Scenario,
     service: Option<&ServiceId>,
 ) -> Result<Simulation, Failure> {
@@ -87,7 +87,7 @@ pub fn report(
             Failure::new(Kind::NotFound, unknown.to_string())
                 .hint("list existing objects: isthmus clusters, isthmus services")
         })?;
-    let after = Catalog { view, failover_inputs, now: catalog.now, ..Catalog::default() };
+    let after = CatalogView { view, failover_inputs, now: catalog.now, ..CatalogView::default() };
     let (mut moves, mut load) = (Vec::new(), BTreeMap::<String, [u64; 2]>::new());
     let mut routes = 0_u64;
     for id in catalog.view.exports.keys().filter(|id| service.is_none_or(|service| service == *id)) {
@@ -121,7 +121,7 @@ pub fn report(
 }
 
 /// How requests of `from` are distributed. None if the service is headless or not exported to `from`.
-fn shares(catalog: &Catalog, service: &ServiceId, from: &ClusterId) -> Option<Shares> {
+fn shares(catalog: &CatalogView, service: &ServiceId, from: &ClusterId) -> Option<Shares> {
     let visible = |export: &&Arc<Export>| export.visible_to(from);
     let exporters = catalog.view.exports.get(service)?.values().filter(visible);
     let exporters: BTreeMap<_, _> =

@@ -205,7 +205,10 @@ async fn leave(
         progress.step(format_args!("removing {name} from the clusterset"));
         clusters::remove(&client, name).await?;
     }
-    let Some(id) = member.filter(|_| status.servers.len() > 1) else { return Ok(()) };
+    let Some(id) = member else { return Ok(()) };
+    if status.servers.len() <= 1 {
+        return Ok(());
+    }
     progress.step(format_args!("removing server {id} from the Raft group"));
     let mut group = server::members(&client).await?;
     group.retain(|member| member.id != id);

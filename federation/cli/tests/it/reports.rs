@@ -7,7 +7,7 @@ use federation_api::convert::traffic::import_to_wire;
 use federation_api::federation::{
     CallerTraffic, ExpiredCluster, Flow, Member, MemberRole, StatusResponse, TrafficResponse,
 };
-use federation_cli::catalog::Catalog;
+use federation_cli::catalog::CatalogView;
 use federation_cli::failure::Kind;
 use federation_cli::output::Report;
 use federation_cli::verbs::audit::{AuditEntry, AuditLog};
@@ -117,7 +117,7 @@ fn services_shows_exporters_and_scopes() {
 
 #[test]
 fn clusters_and_services_show_the_next_step_when_empty() {
-    let empty = Catalog::default();
+    let empty = CatalogView::default();
     let text = format!("{}{}", clusters::report(&empty).to_text(), services::report(&empty).to_text());
     insta::assert_snapshot!("empty", text);
 }

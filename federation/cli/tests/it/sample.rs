@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use federation_cli::catalog::Catalog;
+use federation_cli::catalog::CatalogView;
 use federation_model::testing::{self, parse};
 use federation_model::{
     Cluster, ClusterId, Export, ExportKind, ExportScope, FederationView, Item, Lease, MtlsMode, Revision,
@@ -19,16 +19,16 @@ pub(crate) fn service(text: &str) -> ServiceId {
 }
 
 /// The whole catalog.
-pub(crate) fn catalog() -> Catalog {
+pub(crate) fn catalog() -> CatalogView {
     let mut view = FederationView { revision: Revision(120), ..FederationView::default() };
     for item in items() {
         view.upsert(item);
     }
-    Catalog { view, now: UnixMillis(NOW), ..Catalog::default() }
+    CatalogView { view, now: UnixMillis(NOW), ..CatalogView::default() }
 }
 
 /// The part of the catalog that one cluster may see.
-pub(crate) fn visible_to(cluster: &str) -> Catalog {
+pub(crate) fn visible_to(cluster: &str) -> CatalogView {
     let cluster: ClusterId = cluster.parse().unwrap();
     let mut visible = catalog();
     let all = std::mem::take(&mut visible.view.exports);

@@ -46,7 +46,7 @@ impl Offers {
         let services = self.pending.remove(&number).unwrap_or_default();
         let exports: Vec<(ServiceId, Arc<Export>)> =
             services.into_iter().filter_map(|id| current_export(&id).map(|export| (id, export))).collect();
-        let bundle = bundle.filter(|_| number == 0).cloned();
+        let bundle = if number == 0 { bundle.cloned() } else { None };
         let offered = |(id, export): &(ServiceId, Arc<Export>)| wire::OfferedExport {
             service: Some(id.into()),
             content_hash: ContentHash::of_export(export).to_vec(),

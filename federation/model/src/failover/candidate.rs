@@ -55,8 +55,8 @@ impl<'a> Evaluator<'a> {
         let id = &export.cluster;
         let cluster = self.caller.clusters.get(id);
         let local = id == self.caller.cluster;
-        let link = self.caller.inputs.links.get(id).filter(|_| !local);
-        let lease = cluster.filter(|_| !local).map(|cluster| &cluster.lease);
+        let link = if local { None } else { self.caller.inputs.links.get(id) };
+        let lease = if local { None } else { cluster.map(|cluster| &cluster.lease) };
         let (ramp_up, next_change_at) =
             self.ramp_up([export.recovery, link.map(|link| link.recovery).unwrap_or_default()]);
         Candidate {

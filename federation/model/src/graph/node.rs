@@ -117,8 +117,11 @@ pub(super) struct Grouper<'a> {
 
 impl<'a> Grouper<'a> {
     pub(super) fn new(grouping: Grouping, edges: impl Iterator<Item = (&'a Edge, &'a TrafficStats)>) -> Self {
+        if grouping != Grouping::Service {
+            return Self { grouping, services: BTreeMap::new() };
+        }
         let mut calls: BTreeMap<(Node<'a>, Node<'a>), u64> = BTreeMap::new();
-        for (edge, stats) in edges.take_while(|_| grouping == Grouping::Service) {
+        for (edge, stats) in edges {
             let [server, service] =
                 [Node::workload(&edge.destination), Node::service(edge)].map(Node::in_all_clusters);
             if (server.kind, service.kind) == (NodeKind::Workload, NodeKind::Service) {

@@ -163,8 +163,11 @@ impl FederationHealth {
         let is_consequence = problems
             .iter()
             .any(|problem| matches!(problem, Problem::NoLeader { .. } | Problem::NoQuorum { .. }));
-        let disconnected = self.disconnected_agents.iter().filter(|_| !is_consequence).cloned();
-        problems.extend(disconnected.map(|(cluster, millis)| Problem::AgentDisconnected { cluster, millis }));
+        if !is_consequence {
+            for (cluster, millis) in self.disconnected_agents.iter().cloned() {
+                problems.push(Problem::AgentDisconnected { cluster, millis });
+            }
+        }
         problems.extend(self.calls.iter().cloned().map(Problem::Calls));
         for proxies in self.proxies.iter().cloned() {
             let ProxyProblems { cluster, pods_without_sidecar, policies, rejecting, error } = proxies;

@@ -8,7 +8,8 @@ fn counter(limit: &str) -> Counter {
 }
 
 fn allowed(counts: &mut ClusterCounts, limits: &[(Counter, u64, bool)]) -> usize {
-    (0..100).take_while(|_| counts.count(limits, NOW) == Counted::Allowed).count()
+    let results = std::iter::repeat_with(|| counts.count(limits, NOW));
+    results.take(100).take_while(|counted| *counted == Counted::Allowed).count()
 }
 
 #[test]

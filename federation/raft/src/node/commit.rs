@@ -23,7 +23,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use super::fair_queue::{FairQueue, Origin, SizeLimits};
-use super::propose::{PROPOSAL_BYTES, Proposal, ProposeError, QUEUE, Route, encoded_len};
+use super::propose::{PROPOSAL_BYTES, Proposal, ProposalRoute, ProposeError, QUEUE, encoded_len};
 use super::time::ClustersetTime;
 use super::{DiskStatus, Leadership};
 use crate::metrics::Metrics;
@@ -134,8 +134,8 @@ impl Committer {
 
     fn enqueue(&mut self, proposal: Proposal) {
         let queue = match proposal.route {
-            Route::Anywhere => &mut self.forwardable,
-            Route::LeaderOnly => &mut self.local,
+            ProposalRoute::Anywhere => &mut self.forwardable,
+            ProposalRoute::LeaderOnly => &mut self.local,
         };
         if let Err(proposal) = queue.push(proposal.origin.clone(), proposal) {
             // The caller may have stopped waiting, here and below.
@@ -226,22 +226,28 @@ impl Writer {
         &self,
         leadership: &Leadership,
         request: ProposeRequest,
-        route: Route,
+        route: ProposalRoute,
         deadline: Instant,
     ) -> Attempt {
         let paused = leadership.is_leader() && *self.paused.borrow();
-        match (leadership.leader.filter(|_| !paused), route) {
-            (Some(leader), Route::Anywhere) if leader != leadership.me => {
+        let leader = if paused { None } else { leadership.leader };
+        match (leader, route) {
+            (Some(leader), ProposalRoute::Anywhere) if leader != leadership.me => {
                 self.forward(leader, request, deadline).await
             }
             (Some(_), _) if self.disk_status.borrow().low => Attempt::Failed(ProposeError::DiskFull),
             (Some(_), _) => self.commit_locally(request.commands, route, deadline).await,
-            (None, Route::LeaderOnly) => Attempt::Failed(ProposeError::NotLeader),
-            (None, Route::Anywhere) => Attempt::Retry,
+            (None, ProposalRoute::LeaderOnly) => Attempt::Failed(ProposeError::NotLeader),
+            (None, ProposalRoute::Anywhere) => Attempt::Retry,
         }
     }
 
-    async fn commit_locally(&self, commands: Vec<Command>, route: Route, deadline: Instant) -> Attempt {
+    async fn commit_locally(
+        &self,
+        commands: Vec<Command>,
+        route: ProposalRoute,
+        deadline: Instant,
+    ) -> Attempt {
         let batch = Arc::new(Batch { at: self.time.next_batch_time(), commands });
         let started = Instant::now();
         let written = tokio::time::timeout_at(deadline, self.raft.client_write(batch)).await;
@@ -259,7 +265,7 @@ impl Writer {
                 Attempt::Failed(ProposeError::Stopped)
             }
             Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))))
-                if route == Route::Anywhere =>
+                if route == ProposalRoute::Anywhere =>
             {
                 Attempt::Retry
             }

@@ -10,10 +10,10 @@ use tokio::sync::watch;
 
 use super::Leadership;
 use super::fair_queue::Origin;
-use super::propose::{Proposer, Route};
+use super::propose::{ProposalRoute, Proposer};
 use super::time::ClustersetTime;
 use crate::peer::round_trips::RoundTrips;
-use crate::store::catalog::Catalog;
+use crate::store::catalog::CatalogStore;
 use crate::types::Raft;
 
 /// Interval between checks while no lease is held. New leases last much longer.
@@ -30,7 +30,7 @@ const COMMIT_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 pub(crate) async fn run(
     raft: Raft,
     round_trips: Arc<RoundTrips>,
-    catalog: Arc<Catalog>,
+    catalog: Arc<CatalogStore>,
     proposer: Proposer,
     mut leadership: watch::Receiver<Leadership>,
     time: ClustersetTime,
@@ -61,7 +61,7 @@ pub(crate) async fn run(
 }
 
 /// Waits until an entry is not applied in time, and returns its index.
-async fn slow_commit(raft: &Raft, catalog: &Catalog) -> u64 {
+async fn slow_commit(raft: &Raft, catalog: &CatalogStore) -> u64 {
     loop {
         tokio::time::sleep(COMMIT_CHECK_INTERVAL).await;
         let index = raft.metrics().borrow().last_log_index.unwrap_or(0);
@@ -71,13 +71,13 @@ async fn slow_commit(raft: &Raft, catalog: &Catalog) -> u64 {
     }
 }
 
-async fn applied(catalog: &Catalog, index: u64) {
+async fn applied(catalog: &CatalogStore, index: u64) {
     // Cannot fail while the catalog exists.
     let _ = catalog.applied().wait_for(|revision| revision.0 >= index).await;
 }
 
 async fn expire_leases(
-    catalog: &Catalog,
+    catalog: &CatalogStore,
     proposer: &Proposer,
     time: &ClustersetTime,
     round_trips: &RoundTrips,
@@ -92,7 +92,9 @@ async fn expire_leases(
         };
         if wait.is_zero() {
             let commands = vec![Command::ExpireLeases];
-            if let Err(error) = proposer.propose(Origin::Others, commands, Route::LeaderOnly, TIMEOUT).await {
+            if let Err(error) =
+                proposer.propose(Origin::Others, commands, ProposalRoute::LeaderOnly, TIMEOUT).await
+            {
                 tracing::warn!(%error, "expired leases could not be removed; trying again");
                 tokio::time::sleep(TIMEOUT).await;
             }

@@ -52,7 +52,7 @@ pub enum ProposeError {
 
 /// Where a proposal may be committed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Route {
+pub(crate) enum ProposalRoute {
     /// Through any leader.
     Anywhere,
     /// Only through this server. Used for forwarded proposals and for the leader's own ones.
@@ -65,7 +65,7 @@ pub(super) struct Proposal {
     pub(super) origin: Origin,
     pub(super) commands: Vec<Command>,
     pub(super) bytes: usize,
-    pub(super) route: Route,
+    pub(super) route: ProposalRoute,
     pub(super) created: Instant,
     pub(super) deadline: Instant,
     pub(super) reply: oneshot::Sender<Result<Committed, ProposeError>>,
@@ -90,7 +90,7 @@ impl Proposer {
         &self,
         origin: Origin,
         commands: Vec<Command>,
-        route: Route,
+        route: ProposalRoute,
         timeout: Duration,
     ) -> Result<Committed, ProposeError> {
         let bytes = encoded_len(&commands);

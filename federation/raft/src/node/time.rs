@@ -8,13 +8,13 @@ use tokio::time::Instant;
 
 use super::clock::Clock;
 use super::clusterset_clock::{BatchSource, ClustersetClock};
-use crate::store::catalog::Catalog;
+use crate::store::catalog::CatalogStore;
 
 /// The clusterset's time. Clones share the clock.
 #[derive(Debug, Clone)]
 pub(crate) struct ClustersetTime {
     wall: Clock,
-    catalog: Arc<Catalog>,
+    catalog: Arc<CatalogStore>,
     /// The end of the log when the process started. Batches up to there may be of any age.
     replayed: Revision,
     started: Instant,
@@ -23,7 +23,7 @@ pub(crate) struct ClustersetTime {
 
 impl ClustersetTime {
     /// Follows the batches that `catalog` applies. `replayed` is the end of the log at the start.
-    pub(super) fn new(wall: Clock, catalog: Arc<Catalog>, replayed: Revision) -> Self {
+    pub(super) fn new(wall: Clock, catalog: Arc<CatalogStore>, replayed: Revision) -> Self {
         Self { wall, catalog, replayed, started: Instant::now(), clock: Arc::default() }
     }
 

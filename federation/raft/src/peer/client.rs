@@ -49,7 +49,7 @@ pub(crate) enum CallError {
     NotLeader,
 }
 
-/// Creates a [`Peer`] for each server to call. Cheap to clone.
+/// Creates a [`RaftPeerClient`] for each server to call. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Network {
     pub(crate) me: ServerId,
@@ -65,9 +65,9 @@ pub(crate) struct Network {
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
-    type Network = Peer;
+    type Network = RaftPeerClient;
 
-    async fn new_client(&mut self, target: u64, node: &MemberRecord) -> Peer {
+    async fn new_client(&mut self, target: u64, node: &MemberRecord) -> RaftPeerClient {
         self.peer(ServerId(target), Some(node))
     }
 }
@@ -129,11 +129,11 @@ impl Network {
         record.member(self.configured.get(&id))
     }
 
-    fn peer(&self, target: ServerId, record: Option<&MemberRecord>) -> Peer {
+    fn peer(&self, target: ServerId, record: Option<&MemberRecord>) -> RaftPeerClient {
         let address = record
             .map(|record| self.member(target, record))
             .or_else(|| self.configured.get(&target).cloned());
-        Peer { target, address, network: self.clone() }
+        RaftPeerClient { target, address, network: self.clone() }
     }
 
     /// Forwards commands to `leader`. Here and below, the configured address is used if `record` is missing.
@@ -210,13 +210,13 @@ impl Network {
 
 /// Another server.
 #[derive(Clone)]
-pub(crate) struct Peer {
+pub(crate) struct RaftPeerClient {
     target: ServerId,
     address: Option<Member>,
     network: Network,
 }
 
-impl Peer {
+impl RaftPeerClient {
     async fn call<Q: Serialize, A: DeserializeOwned>(
         &self,
         rpc: Rpc,
@@ -271,7 +271,7 @@ impl Peer {
 
 type RaftResult<A, E = Infallible> = Result<A, RPCError<u64, MemberRecord, RaftError<u64, E>>>;
 
-impl RaftNetwork<TypeConfig> for Peer {
+impl RaftNetwork<TypeConfig> for RaftPeerClient {
     /// Waits until the committed entries are on this server's disk, before followers learn that they are committed.
     async fn append_entries(
         &mut self,

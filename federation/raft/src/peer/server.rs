@@ -23,7 +23,7 @@ use crate::node::DiskStatus;
 use crate::node::election::Elections;
 use crate::node::join_state::{JoinGate, JoinState};
 use crate::node::membership::MembershipManager;
-use crate::node::propose::{ProposeError, Proposer, Route};
+use crate::node::propose::{ProposalRoute, ProposeError, Proposer};
 use crate::node::shared_data::SharedData;
 use crate::store::codec::{CodecError, decode, encode};
 use crate::types::{Raft, Vote, node_id};
@@ -126,7 +126,7 @@ impl RaftService {
     /// Commits the commands of each origin separately, and answers when all are committed.
     async fn propose(&self, request: ProposeRequest) -> Result<Committed, ProposeError> {
         let proposals = request.split().into_iter().map(|(origin, commands)| {
-            self.proposer.propose(origin, commands, Route::LeaderOnly, FORWARD_TIMEOUT)
+            self.proposer.propose(origin, commands, ProposalRoute::LeaderOnly, FORWARD_TIMEOUT)
         });
         let parts: Vec<Committed> = join_all(proposals).await.into_iter().collect::<Result<_, _>>()?;
         Ok(Committed {

@@ -29,7 +29,7 @@ pub trait ApplyHooks: Debug + Send + Sync {
 /// Readers hold a lock while their closure runs, so the closure must not block. `applied` is updated after
 /// the lock is released: a reader that it wakes sees at least that revision.
 #[derive(Debug)]
-pub(crate) struct Catalog {
+pub(crate) struct CatalogStore {
     inner: RwLock<Inner>,
     applied: watch::Sender<Revision>,
     /// The last revision that changed an item of the catalog.
@@ -57,7 +57,7 @@ pub(crate) struct LastBatch {
     pub(crate) seen: Instant,
 }
 
-impl Catalog {
+impl CatalogStore {
     /// Creates an empty catalog that keeps at most `ring` changes.
     pub(crate) fn new(ring: usize, metrics: Metrics) -> Self {
         let inner = Inner { state: State::default(), changes: ChangeLog::new(ring, Revision(0)), last: None };

@@ -12,7 +12,7 @@ use openraft::{
     StoredMembership as Stored,
 };
 
-use super::catalog::Catalog;
+use super::catalog::CatalogStore;
 use super::durable::DurabilityWatch;
 use super::error::StoreError;
 use super::snapshot::{SnapshotBody, SnapshotStore};
@@ -28,7 +28,7 @@ const TAIL: usize = 16_384;
 /// openraft's interface to the catalog.
 #[derive(Debug)]
 pub(crate) struct StateMachine {
-    catalog: Arc<Catalog>,
+    catalog: Arc<CatalogStore>,
     snapshots: Arc<SnapshotStore>,
     durability: DurabilityWatch,
     last_applied: Option<LogId>,
@@ -38,7 +38,7 @@ pub(crate) struct StateMachine {
 impl StateMachine {
     /// Restores the catalog from the last snapshot. `purged` is the last entry removed from the log.
     pub(crate) fn load(
-        catalog: Arc<Catalog>,
+        catalog: Arc<CatalogStore>,
         snapshots: SnapshotStore,
         durability: DurabilityWatch,
         purged: Option<LogId>,

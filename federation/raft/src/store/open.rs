@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use federation_model::{Revision, ServerId};
 
-use super::catalog::{ApplyHooks, Catalog};
+use super::catalog::{ApplyHooks, CatalogStore};
 use super::db::Db;
 use super::engine::{Directory, Disk};
 use super::error::StoreError;
@@ -25,7 +25,7 @@ pub(crate) struct Store {
     pub(crate) id: StoreId,
     pub(crate) log: LogStore,
     pub(crate) machine: StateMachine,
-    pub(crate) catalog: Arc<Catalog>,
+    pub(crate) catalog: Arc<CatalogStore>,
     /// Index of the last log entry when the store was opened.
     pub(crate) replayed: Revision,
 }
@@ -84,7 +84,7 @@ fn read(
 ) -> Result<Store, StoreError> {
     let id = db.store_id(new_id)?;
     let log = LogStore::open(db.clone(), identity.server)?;
-    let catalog = Arc::new(Catalog::new(ring, metrics.clone()).with_hooks(hooks));
+    let catalog = Arc::new(CatalogStore::new(ring, metrics.clone()).with_hooks(hooks));
     let snapshots = SnapshotStore::new(db.clone());
     let log = log.purge_only_up_to(snapshots.subscribe()?);
     let machine = StateMachine::load(Arc::clone(&catalog), snapshots, db.durability(), log.purged()?)?;

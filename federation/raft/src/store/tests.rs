@@ -13,7 +13,7 @@ use openraft::{
 };
 use tempfile::TempDir;
 
-use super::catalog::Catalog;
+use super::catalog::CatalogStore;
 use super::codec::encode;
 use super::db::Db;
 use super::durable::DurabilityTracker;
@@ -35,10 +35,10 @@ fn open_db(dir: &Path, identity: &StoreIdentity) -> Result<Db, StoreError> {
     Db::open(&disk, identity, Metrics::default().flush)
 }
 
-fn open(dir: &Path) -> Result<(LogStore, StateMachine, Arc<Catalog>), StoreError> {
+fn open(dir: &Path) -> Result<(LogStore, StateMachine, Arc<CatalogStore>), StoreError> {
     let db = open_db(dir, &identity())?;
     let log = LogStore::open(db.clone(), ServerId(1))?;
-    let catalog = Arc::new(Catalog::new(100, Metrics::default()));
+    let catalog = Arc::new(CatalogStore::new(100, Metrics::default()));
     let durable = db.durability();
     let machine = StateMachine::load(Arc::clone(&catalog), SnapshotStore::new(db), durable, log.purged()?)?;
     Ok((log, machine, catalog))
@@ -122,7 +122,7 @@ async fn restarted_leader_starts_as_follower() {
 async fn entry_is_applied_only_after_its_flush() {
     let dir = tempfile::tempdir().unwrap();
     let (db, tracker) = (open_db(dir.path(), &identity()).unwrap(), DurabilityTracker::new());
-    let catalog = Arc::new(Catalog::new(100, Metrics::default()));
+    let catalog = Arc::new(CatalogStore::new(100, Metrics::default()));
     let snapshots = SnapshotStore::new(db);
     let mut machine =
         StateMachine::load(Arc::clone(&catalog), snapshots, tracker.durability(), None).unwrap();
@@ -251,7 +251,7 @@ fn registration(index: u64) -> Entry {
 #[tokio::test]
 async fn snapshot_keeps_recent_changes_for_watchers() {
     let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let changed = |catalog: &Catalog, after| {
+    let changed = |catalog: &CatalogStore, after| {
         catalog.read(|_, changes| changes.since(Revision(after)).map(|keys| keys.len()))
     };
     let snapshot = {

@@ -117,8 +117,9 @@ fn html(text: &'static str) -> Response {
 
 /// Serves a file of the present version.
 async fn asset(Path((version, name)): Path<(String, String)>) -> Response {
-    let Some(text) = file(&name).filter(|_| version == *VERSION) else {
-        return (StatusCode::NOT_FOUND, "not found\n").into_response();
+    let text = match file(&name) {
+        Some(text) if version == *VERSION => text,
+        _ => return (StatusCode::NOT_FOUND, "not found\n").into_response(),
     };
     let content_type = match name.rsplit_once('.') {
         Some((_, "js")) => "text/javascript; charset=utf-8",

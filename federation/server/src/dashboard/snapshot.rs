@@ -11,7 +11,7 @@ use federation_raft::{MemberAnswers, NodeStatus};
 
 use super::views::routing::PlannedRouting;
 use crate::expiry;
-use crate::health::catalog::Catalog;
+use crate::health::catalog::CatalogSummary;
 use crate::health::live::LiveMeasurements;
 use crate::health::report::HealthReport;
 use crate::history::History;
@@ -149,7 +149,7 @@ impl DashboardSnapshot {
     }
 
     /// Summary of all exports.
-    pub(super) fn catalog(&self) -> &Catalog {
+    pub(super) fn catalog(&self) -> &CatalogSummary {
         &self.health.catalog
     }
 

@@ -9,7 +9,7 @@ use crate::trust::clusters_with_shared_ca;
 
 /// Summary of all services and clusters.
 #[derive(Debug, Default)]
-pub(crate) struct Catalog {
+pub(crate) struct CatalogSummary {
     /// Sorted by name.
     pub(crate) services: Vec<ServiceSummary>,
     /// The exports of each cluster; clusters without exports are absent.
@@ -40,7 +40,7 @@ pub(crate) struct ClusterSummary {
     pub(crate) total: u32,
 }
 
-impl Catalog {
+impl CatalogSummary {
     pub(crate) fn of(state: &State) -> Self {
         let mut catalog = Self {
             ca_expiry: expiry::cluster_ca_expiry(state),

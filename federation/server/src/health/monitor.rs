@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use super::catalog::Catalog;
+use super::catalog::CatalogSummary;
 use super::live::LiveMeasurements;
 use super::report::{HealthInputs, HealthReport, ServerFacts};
 use crate::expiry;
@@ -62,7 +62,7 @@ impl HealthMonitor {
     async fn evaluate_changes(&self, context: &Arc<Context>) {
         let (mut exports, mut leadership) = (context.node.last_change(), context.node.leadership());
         let (mut members, mut measured) = (context.node.member_changes(), self.live.changes());
-        let mut catalog: Option<(u64, Arc<Catalog>)> = None;
+        let mut catalog: Option<(u64, Arc<CatalogSummary>)> = None;
         loop {
             let revision = exports.borrow_and_update().0;
             let known = catalog.take().filter(|(of, _)| *of == revision).map(|(_, catalog)| catalog);
@@ -81,11 +81,11 @@ impl HealthMonitor {
         }
     }
 
-    fn evaluate(&self, context: &Context, known: Option<Arc<Catalog>>) -> Arc<Catalog> {
+    fn evaluate(&self, context: &Context, known: Option<Arc<CatalogSummary>>) -> Arc<CatalogSummary> {
         let node = &context.node;
         let state = node.read(|state, _| state.clone());
         let (now, members, raft) = (node.now(), node.member_answers(), node.status());
-        let catalog = known.unwrap_or_else(|| Arc::new(Catalog::of(&state)));
+        let catalog = known.unwrap_or_else(|| Arc::new(CatalogSummary::of(&state)));
         let sharing = self.live.sharing_servers();
         let connections_known =
             members.iter().all(|(server, answer)| answer.is_err() || sharing.contains(server));

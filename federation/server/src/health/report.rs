@@ -12,7 +12,7 @@ use federation_model::measurements::ClusterSignals;
 use federation_model::{Cluster, ClusterId, Lease, SharedMap, State, UnixMillis};
 use federation_raft::{MemberAnswers, MemberRole, MemberStatus, NodeStatus};
 
-use super::catalog::Catalog;
+use super::catalog::CatalogSummary;
 use crate::expiry;
 
 /// The health of the clusterset at one point in time.
@@ -33,7 +33,7 @@ pub(crate) struct HealthReport {
     /// Clusters whose Envoys or sidecars need attention.
     pub(crate) proxies: Vec<ProxyProblems>,
     /// The exports that it was evaluated for.
-    pub(crate) catalog: Arc<Catalog>,
+    pub(crate) catalog: Arc<CatalogSummary>,
 }
 
 /// What a report is derived from.
@@ -42,7 +42,7 @@ pub(crate) struct HealthInputs<'a> {
     pub(crate) now: UnixMillis,
     pub(crate) state: &'a State,
     pub(crate) clusters: &'a SharedMap<ClusterId, Cluster>,
-    pub(crate) catalog: &'a Arc<Catalog>,
+    pub(crate) catalog: &'a Arc<CatalogSummary>,
     pub(crate) signals: &'a BTreeMap<ClusterId, ClusterSignals>,
     pub(crate) raft: &'a NodeStatus,
     pub(crate) members: &'a MemberAnswers,
@@ -91,7 +91,7 @@ impl HealthReport {
             now,
             state,
             clusters: &state.clusters().map(|cluster| (cluster.id.clone(), cluster.clone())).collect(),
-            catalog: &Arc::new(Catalog::of(state)),
+            catalog: &Arc::new(CatalogSummary::of(state)),
             signals: &super::live::LiveMeasurements::new(Default::default()).signals(state, now, true),
             raft,
             members: &MemberAnswers::new(),

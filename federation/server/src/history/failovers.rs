@@ -93,7 +93,7 @@ impl Targets {
         now: UnixMillis,
     ) -> Option<(UnixMillis, BTreeSet<ClusterId>)> {
         self.last_call = now;
-        self.left_at = self.left_at.or(Some(now)).filter(|_| self.serving.is_disjoint(&clusters));
+        self.left_at = if self.serving.is_disjoint(&clusters) { self.left_at.or(Some(now)) } else { None };
         self.sample.0.extend(clusters);
         self.sample.1 = self.sample.1.saturating_add(calls);
         if self.sample.1 < SAMPLE_CALLS {

@@ -85,7 +85,10 @@ impl LinkHistory {
             }
         }
         // The agent still has the last probes of a stopped gateway.
-        for (to, sample) in measurements.links.iter().filter(|_| !measurements.gateways_stopped()) {
+        if measurements.gateways_stopped() {
+            return;
+        }
+        for (to, sample) in &measurements.links {
             let Samples { stored: samples, latencies } =
                 self.0.entry((from.clone(), to.clone())).or_default();
             let is_due = samples

@@ -102,7 +102,8 @@ mod tests {
         let number = |number| std::num::NonZeroU32::new(number).unwrap();
         let limits = Limits { changes_per_second: number(10), changes_burst: number(3), ..Limits::default() };
         let mut bucket = TokenBucket::new(&limits);
-        let taken = |bucket: &mut TokenBucket, now| (0..20).take_while(|_| bucket.take(now).is_ok()).count();
+        let taken =
+            |bucket: &mut TokenBucket, now| std::iter::from_fn(|| bucket.take(now).ok()).take(20).count();
         assert_eq!(taken(&mut bucket, millis(1_000)), 3);
         assert_eq!(bucket.take(millis(1_000)), Err(millis(100)));
         assert_eq!(bucket.take(millis(1_060)), Err(millis(40)));

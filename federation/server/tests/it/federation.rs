@@ -209,6 +209,6 @@ async fn vip_of_a_withdrawn_service_is_released() {
     east.commit(Request::Remove(wire::RemoveExport { service: Some(service("a")), generation: 2 })).await;
     let node = &federation.servers[leader].node;
     let vips = || node.read(|state, _| state.vips().map(|(id, _)| id.name.to_string()).collect::<Vec<_>>());
-    eventually(LONG, async || (vips() == ["b"]).then_some(())).await.unwrap();
+    eventually(LONG, async || vips() == ["b"]).await.unwrap();
     federation.stop().await;
 }

@@ -118,7 +118,7 @@ pub fn inspect(der: &CertificateDer<'_>, now: SystemTime) -> Result<CertificateI
         key: key_kind::describe(certificate.public_key()).0,
         serial: hex::encode(certificate.raw_serial()),
         sha256: hex::encode(Sha256::digest(der)),
-        ca_id: anchor.filter(|_| kind != CertificateKind::Leaf).map(|anchor| ca_id(&anchor)),
+        ca_id: if kind == CertificateKind::Leaf { None } else { anchor.map(|anchor| ca_id(&anchor)) },
         path_len: chain::path_len(&certificate),
         warnings,
     })

@@ -210,7 +210,9 @@ pub(super) fn problems(certificate: &X509Certificate<'_>) -> Vec<CaProblem> {
         found.push(CaProblem::Signature(hash.to_owned()));
     }
     let wrong = names.iter().find(|uri| trust_domain_of(uri).is_none()).or_else(|| names.get(1));
-    if let Some(uri) = wrong.filter(|_| !found.contains(&CaProblem::NotCa)) {
+    if let Some(uri) = wrong
+        && !found.contains(&CaProblem::NotCa)
+    {
         found.push(CaProblem::Name((*uri).to_owned()));
     }
     found

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_xds::NodeMeta;
-use agent_xds::bootstrap::Protocol;
+use agent_xds::bootstrap::XdsProtocol;
 use anyhow::Context;
 use multi_cluster_e2e_kube::{ApiServer, Objects, Options, crds};
 use multi_cluster_e2e_lab::envoy::{self, EnvoySpec};
@@ -131,7 +131,8 @@ async fn start_agents(
     let ip = east.agent_http.ip();
     let addresses = LabEnvoy { inbound: None, outbound: ports.pick(ip, 0)?, admin: ports.pick(ip, 0)? };
     let meta = NodeMeta { outbound: Some(addresses.outbound), ..NodeMeta::default() };
-    let spec = EnvoySpec { name: east.envoy_name(), admin: addresses.admin, meta, protocol: Protocol::Delta };
+    let spec =
+        EnvoySpec { name: east.envoy_name(), admin: addresses.admin, meta, protocol: XdsProtocol::Delta };
     envoy::start(lab, east, spec)?;
     let check = || async { Ok(Condition::from_result(lab.observer().get(addresses.admin, "/ready").await)) };
     wait_until("the Envoy of east to be ready", ENVOY_READY, check).await?;

@@ -79,10 +79,9 @@ async fn serves_our_crds_and_deletes_owned_objects() -> anyhow::Result<()> {
     }]);
     objects.apply(owned).await?;
     objects.delete(Kind::SERVICE_IMPORT, "demo", "echo").await?;
-    let gone = |found: Option<&Value>| found.is_none().then_some(());
-    objects.wait_until(Kind::CONFIG_MAP, ("demo", "owned"), TIMEOUT, gone).await?;
+    objects.wait_deleted(Kind::CONFIG_MAP, ("demo", "owned"), TIMEOUT).await?;
     objects.delete(Kind::NAMESPACE, "", "demo").await?;
-    objects.wait_until(Kind::NAMESPACE, ("", "demo"), TIMEOUT, gone).await?;
+    objects.wait_deleted(Kind::NAMESPACE, ("", "demo"), TIMEOUT).await?;
     api.stop().await;
     Ok(())
 }

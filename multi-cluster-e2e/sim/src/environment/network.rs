@@ -66,8 +66,11 @@ impl Distance {
             return Duration::ZERO;
         }
         let timeout = self.round_trip + Self::MIN_RETRANSMISSION_TIMEOUT;
-        let losses = (0..Self::MAX_RETRANSMISSIONS).take_while(|_| random.permille(self.lost));
-        self.round_trip / 2 + losses.map(|earlier| timeout * 2_u32.pow(earlier)).sum::<Duration>()
+        let mut losses = 0;
+        while losses < Self::MAX_RETRANSMISSIONS && random.permille(self.lost) {
+            losses += 1;
+        }
+        self.round_trip / 2 + (0..losses).map(|earlier| timeout * 2_u32.pow(earlier)).sum::<Duration>()
     }
 }
 

@@ -23,7 +23,10 @@ pub async fn check(simulation: &Simulation) -> Result<(), Violation> {
     let term = || nodes.iter().map(|node| node.leadership().borrow().term).max().unwrap_or(0);
     let (first_term, started) = (term(), Instant::now());
     let writes = nodes.iter().zip(simulation.clusters().into_iter().cycle()).cycle();
-    for (node, cluster) in writes.take_while(|_| started.elapsed() < DURATION) {
+    for (node, cluster) in writes {
+        if started.elapsed() >= DURATION {
+            break;
+        }
         let token = Command::CreateToken {
             hash: TokenHash([u8::MAX; 32]),
             cluster,

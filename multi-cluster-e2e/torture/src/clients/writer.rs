@@ -106,9 +106,9 @@ impl Writer {
             drop(agent);
             // The wait has a timeout, because the agent may have been replaced.
             let waited = tokio::time::timeout(AGENT_TIMEOUT, async {
-                match last.filter(|_| remove) {
-                    Some(before) => (self.wait_removed(&mut view, before).await, None),
-                    None => {
+                match last {
+                    Some(before) if remove => (self.wait_removed(&mut view, before).await, None),
+                    _ => {
                         let committed = self.wait_committed(&mut publish, since).await;
                         (committed.revision, Some(committed))
                     }
@@ -182,7 +182,12 @@ fn scope(clusters: &[ClusterId]) -> ExportScope {
     if random.random() {
         return ExportScope::All;
     }
-    let named: BTreeSet<ClusterId> = clusters.iter().filter(|_| random.random()).cloned().collect();
+    let mut named = BTreeSet::new();
+    for cluster in clusters {
+        if random.random() {
+            named.insert(cluster.clone());
+        }
+    }
     ExportScope::Clusters(named)
 }
 

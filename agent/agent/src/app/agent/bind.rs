@@ -124,7 +124,9 @@ impl Agent {
             process.tasks.spawn("global rate limits", limits.clone().follow_policies(process.drain.clone()));
             limits
         });
-        if let Some((ir, limits)) = ir.clone().zip(limits.clone()).filter(|_| config.standalone_mesh) {
+        if config.standalone_mesh
+            && let Some((ir, limits)) = ir.clone().zip(limits.clone())
+        {
             local_api = local_api.with_mesh(ir, limits);
         }
         let replica = config.replica().zip(backup.as_ref()).map(|(replica, backup)| ReplicaStatus {
@@ -232,7 +234,7 @@ impl Agent {
             source,
             source_state,
             kubernetes,
-            shared_identity: mirror.filter(|_| replicas.is_some()),
+            shared_identity: if replicas.is_some() { mirror } else { None },
             replicas,
             leadership,
             mesh: mesh_planner,

@@ -63,9 +63,11 @@ impl Installation {
             None => StoredIdentity::Known(None),
         };
         let data = Arc::new(DataDir::open_with(data_dir, clusterset, cluster, stored.files())?);
-        let backup = api.filter(|_| config.replica().is_some());
+        let backup = if config.replica().is_some() { api } else { None };
         let backup = backup.map(|api| StateBackup::new(&api.client(), api.namespace(), Arc::clone(&data)));
-        if let Some(backup) = backup.as_ref().filter(|_| stored.files().is_some()) {
+        if let Some(backup) = &backup
+            && stored.files().is_some()
+        {
             restore(backup).await;
         }
         let mirror = api

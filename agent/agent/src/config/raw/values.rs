@@ -11,7 +11,7 @@ use federation_model::{Gateway, NamedGateway, TrustDomain};
 use ipnet::IpNet;
 
 use super::{Ca, OneOrMany, RawGateway, RawWorkload, Source};
-use crate::ca::workload_files::{Workload, workload_id};
+use crate::ca::workload_files::{FileWorkload, workload_id};
 use crate::ca::{CaSource, SigningCommand};
 use crate::config::environment::Environment;
 use crate::config::kubernetes::{self, RawControl, RawGatewayPorts};
@@ -61,17 +61,17 @@ pub(super) fn workloads(
     problems: &mut Problems,
     domain: &TrustDomain,
     given: Vec<RawWorkload>,
-) -> Vec<Workload> {
+) -> Vec<FileWorkload> {
     if given.len() > MAX_WORKLOADS {
         problems.add("workloads", format!("{} given, at most {MAX_WORKLOADS} are allowed", given.len()));
     }
-    let mut workloads: Vec<Workload> = Vec::new();
+    let mut workloads: Vec<FileWorkload> = Vec::new();
     for (index, raw) in given.into_iter().enumerate() {
         if workloads.iter().any(|other| other.directory == raw.directory) {
             problems.add(&format!("workloads[{index}].directory"), "is used by another workload");
         }
         match workload_id(domain, &raw.namespace, &raw.service_account) {
-            Ok(id) => workloads.push(Workload { id, directory: raw.directory }),
+            Ok(id) => workloads.push(FileWorkload { id, directory: raw.directory }),
             Err(problem) => problems.add(&format!("workloads[{index}]"), problem),
         }
     }

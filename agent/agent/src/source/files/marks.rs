@@ -79,9 +79,10 @@ impl Marks {
                 EventKind::Create(_) | EventKind::Remove(_) | EventKind::Modify(ModifyKind::Name(_))
             );
         }
-        let Some(name) = path.file_name().filter(|_| path.parent() == Some(&self.directory)) else {
+        if path.parent() != Some(&self.directory) {
             return false;
-        };
+        }
+        let Some(name) = path.file_name() else { return false };
         let (mark, wake) = match kind {
             EventKind::Access(AccessKind::Close(AccessMode::Write)) => (Some(Mark::Complete), true),
             EventKind::Modify(ModifyKind::Name(RenameMode::To)) => (Some(Mark::Complete), true),

@@ -73,7 +73,8 @@ async fn mirror_copies_changes_and_skips_unchanged_files() {
     let task = tokio::spawn(mirror.run(None, drain));
     std::fs::write(data.file("membership.json"), "{}").unwrap();
     data.identity_changed();
-    eventually(LONG, async || store.files()?.contains_key("membership.json").then_some(())).await.unwrap();
+    let is_mirrored = async || store.files().is_some_and(|files| files.contains_key("membership.json"));
+    eventually(LONG, is_mirrored).await.unwrap();
     trigger.drain(LONG).await;
     task.await.unwrap().unwrap();
 }

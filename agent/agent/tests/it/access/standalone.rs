@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use agent_data_plane::ExportedPort;
-use agent_xds::bootstrap::Protocol;
+use agent_xds::bootstrap::XdsProtocol;
 use agent_xds::{Inbound, NodeMeta};
 use federation_kit::testing::eventually;
 use federation_model::ExportScope;
@@ -29,7 +29,7 @@ struct Server {
 }
 
 impl Server {
-    async fn start(port_name: &str, backend: SocketAddr, protocol: Protocol, omitted: &[&str]) -> Self {
+    async fn start(port_name: &str, backend: SocketAddr, protocol: XdsProtocol, omitted: &[&str]) -> Self {
         let (mut mesh, id) = (Mesh::start().await, port("demo/shop", PORT));
         let listen = SocketAddr::new(unused_address(), 15_006);
         let route = ExportedPort {
@@ -83,7 +83,7 @@ fn deny(rule: Value) -> [Value; 1] {
 
 #[tokio::test]
 async fn envoy_that_rejects_a_policy_denies_all_clients() {
-    for protocol in [Protocol::Delta, Protocol::Sotw] {
+    for protocol in [XdsProtocol::Delta, XdsProtocol::Sotw] {
         let mut server =
             Server::start("http", start_backend("shop").await, protocol, &["layered_runtime"]).await;
         server.wait_status(200).await;
@@ -108,7 +108,7 @@ async fn envoy_that_rejects_a_policy_denies_all_clients() {
 #[tokio::test]
 async fn standalone_envoy_sends_no_greeting_to_a_denied_client() {
     for omitted in [&[][..], &["layered_runtime"]] {
-        let mut server = Server::start("tcp", greeting_server().await, Protocol::Delta, omitted).await;
+        let mut server = Server::start("tcp", greeting_server().await, XdsProtocol::Delta, omitted).await;
         server.wait_greeted([true, true]).await;
 
         let policy = deny(json!({"from": [{"source": {"principals": ["west.lab/ns/demo/sa/denied"]}}]}));

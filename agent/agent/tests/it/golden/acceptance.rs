@@ -11,7 +11,7 @@ use agent_envoy_api::envoy::service::discovery::v3::{
     DeltaDiscoveryRequest, DeltaDiscoveryResponse, DiscoveryRequest, DiscoveryResponse,
 };
 use agent_policy::Semantics;
-use agent_xds::bootstrap::Protocol;
+use agent_xds::bootstrap::XdsProtocol;
 use agent_xds::common::secret;
 use agent_xds::resource::{ByName, Resource, Resources};
 use agent_xds::session::{Acknowledgement, Delta, Session};
@@ -143,7 +143,7 @@ fn envoy_accepts_the_resources_of_all_cases() {
         }
         for (proxy, node) in nodes() {
             let no_stats = |bootstrap: &mut Value| bootstrap["stats_sinks"] = Value::Array(Vec::new());
-            let envoy = Envoy::spawn(no_stats, &dir, proxy, Protocol::Delta, NodeMeta::default()).await;
+            let envoy = Envoy::spawn(no_stats, &dir, proxy, XdsProtocol::Delta, NodeMeta::default()).await;
             let (mut stream, mut accepted) =
                 (within_deadline(streams.recv()).await.unwrap(), BTreeSet::new());
             for (case, results) in &all {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::Stdio;
 
-use agent_xds::bootstrap::{Bootstrap, Protocol, render};
+use agent_xds::bootstrap::{Bootstrap, XdsProtocol, render};
 use agent_xds::node::TELEMETRY_KEY;
 use agent_xds::{NodeMeta, NodeStatus};
 use federation_kit::testing::eventually;
@@ -42,7 +42,7 @@ impl Envoy {
     pub async fn start(
         agent: &LocalApiServer,
         node: &str,
-        protocol: Protocol,
+        protocol: XdsProtocol,
         meta: NodeMeta,
         types: &[&str],
     ) -> Self {
@@ -61,7 +61,7 @@ impl Envoy {
         sections: &[&str],
         agent: &LocalApiServer,
         node: &str,
-        protocol: Protocol,
+        protocol: XdsProtocol,
         meta: NodeMeta,
         types: &[&str],
     ) -> Self {
@@ -76,7 +76,7 @@ impl Envoy {
         edit: impl FnOnce(&mut Value),
         agent: &LocalApiServer,
         node: &str,
-        protocol: Protocol,
+        protocol: XdsProtocol,
         meta: NodeMeta,
         types: &[&str],
     ) -> Self {
@@ -94,7 +94,7 @@ impl Envoy {
         edit: impl FnOnce(&mut Value),
         dir: &TempDir,
         node: &str,
-        protocol: Protocol,
+        protocol: XdsProtocol,
         meta: NodeMeta,
     ) -> Self {
         let file = |name: &str| dir.path().join(format!("{node}.{name}").replace('/', "-"));

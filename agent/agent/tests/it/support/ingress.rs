@@ -9,7 +9,7 @@ use std::time::Duration;
 use agent_objects::GATEWAY_CONTROLLER;
 use agent_policy::Certificate;
 use agent_xds::NodeMeta;
-use agent_xds::bootstrap::Protocol;
+use agent_xds::bootstrap::XdsProtocol;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -121,7 +121,7 @@ impl Gateway {
         let envoy = Envoy::start(
             &mesh.agent,
             &format!("{namespace}/gateway"),
-            Protocol::Delta,
+            XdsProtocol::Delta,
             meta,
             &["cds", "lds"],
         )

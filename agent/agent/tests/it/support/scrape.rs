@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use agent_inject::bootstrap::{METRICS_PORT, Pod, render};
-use agent_inject::scrape::Target;
+use agent_inject::scrape::ScrapeTarget;
 use serde_json::{Value, json};
 
 /// Copies what telemetry needs from the bootstrap that the injector writes for a pod.
-pub fn add_metrics_listener(bootstrap: &mut Value, pod: IpAddr, targets: &[Target]) {
+pub fn add_metrics_listener(bootstrap: &mut Value, pod: IpAddr, targets: &[ScrapeTarget]) {
     let settings = json!({
         "cluster": "east", "trust_domain": "east.lab", "agent": "agent:15012", "ca_config_map": "", "proxy_image": "",
         "telemetry": true,

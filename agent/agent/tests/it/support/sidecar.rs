@@ -9,9 +9,9 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_inject::scrape::Target;
+use agent_inject::scrape::ScrapeTarget;
 use agent_xds::NodeMeta;
-use agent_xds::bootstrap::Protocol;
+use agent_xds::bootstrap::XdsProtocol;
 use federation_model::AppProtocol;
 use federation_trust::infra;
 use serde_json::{Value, json};
@@ -92,12 +92,12 @@ impl Sidecar {
     }
 
     /// With `telemetry`, Envoy has the metrics listener of a pod, and merges the metrics of these targets.
-    pub async fn start_with(telemetry: Option<&[Target]>) -> Self {
+    pub async fn start_with(telemetry: Option<&[ScrapeTarget]>) -> Self {
         Self::start_edited(telemetry, |_| {}).await
     }
 
     /// The same with a change of the bootstrap for telemetry.
-    pub async fn start_edited(telemetry: Option<&[Target]>, change: impl FnOnce(&mut Value)) -> Self {
+    pub async fn start_edited(telemetry: Option<&[ScrapeTarget]>, change: impl FnOnce(&mut Value)) -> Self {
         let port = PORT_IN_USE.lock().await;
         let mut mesh = Mesh::start().await;
         let pod = unused_address();
@@ -111,9 +111,9 @@ impl Sidecar {
                     add_metrics_listener(bootstrap, pod, targets);
                     change(bootstrap);
                 };
-                Envoy::start_with(edit, &mesh.agent, node, Protocol::Delta, meta, &types).await
+                Envoy::start_with(edit, &mesh.agent, node, XdsProtocol::Delta, meta, &types).await
             }
-            None => Envoy::start(&mesh.agent, node, Protocol::Delta, meta, &types).await,
+            None => Envoy::start(&mesh.agent, node, XdsProtocol::Delta, meta, &types).await,
         };
         envoy.wait_ready(2 + u64::from(telemetry.is_some())).await;
         let client = reqwest::Client::builder()

@@ -27,7 +27,8 @@ type Received = Arc<Mutex<BTreeMap<String, String>>>;
 async fn with_collector(protocol: CollectorProtocol, is_up: bool) -> (Sidecar, Received) {
     let (listener, received) = (TcpListener::bind((unused_address(), 0)).await.unwrap(), Received::default());
     let mut sidecar = start().await;
-    sidecar.add_endpoints("collector", "undeclared", listener.local_addr().ok().filter(|_| is_up).as_slice());
+    let endpoint = if is_up { listener.local_addr().ok() } else { None };
+    sidecar.add_endpoints("collector", "undeclared", endpoint.as_slice());
     let bodies = Arc::clone(&received);
     let record = async move |uri: Uri, body: Bytes| {
         bodies

@@ -1,6 +1,6 @@
 //! The standard metrics.
 
-use agent_inject::scrape::Target;
+use agent_inject::scrape::ScrapeTarget;
 use axum::routing;
 use federation_kit::testing::eventually;
 use serde_json::json;
@@ -123,7 +123,7 @@ async fn idle_series_expire() {
 #[tokio::test]
 async fn page_has_the_metrics_of_the_application() {
     let [up, down] = [unused_port().get(), unused_port().get()];
-    let targets = [up, down].map(|port| Target { port, path: "/own?a=1".to_owned() });
+    let targets = [up, down].map(|port| ScrapeTarget { port, path: "/own?a=1".to_owned() });
     let sidecar = Sidecar::start_with(Some(&targets)).await;
     let listener = TcpListener::bind((sidecar.pod, up)).await.unwrap();
     let application = axum::Router::new().route("/own", routing::get(async || "orders_total 7\n# EOF\n"));

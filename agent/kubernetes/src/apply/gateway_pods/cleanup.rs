@@ -36,12 +36,14 @@ pub(super) async fn delete_others(client: &Client, wanted: &GatewayObjects) -> R
         let (internal, account) =
             (internal_name(name), text(deployment, "/spec/template/spec/serviceAccountName"));
         let name_of = |kind| if kind == "ServiceAccount" && !account.is_empty() { account } else { name };
-        let of_former = RESOURCES
-            .into_iter()
-            .map(|(kind, _)| (kind, name_of(kind)))
-            .filter(|_| !is_wanted("Deployment", name));
-        let unused = Some(("Service", internal.as_str())).filter(|(kind, name)| !is_wanted(kind, name));
-        for (kind, name) in unused.into_iter().chain(of_former) {
+        let mut unused = Vec::new();
+        if !is_wanted("Service", &internal) {
+            unused.push(("Service", internal.as_str()));
+        }
+        if !is_wanted("Deployment", name) {
+            unused.extend(RESOURCES.map(|(kind, _)| (kind, name_of(kind))));
+        }
+        for (kind, name) in unused {
             let Some(path) = path(kind, namespace) else { continue };
             let deleted = delete_managed(client, &format!("{path}/{name}")).await;
             deleted.map_err(|message| format!("{kind} {name}: {message}"))?;

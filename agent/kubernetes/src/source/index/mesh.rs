@@ -57,17 +57,17 @@ impl MeshIndex {
         labels: Option<BTreeMap<String, String>>,
     ) {
         let namespaces = &mut self.objects.namespaces;
-        self.objects_changed |= match labels.filter(|_| self.enabled) {
-            Some(labels) => put(namespaces, name.clone(), Arc::new(labels)),
-            None => namespaces.remove(name).is_some(),
+        self.objects_changed |= match labels {
+            Some(labels) if self.enabled => put(namespaces, name.clone(), Arc::new(labels)),
+            _ => namespaces.remove(name).is_some(),
         };
     }
 
     pub(in crate::source) fn set_zone(&mut self, node: &Arc<str>, zone: Option<Zone>) {
         let zones = &mut self.objects.zones;
-        self.objects_changed |= match zone.filter(|_| self.enabled) {
-            Some(zone) => put(zones, Arc::clone(node), Arc::new(zone)),
-            None => zones.remove(node).is_some(),
+        self.objects_changed |= match zone {
+            Some(zone) if self.enabled => put(zones, Arc::clone(node), Arc::new(zone)),
+            _ => zones.remove(node).is_some(),
         };
     }
 
@@ -95,9 +95,9 @@ impl MeshIndex {
         route: Option<Box<RouteObject>>,
     ) {
         let routes = &mut self.objects.routes;
-        self.objects_changed |= match route.filter(|_| self.enabled) {
-            Some(route) => put(routes, (kind, key.clone()), Arc::from(route)),
-            None => !routes.is_empty() && routes.remove(&(kind, key.clone())).is_some(),
+        self.objects_changed |= match route {
+            Some(route) if self.enabled => put(routes, (kind, key.clone()), Arc::from(route)),
+            _ => !routes.is_empty() && routes.remove(&(kind, key.clone())).is_some(),
         };
     }
 

@@ -112,8 +112,8 @@ impl WatchedKind for Pods {
         // The address of a finished pod can already belong to another one.
         let has_own_address = !spec.host_network && !matches!(status.phase.as_str(), "Succeeded" | "Failed");
         let has_sidecar = metadata.labels.contains_key(SIDECAR_LABEL);
-        let addresses =
-            status.pod_ips.iter().filter(|_| has_own_address).filter_map(|pod| pod.ip.parse().ok());
+        let own_ips = if has_own_address { status.pod_ips.as_slice() } else { &[] };
+        let addresses = own_ips.iter().filter_map(|pod| pod.ip.parse().ok());
         let key = document.key().clone();
         let workload = metadata.workload().unwrap_or(&key.name);
         let pod = MeshPod {

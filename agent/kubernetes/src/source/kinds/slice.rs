@@ -123,7 +123,8 @@ impl SliceItem {
             None
         };
         let namespace = document.namespace()?;
-        let service = labels.get(SERVICE_NAME_LABEL).and_then(|name| name.parse().ok()).filter(|_| !managed);
+        let service =
+            if managed { None } else { labels.get(SERVICE_NAME_LABEL).and_then(|name| name.parse().ok()) };
         Ok(Self { exportable: service.map(|name| (ServiceId { namespace, name }, lean)), observed })
     }
 }

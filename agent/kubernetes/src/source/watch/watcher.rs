@@ -20,7 +20,7 @@ use crate::source::message::{Change, ListReason, Message, OffReason};
 
 /// Where the API server serves a kind.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::source) enum Route {
+pub(in crate::source) enum WatchPath {
     /// Not known yet.
     Unknown,
     /// Not watched.
@@ -33,7 +33,7 @@ pub(in crate::source) enum Route {
 pub(in crate::source) struct Watcher {
     pub(in crate::source) kind: KindRef,
     pub(in crate::source) client: Client,
-    pub(in crate::source) route: watch::Receiver<Route>,
+    pub(in crate::source) route: watch::Receiver<WatchPath>,
     pub(in crate::source) out: mpsc::Sender<Message>,
     /// Notified when the API server does not know the path any more.
     pub(in crate::source) rediscover: Arc<Notify>,
@@ -97,12 +97,12 @@ impl Watcher {
             let now = route.borrow_and_update().clone();
             let work = async {
                 match now {
-                    Route::Unknown => std::future::pending().await,
-                    Route::Off(reason) => {
+                    WatchPath::Unknown => std::future::pending().await,
+                    WatchPath::Off(reason) => {
                         self.send(Message::Off(self.kind, reason)).await?;
                         std::future::pending().await
                     }
-                    Route::At(path) => self.watch(&path).await,
+                    WatchPath::At(path) => self.watch(&path).await,
                 }
             };
             // A new route cancels the attempt: versions of another path are not comparable.

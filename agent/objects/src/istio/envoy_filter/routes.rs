@@ -28,12 +28,12 @@ pub(super) struct RouteConfiguration {
 #[serde(default, deny_unknown_fields)]
 struct VirtualHost {
     name: String,
-    route: Route,
+    route: VirtualHostRoute,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-struct Route {
+struct VirtualHostRoute {
     name: String,
     action: String,
 }

@@ -82,7 +82,10 @@ pub(super) fn listener(value: Value) -> Result<Extension, String> {
     let Listener { listener_filters } = serde_json::from_value(value).map_err(|_| unsupported())?;
     let mut filters = listener_filters.into_iter().map(filter).collect::<Result<Vec<_>, _>>()?;
     filters.retain(|filter| !filter.type_url.ends_with(".TlsInspector"));
-    filters.pop().filter(|_| filters.is_empty()).ok_or_else(unsupported)
+    match filters.pop() {
+        Some(filter) if filters.is_empty() => Ok(filter),
+        _ => Err(unsupported()),
+    }
 }
 
 /// The names `outbound|PORT|SUBSET|HOST` in a configuration, also inside of scripts.

@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use super::federate::{self, FederatedDomain};
 use super::rotate::describe;
-use crate::catalog::Catalog;
+use crate::catalog::CatalogView;
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::output::{Report, Table, format_unix_seconds};
@@ -80,7 +80,7 @@ pub async fn fetch(client: &Client) -> Result<TrustStatus, Failure> {
 }
 
 /// Creates the report from the whole catalog, without rotations and federated domains.
-pub fn report(catalog: &Catalog) -> TrustStatus {
+pub fn report(catalog: &CatalogView) -> TrustStatus {
     let now = SystemTime::UNIX_EPOCH + Duration::from_millis(catalog.now.0);
     let clusters = |domain: &TrustDomain| {
         let members = catalog.view.clusters.values().filter(|cluster| cluster.trust_domain == *domain);
@@ -212,8 +212,9 @@ mod tests {
 
     const NOW: i64 = 1_800_000_000;
 
-    fn catalog(domain: &str, authorities: Vec<CaCertificate>) -> Catalog {
-        let mut catalog = Catalog { now: UnixMillis(NOW.unsigned_abs() * 1_000), ..Catalog::default() };
+    fn catalog(domain: &str, authorities: Vec<CaCertificate>) -> CatalogView {
+        let mut catalog =
+            CatalogView { now: UnixMillis(NOW.unsigned_abs() * 1_000), ..CatalogView::default() };
         catalog.view.upsert(Item::Bundle(Bundle::new(domain.parse().unwrap(), authorities, 3, 300)));
         catalog
     }

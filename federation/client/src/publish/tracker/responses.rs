@@ -78,14 +78,14 @@ impl Tracker {
             if !entry.export.as_ref().is_some_and(|current| Arc::ptr_eq(current, &export)) {
                 continue;
             }
-            match on_servers.filter(|_| result.is_some_and(|known| known.same)) {
-                Some(generation) => {
+            match on_servers {
+                Some(generation) if result.is_some_and(|known| known.same) => {
                     entry.generation = Some(generation);
                     self.replace_base(&id, Some((generation, export)));
                     self.rejected.remove(&QueuedItem::Export(id.clone()));
                     committed.push((id, ItemState::Committed { generation, revision }));
                 }
-                None => {
+                _ => {
                     // Keeps the generation only if it is above that on the servers.
                     entry.generation =
                         entry.generation.filter(|own| on_servers.is_none_or(|other| *own > other));

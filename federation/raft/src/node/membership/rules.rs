@@ -56,7 +56,7 @@ impl Group {
             records: membership.nodes().map(|(id, record)| (ServerId(*id), record.clone())).collect(),
             matched: replication.filter_map(|(id, at)| Some((ServerId(*id), at.as_ref()?.index))).collect(),
             unreachable,
-            unfinished: configs.last().filter(|_| configs.len() > 1).cloned(),
+            unfinished: if configs.len() > 1 { configs.last().cloned() } else { None },
         }
     }
 

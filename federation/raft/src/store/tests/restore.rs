@@ -10,7 +10,7 @@ use crate::store::open;
 use crate::types::Member;
 
 fn backup_of(clusterset: &str) -> Vec<u8> {
-    let catalog = Catalog::new(1, Metrics::default());
+    let catalog = CatalogStore::new(1, Metrics::default());
     let entry = entry(7);
     let EntryPayload::Normal(batch) = &entry.payload else { panic!("not a batch") };
     catalog.apply([(Revision(7), Some(&**batch))]);

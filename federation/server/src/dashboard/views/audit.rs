@@ -59,7 +59,8 @@ pub(super) fn audit(snapshot: &DashboardSnapshot, query: &Query) -> Audit {
         audit.before(query.before.unwrap_or(u64::MAX)).filter_map(row).take(PAGE + 1).collect();
     let more = rows.len() > PAGE;
     rows.truncate(PAGE);
-    Audit { last: audit.last(), next: rows.last().map(|row| row.number).filter(|_| more), rows }
+    let next = if more { rows.last().map(|row| row.number) } else { None };
+    Audit { last: audit.last(), next, rows }
 }
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ pub(super) struct Map {
     clusters: Vec<ClusterNode>,
     /// What the routes connect.
     between: RouteLevel,
-    flows: Vec<Route>,
+    flows: Vec<PlannedFlow>,
     /// The requested cluster.
     chosen: Option<ClusterDetails>,
 }
@@ -48,7 +48,7 @@ struct ClusterNode {
 
 /// A planned route.
 #[derive(Debug, Serialize, PartialEq, Eq)]
-struct Route {
+struct PlannedFlow {
     from: String,
     to: String,
     /// Number of services.
@@ -78,7 +78,11 @@ struct ClusterDetails {
 
 /// Adds the present calls to the planned routes. Calls on other routes, for example during a failover, get a route without
 /// planned services. `node` maps a cluster to its node on the map; calls within a region are a route from it to itself.
-fn add_traffic(snapshot: &DashboardSnapshot, routes: &mut Vec<Route>, node: impl Fn(&str) -> Option<String>) {
+fn add_traffic(
+    snapshot: &DashboardSnapshot,
+    routes: &mut Vec<PlannedFlow>,
+    node: impl Fn(&str) -> Option<String>,
+) {
     let sums = sums(snapshot, |from, (_, to)| {
         node(from.as_str()).zip(node(to.as_ref().filter(|to| *to != from)?.as_str()))
     });
@@ -108,7 +112,7 @@ pub(super) fn map(snapshot: &DashboardSnapshot) -> Map {
         return Map { between: RouteLevel::Clusters, flows, clusters, chosen: None };
     }
     let name = |region: Option<&Region>| region.map(ToString::to_string).unwrap_or_default();
-    let mut flows: Vec<Route> =
+    let mut flows: Vec<PlannedFlow> =
         routing.by_region().map(|(from, to, services)| new_route(&name(from), &name(to), services)).collect();
     let regions: BTreeMap<&str, String> =
         clusters.iter().map(|node| (node.id.as_str(), node.region.clone().unwrap_or_default())).collect();
@@ -133,7 +137,7 @@ pub(super) fn cluster_map(snapshot: &DashboardSnapshot, id: &ClusterId) -> Optio
         ready: summary.ready,
         total: summary.total,
     };
-    let mut flows: Vec<Route> =
+    let mut flows: Vec<PlannedFlow> =
         cluster_routes.map(|(from, to, services)| cluster_route(snapshot, from, to, services)).collect();
     add_traffic(snapshot, &mut flows, |cluster| Some(cluster.to_owned()));
     flows.retain(|route| [&route.from, &route.to].contains(&&chosen.id));
@@ -153,14 +157,19 @@ fn gateway_text(cluster: &Cluster, gateway: &SocketAddr) -> String {
     }
 }
 
-fn new_route(from: &str, to: &str, services: u32) -> Route {
+fn new_route(from: &str, to: &str, services: u32) -> PlannedFlow {
     let (from, to) = (from.to_owned(), to.to_owned());
-    Route { from, to, services, micros: None, answers: true, calls: 0, failed: 0 }
+    PlannedFlow { from, to, services, micros: None, answers: true, calls: 0, failed: 0 }
 }
 
-fn cluster_route(snapshot: &DashboardSnapshot, from: &ClusterId, to: &ClusterId, services: u32) -> Route {
+fn cluster_route(
+    snapshot: &DashboardSnapshot,
+    from: &ClusterId,
+    to: &ClusterId,
+    services: u32,
+) -> PlannedFlow {
     let link = present(snapshot, from, to).map(|(sample, _)| sample);
-    Route {
+    PlannedFlow {
         micros: link.as_ref().and_then(|link| link.round_trip_micros).map(|[p50, ..]| p50),
         answers: link.is_none_or(|link| link.reachable),
         ..new_route(from.as_str(), to.as_str(), services)

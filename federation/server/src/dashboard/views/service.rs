@@ -96,11 +96,11 @@ struct Exporter {
     end_to_end: bool,
     traffic: Option<u8>,
     /// The first of its listed endpoints. Those that get no traffic come first.
-    endpoints: Vec<Endpoint>,
+    endpoints: Vec<ExportedEndpoint>,
 }
 
 #[derive(Debug, Serialize)]
-struct Endpoint {
+struct ExportedEndpoint {
     /// The hostname of its pod, or its id.
     name: String,
     state: &'static str,
@@ -140,7 +140,7 @@ pub(super) fn service(
         service: id.to_string(),
         host: id.host(),
         revision: snapshot.state.revision().0,
-        vip: vip(snapshot, id).filter(|_| !headless),
+        vip: if headless { None } else { vip(snapshot, id) },
         headless,
         conflicts: import.conflicts.iter().map(conflict).collect(),
         exporters: exports.iter().map(|export| exporter(snapshot, export)).collect(),
@@ -199,10 +199,10 @@ fn exporter(snapshot: &DashboardSnapshot, export: &Export) -> Exporter {
     }
 }
 
-fn endpoints(export: &Export) -> Vec<Endpoint> {
+fn endpoints(export: &Export) -> Vec<ExportedEndpoint> {
     let mut listed: Vec<_> = export.endpoint_list.iter().flat_map(EndpointList::endpoints).collect();
     listed.sort_by_key(|(_, endpoint)| std::cmp::Reverse(endpoint.state));
-    let shown = listed.into_iter().take(MAX_ENDPOINTS).map(|(id, endpoint)| Endpoint {
+    let shown = listed.into_iter().take(MAX_ENDPOINTS).map(|(id, endpoint)| ExportedEndpoint {
         name: endpoint.hostname.as_ref().map_or_else(|| id.to_string(), ToString::to_string),
         state: endpoint.state.as_str(),
         zone: endpoint.zone.clone(),

@@ -26,8 +26,10 @@ impl Versions {
             Command::PutExport { instance, session, export } if export.endpoint_list.is_some() => {
                 let last = self.0.insert(export.service.clone(), Arc::new(export.as_ref().clone()))?;
                 // A patch for an older generation would hide the reason for its rejection.
-                let patch =
-                    ExportPatch::between(&last, export).filter(|_| last.generation < export.generation)?;
+                if export.generation <= last.generation {
+                    return None;
+                }
+                let patch = ExportPatch::between(&last, export)?;
                 let (instance, session) = (instance.clone(), *session);
                 Some(Command::PatchExport { instance, session, base: last.generation, patch: patch.into() })
             }

@@ -62,7 +62,7 @@ async fn audit_log_is_complete_at_every_server_and_can_be_followed() {
         while let Some(record) = records.message().await.unwrap() {
             numbers.push(record.number);
         }
-        (numbers == [4]).then_some(())
+        numbers == [4]
     };
     for server in 0..3 {
         eventually(LONG, async || is_complete(server).await).await.unwrap();

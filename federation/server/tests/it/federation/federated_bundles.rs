@@ -127,7 +127,7 @@ async fn last_valid_bundle_stays_until_replaced_or_relationship_ends() {
                 }
                 _ => false,
             };
-            std::future::ready(found.then_some(()))
+            std::future::ready(found)
         }
     };
     eventually(LONG, seen(3, 1)).await.unwrap();
@@ -142,7 +142,7 @@ async fn last_valid_bundle_stays_until_replaced_or_relationship_ends() {
     };
     let partner_status = eventually(LONG, status_with_problem).await.unwrap();
     assert_eq!(partner_status.endpoint_url, partner.url("/?again"));
-    assert_eq!(seen(3, 1)().await, Some(()));
+    assert!(seen(3, 1)().await);
     assert!(federation.servers[0].metrics.fetch_count("stale_bundle") > 0);
 
     // A bundle without CAs is valid and revokes the domain.
@@ -158,7 +158,7 @@ async fn last_valid_bundle_stays_until_replaced_or_relationship_ends() {
     admin.end_relationship(end.clone()).await.unwrap();
     let is_removed = || {
         let bundle = federation.servers[1].node.read(|state, _| state.bundle(&partner.domain).cloned());
-        std::future::ready(bundle.is_none().then_some(()))
+        std::future::ready(bundle.is_none())
     };
     eventually(LONG, is_removed).await.unwrap();
     assert_eq!(super::reason(&admin.end_relationship(end).await.unwrap_err()), "not_federated");

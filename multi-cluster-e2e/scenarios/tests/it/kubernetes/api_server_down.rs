@@ -50,8 +50,8 @@ async fn agent_starts_from_snapshot_without_api_server() -> anyhow::Result<()> {
     federation.start_agent(west)?;
     federation.wait_ready(&west.lab.agent_name(), west.lab.agent_http).await?;
     let exported = |status: &Value| {
-        let exports = status["exports"].as_array()?;
-        exports.iter().any(|e| e.to_string().contains("echo") && e["state"] == "committed").then_some(())
+        let Some(exports) = status["exports"].as_array() else { return false };
+        exports.iter().any(|e| e.to_string().contains("echo") && e["state"] == "committed")
     };
     federation.wait_status(west, "the agent to export from its snapshot", exported).await?;
     east.wait_import("echo").await?;
@@ -75,7 +75,7 @@ async fn agent_reports_untrusted_api_server_and_recovers() -> anyhow::Result<()>
     federation.start_agent(east)?;
     let reported = |status: &Value| {
         let text = status.to_string().to_lowercase();
-        (text.contains("certificate") || text.contains("ca ")).then_some(())
+        text.contains("certificate") || text.contains("ca ")
     };
     federation.wait_status(east, "the agent to report the certificate", reported).await?;
     federation.kill_agent(east).await?;

@@ -92,7 +92,7 @@ impl KubeCluster {
 
     /// Waits until an object is deleted.
     pub(crate) async fn wait_deleted(&self, kind: Kind, name: &str) -> anyhow::Result<()> {
-        self.objects.wait_until(kind, (DEMO, name), TIMEOUT, |found| found.is_none().then_some(())).await
+        self.objects.wait_deleted(kind, (DEMO, name), TIMEOUT).await
     }
 
     /// Waits until a condition of an export has this status, and returns its reason and message.

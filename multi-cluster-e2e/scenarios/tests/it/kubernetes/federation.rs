@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use federation_client::AdminClient;
+use federation_kit::testing;
 use multi_cluster_e2e_kube::{ApiServer, Options, crds};
 use multi_cluster_e2e_lab::admin;
 use multi_cluster_e2e_lab::binaries::Binaries;
@@ -213,28 +214,28 @@ impl KubeFederation {
         Ok(std::fs::write(self.data_dir(cluster).join(VIEW), view)?)
     }
 
-    /// Waits until `find` returns a value for the `/status` of an agent, and returns it.
-    pub(crate) async fn wait_status<T>(
+    /// Waits until `find` returns `true` or a value for the `/status` of an agent, and returns the value.
+    pub(crate) async fn wait_status<C: testing::Condition>(
         &self,
         cluster: &KubeCluster,
         what: &str,
-        find: impl Fn(&Value) -> Option<T>,
-    ) -> anyhow::Result<T> {
+        find: impl Fn(&Value) -> C,
+    ) -> anyhow::Result<C::Value> {
         self.wait_status_of((&cluster.lab.agent_name(), cluster.lab.agent_http), what, find).await
     }
 
     /// The same for a process with its admin address.
-    pub(crate) async fn wait_status_of<T>(
+    pub(crate) async fn wait_status_of<C: testing::Condition>(
         &self,
         (name, http): (&str, SocketAddr),
         what: &str,
-        find: impl Fn(&Value) -> Option<T>,
-    ) -> anyhow::Result<T> {
+        find: impl Fn(&Value) -> C,
+    ) -> anyhow::Result<C::Value> {
         let check = || async {
             Ok(match self.observer.status(http).await {
-                Ok(status) => {
-                    find(&status).map_or_else(|| Condition::NotMet(status.to_string()), Condition::Met)
-                }
+                Ok(status) => find(&status)
+                    .value()
+                    .map_or_else(|| Condition::NotMet(status.to_string()), Condition::Met),
                 Err(error) => Condition::NotMet(format!("{error:#}")),
             })
         };

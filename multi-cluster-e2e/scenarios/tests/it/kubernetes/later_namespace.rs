@@ -1,7 +1,6 @@
 //! The importing cluster creates the namespace after the export, and deletes it again.
 
 use multi_cluster_e2e_kube::Kind;
-use serde_json::Value;
 
 use super::federation::{DEMO, KubeFederation, TIMEOUT};
 
@@ -9,9 +8,8 @@ use super::federation::{DEMO, KubeFederation, TIMEOUT};
 async fn import_follows_its_namespace_and_never_blocks_deletion() -> anyhow::Result<()> {
     let federation = KubeFederation::start().await?;
     let (east, west) = (federation.east(), federation.west());
-    let deleted = |found: Option<&Value>| found.is_none().then_some(());
     east.objects.delete(Kind::NAMESPACE, "", DEMO).await?;
-    east.objects.wait_until(Kind::NAMESPACE, ("", DEMO), TIMEOUT, deleted).await?;
+    east.objects.wait_deleted(Kind::NAMESPACE, ("", DEMO), TIMEOUT).await?;
     west.create_service("echo").await?;
     west.export("echo").await?;
     // When west has its own import, east knows the export too.
@@ -22,7 +20,7 @@ async fn import_follows_its_namespace_and_never_blocks_deletion() -> anyhow::Res
     east.wait_import("echo").await?;
     // The agent sets no finalizers, and creates nothing in a namespace that is being deleted.
     east.objects.delete(Kind::NAMESPACE, "", DEMO).await?;
-    east.objects.wait_until(Kind::NAMESPACE, ("", DEMO), TIMEOUT, deleted).await?;
+    east.objects.wait_deleted(Kind::NAMESPACE, ("", DEMO), TIMEOUT).await?;
     east.objects.create_namespace(DEMO).await?;
     east.wait_import("echo").await?;
     federation.stop().await

@@ -46,7 +46,7 @@ async fn unmanaged_imports_are_reported_and_not_changed() -> anyhow::Result<()> 
     let before = east.objects.apply(unmanaged).await?;
     west.create_service("echo").await?;
     west.export("echo").await?;
-    let reported = |status: &Value| status["kubernetes"].to_string().contains("demo/echo").then_some(());
+    let reported = |status: &Value| status["kubernetes"].to_string().contains("demo/echo");
     federation.wait_status(east, "the agent to report the unmanaged import", reported).await?;
     let after = east.objects.get(Kind::SERVICE_IMPORT, DEMO, "echo").await?.unwrap_or_default();
     assert_eq!(

@@ -12,7 +12,7 @@ async fn crds_can_be_installed_removed_and_reinstalled() -> anyhow::Result<()> {
     let federation = KubeFederation::without_agents(Crds::MissingInWest).await?;
     federation.start_agents().await?;
     let (east, west) = (federation.east(), federation.west());
-    let reported = |status: &Value| status.to_string().contains("multicluster.x-k8s.io").then_some(());
+    let reported = |status: &Value| status.to_string().contains("multicluster.x-k8s.io");
     federation.wait_status(west, "the agent to report the missing CRDs", reported).await?;
 
     west.api.install_crds(&crds::ours()?).await?;
@@ -23,7 +23,7 @@ async fn crds_can_be_installed_removed_and_reinstalled() -> anyhow::Result<()> {
 
     // Without the CRD, east has no imports, but still exports.
     east.objects.delete(Kind::CRD, "", IMPORTS).await?;
-    east.objects.wait_until(Kind::CRD, ("", IMPORTS), TIMEOUT, |found| found.is_none().then_some(())).await?;
+    east.objects.wait_deleted(Kind::CRD, ("", IMPORTS), TIMEOUT).await?;
     east.create_service("second").await?;
     east.export("second").await?;
     west.wait_import("second").await?;

@@ -67,7 +67,7 @@ async fn export_completely(federation: &KubeFederation, name: &str) -> anyhow::R
         cluster.wait_derived_service(vip.as_str().unwrap_or_default(), name).await?;
         let idle = |status: &Value| {
             let controller = &status["kubernetes"]["controller"]["status"];
-            (controller["pending"] == 0 && controller["in_flight"] == 0).then_some(())
+            controller["pending"] == 0 && controller["in_flight"] == 0
         };
         federation.wait_status(cluster, "the controller to be idle", idle).await?;
     }

@@ -14,8 +14,7 @@ async fn agent_works_without_permission_for_one_kind() -> anyhow::Result<()> {
     west.create_service("echo").await?;
     west.export("echo").await?;
     east.wait_import("echo").await?;
-    let reported =
-        |status: &Value| status["kubernetes"].to_string().contains("clusterproperties").then_some(());
+    let reported = |status: &Value| status["kubernetes"].to_string().contains("clusterproperties");
     federation.wait_status(east, "the agent to report the missing permission", reported).await?;
     assert!(east.objects.list(Kind::CLUSTER_PROPERTY, "", "").await?.is_empty());
     let missing = missing_rules(&federation).await?;

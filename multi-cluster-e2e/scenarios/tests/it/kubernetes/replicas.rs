@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use federation_api::federation::RotateRequest;
+use federation_kit::testing::Condition;
 use multi_cluster_e2e_kube::Kind;
 use serde_json::{Value, json};
 
@@ -34,7 +35,11 @@ impl Replicas {
     }
 
     /// Waits until `find` returns a value for the status of each replica.
-    async fn wait_all<T>(&self, what: &str, find: impl Fn(&Value) -> Option<T>) -> anyhow::Result<Vec<T>> {
+    async fn wait_all<C: Condition>(
+        &self,
+        what: &str,
+        find: impl Fn(&Value) -> C,
+    ) -> anyhow::Result<Vec<C::Value>> {
         let mut found = Vec::new();
         for (name, http) in &self.running {
             found.push(self.federation.wait_status_of((name, *http), what, &find).await?);
@@ -46,7 +51,7 @@ impl Replicas {
     async fn leader(&self) -> anyhow::Result<usize> {
         let index = |status: &Value| {
             let index = self.running.iter().position(|(name, _)| status["replica"]["leader"] == *name);
-            index.filter(|_| status["replica"]["reaches_leader"] == true)
+            if status["replica"]["reaches_leader"] == true { index } else { None }
         };
         let leaders = self.wait_all("a leader", index).await?;
         assert!(leaders.iter().all(|leader| *leader == leaders[0]), "{leaders:?}");
@@ -82,7 +87,7 @@ async fn replicas_take_over_and_start_without_federation_servers() -> anyhow::Re
         west.wait_import(service).await?;
         east.wait_condition(service, "Ready", "True").await?;
     }
-    let has_imports = |status: &Value| (status["imports"].as_array()?.len() == 2).then_some(());
+    let has_imports = |status: &Value| status["imports"].as_array().is_some_and(|imports| imports.len() == 2);
     replicas.wait_all("both imports", has_imports).await?;
 
     replicas.federation.kill_server().await?;
@@ -94,11 +99,7 @@ async fn replicas_take_over_and_start_without_federation_servers() -> anyhow::Re
     for (name, http) in &replicas.running {
         replicas.federation.wait_ready(name, *http).await?;
     }
-    replicas
-        .wait_all("the stored imports", |status| {
-            (status["imports"][0]["service"] == "demo/first").then_some(())
-        })
-        .await?;
+    replicas.wait_all("the stored imports", |status| status["imports"][0]["service"] == "demo/first").await?;
     assert_eq!(replicas.identity().await?, identity);
     replicas.federation.stop().await
 }
@@ -123,13 +124,11 @@ async fn ca_rotation_continues_with_each_new_leader() -> anyhow::Result<()> {
     assert_eq!(incoming[0], incoming[1]);
     // A new leader confirms the steps up to this one in a row.
     replicas.replace_leader(false).await?;
-    replicas
-        .wait_all("the step retiring", |status| (status["trust"]["rotation"] == "retiring").then_some(()))
-        .await?;
+    replicas.wait_all("the step retiring", |status| status["trust"]["rotation"] == "retiring").await?;
     replicas.replace_leader(false).await?;
     let is_finished = |status: &Value| {
         let trust = &status["trust"];
-        (trust["incoming"].is_null() && trust["signs"] == incoming[0]).then_some(())
+        trust["incoming"].is_null() && trust["signs"] == incoming[0]
     };
     replicas.wait_all("the end of the rotation", is_finished).await?;
     replicas.federation.stop().await
@@ -150,7 +149,7 @@ async fn no_replica_leads_beside_an_earlier_release_and_the_leader_outlasts_the_
         .await?;
     let replicas = Replicas::start(federation).await?;
     let east = replicas.federation.east();
-    replicas.wait_all("the objects", |status| (status["source"]["loaded"] == true).then_some(())).await?;
+    replicas.wait_all("the objects", |status| status["source"]["loaded"] == true).await?;
     east.create_service("echo").await?;
     east.export("echo").await?;
     replicas.wait_all("the export", |status| status["exports"].get(0).map(drop)).await?;
@@ -163,9 +162,8 @@ async fn no_replica_leads_beside_an_earlier_release_and_the_leader_outlasts_the_
     let (name, http) = &replicas.running[replicas.leader().await?];
     east.api.stop_api().await?;
     let unconfirmed = |status: &Value| {
-        status["upstream"]["lease"]["until_unix_millis"]
-            .as_u64()
-            .filter(|_| status["replica"]["role"] == "unconfirmed_leader")
+        let until = status["upstream"]["lease"]["until_unix_millis"].as_u64();
+        if status["replica"]["role"] == "unconfirmed_leader" { until } else { None }
     };
     let until =
         replicas.federation.wait_status_of((name, *http), "the end of its writes", unconfirmed).await?;

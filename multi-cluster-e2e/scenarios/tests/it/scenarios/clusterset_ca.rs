@@ -9,7 +9,7 @@ use federation_trust::{DomainCa, Identity, Lifetime, PrivateKey, csr};
 use multi_cluster_e2e_lab::ca::{issue, write_secret};
 use multi_cluster_e2e_lab::lab::Lab;
 use multi_cluster_e2e_lab::wait::{Condition, wait_until};
-use multi_cluster_e2e_scenarios::{TIMEOUT, run_isthmus, start_small_lab, wait_status};
+use multi_cluster_e2e_scenarios::{TIMEOUT, run_isthmus, start_small_lab, wait_status_matches};
 use serde_json::Value;
 
 const DAY: Duration = Duration::from_secs(86_400);
@@ -90,15 +90,16 @@ async fn agent_returns_with_an_expired_certificate_of_a_rotated_ca_unless_it_is_
     }
 
     return_after(&lab, &ca, 30 * DAY).await?;
-    let is_registered =
-        |status: &Value| (status["upstream"]["registration"]["state"] == "committed").then_some(());
-    wait_status(&lab, west.agent_http, "the agent to register again", is_registered).await?;
+    let is_registered = |status: &Value| status["upstream"]["registration"]["state"] == "committed";
+    wait_status_matches(&lab, west.agent_http, "the agent to register again", is_registered).await?;
 
     return_after(&lab, &ca, 91 * DAY).await?;
     let needs_token = |status: &Value| {
-        status["upstream"]["problem"].as_str()?.contains("has expired; create a token").then_some(())
+        status["upstream"]["problem"]
+            .as_str()
+            .is_some_and(|problem| problem.contains("has expired; create a token"))
     };
-    wait_status(&lab, west.agent_http, "the agent to need a new token", needs_token).await?;
+    wait_status_matches(&lab, west.agent_http, "the agent to need a new token", needs_token).await?;
 
     let revoked =
         run_isthmus(&lab, &["trust", "revoke", &agent_id(clusterset, &west.id).to_string()]).await?;

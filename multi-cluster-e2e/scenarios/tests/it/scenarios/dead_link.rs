@@ -6,7 +6,7 @@ use multi_cluster_e2e_lab::wan::LinkStatus;
 use multi_cluster_e2e_scenarios::failover::{
     Proxy, set_link, start_clients, start_two_exporters, unanswered, wait_all_answered_by, wait_answered_by,
 };
-use multi_cluster_e2e_scenarios::wait_status;
+use multi_cluster_e2e_scenarios::wait_status_matches;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_avoid_a_dead_link_until_it_recovers() -> anyhow::Result<()> {
@@ -19,9 +19,9 @@ async fn requests_avoid_a_dead_link_until_it_recovers() -> anyhow::Result<()> {
         wait_all_answered_by(journal, "south").await?;
     }
     let gateway = lab.cluster("east")?.gateway_http;
-    wait_status(&lab, gateway, "the gateway to report the ejected cluster", |status| {
-        let ejected = status["avoided"].as_array()?;
-        ejected.iter().any(|target| target["because"] == "silent").then_some(())
+    wait_status_matches(&lab, gateway, "the gateway to report the ejected cluster", |status| {
+        let Some(ejected) = status["avoided"].as_array() else { return false };
+        ejected.iter().any(|target| target["because"] == "silent")
     })
     .await?;
     set_link(&lab, ["east", "west"], LinkStatus::Up)?;

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use agent_xds::bootstrap::Protocol;
+use agent_xds::bootstrap::XdsProtocol;
 use agent_xds::{Inbound, NodeMeta};
 use multi_cluster_e2e_lab::client::mtls::MtlsClient;
 use multi_cluster_e2e_lab::envoy::{self, EnvoySpec};
@@ -44,7 +44,7 @@ async fn export(lab: &Lab, number: u8, service: &str, account: &str, scope: Expo
     envoy::start(
         lab,
         west,
-        EnvoySpec { name: format!("{name}-proxy"), admin, meta, protocol: Protocol::Sotw },
+        EnvoySpec { name: format!("{name}-proxy"), admin, meta, protocol: XdsProtocol::Sotw },
     )?;
 
     let entry = PodEntry { name: service.to_owned(), address: proxy, ready: true };

@@ -26,8 +26,10 @@ async fn open_connections(lab: &Lab) -> anyhow::Result<Load> {
 async fn wait_closed(load: &Load, start: Instant) -> anyhow::Result<Duration> {
     let check = || async {
         let result = load.result();
-        let last = result.last_drop.filter(|_| result.dropped >= u64::from(CONNECTIONS));
-        Ok(last.map_or_else(|| Condition::NotMet(format!("{} closed", result.dropped)), Condition::Met))
+        Ok(match result.last_drop {
+            Some(last) if result.dropped >= u64::from(CONNECTIONS) => Condition::Met(last),
+            _ => Condition::NotMet(format!("{} closed", result.dropped)),
+        })
     };
     Ok(wait_until("all connections to be closed", TIMEOUT, check).await?.0 - start)
 }

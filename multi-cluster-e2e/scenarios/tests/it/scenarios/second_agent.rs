@@ -8,7 +8,9 @@ use multi_cluster_e2e_lab::ports::{PortChoice, Ports};
 use multi_cluster_e2e_lab::render::agent::agent_toml;
 use multi_cluster_e2e_lab::topology::LabCluster;
 use multi_cluster_e2e_lab::wait::{Condition, wait_until};
-use multi_cluster_e2e_scenarios::{TIMEOUT, answering_cluster, run_isthmus, start_small_lab, wait_status};
+use multi_cluster_e2e_scenarios::{
+    TIMEOUT, answering_cluster, run_isthmus, start_small_lab, wait_status_matches,
+};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn second_agent_is_refused_until_the_cluster_is_removed() -> anyhow::Result<()> {
@@ -39,9 +41,8 @@ async fn second_agent_is_refused_until_the_cluster_is_removed() -> anyhow::Resul
     let args = vec![OsString::from("--config"), dir.join("agent.toml").into()];
     lab.launch("west-agent-2", lab.binaries().program("isthmus-agent")?, args)?;
 
-    let refused =
-        |status: &serde_json::Value| status.to_string().contains("held by another agent").then_some(());
-    wait_status(&lab, second.agent_http, "the second agent to report the refusal", refused).await?;
+    let refused = |status: &serde_json::Value| status.to_string().contains("held by another agent");
+    wait_status_matches(&lab, second.agent_http, "the second agent to report the refusal", refused).await?;
     assert_eq!(answering_cluster(&lab, "east", "echo").await?, "west", "the first agent was affected");
 
     lab.stop(&west.agent_name(), true).await?;
@@ -61,9 +62,9 @@ async fn second_agent_is_refused_until_the_cluster_is_removed() -> anyhow::Resul
     std::fs::write(dir.join("join-token"), token.stdout.trim())?;
     lab.start("west-agent-2").await?;
     let committed = |status: &serde_json::Value| {
-        let exports = status["exports"].as_array()?;
-        (!exports.is_empty() && exports.iter().all(|e| e["state"] == "committed")).then_some(())
+        let Some(exports) = status["exports"].as_array() else { return false };
+        !exports.is_empty() && exports.iter().all(|e| e["state"] == "committed")
     };
-    wait_status(&lab, second.agent_http, "the second agent to take over", committed).await?;
+    wait_status_matches(&lab, second.agent_http, "the second agent to take over", committed).await?;
     lab.down().await
 }

@@ -20,11 +20,11 @@ pub(super) struct ClientRouting {
     /// The scope of the failover policy in use; absent: defaults.
     policy: Option<String>,
     /// Best first; empty if the service is not exported to these clusters.
-    pub(super) places: Vec<Target>,
+    pub(super) places: Vec<ExporterShare>,
 }
 
 #[derive(Debug, Serialize)]
-pub(super) struct Target {
+pub(super) struct ExporterShare {
     pub(super) cluster: String,
     /// Share of the requests, in thousandths.
     pub(super) share: u32,
@@ -37,7 +37,8 @@ pub(super) struct Target {
 impl ClientRouting {
     /// Merges a client cluster with the same routing, whatever its latency. Returns whether it was merged.
     pub(super) fn merge(&mut self, other: &mut Self) -> bool {
-        let key = |target: &Target| (target.cluster.clone(), target.share, target.tier, target.why.clone());
+        let key =
+            |target: &ExporterShare| (target.cluster.clone(), target.share, target.tier, target.why.clone());
         let same = self.places.iter().map(key).eq(other.places.iter().map(key));
         if !same || self.policy != other.policy {
             return false;
@@ -91,7 +92,7 @@ pub(super) fn routing(
     let target = |target: RankedExporter| {
         let traffic =
             snapshot.clusters.get(&target.cluster).map(|cluster| cluster.traffic).unwrap_or_default();
-        Target {
+        ExporterShare {
             why: reported_status::describe_rank(&target, traffic, snapshot.now),
             far: target.round_trip.map(|round_trip| [round_trip.micros(); 2]),
             cluster: target.cluster.to_string(),
