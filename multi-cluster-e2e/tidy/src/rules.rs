@@ -3,6 +3,7 @@
 pub mod banned_attributes;
 pub mod crate_edges;
 pub mod crate_manifests;
+pub mod disguised_conditions;
 pub mod document_links;
 pub mod machine_paths;
 pub mod no_planted_defects;

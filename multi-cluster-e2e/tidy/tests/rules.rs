@@ -6,8 +6,8 @@ use std::os::unix::fs::PermissionsExt;
 use multi_cluster_e2e_tidy::Problem;
 use multi_cluster_e2e_tidy::repository::{self, TextFile};
 use multi_cluster_e2e_tidy::rules::{
-    banned_attributes, crate_edges, crate_manifests, document_links, machine_paths, no_planted_defects,
-    plain_words, pure_crates, required_files, source_files, specified_tests, test_sleeps,
+    banned_attributes, crate_edges, crate_manifests, disguised_conditions, document_links, machine_paths,
+    no_planted_defects, plain_words, pure_crates, required_files, source_files, specified_tests, test_sleeps,
 };
 use multi_cluster_e2e_tidy::workspace::{self, Member};
 
@@ -53,6 +53,11 @@ fn source_files_are_short_and_named_after_their_module() {
 #[test]
 fn banned_attributes_are_not_used() {
     assert_none(&banned_attributes::problems(&files()));
+}
+
+#[test]
+fn conditions_are_not_disguised() {
+    assert_none(&disguised_conditions::problems(&files()));
 }
 
 #[test]
