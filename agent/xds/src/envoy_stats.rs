@@ -11,7 +11,7 @@ use agent_envoy_api::envoy::service::metrics::v3::metrics_service_server::Metric
 use agent_envoy_api::envoy::service::metrics::v3::{StreamMetricsMessage, StreamMetricsResponse};
 use agent_envoy_api::io::prometheus::client::MetricFamily;
 use federation_model::ClusterId;
-use federation_model::edge::{Edge, Protocol, Security, WorkloadId};
+use federation_model::edge::{Edge, Security, TrafficProtocol, WorkloadId};
 use federation_model::traffic::{ImportKey, TrafficKey, TrafficReport, TrafficStats};
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
@@ -98,6 +98,6 @@ impl EnvoyStats {
 }
 
 fn edge_to_import(source: &WorkloadId, import: &ImportKey, stats: &TrafficStats) -> Edge {
-    let protocol = if stats.requests > 0 { Protocol::Http } else { Protocol::Tcp };
+    let protocol = if stats.requests > 0 { TrafficProtocol::Http } else { TrafficProtocol::Tcp };
     Edge { security: Security::Unknown, ..Edge::to_import(source.clone(), import, protocol) }
 }

@@ -15,7 +15,7 @@ use east_west_gateway_route::health::Failure;
 use east_west_gateway_route::timing::MIN_ATTEMPT_DELAY;
 use federation_kit::exit::chain;
 use federation_kit::tasks::Tasks;
-use federation_model::edge::{Edge, Protocol, WorkloadId};
+use federation_model::edge::{Edge, TrafficProtocol, WorkloadId};
 use federation_model::traffic::TrafficKey;
 use federation_model::{ClusterId, ServiceId};
 use federation_trust::{BundleSet, SharedBundles, SharedIdentity};
@@ -167,7 +167,7 @@ impl ProxyState {
         &self,
         service: &ServiceId,
         target: Option<&ClusterId>,
-        protocol: Protocol,
+        protocol: TrafficProtocol,
     ) -> TrafficKey {
         let client = WorkloadId::unknown(self.current().map(|applied| applied.config.trust.cluster.clone()));
         let import = (service.clone(), target.cloned());

@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use agent_api::gateway::CalledRequest;
 use agent_data_plane::workload_info::WorkloadInfo;
 use east_west_gateway_data_path::traffic::{REPORT_INTERVAL, TrafficRecorder};
-use federation_model::edge::{Edge, Name, Protocol, Security, WorkloadId, is_reported_by_client};
+use federation_model::edge::{Edge, Name, Security, TrafficProtocol, WorkloadId, is_reported_by_client};
 use federation_model::traffic::TrafficKey;
 
 use crate::agent::Client;
@@ -42,7 +42,7 @@ pub(crate) fn key(
         Security::Unknown
     };
     let host = Name::new(service.as_ref().map_or("", |(_, host)| host));
-    let edge = Edge { source, host, destination, protocol: Protocol::Tcp, security };
+    let edge = Edge { source, host, destination, protocol: TrafficProtocol::Tcp, security };
     let import = if inbound.is_none() { edge.import() } else { None };
     Some(TrafficKey { import, edge: Some(edge.into()) })
 }

@@ -23,7 +23,7 @@ pub struct Edge {
     /// The server.
     pub destination: WorkloadId,
     /// The protocol that the reporting proxy parsed.
-    pub protocol: Protocol,
+    pub protocol: TrafficProtocol,
     /// Which part of the path has mTLS.
     pub security: Security,
 }
@@ -46,7 +46,7 @@ pub struct Name<const MAX: usize>(SmolStr);
 /// The protocol of an edge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Protocol {
+pub enum TrafficProtocol {
     /// Counted in requests.
     Http,
     /// Counted in requests.
@@ -109,7 +109,7 @@ impl Security {
 
 impl Edge {
     /// For a proxy that knows only the cluster of the server. The security is that of an east-west gateway.
-    pub fn to_import(source: WorkloadId, (service, target): &ImportKey, protocol: Protocol) -> Self {
+    pub fn to_import(source: WorkloadId, (service, target): &ImportKey, protocol: TrafficProtocol) -> Self {
         let security = match target {
             None => Security::Unknown,
             Some(_) if *target == source.cluster => Security::Plaintext,

@@ -10,7 +10,7 @@ use serde::Serialize;
 use self::node::Grouper;
 pub use self::node::{Grouping, Node, NodeKind};
 pub use self::time_range::TimeRange;
-use crate::edge::{Edge, Protocol, Security};
+use crate::edge::{Edge, Security, TrafficProtocol};
 use crate::ids::ClusterId;
 use crate::traffic::{Figures, Rates, TrafficReport, TrafficStats};
 
@@ -42,7 +42,7 @@ pub struct Traffic {
     #[serde(flatten, serialize_with = "serialize_figures")]
     rates: Rates,
     /// All their protocols.
-    pub protocols: BTreeSet<Protocol>,
+    pub protocols: BTreeSet<TrafficProtocol>,
     /// The weakest of all edges.
     pub security: Security,
     /// Whether any edge is between two clusters.

@@ -141,7 +141,7 @@ pub fn edge(source: &str, host: &str, destination: &str) -> Edge {
         source,
         host: Name::new(host),
         destination,
-        protocol: edge::Protocol::Http,
+        protocol: edge::TrafficProtocol::Http,
         security: Security::Mtls,
     }
 }

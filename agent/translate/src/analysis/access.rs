@@ -11,7 +11,6 @@ use agent_policy::{
 use federation_model::AppProtocol;
 use k8s_openapi::api::core::v1::Service;
 
-use super::inventory::KnownPod;
 use super::root_namespace::selects_istio_gateway;
 use super::{Checker, list};
 use crate::workloads::peer_authentication::PeerPolicies;
@@ -62,12 +61,12 @@ impl Checker<'_> {
     /// Labels that no pod has.
     pub(super) fn selection(&mut self, selector: &BTreeMap<String, String>) {
         let Some(pods) = self.inventory.pods.as_ref() else { return };
-        let selects = |pod: &KnownPod| {
-            self.reaches(self.key, pod.namespace.as_str()) && matches_labels(selector, &pod.labels)
-        };
+        let selects_pod = pods.iter().any(|(namespace, labels)| {
+            self.reaches(self.key, namespace.as_str()) && matches_labels(selector, labels)
+        });
         let is_for_gateway = selector.keys().any(|key| key.ends_with("/gateway-name"))
             || selects_istio_gateway(self.objects, &Selection::Pods(selector.clone()));
-        if !selector.is_empty() && !pods.iter().any(selects) && !is_for_gateway {
+        if !selector.is_empty() && !selects_pod && !is_for_gateway {
             let message = "no pod with a sidecar has these labels; correct them, or remove the resource";
             let field = FieldPath::of(&["spec", "selector"]);
             self.warn(Reason::SelectsNothing, field, message);
@@ -82,9 +81,9 @@ impl Checker<'_> {
         });
         for identity in identities.flatten() {
             let account = |namespace: &str, name: &str| {
-                let pods = self.inventory.pods.as_ref()?;
+                let accounts = self.inventory.accounts.as_ref()?;
                 let is_used =
-                    pods.iter().any(|pod| pod.namespace.as_str() == namespace && pod.account == name);
+                    accounts.iter().any(|known| (known.0.as_str(), known.1.as_str()) == (namespace, name));
                 (!is_used)
                     .then(|| format!("no pod with a sidecar uses the service account {namespace}/{name}"))
             };

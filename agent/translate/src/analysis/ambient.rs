@@ -12,14 +12,13 @@ impl Checker<'_> {
     fn needs_http(&mut self, selection: &Selection, effect: &str) {
         let Selection::Pods(selector) = selection else { return };
         let mut pods = self.inventory.ambient.iter();
-        if let Some(pod) = pods.find(|pod| {
-            self.reaches(self.key, pod.namespace.as_str())
-                && matches_labels(selector, &pod.labels)
-                && !pod.labels.contains_key(USE_WAYPOINT)
+        if let Some((namespace, _)) = pods.find(|(namespace, labels)| {
+            self.reaches(self.key, namespace.as_str())
+                && matches_labels(selector, labels)
+                && !labels.contains_key(USE_WAYPOINT)
         }) {
             let message = format!(
-                "selects ambient pods in {}, whose node proxy does not read HTTP: it denies {effect}; give these pods a waypoint or a sidecar",
-                pod.namespace
+                "selects ambient pods in {namespace}, whose node proxy does not read HTTP: it denies {effect}; give these pods a waypoint or a sidecar"
             );
             self.warn(Reason::NotHttp, FieldPath::of(&["spec"]), message);
         }

@@ -22,10 +22,12 @@ pub struct Inventory {
     pub(super) catalog: Arc<Catalog>,
     /// The labels of the ready endpoints of each Service; empty for those without a sidecar.
     pub(super) endpoints: BTreeMap<ServiceId, Vec<Labels>>,
-    /// The pods with a sidecar, and those of gateways.
-    pub(super) pods: Option<BTreeSet<KnownPod>>,
-    /// The pods in ambient mode.
-    pub(super) ambient: BTreeSet<KnownPod>,
+    /// The namespaces and labels of pods with a sidecar, and of gateways. Unlike workloads, they outlast a rollout, so it starts no analysis.
+    pub(super) pods: Option<BTreeSet<(Namespace, Labels)>>,
+    /// The service accounts of these pods.
+    pub(super) accounts: Option<BTreeSet<(Namespace, String)>>,
+    /// The namespaces and labels of ambient pods.
+    pub(super) ambient: BTreeSet<(Namespace, Labels)>,
     /// The trust domains of the clusterset, and federated ones.
     pub(super) trust_domains: Option<BTreeSet<TrustDomain>>,
     /// The providers of `CUSTOM` policies.
@@ -34,15 +36,6 @@ pub struct Inventory {
     pub(super) telemetry: Option<Arc<Providers>>,
     /// Why the Secrets of DestinationRules cannot be used, by their names.
     pub(super) secret_errors: BTreeMap<String, String>,
-}
-
-/// A pod, as far as policies refer to it.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct KnownPod {
-    pub(super) namespace: Namespace,
-    /// Its service account.
-    pub(super) account: String,
-    pub(super) labels: Labels,
 }
 
 impl Inventory {
@@ -77,7 +70,7 @@ impl Inventory {
     /// For files, which declare no pods.
     #[must_use]
     pub fn without_pods(self) -> Self {
-        Self { pods: None, ..self }
+        Self { pods: None, accounts: None, ..self }
     }
 
     fn with_pods(catalog: Arc<Catalog>, mesh: &MeshObjects) -> Self {
@@ -92,16 +85,14 @@ impl Inventory {
                 addresses.iter().map(|address| labels.get(address).cloned().unwrap_or_default()).collect(),
             )
         });
-        let pod = |pod: &Arc<MeshPod>| KnownPod {
-            namespace: pod.namespace.clone(),
-            account: pod.service_account.clone(),
-            labels: Arc::clone(&pod.labels),
-        };
+        let pods = || mesh.pods.values().chain(mesh.gateway_pods());
+        let selectable = |pod: &Arc<MeshPod>| (pod.namespace.clone(), Arc::clone(&pod.labels));
         Self {
             catalog,
             endpoints: endpoints.collect(),
-            ambient: mesh.ambient.values().map(pod).collect(),
-            pods: Some(mesh.pods.values().chain(mesh.gateway_pods()).map(pod).collect()),
+            ambient: mesh.ambient.values().map(selectable).collect(),
+            pods: Some(pods().map(selectable).collect()),
+            accounts: Some(pods().map(|pod| (pod.namespace.clone(), pod.service_account.clone())).collect()),
             ..Self::default()
         }
     }

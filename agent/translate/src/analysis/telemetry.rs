@@ -20,8 +20,12 @@ impl Checker<'_> {
 
     /// Only one resource of each level applies to a workload.
     fn older_telemetry(&mut self, telemetry: &Telemetry) {
-        let pods =
-            self.inventory.pods.iter().flatten().filter(|pod| *pod.namespace.as_str() == *self.key.namespace);
+        let pods = self
+            .inventory
+            .pods
+            .iter()
+            .flatten()
+            .filter(|(namespace, _)| *namespace.as_str() == *self.key.namespace);
         let overlaps = |other: &Telemetry| match (&telemetry.selection, &other.selection) {
             (Selection::Gateways(one), Selection::Gateways(other)) => {
                 one.iter().any(|name| other.contains(name))
@@ -30,7 +34,7 @@ impl Checker<'_> {
                 one == other
                     || pods
                         .clone()
-                        .any(|pod| matches_labels(one, &pod.labels) && matches_labels(other, &pod.labels))
+                        .any(|(_, labels)| matches_labels(one, labels) && matches_labels(other, labels))
             }
             _ => false,
         };

@@ -6,7 +6,7 @@ use agent_data_plane::workload_info::WorkloadInfo;
 use agent_envoy_api::io::prometheus::client::{Metric, MetricFamily};
 use agent_ir::Clusterset;
 use federation_model::SpiffeId;
-use federation_model::edge::{Edge, Name, Protocol, Security, WorkloadId, is_reported_by_client};
+use federation_model::edge::{Edge, Name, Security, TrafficProtocol, WorkloadId, is_reported_by_client};
 use federation_model::traffic::failure::{NO_RESPONSE, is_failed_request};
 use federation_model::traffic::{Edges, TrafficKey, TrafficReport, TrafficStats};
 
@@ -128,9 +128,9 @@ impl Key<'_> {
             peer => Security::with_peer(peer.as_ref(), &config.trust.trust_domain),
         };
         let protocol = match self.grpc_status {
-            _ if is_tcp => Protocol::Tcp,
-            None => Protocol::Http,
-            Some(_) => Protocol::Grpc,
+            _ if is_tcp => TrafficProtocol::Tcp,
+            None => TrafficProtocol::Http,
+            Some(_) => TrafficProtocol::Grpc,
         };
         let (source, destination) =
             if self.is_source { (local.clone(), peer) } else { (peer, local.clone()) };

@@ -24,7 +24,7 @@ use federation_model::AppProtocol;
 use lds::listener_filter_chain_match_predicate::{MatchSet, Rule as PortRule};
 use rds::route_action::ClusterSpecifier;
 
-use super::destination::{Protocol, Unknown};
+use super::destination::{ChainSelection, Unknown};
 use super::{destination, external};
 use crate::common::listener::{
     REFUSED, any_address, chain, filter, forward_to, listener_filter, refuse, tcp_proxy as forward,
@@ -65,7 +65,7 @@ const SERVER_FIRST: [u16; 9] = [21, 22, 25, 110, 143, 587, 3306, 4222, 33060];
 /// The listener for connections of the application. `ports` are the services of the mesh, and `pods` the ranges of its
 /// pods.
 pub(crate) fn outbound(
-    ports: &[(SocketAddr, Protocol)],
+    ports: &[(SocketAddr, ChainSelection)],
     pods: &BTreeSet<(IpAddr, u32)>,
     unknown: &Unknown,
     others: OutboundTrafficPolicy,

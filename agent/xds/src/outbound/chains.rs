@@ -9,7 +9,7 @@ use agent_ir::{EgressScope, ExternalPort, Ir};
 use agent_policy::{Hostname, Resolution};
 use federation_model::AppProtocol;
 
-use super::destination::{Protocol, Unknown};
+use super::destination::{ChainSelection, Unknown};
 use super::{capture, external};
 
 const ALL_ADDRESSES: [(IpAddr, u8); 2] =
@@ -27,26 +27,26 @@ pub(super) fn destinations(
     ir: &Ir,
     scope: &EgressScope,
     external: &[&ExternalPort],
-) -> (Vec<(SocketAddr, Protocol)>, Unknown) {
+) -> (Vec<(SocketAddr, ChainSelection)>, Unknown) {
     let (mut known, mut unknown) = (BTreeMap::new(), Unknown::default());
     for (id, app, entry) in
         ir.catalog.ports().filter(|(id, ..)| scope.includes(id, &id.port.service.namespace))
     {
         known.extend(entry.addresses.iter().map(|address| {
-            (SocketAddr::new(*address, id.port.port.get()), Protocol::new(entry.spans_clusters, app))
+            (SocketAddr::new(*address, id.port.port.get()), ChainSelection::new(entry.spans_clusters, app))
         }));
     }
     let mut oldest_first = external.to_vec();
     oldest_first.sort_by_key(|port| &port.host.entry.created);
     for external @ ExternalPort { host, port, .. } in oldest_first {
-        let (number, mut protocol) = (port.number.get(), Protocol::new(false, port.app));
+        let (number, mut protocol) = (port.number.get(), ChainSelection::new(false, port.app));
         let has_routes = scope.streams(external).next().is_some();
         if port.app != AppProtocol::Tcp {
             unknown.http.insert(number);
         } else if port.tls {
             unknown.tls.insert(number);
             if has_routes {
-                protocol = Protocol::Declared(external::TLS.into());
+                protocol = ChainSelection::Declared(external::TLS.into());
             }
         } else if let Some(chain) = tcp_chain(scope, external) {
             let ranges = if host.entry.addresses.is_empty() {
@@ -58,7 +58,7 @@ pub(super) fn destinations(
                 unknown.ranges.entry(number).or_default().entry(*range).or_insert_with(|| chain.name.clone());
             }
             if has_routes {
-                protocol = Protocol::Declared(chain.name.clone().into());
+                protocol = ChainSelection::Declared(chain.name.clone().into());
             }
             unknown.chains.insert(chain.name.clone(), chain);
         }

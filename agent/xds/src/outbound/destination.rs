@@ -26,18 +26,18 @@ pub(crate) const TCP: &str = "tcp";
 pub(crate) const IMPORTED_TCP: &str = "imported_tcp";
 
 /// The protocols of a service by port.
-type Protocols = BTreeMap<u16, Protocol>;
+type Protocols = BTreeMap<u16, ChainSelection>;
 
 /// The filter chains of a service port.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Protocol {
+pub(crate) enum ChainSelection {
     /// This one.
     Declared(Cow<'static, str>),
     /// [`HTTP`] if the first bytes of the connection are HTTP, and otherwise this one.
     Detected(&'static str),
 }
 
-impl Protocol {
+impl ChainSelection {
     pub(crate) fn new(spans_clusters: bool, app: AppProtocol) -> Self {
         match (app, spans_clusters) {
             (AppProtocol::Http | AppProtocol::Http2, _) => Self::Declared(HTTP.into()),
@@ -66,7 +66,7 @@ pub(crate) struct Unknown {
 ///
 /// Services with the same protocols share an entry, so the matcher needs little more than the list of addresses.
 pub(crate) fn matcher(
-    ports: impl Iterator<Item = (SocketAddr, Protocol)>,
+    ports: impl Iterator<Item = (SocketAddr, ChainSelection)>,
     pods: &BTreeSet<(IpAddr, u32)>,
     unknown: &Unknown,
 ) -> Matcher {
@@ -126,9 +126,9 @@ fn detect(otherwise: &str) -> OnMatch {
 }
 
 fn by_port(protocols: &Protocols) -> Matcher {
-    let of = |protocol: &Protocol| match protocol {
-        Protocol::Declared(name) => chain(name),
-        Protocol::Detected(otherwise) => detect(otherwise),
+    let of = |protocol: &ChainSelection| match protocol {
+        ChainSelection::Declared(name) => chain(name),
+        ChainSelection::Detected(otherwise) => detect(otherwise),
     };
     let ports = protocols.iter().map(|(port, protocol)| (port.to_string(), of(protocol)));
     // A Service refuses connections to other ports. So does the agent, which has no cluster for them.

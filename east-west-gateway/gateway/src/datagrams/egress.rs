@@ -12,7 +12,7 @@ use east_west_gateway_data_path::dial::{DialError, MtlsTarget};
 use east_west_gateway_route::pick::{self, Choice, MAX_ATTEMPTS};
 use east_west_gateway_route::{ClientKey, RefusalReason};
 use federation_kit::udp::{Batch, Client, DatagramSocket};
-use federation_model::edge::Protocol;
+use federation_model::edge::TrafficProtocol;
 use federation_trust::verify::VerifiedPeer;
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
@@ -121,7 +121,7 @@ async fn run(
         Ok((server, tracked)) => super::relay(&proxy, Direction::Egress, [client, server], tracked).await,
         Err(reason) => {
             proxy.metrics.connection_refused(reason);
-            proxy.traffic.failed(proxy.traffic_key(&port.service, None, Protocol::Udp));
+            proxy.traffic.failed(proxy.traffic_key(&port.service, None, TrafficProtocol::Udp));
             tracing::debug!(service = %port.service, port = port.port, reason = reason.label(), "datagrams rejected");
         }
     }
@@ -155,7 +155,7 @@ async fn connect(
             DatagramSession { direction: Direction::Egress, port: port.clone(), peer, to: target.address };
         let tracked =
             proxy.tracker.register(ConnectionKind::Datagrams(Box::new(session))).map_err(refusal)?;
-        let key = proxy.traffic_key(&port.service, Some(&target.cluster), Protocol::Udp);
+        let key = proxy.traffic_key(&port.service, Some(&target.cluster), TrafficProtocol::Udp);
         let traffic = proxy.traffic.connected(key, started, 0);
         return Ok((server, tracked.with_peer(watch_peer(proxy, target)).with_traffic(traffic)));
     }

@@ -11,7 +11,7 @@ use east_west_gateway_route::health::Failure;
 use east_west_gateway_route::pick::{self, Choice, MAX_ATTEMPTS};
 use east_west_gateway_route::{ClientKey, RefusalReason};
 use federation_model::AppProtocol;
-use federation_model::edge::Protocol;
+use federation_model::edge::TrafficProtocol;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
@@ -39,7 +39,7 @@ pub(super) async fn handle(proxy: Arc<ProxyState>, accepted: Accepted, port: Ser
         Err(reason) => {
             proxy.metrics.connection_refused(reason);
             if matches!(reason, RefusalReason::Unreachable | RefusalReason::NoEndpoint) {
-                proxy.traffic.failed(proxy.traffic_key(&port.service, None, Protocol::Tcp));
+                proxy.traffic.failed(proxy.traffic_key(&port.service, None, TrafficProtocol::Tcp));
                 proxy.count(|| SeriesKey::new(Reporter::Source, &port.service, None).failed(reason));
             }
             tracing::debug!(service = %port.service, port = port.port, reason = reason.label(), "outbound connection refused");
@@ -97,7 +97,7 @@ async fn connect(
                     .counted
                     .iter()
                     .for_each(|counted| counted.moved(relay::Direction::ToServer, buffered.len()));
-                let mut key = proxy.traffic_key(&port.service, Some(&target.cluster), Protocol::Tcp);
+                let mut key = proxy.traffic_key(&port.service, Some(&target.cluster), TrafficProtocol::Tcp);
                 // A sidecar with telemetry reports this connection for the graph, and knows its requests.
                 if server.peer().is_some_and(|peer| peer.description.is_some()) {
                     key.edge = None;

@@ -1,6 +1,6 @@
 //! Traffic statistics. The messages name the imports of a [`TrafficReport`] `calls`.
 
-use federation_model::edge::{Edge, Name, Protocol, Security, WorkloadId};
+use federation_model::edge::{Edge, Name, Security, TrafficProtocol, WorkloadId};
 use federation_model::traffic::{
     Edges, ImportKey, Latencies, MAX_EDGES, MAX_IMPORTS, TrafficReport, TrafficStats,
 };
@@ -44,10 +44,10 @@ fn edges_from_wire(from: Vec<wire::Edge>) -> Result<Edges, ConvertError> {
     let all: Vec<_> = field::list("edges", from, MAX_EDGES, |from| {
         let edge = Edge {
             protocol: match from.protocol() {
-                wire::EdgeProtocol::Http => Protocol::Http,
-                wire::EdgeProtocol::Grpc => Protocol::Grpc,
-                wire::EdgeProtocol::Tcp | wire::EdgeProtocol::Unspecified => Protocol::Tcp,
-                wire::EdgeProtocol::Udp => Protocol::Udp,
+                wire::EdgeProtocol::Http => TrafficProtocol::Http,
+                wire::EdgeProtocol::Grpc => TrafficProtocol::Grpc,
+                wire::EdgeProtocol::Tcp | wire::EdgeProtocol::Unspecified => TrafficProtocol::Tcp,
+                wire::EdgeProtocol::Udp => TrafficProtocol::Udp,
             },
             security: match from.security() {
                 wire::EdgeSecurity::Plaintext => Security::Plaintext,
@@ -70,10 +70,10 @@ fn edges_from_wire(from: Vec<wire::Edge>) -> Result<Edges, ConvertError> {
 pub fn edges_to_wire(from: &Edges) -> Vec<wire::Edge> {
     let edges = from.iter().take(MAX_EDGES).map(|(edge, stats)| {
         let protocol = match edge.protocol {
-            Protocol::Http => wire::EdgeProtocol::Http,
-            Protocol::Grpc => wire::EdgeProtocol::Grpc,
-            Protocol::Tcp => wire::EdgeProtocol::Tcp,
-            Protocol::Udp => wire::EdgeProtocol::Udp,
+            TrafficProtocol::Http => wire::EdgeProtocol::Http,
+            TrafficProtocol::Grpc => wire::EdgeProtocol::Grpc,
+            TrafficProtocol::Tcp => wire::EdgeProtocol::Tcp,
+            TrafficProtocol::Udp => wire::EdgeProtocol::Udp,
         };
         let security = match edge.security {
             Security::Plaintext => wire::EdgeSecurity::Plaintext,

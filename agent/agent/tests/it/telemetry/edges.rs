@@ -7,7 +7,7 @@ use axum::extract::Path;
 use axum::routing::any;
 use federation_kit::testing::eventually;
 use federation_model::AppProtocol;
-use federation_model::edge::{Edge, Protocol, Security};
+use federation_model::edge::{Edge, Security, TrafficProtocol};
 use federation_model::testing::edge;
 use federation_model::traffic::{Edges, TrafficReport, TrafficStats};
 use serde_json::json;
@@ -19,7 +19,7 @@ use crate::support::mesh::PORT;
 use crate::support::sidecar::Sidecar;
 use crate::support::{DEADLINE, egress, plain_target, port, unused_address};
 
-fn to(service: &str, server: &str, protocol: Protocol, security: Security) -> Edge {
+fn to(service: &str, server: &str, protocol: TrafficProtocol, security: Security) -> Edge {
     Edge {
         protocol,
         security,
@@ -52,12 +52,12 @@ async fn edges_have_requests_failures_and_latencies() {
     for path in ["/", "/status/404", "/status/500"] {
         get(&sidecar, path, &[("x-user", b"$;\xff")]).await;
     }
-    let web = to("web", "demo/web-0@east", Protocol::Http, Security::Plaintext);
+    let web = to("web", "demo/web-0@east", TrafficProtocol::Http, Security::Plaintext);
     let samples = |stats: &TrafficStats| stats.latencies.buckets().map(|(_, count)| count).sum::<u32>();
     wait_edge(&sidecar, &mut sum, &web, |stats| samples(stats) == 3).await;
     // A later flush repeats nothing.
     sidecar.get("empty", "/").await;
-    wait_edge(&sidecar, &mut sum, &to("empty", "", Protocol::Http, Security::Unknown), |stats| {
+    wait_edge(&sidecar, &mut sum, &to("empty", "", TrafficProtocol::Http, Security::Unknown), |stats| {
         stats.failed_calls() == 1
     })
     .await;
@@ -75,7 +75,7 @@ async fn edge_counts_the_bytes_of_an_open_connection_once() {
     let mut client = TcpStream::connect(sidecar.address("db")).await.unwrap();
     client.write_all(&[0; 100]).await.unwrap();
     let (mut server, _) = listener.accept().await.unwrap();
-    let db = to("db", "@east", Protocol::Tcp, Security::Plaintext);
+    let db = to("db", "@east", TrafficProtocol::Tcp, Security::Plaintext);
     wait_edge(&sidecar, &mut sum, &db, |stats| stats.bytes_sent == 100).await;
     client.write_all(&[0; 20]).await.unwrap();
     server.read_exact(&mut [0; 120]).await.unwrap();
