@@ -103,3 +103,6 @@ fn parse_client(named: &[u8]) -> Option<(IpAddr, SpiffeId)> {
     let (address, id) = str::from_utf8(named).ok()?.split_once(' ')?;
     Some((address.parse().ok()?, id.parse().ok()?))
 }
+
+#[cfg(test)]
+mod previous_release;

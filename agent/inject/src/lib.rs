@@ -246,4 +246,6 @@ fn array<'a>(object: &'a mut Map<String, Value>, key: &str) -> &'a mut Vec<Value
 }
 
 #[cfg(test)]
+mod previous_release;
+#[cfg(test)]
 mod tests;

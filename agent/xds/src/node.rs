@@ -175,6 +175,9 @@ fn number_to_json(number: f64) -> serde_json::Value {
 }
 
 #[cfg(test)]
+mod previous_release;
+
+#[cfg(test)]
 mod tests {
     use super::*;
 

@@ -105,3 +105,6 @@ impl WaypointBuilder {
         Snapshot::new(resources.map(|(kind, by_name)| (kind, Resources::shared(by_name))))
     }
 }
+
+#[cfg(test)]
+mod previous_release;

@@ -123,4 +123,6 @@ fn deny_all() -> AuthorizationPolicy {
 }
 
 #[cfg(test)]
+mod previous_release;
+#[cfg(test)]
 mod tests;

@@ -1,5 +1,8 @@
 //! The payloads are compatible with those of the previous release.
 
+mod values;
+mod variants;
+
 use federation_kit::testing::fixtures;
 use federation_model::{Batch, SessionNumber, UnixMillis, testing};
 use openraft::EntryPayload;

@@ -1,0 +1,37 @@
+//! The node proxy parses the client that a waypoint of the previous release names.
+
+use federation_model::testing::parse;
+
+use super::*;
+
+#[test]
+fn node_proxy_parses_the_client_in_the_alpn_names() {
+    // `agent-xds` writes this fixture. Envoy replaces the command operators, and splits the list at the commas.
+    let format = include_str!("../../../../federation/api/fixtures/ba4e20ca/waypoint-alpn.txt").trim_end();
+    let client = "spiffe://east.lab/ns/demo/sa/client";
+    let waypoint = PodWaypoint {
+        name: "way".into(),
+        id: Some(parse("spiffe://east.lab/ns/demo/sa/way-isthmus")),
+        route: Route::to(Vec::new()),
+        server_name: pod_name("uid"),
+        protocols: BTreeMap::new(),
+        addresses: vec![parse("10.0.0.1"), parse("fd00::1")],
+        rules: Authorization::default(),
+    };
+    for address in ["10.0.0.7", "fd00::7"] {
+        let names = format
+            .replace("%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%", address)
+            .replace("%DOWNSTREAM_PEER_URI_SAN%", client);
+        let names: Vec<Box<[u8]>> = names.split(',').map(|name| name.as_bytes().into()).collect();
+        let mut inbound = Inbound {
+            client: waypoint.id.clone(),
+            source: parse("10.0.0.9"),
+            destination: parse("10.0.0.1:8080"),
+            server_name: String::new(),
+            service: None,
+            hop: Hop::ToWaypoint,
+        };
+        inbound.resolve_client(Some(&waypoint), &names).unwrap();
+        assert_eq!((inbound.source, inbound.client), (parse(address), Some(parse(client))));
+    }
+}
