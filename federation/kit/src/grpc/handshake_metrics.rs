@@ -14,6 +14,8 @@ use crate::metrics::register;
 pub enum HandshakeFailure {
     /// Not complete within [`super::HANDSHAKE_TIMEOUT`].
     Timeout,
+    /// Closed at the limit of [`super::MAX_HANDSHAKES`].
+    Overloaded,
     /// The client presented no certificate, but one is required.
     NoCertificate,
     /// The client's certificate is invalid: unknown CA, expired or malformed.
@@ -34,6 +36,7 @@ impl HandshakeFailure {
     pub const fn reason(self) -> &'static str {
         match self {
             Self::Timeout => "timeout",
+            Self::Overloaded => "overloaded",
             Self::NoCertificate => "no_certificate",
             Self::BadCertificate => "bad_certificate",
             Self::NotAuthorized => "not_authorized",

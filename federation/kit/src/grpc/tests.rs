@@ -1,5 +1,7 @@
 //! Tests with real sockets, TLS, and tonic's HTTP/2 server, but without a generated service.
 
+mod limits;
+
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::sync::Arc;

@@ -1,30 +1,38 @@
 //! Accepts TLS connections for a gRPC server.
 
 use std::convert::Infallible;
+use std::io;
 use std::net::SocketAddr;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::Stream;
 use rustls::ServerConfig;
+use rustls::server::Acceptor;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
-use tokio_rustls::TlsAcceptor;
+use tokio_rustls::LazyConfigAcceptor;
+use tokio_rustls::server::TlsStream;
 
 use super::accept::AcceptLoop;
 use super::connect::reduce_latency;
 use super::handshake_metrics::{HandshakeFailure, HandshakeMetrics};
 use super::tls_peer::TlsConnection;
 use crate::bind::{self, BindError};
+use crate::connection_limit::{Activity, ConnectionLimit, Slot, Source};
 
 /// Maximum duration of a TLS handshake.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Maximum number of concurrent handshakes. Further connections wait in the kernel's queue.
-pub const MAX_HANDSHAKES: usize = 256;
+/// Maximum number of concurrent handshakes. Each source address has a fair share. The listener always accepts, because a
+/// flood would otherwise fill the kernel's queue for all sources.
+pub const MAX_HANDSHAKES: usize = 2_048;
+
+/// How long a handshake counts as busy after its ClientHello. Exceeds the stall time of the longest supported link.
+const BUSY_TIME: Duration = Duration::from_secs(4);
 
 /// A bound listener, as a stream of connections with a complete TLS handshake. Failed handshakes are counted and
 /// skipped: the stream never yields an error and never ends. Dropping the stream cancels running handshakes.
@@ -34,7 +42,7 @@ pub struct TlsIncoming {
     local: SocketAddr,
     acceptor: Handshake,
     accept: AcceptLoop,
-    max_handshakes: usize,
+    limit: ConnectionLimit<Source>,
     handshakes: JoinSet<Option<TlsConnection>>,
 }
 
@@ -67,7 +75,7 @@ impl TlsIncoming {
             local,
             acceptor: Handshake { config, metrics },
             accept: AcceptLoop::default(),
-            max_handshakes: MAX_HANDSHAKES,
+            limit: ConnectionLimit::new(MAX_HANDSHAKES),
             handshakes: JoinSet::new(),
         })
     }
@@ -75,7 +83,7 @@ impl TlsIncoming {
     /// Replaces [`MAX_HANDSHAKES`] (at least 1).
     #[must_use]
     pub fn max_handshakes(mut self, max: usize) -> Self {
-        self.max_handshakes = max.max(1);
+        self.limit = ConnectionLimit::new(max.max(1));
         self
     }
 
@@ -87,25 +95,39 @@ impl TlsIncoming {
 }
 
 impl Handshake {
-    async fn run(self, tcp: TcpStream, peer: SocketAddr) -> Option<TlsConnection> {
+    async fn run(self, tcp: TcpStream, peer: SocketAddr, slot: Slot<Source>) -> Option<TlsConnection> {
         reduce_latency(&tcp);
-        let failure = match timeout(HANDSHAKE_TIMEOUT, TlsAcceptor::from(self.config).accept(tcp)).await {
-            Ok(Ok(stream)) => {
-                self.metrics.succeeded();
-                return Some(TlsConnection::new(stream, peer));
-            }
-            Ok(Err(error)) => {
-                let failure = HandshakeFailure::of(&error);
-                tracing::debug!(%peer, reason = failure.reason(), %error, "tls handshake failed");
-                failure
-            }
-            Err(_) => {
-                tracing::debug!(%peer, reason = HandshakeFailure::Timeout.reason(), "tls handshake failed");
-                HandshakeFailure::Timeout
-            }
+        let (failure, error) = tokio::select! {
+            biased;
+            result = timeout(HANDSHAKE_TIMEOUT, self.accept(tcp, slot.activity())) => match result {
+                Ok(Ok(stream)) => {
+                    self.metrics.succeeded();
+                    return Some(TlsConnection::new(stream, peer));
+                }
+                Ok(Err(error)) => (HandshakeFailure::of(&error), Some(error)),
+                Err(_) => (HandshakeFailure::Timeout, None),
+            },
+            () = slot.evicted() => (HandshakeFailure::Overloaded, None),
         };
-        self.metrics.failed(failure);
+        self.record_failure(peer, failure, error);
         None
+    }
+
+    async fn accept(&self, tcp: TcpStream, activity: &Activity) -> io::Result<TlsStream<TcpStream>> {
+        let hello = LazyConfigAcceptor::new(Acceptor::default(), tcp).await?;
+        let busy = activity.begin();
+        let mut handshake = pin!(hello.into_stream(Arc::clone(&self.config)));
+        if let Ok(result) = timeout(BUSY_TIME, &mut handshake).await {
+            return result;
+        }
+        drop(busy);
+        handshake.await
+    }
+
+    fn record_failure(&self, peer: SocketAddr, failure: HandshakeFailure, error: Option<io::Error>) {
+        let error = error.map(tracing::field::display);
+        tracing::debug!(%peer, reason = failure.reason(), error, "tls handshake failed");
+        self.metrics.failed(failure);
     }
 }
 
@@ -115,8 +137,7 @@ impl Stream for TlsIncoming {
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let this = self.get_mut();
         loop {
-            // Finished handshakes come first, because each one makes room for a new connection. When the set is empty,
-            // the listener provides the next wake-up.
+            // When the set is empty, the listener provides the next wake-up.
             while let Poll::Ready(Some(ended)) = this.handshakes.poll_join_next(cx) {
                 match ended {
                     Ok(Some(connection)) => return Poll::Ready(Some(Ok(connection))),
@@ -124,14 +145,12 @@ impl Stream for TlsIncoming {
                     Err(error) => tracing::error!(%error, "tls handshake task failed"),
                 }
             }
-            if this.handshakes.len() >= this.max_handshakes {
-                return Poll::Pending;
-            }
             match this.accept.poll(cx, |cx| this.listener.poll_accept(cx)) {
                 Poll::Pending => return Poll::Pending,
-                Poll::Ready((tcp, peer)) => {
-                    this.handshakes.spawn(this.acceptor.clone().run(tcp, peer));
-                }
+                Poll::Ready((tcp, peer)) => match this.limit.admit(peer.into()) {
+                    Some(slot) => drop(this.handshakes.spawn(this.acceptor.clone().run(tcp, peer, slot))),
+                    None => this.acceptor.record_failure(peer, HandshakeFailure::Overloaded, None),
+                },
             }
         }
     }
