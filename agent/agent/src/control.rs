@@ -7,13 +7,11 @@
 //! logs, errors or metrics.
 //!
 //! Reading order: [`gateways`] (status) and [`probes`] (measured links) → [`service`] (gateway control) → [`nodes`] → `machines` → [`request_limits`] →
-//! [`token_review`], [`authorizer`] and [`authorized_service`] (authorization over TLS) → [`connection_limit`] and
-//! [`tls`] → [`listener`].
+//! [`token_review`], [`authorizer`] and [`authorized_service`] (authorization over TLS) → [`tls`] → [`listener`].
 
 pub mod authorized_service;
 pub mod authorizer;
 mod config_encoder;
-pub mod connection_limit;
 pub mod gateways;
 pub mod link_traffic;
 pub mod listener;

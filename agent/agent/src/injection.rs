@@ -3,6 +3,7 @@
 //! Reading order: [`review`] and [`validation`] (request to response; pure) → [`certificate`] → [`registration`] → [`server`].
 
 pub mod certificate;
+mod connections;
 pub mod registration;
 pub mod review;
 pub mod server;

@@ -1,5 +1,7 @@
 //! Connects the virtual machines of this cluster to the agent, and to the endpoints of Services, to which they have no route.
 
+mod agent_connections;
+
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +11,6 @@ use agent_api::node::machine_directory_client::MachineDirectoryClient;
 use agent_api::node::{Machines, MachinesRequest};
 use agent_data_plane::machine::hash;
 use east_west_gateway_data_path::agent::AgentChannel;
-use east_west_gateway_data_path::copy::copy;
 use east_west_gateway_data_path::dial::{FirstData, set_socket_options};
 use east_west_gateway_data_path::machine_tunnel::TunnelRequest;
 use east_west_gateway_data_path::preamble;
@@ -17,9 +18,10 @@ use east_west_gateway_data_path::prefixed::PrefixedIo;
 use east_west_gateway_route::RefusalReason;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
+use self::agent_connections::AgentConnections;
 use crate::applied_config::AppliedConfig;
 use crate::listen::hello;
 use crate::listen::ingress::refusal;
@@ -29,14 +31,12 @@ use crate::relay;
 use crate::tls::{self, InboundConnection, RequestedAccess};
 use crate::tracker::ConnectionKind;
 
-/// Maximum number of connections to the agent. The gateway cannot authenticate them, so they must not use up its other limit.
-const MAX_AGENT_CONNECTIONS: usize = 1_024;
 const RECONNECT_DELAY: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
 pub(crate) struct MachineAccess {
     agent: String,
-    permits: Semaphore,
+    connections: AgentConnections,
     directory: watch::Sender<Machines>,
 }
 
@@ -59,7 +59,7 @@ pub(crate) async fn follow(proxy: Arc<ProxyState>, channel: AgentChannel) -> Inf
 
 impl MachineAccess {
     pub(crate) fn new(agent: String) -> Self {
-        Self { agent, permits: Semaphore::new(MAX_AGENT_CONNECTIONS), directory: watch::Sender::default() }
+        Self { agent, connections: AgentConnections::new(), directory: watch::Sender::default() }
     }
 
     /// The agent terminates TLS, and authenticates the machine.
@@ -68,14 +68,18 @@ impl MachineAccess {
         proxy: &ProxyState,
         inbound: InboundConnection,
     ) -> Result<(), RefusalReason> {
-        let _permit = self.permits.try_acquire().map_err(|_| RefusalReason::TooManyConnections)?;
-        let Ok(Ok(mut agent)) = timeout(proxy.limits.dial(), TcpStream::connect(&self.agent)).await else {
+        let evicted = self.connections.admit(inbound.client).ok_or(RefusalReason::TooManyConnections)?;
+        let Ok(Ok(agent)) = timeout(proxy.limits.dial(), TcpStream::connect(&self.agent)).await else {
             return Err(RefusalReason::Unreachable);
         };
         set_socket_options(&agent);
-        let mut machine = PrefixedIo::new(inbound.bytes, inbound.stream);
-        let _ended = proxy.draining.run_until_cancelled(copy(&mut machine, &mut agent, |_, _| {})).await;
-        Ok(())
+        let machine = PrefixedIo::new(inbound.bytes, inbound.stream);
+        tokio::select! {
+            // Boxed, so that other connections do not pay for its size.
+            _ended = Box::pin(agent_connections::forward(machine, agent)) => Ok(()),
+            () = Box::pin(evicted) => Err(RefusalReason::TooManyConnections),
+            () = proxy.draining.cancelled() => Ok(()),
+        }
     }
 
     /// Relays one connection, until the WorkloadEntry is deleted. The certificate names only a service account, so the key names the machine.

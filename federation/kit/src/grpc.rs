@@ -6,6 +6,7 @@
 mod accept;
 mod activity;
 mod address;
+mod authentication;
 mod connect;
 mod handshake_metrics;
 mod host_port;
@@ -18,6 +19,7 @@ mod unix_incoming;
 
 pub use activity::ChannelActivity;
 pub use address::{AddressError, LocalAddr};
+pub use authentication::{AUTHENTICATION_TIMEOUT, Authentication, ClientLimits};
 pub use connect::{
     ChannelTimeouts, connect_local, connect_tls, connect_tls_observed, connect_tls_with, connect_unix,
 };

@@ -16,7 +16,7 @@ use federation_kit::daemon::Process;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::{Exit, Failure, OrExit};
 use federation_kit::expiry::ExpiryMetrics;
-use federation_kit::grpc::TlsIncoming;
+use federation_kit::grpc::{AUTHENTICATION_TIMEOUT, ClientLimits, TlsIncoming};
 use federation_kit::long_link::{PING_INTERVAL, PING_TIMEOUT};
 use federation_kit::readiness::{Readiness, ReadinessGate};
 use federation_model::Command;
@@ -47,6 +47,8 @@ const MAX_CONCURRENT_CALLS: u32 = 64;
 const LEADER_KNOWN: &str = "a leader";
 /// How long a stopping leader waits for another server to take over.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(1);
+/// Maximum number of connections without a client certificate. They can only join, with one request.
+const MAX_JOINING_CONNECTIONS: usize = 1_024;
 /// Delay before the VIP ranges are proposed again.
 const VIP_RETRY_DELAY: Duration = Duration::from_secs(1);
 
@@ -81,6 +83,8 @@ impl Listeners {
         };
         let api_tls = server_config(api_tls).or_exit(Exit::Internal)?;
         let api = TlsIncoming::bind(config.api_listen, api_tls, ports.api).await?;
+        let api =
+            api.limit_clients(ClientLimits::unauthenticated(MAX_JOINING_CONNECTIONS, AUTHENTICATION_TIMEOUT));
         let (identity, bundles) = (trust.identity(), trust.bundles());
         let raft = PeerListener::bind(config.raft_listen, trust.clusterset(), identity, bundles, ports.raft);
         let raft = raft.await.map_err(|error| match error {

@@ -27,6 +27,7 @@ use std::time::{Duration, Instant};
 use federation_api::federation as wire;
 use federation_api::federation::federation_server::Federation;
 use federation_kit::drain::DrainObserver;
+use federation_kit::grpc::TlsPeer;
 use federation_model::{Command, Rejection, Revision};
 use federation_raft::{Node, ProposeError};
 use futures::Stream;
@@ -251,6 +252,7 @@ impl Federation for FederationService {
         &self,
         request: Request<wire::JoinRequest>,
     ) -> Result<Response<wire::JoinResponse>, Status> {
+        let _joining = request.extensions().get::<TlsPeer>().map(|peer| peer.authentication.begin());
         join::join(&self.0, request.into_inner()).await.map(Response::new)
     }
 

@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::task::{Context, Poll};
 
+use federation_kit::grpc::TlsPeer;
 use tonic::body::Body;
 use tonic::codegen::{BoxFuture, Service, http};
 use tonic::server::NamedService;
@@ -48,9 +49,15 @@ where
         let mut inner = std::mem::replace(&mut self.inner, clone);
         let authorizer = self.authorizer.clone();
         Box::pin(async move {
+            let peer = request.extensions().get::<TlsPeer>();
+            let authentication = peer.map(|peer| peer.authentication.clone()).unwrap_or_default();
+            let verifying = authentication.begin();
             match authorizer.authorize(request.headers()).await {
                 Ok(call) => {
-                    request.extensions_mut().insert(call.workload());
+                    let account = call.workload();
+                    authentication.confirm(account.namespace.as_str());
+                    drop(verifying);
+                    request.extensions_mut().insert(account);
                     request.extensions_mut().insert(call);
                     inner.call(request).await
                 }

@@ -7,23 +7,26 @@ use std::sync::Arc;
 use agent_xds::MeshReceiver;
 use federation_kit::bind::BindError;
 use federation_kit::exit::{Exit, Failure};
-use federation_kit::grpc::{HandshakeMetrics, TlsIncoming};
+use federation_kit::grpc::{AUTHENTICATION_TIMEOUT, ClientLimits, HandshakeMetrics, TlsIncoming};
 use federation_trust::SharedIdentity;
 use federation_trust::provider::provider;
 use prometheus_client::registry::Registry;
 use rustls::ServerConfig;
 
 use super::authorizer::CallAuthorizer;
-use super::connection_limit::LimitedIncoming;
 use super::nodes::PodConditions;
 use super::request_limits::RequestLimits;
 use super::token_review::ReviewToken;
 use crate::config::AccountName;
 
-/// Maximum number of open connections. Further ones wait in the accept queue. A gateway or sidecar needs one.
+/// Maximum number of authenticated connections. Each namespace has a fair share. A gateway or sidecar needs one.
 pub const MAX_CONNECTIONS: usize = 16_384;
 /// The same for virtual machines. Their listener is reachable from outside of the cluster.
 const MAX_MACHINES: usize = 2_048;
+/// Maximum number of connections without a verified token. After a restart, all sidecars wait for a TokenReview.
+const MAX_UNAUTHENTICATED: usize = 8_192;
+/// The same for virtual machines. Below the limit of an east-west gateway, which cannot tell which connections are idle.
+const MAX_UNAUTHENTICATED_MACHINES: usize = 512;
 /// Maximum number of concurrent requests on a connection.
 pub const MAX_CALLS: u32 = 16;
 /// Maximum size of a request, in bytes. Reports are the largest requests.
@@ -72,12 +75,12 @@ impl From<TlsListenError> for Failure {
 /// The bound listener.
 #[derive(Debug)]
 pub(super) struct Tls {
-    pub(super) incoming: LimitedIncoming,
+    pub(super) incoming: TlsIncoming,
     pub(super) local_addr: SocketAddr,
     pub(super) authorizer: CallAuthorizer,
     pub(super) mesh: Option<(MeshReceiver, RequestLimits)>,
     pub(super) pod_conditions: Option<PodConditions>,
-    pub(super) machines: Option<LimitedIncoming>,
+    pub(super) machines: Option<TlsIncoming>,
 }
 
 impl TlsListener {
@@ -98,10 +101,15 @@ impl TlsListener {
         let bound = TlsIncoming::bind(listen, config, metrics).await;
         let incoming = bound.map_err(TlsListenError::Bind)?;
         let local_addr = incoming.local_addr();
+        let limits = |unauthenticated, authenticated| {
+            ClientLimits::unauthenticated(unauthenticated, AUTHENTICATION_TIMEOUT)
+                .authenticated(authenticated)
+        };
         Ok(Tls {
-            incoming: LimitedIncoming::new(incoming, MAX_CONNECTIONS),
+            incoming: incoming.limit_clients(limits(MAX_UNAUTHENTICATED, MAX_CONNECTIONS)),
             local_addr,
-            machines: machines.map(|incoming| LimitedIncoming::new(incoming, MAX_MACHINES)),
+            machines: machines
+                .map(|incoming| incoming.limit_clients(limits(MAX_UNAUTHENTICATED_MACHINES, MAX_MACHINES))),
             authorizer,
             mesh,
             pod_conditions,

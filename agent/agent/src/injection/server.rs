@@ -20,10 +20,9 @@ use prometheus_client::registry::Registry;
 use rustls::ServerConfig;
 use serde_json::Value;
 use tokio::sync::mpsc;
-use tonic::service::Routes;
-use tonic::transport::Server;
 
 use super::certificate::WebhookCertificate;
+use super::connections::serve;
 use super::review::respond;
 use super::validation;
 
@@ -86,11 +85,7 @@ impl InjectionServer {
             .route("/validate", post(validate).with_state(client))
             .layer(DefaultBodyLimit::max(MAX_BODY))
             .with_state(self.shared);
-        Server::builder()
-            .accept_http1(true)
-            .add_routes(Routes::from(router))
-            .serve_with_incoming_shutdown(self.incoming, async move { drain.wait().await })
-            .await
+        serve(self.incoming, router, async move { drain.wait().await }).await
     }
 }
 

@@ -2,10 +2,14 @@
 
 use agent_api::gateway::gateway_control_client::GatewayControlClient;
 use agent_api::gateway::{IssueRequest, ReportRequest, WatchRequest};
+use federation_kit::grpc::AUTHENTICATION_TIMEOUT;
 use federation_kit::testing::eventually;
 use federation_trust::{Identity, PrivateKey};
 use futures::FutureExt;
 use prometheus_client::encoding::text::encode;
+use tokio::io::AsyncReadExt;
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 
@@ -146,4 +150,23 @@ async fn revoked_token_is_rejected_and_reviewed_again_after_agent_restart() {
     let watching =
         eventually(DEADLINE, async || client.clone().watch(with("Bearer gateway", watch())).await.is_ok());
     watching.await.unwrap();
+}
+
+#[tokio::test]
+async fn agent_closes_only_connections_without_a_token() {
+    let east = Ca::new("east");
+    let agent = start(&east, ANY).await;
+    agent.api.config.set(config([("east", &east)]));
+    let mut stream = client(&agent, &east).watch(with("Bearer gateway", watch())).await.unwrap().into_inner();
+    within_deadline(stream.message()).await.unwrap().unwrap();
+
+    let tcp = TcpStream::connect(agent.address).await.unwrap();
+    let connector = TlsConnector::from(TlsServer::client_tls(&east));
+    let mut silent = connector.connect("agent.test".try_into().unwrap(), tcp).await.unwrap();
+    let mut received = Vec::new();
+    let closed = tokio::time::timeout(AUTHENTICATION_TIMEOUT + DEADLINE, silent.read_to_end(&mut received));
+    assert!(closed.await.is_ok(), "the connection is still open");
+
+    agent.api.config.set(config([("east", &east), ("west", &Ca::new("west"))]));
+    within_deadline(stream.message()).await.unwrap().unwrap();
 }

@@ -14,7 +14,7 @@ use crate::metrics::register;
 pub enum HandshakeFailure {
     /// Not complete within [`super::HANDSHAKE_TIMEOUT`].
     Timeout,
-    /// Closed at the limit of [`super::MAX_HANDSHAKES`].
+    /// Closed at the limit of [`super::MAX_HANDSHAKES`], or of unauthenticated connections.
     Overloaded,
     /// The client presented no certificate, but one is required.
     NoCertificate,

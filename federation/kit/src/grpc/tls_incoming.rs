@@ -18,6 +18,7 @@ use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::server::TlsStream;
 
 use super::accept::AcceptLoop;
+use super::authentication::ClientLimits;
 use super::connect::reduce_latency;
 use super::handshake_metrics::{HandshakeFailure, HandshakeMetrics};
 use super::tls_peer::TlsConnection;
@@ -50,6 +51,7 @@ pub struct TlsIncoming {
 struct Handshake {
     config: Arc<ServerConfig>,
     metrics: HandshakeMetrics,
+    clients: Option<ClientLimits>,
 }
 
 impl std::fmt::Debug for Handshake {
@@ -73,7 +75,7 @@ impl TlsIncoming {
         Ok(Self {
             listener,
             local,
-            acceptor: Handshake { config, metrics },
+            acceptor: Handshake { config, metrics, clients: None },
             accept: AcceptLoop::default(),
             limit: ConnectionLimit::new(MAX_HANDSHAKES),
             handshakes: JoinSet::new(),
@@ -84,6 +86,13 @@ impl TlsIncoming {
     #[must_use]
     pub fn max_handshakes(mut self, max: usize) -> Self {
         self.limit = ConnectionLimit::new(max.max(1));
+        self
+    }
+
+    /// Limits the connections of clients without a certificate.
+    #[must_use]
+    pub fn limit_clients(mut self, limits: ClientLimits) -> Self {
+        self.acceptor.clients = Some(limits);
         self
     }
 
@@ -100,10 +109,13 @@ impl Handshake {
         let (failure, error) = tokio::select! {
             biased;
             result = timeout(HANDSHAKE_TIMEOUT, self.accept(tcp, slot.activity())) => match result {
-                Ok(Ok(stream)) => {
-                    self.metrics.succeeded();
-                    return Some(TlsConnection::new(stream, peer));
-                }
+                Ok(Ok(stream)) => match TlsConnection::new(stream, peer).limit(self.clients.as_ref()) {
+                    Some(connection) => {
+                        self.metrics.succeeded();
+                        return Some(connection);
+                    }
+                    None => (HandshakeFailure::Overloaded, None),
+                },
                 Ok(Err(error)) => (HandshakeFailure::of(&error), Some(error)),
                 Err(_) => (HandshakeFailure::Timeout, None),
             },

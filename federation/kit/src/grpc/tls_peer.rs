@@ -12,6 +12,8 @@ use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
 
+use super::authentication::{Authentication, ClientLimits, Expiry};
+
 /// The peer of a TLS connection, available in the extensions of each request. The listener's `ServerConfig` has
 /// verified the chain, and a request cannot change it.
 #[derive(Debug, Clone)]
@@ -20,6 +22,8 @@ pub struct TlsPeer {
     pub address: SocketAddr,
     /// The peer's certificates, leaf first; empty if the client presented none.
     pub chain: Arc<[CertificateDer<'static>]>,
+    /// For services that authenticate a client without a certificate.
+    pub authentication: Authentication,
 }
 
 /// An accepted TLS connection.
@@ -27,13 +31,31 @@ pub struct TlsPeer {
 pub struct TlsConnection {
     stream: TlsStream<TcpStream>,
     peer: TlsPeer,
+    expiry: Expiry,
 }
 
 impl TlsConnection {
     pub(super) fn new(stream: TlsStream<TcpStream>, address: SocketAddr) -> Self {
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
         let chain = chain.iter().map(|certificate| certificate.clone().into_owned()).collect();
-        Self { stream, peer: TlsPeer { address, chain } }
+        let peer = TlsPeer { address, chain, authentication: Authentication::default() };
+        Self { stream, peer, expiry: Expiry::Never }
+    }
+
+    /// Applies `limits` if the client has no certificate. `None` if there is no room for the connection.
+    pub(super) fn limit(mut self, limits: Option<&ClientLimits>) -> Option<Self> {
+        if let Some(limits) = limits
+            && self.peer.chain.is_empty()
+        {
+            (self.peer.authentication, self.expiry) = limits.admit(self.peer.address)?;
+        }
+        Some(self)
+    }
+
+    /// Writes also check the expiry, because a server does not read while a client blocks its writes.
+    fn open_stream(&mut self, cx: &mut Context<'_>) -> io::Result<Pin<&mut TlsStream<TcpStream>>> {
+        self.expiry.check(cx)?;
+        Ok(Pin::new(&mut self.stream))
     }
 
     /// The peer of this connection.
@@ -57,13 +79,13 @@ impl AsyncRead for TlsConnection {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.get_mut().stream).poll_read(cx, buffer)
+        self.get_mut().open_stream(cx)?.poll_read(cx, buffer)
     }
 }
 
 impl AsyncWrite for TlsConnection {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.get_mut().stream).poll_write(cx, bytes)
+        self.get_mut().open_stream(cx)?.poll_write(cx, bytes)
     }
 
     fn poll_write_vectored(
@@ -71,7 +93,7 @@ impl AsyncWrite for TlsConnection {
         cx: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.get_mut().stream).poll_write_vectored(cx, slices)
+        self.get_mut().open_stream(cx)?.poll_write_vectored(cx, slices)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -79,10 +101,10 @@ impl AsyncWrite for TlsConnection {
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.get_mut().stream).poll_flush(cx)
+        self.get_mut().open_stream(cx)?.poll_flush(cx)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.get_mut().stream).poll_shutdown(cx)
+        self.get_mut().open_stream(cx)?.poll_shutdown(cx)
     }
 }

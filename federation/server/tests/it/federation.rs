@@ -2,6 +2,7 @@
 
 mod backup;
 mod bundle_endpoint;
+mod connections;
 mod endpoint_lists;
 mod federated_bundles;
 mod limits;

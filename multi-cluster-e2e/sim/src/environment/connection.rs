@@ -76,7 +76,7 @@ impl Connected for Accepted {
 
     fn connect_info(&self) -> TlsPeer {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
-        TlsPeer { address, chain: Arc::clone(&self.chain) }
+        TlsPeer { address, chain: Arc::clone(&self.chain), authentication: Default::default() }
     }
 }
 

@@ -52,13 +52,17 @@ pub struct TlsServer {
 }
 
 impl TlsServer {
-    /// A connection that accepts only agents with a certificate of this CA.
-    pub fn connect(&self, trusted: &Ca) -> Channel {
+    /// A client configuration that accepts only agents with a certificate of this CA.
+    pub fn client_tls(trusted: &Ca) -> Arc<rustls::ClientConfig> {
         let authorize = Arc::new(AllowOnly(infra::cluster_agent_id(trusted.0.domain())));
         let server = ServerAuth::Bundles { bundles: bundles([trusted]), authorize };
-        let tls = client_config(ClientTls { identity: None, server, alpn: vec![b"h2".to_vec()] }).unwrap();
+        client_config(ClientTls { identity: None, server, alpn: vec![b"h2".to_vec()] }).unwrap()
+    }
+
+    /// A connection with [`Self::client_tls`].
+    pub fn connect(&self, trusted: &Ca) -> Channel {
         let name = "isthmus-agent.isthmus-system.svc".try_into().unwrap();
-        connect_tls(self.address.to_string(), tls, name)
+        connect_tls(self.address.to_string(), Self::client_tls(trusted), name)
     }
 }
 
