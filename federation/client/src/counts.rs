@@ -34,8 +34,8 @@ pub struct RequestCounts {
 
 impl RequestCounts {
     /// Counts a request, unless a limit is reached. See [`ClusterCounts::count`].
-    pub fn count(&self, limits: &[(Counter, u64, bool)], now: UnixMillis) -> Counted {
-        let counted = self.lock().count(limits, now);
+    pub fn count(&self, namespace: &str, limits: &[(Counter, u64, bool)], now: UnixMillis) -> Counted {
+        let counted = self.lock().count(namespace, limits, now);
         if counted == Counted::Allowed && limits.iter().any(|(.., is_shared)| *is_shared) {
             self.counted.notify_one();
         }

@@ -89,15 +89,16 @@ impl RequestLimits {
         self.requests.get_or_create(&[("result", result)]).inc();
     }
 
-    /// `caller`: the namespace of the pod that asks.
+    /// `caller`: the namespace of the pod that asks. New counters are in its share, also those of a policy of a root namespace.
+    /// On the local socket, they are in the share of the policy's namespace.
     fn find_limits(
         &self,
         descriptors: &[RateLimitDescriptor],
         caller: Option<&str>,
-    ) -> Result<Vec<Limit>, Status> {
+    ) -> Result<CountRequest, Status> {
         let (now, mesh) = ((self.clock)(), self.mesh.borrow().clone());
         let Some(mesh) = mesh else { return Err(Status::unavailable("the policies are not known yet")) };
-        let mut limits = Vec::new();
+        let (mut limits, mut namespace) = (Vec::new(), caller);
         for descriptor in descriptors {
             let value = |name: &str| {
                 let entry = descriptor.entries.iter().find(|entry| entry.key == name);
@@ -106,20 +107,21 @@ impl RequestLimits {
             let id = value("header_match");
             // A policy that was just deleted limits nothing.
             let Some(limit) = find(&mesh.ir.policies.all, id, caller) else { continue };
+            namespace = namespace.or_else(|| id.split('/').next());
             let is_shared = limit.scope == LimitScope::ClusterSet;
             let interval = u64::try_from(limit.interval.as_millis()).unwrap_or(u64::MAX);
             let counter = Counter::new(id, value("client"), interval, now);
             let count = RequestCount { counter, requests: limit.requests.get().into() };
             limits.push(Limit { count: Some((&count).into()), is_shared, is_strict: limit.is_strict });
         }
-        Ok(limits)
+        Ok(CountRequest { limits, namespace: namespace.unwrap_or_default().to_owned() })
     }
 
     /// Without a leader, each replica applies the limits to its own requests.
-    async fn decide(&self, limits: Vec<Limit>) -> Result<Counted, Status> {
+    async fn decide(&self, request: CountRequest) -> Result<Counted, Status> {
         let leader = self.leader.borrow().clone();
         if let Some(mut leader) = leader {
-            match timeout(LEADER_TIMEOUT, leader.count(CountRequest { limits: limits.clone() })).await {
+            match timeout(LEADER_TIMEOUT, leader.count(request.clone())).await {
                 Ok(Ok(response)) => {
                     let until = response.into_inner().denied_until_unix_millis;
                     return Ok(until.map_or(Counted::Allowed, |until| Counted::Refused(UnixMillis(until))));
@@ -130,11 +132,11 @@ impl RequestLimits {
                 _ => {}
             }
         }
-        self.count_locally(limits)
+        self.count_locally(request)
     }
 
     /// Counts a request in this replica, unless a limit is reached.
-    pub(crate) fn count_locally(&self, limits: Vec<Limit>) -> Result<Counted, Status> {
+    pub(crate) fn count_locally(&self, request: CountRequest) -> Result<Counted, Status> {
         let convert = |Limit { count, is_shared, is_strict }| {
             if is_shared && is_strict && !self.counts.is_current() {
                 return Err(Status::unavailable("the requests to other clusters are not known"));
@@ -144,8 +146,8 @@ impl RequestLimits {
                 count.ok_or_else(|| Status::invalid_argument("limits.count"))?;
             Ok((counter, requests, is_shared))
         };
-        let limits: Vec<_> = limits.into_iter().map(convert).collect::<Result<_, _>>()?;
-        Ok(self.counts.count(&limits, (self.clock)()))
+        let limits: Vec<_> = request.limits.into_iter().map(convert).collect::<Result<_, _>>()?;
+        Ok(self.counts.count(&request.namespace, &limits, (self.clock)()))
     }
 }
 

@@ -142,7 +142,7 @@ impl Leader for LeaderService {
         self.require_leader()?;
         let limits =
             self.limits.as_ref().ok_or_else(|| Status::unimplemented("the leader has no sidecars"))?;
-        let denied_until_unix_millis = match limits.count_locally(request.into_inner().limits)? {
+        let denied_until_unix_millis = match limits.count_locally(request.into_inner())? {
             Counted::Allowed => None,
             Counted::Refused(until) => Some(until.0),
             Counted::Full => return Err(Status::resource_exhausted("there are too many clients to count")),

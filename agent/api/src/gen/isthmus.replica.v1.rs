@@ -54,6 +54,9 @@ pub struct UsedClusters {
 pub struct CountRequest {
     #[prost(message, repeated, tag = "1")]
     pub limits: ::prost::alloc::vec::Vec<Limit>,
+    /// The namespace in whose share new counters are. Replicas that send none have one share together.
+    #[prost(string, tag = "2")]
+    pub namespace: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Limit {

@@ -14,15 +14,21 @@ pub struct ClustersetCounts {
     counters: BTreeMap<Counter, Requests>,
     by_change: BTreeMap<u64, Counter>,
     by_end: BTreeSet<(UnixMillis, Counter)>,
-    /// The number of counters that each cluster has.
-    sizes: BTreeMap<ClusterId, usize>,
+    /// The counters of each cluster, by the number of the cluster's last change.
+    by_cluster: BTreeMap<ClusterId, BTreeMap<u64, Counter>>,
     last_change: u64,
 }
 
 #[derive(Debug, Default)]
 struct Requests {
     change: u64,
-    clusters: BTreeMap<ClusterId, u64>,
+    clusters: BTreeMap<ClusterId, ClusterRequests>,
+}
+
+#[derive(Debug)]
+struct ClusterRequests {
+    change: u64,
+    requests: u64,
 }
 
 impl ClustersetCounts {
@@ -32,6 +38,9 @@ impl ClustersetCounts {
     }
 
     /// Records what a cluster has counted. Returns whether that is new.
+    ///
+    /// Above [`MAX_COUNTERS`], the cluster loses its counter without a change for the longest time. Its agent may have evicted
+    /// that counter, and otherwise sends the whole count with the next request.
     pub fn record(&mut self, cluster: &ClusterId, count: RequestCount, now: UnixMillis) -> bool {
         self.forget_ended(now);
         let RequestCount { counter, requests } = count;
@@ -40,19 +49,25 @@ impl ClustersetCounts {
             return false;
         }
         let known = self.counters.get(&counter).and_then(|known| known.clusters.get(cluster));
-        let size = self.sizes.get(cluster).copied().unwrap_or_default();
-        if known.map_or(size >= MAX_COUNTERS, |known| *known >= requests) {
+        if known.is_some_and(|known| known.requests >= requests) {
             return false;
         }
-        if known.is_none() {
-            self.sizes.insert(cluster.clone(), size.saturating_add(1));
-        }
         self.last_change = self.last_change.saturating_add(1);
+        let change = self.last_change;
         let entry = self.counters.entry(counter).or_default();
-        self.by_change.remove(&std::mem::replace(&mut entry.change, self.last_change));
-        entry.clusters.insert(cluster.clone(), requests);
-        self.by_change.insert(self.last_change, counter);
+        self.by_change.remove(&std::mem::replace(&mut entry.change, change));
+        self.by_change.insert(change, counter);
         self.by_end.insert((counter.ends, counter));
+        let own = self.by_cluster.entry(cluster.clone()).or_default();
+        if let Some(previous) = entry.clusters.insert(cluster.clone(), ClusterRequests { change, requests }) {
+            own.remove(&previous.change);
+        }
+        own.insert(change, counter);
+        if own.len() > MAX_COUNTERS
+            && let Some((_, oldest)) = own.pop_first()
+        {
+            self.evict(cluster, oldest);
+        }
         true
     }
 
@@ -65,7 +80,7 @@ impl ClustersetCounts {
             *after = *change;
             let clusters = self.counters.get(counter).into_iter().flat_map(|requests| &requests.clusters);
             let others = clusters.filter(|(cluster, _)| *cluster != reader);
-            let requests = others.fold(0, |sum: u64, (_, requests)| sum.saturating_add(*requests));
+            let requests = others.fold(0, |sum: u64, (_, other)| sum.saturating_add(other.requests));
             if requests > 0 {
                 counts.push(RequestCount { counter: *counter, requests });
             }
@@ -79,8 +94,18 @@ impl ClustersetCounts {
 
     /// How many requests to `cluster` a counter has.
     pub fn of(&self, cluster: &ClusterId, counter: Counter) -> Option<RequestCount> {
-        let requests = *self.counters.get(&counter)?.clusters.get(cluster)?;
+        let requests = self.counters.get(&counter)?.clusters.get(cluster)?.requests;
         Some(RequestCount { counter, requests })
+    }
+
+    fn evict(&mut self, cluster: &ClusterId, counter: Counter) {
+        let Some(entry) = self.counters.get_mut(&counter) else { return };
+        entry.clusters.remove(cluster);
+        if entry.clusters.is_empty() {
+            self.by_change.remove(&entry.change);
+            self.by_end.remove(&(counter.ends, counter));
+            self.counters.remove(&counter);
+        }
     }
 
     fn forget_ended(&mut self, now: UnixMillis) {
@@ -90,9 +115,9 @@ impl ClustersetCounts {
             self.by_end.remove(&(ends, counter));
             let Some(ended) = self.counters.remove(&counter) else { continue };
             self.by_change.remove(&ended.change);
-            for cluster in ended.clusters.keys() {
-                if let Some(size) = self.sizes.get_mut(cluster) {
-                    *size = size.saturating_sub(1);
+            for (cluster, requests) in &ended.clusters {
+                if let Some(own) = self.by_cluster.get_mut(cluster) {
+                    own.remove(&requests.change);
                 }
             }
         }

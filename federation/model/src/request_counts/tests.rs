@@ -8,7 +8,7 @@ fn counter(limit: &str) -> Counter {
 }
 
 fn allowed(counts: &mut ClusterCounts, limits: &[(Counter, u64, bool)]) -> usize {
-    let results = std::iter::repeat_with(|| counts.count(limits, NOW));
+    let results = std::iter::repeat_with(|| counts.count("demo", limits, NOW));
     results.take(100).take_while(|counted| *counted == Counted::Allowed).count()
 }
 
@@ -27,9 +27,12 @@ fn counters_differ_by_limit_client_and_interval() {
 fn refused_requests_use_up_no_other_limit() {
     let (mut counts, [a, b]) = (ClusterCounts::default(), [counter("a"), counter("b")]);
     assert_eq!(allowed(&mut counts, &[(a, 2, false), (b, 5, false)]), 2);
-    assert_eq!(counts.count(&[(a, 2, false)], NOW), Counted::Refused(a.ends));
+    assert_eq!(counts.count("demo", &[(a, 2, false)], NOW), Counted::Refused(a.ends));
     assert_eq!(allowed(&mut counts, &[(b, 5, false)]), 3);
-    assert_eq!(counts.count(&[(Counter::new("a", "", 1_000, a.ends), 2, false)], a.ends), Counted::Allowed);
+    assert_eq!(
+        counts.count("demo", &[(Counter::new("a", "", 1_000, a.ends), 2, false)], a.ends),
+        Counted::Allowed
+    );
 }
 
 #[test]
@@ -37,11 +40,14 @@ fn too_many_counters_are_refused_until_old_ones_end() {
     let mut counts = ClusterCounts::default();
     for client in 0..MAX_COUNTERS {
         let counter = Counter::new("a", &client.to_string(), 1_000, NOW);
-        assert_eq!(counts.count(&[(counter, 1, false)], NOW), Counted::Allowed);
+        assert_eq!(counts.count("demo", &[(counter, 1, false)], NOW), Counted::Allowed);
     }
-    assert_eq!(counts.count(&[(counter("b"), 1, false)], NOW), Counted::Full);
+    assert_eq!(counts.count("demo", &[(counter("b"), 1, false)], NOW), Counted::Full);
     let later = counter("b").ends;
-    assert_eq!(counts.count(&[(Counter::new("b", "", 1_000, later), 1, false)], later), Counted::Allowed);
+    assert_eq!(
+        counts.count("demo", &[(Counter::new("b", "", 1_000, later), 1, false)], later),
+        Counted::Allowed
+    );
 }
 
 #[test]
@@ -50,7 +56,7 @@ fn clusters_share_a_limit_through_the_servers() {
     let [mut east, mut west] = [ClusterCounts::default(), ClusterCounts::default()];
     let (mut server, limit) = (ClustersetCounts::default(), counter("a"));
     for _ in 0..3 {
-        assert_eq!(east.count(&[(limit, 5, true), (counter("b"), 5, false)], NOW), Counted::Allowed);
+        assert_eq!(east.count("demo", &[(limit, 5, true), (counter("b"), 5, false)], NOW), Counted::Allowed);
     }
     let sent = east.take_unsent();
     assert_eq!(sent, [RequestCount { counter: limit, requests: 3 }], "the other limit is not shared");
@@ -83,4 +89,57 @@ fn servers_forget_ended_intervals_and_refuse_those_too_far_away() {
     let ends = NOW.plus(10 * MAX_INTERVAL_MS);
     let distant = RequestCount { counter: Counter { ends, ..count.counter }, requests: 1 };
     assert!(!server.record(&cluster, distant, NOW));
+}
+
+/// Different counters, which end after those of [`counter`].
+fn many(number: usize) -> impl Iterator<Item = RequestCount> {
+    (0..number as u128).map(|id| RequestCount {
+        counter: Counter { id: id.to_be_bytes(), ends: NOW.plus(60_000) },
+        requests: 1,
+    })
+}
+
+#[test]
+fn namespaces_get_equal_shares_of_the_counters() {
+    let (mut counts, mut new) = (ClusterCounts::default(), many(3 * MAX_COUNTERS));
+    let mut fill = |counts: &mut ClusterCounts, namespace| {
+        let results = new.by_ref().map(|new| counts.count(namespace, &[(new.counter, 1, false)], NOW));
+        results.take_while(|counted| *counted == Counted::Allowed).count()
+    };
+    assert_eq!(fill(&mut counts, "many"), MAX_COUNTERS);
+    assert_eq!(allowed(&mut counts, &[(counter("a"), 2, false)]), 2);
+    assert_eq!(fill(&mut counts, "many"), 0);
+    assert_eq!(fill(&mut counts, "more"), MAX_COUNTERS / 2 - 1);
+    assert_eq!(counts.count("demo", &[(counter("a"), 2, false)], NOW), Counted::Refused(counter("a").ends));
+}
+
+#[test]
+fn repeated_limit_in_one_request_takes_one_counter() {
+    let mut counts = ClusterCounts::default();
+    assert_eq!(counts.count("many", &vec![(counter("a"), 1, false); MAX_COUNTERS], NOW), Counted::Allowed);
+    assert_eq!(counts.count("many", &[(counter("b"), 1, false)], NOW), Counted::Allowed);
+}
+
+#[test]
+fn counters_of_other_clusters_displace_no_local_or_newer_counter() {
+    let (mut counts, [a, b]) = (ClusterCounts::default(), [counter("a"), counter("b")]);
+    counts.learn([RequestCount { counter: a, requests: 1 }]);
+    assert_eq!(counts.count("demo", &[(a, 5, true)], NOW), Counted::Allowed);
+    counts.learn(many(cluster::MAX_FOREIGN + 1));
+    counts.learn([RequestCount { counter: b, requests: 4 }]);
+    assert_eq!([a, b].map(|counter| allowed(&mut counts, &[(counter, 5, true)])), [3, 1]);
+}
+
+#[test]
+fn server_evicts_the_stalest_counter_of_a_full_cluster() {
+    let [east, west]: [ClusterId; 2] = ["east", "west"].map(|id| id.parse().unwrap());
+    let (mut server, first) = (ClustersetCounts::default(), many(1).next().unwrap());
+    server.record(&west, first, NOW);
+    for count in many(MAX_COUNTERS) {
+        server.record(&east, count, NOW);
+    }
+    let new = RequestCount { counter: counter("a"), requests: 1 };
+    assert!(server.record(&east, new, NOW));
+    assert_eq!(server.of(&east, new.counter), Some(new));
+    assert_eq!([&east, &west].map(|cluster| server.of(cluster, first.counter)), [None, Some(first)]);
 }

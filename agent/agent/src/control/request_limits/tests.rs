@@ -2,6 +2,7 @@ use agent_api::replica::leader_client::LeaderClient;
 use agent_api::replica::leader_server::LeaderServer;
 use agent_kubernetes::lease::Role;
 use federation_kit::drain;
+use federation_model::request_counts::MAX_COUNTERS;
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 
@@ -21,7 +22,8 @@ fn replica() -> RequestLimits {
 async fn allows(replica: &RequestLimits) -> bool {
     let count = RequestCount { counter: Counter::new("demo/limits/0", "", 60_000, NOW), requests: 2 };
     let limit = Limit { count: Some((&count).into()), is_shared: false, is_strict: false };
-    matches!(replica.decide(vec![limit]).await.unwrap(), Counted::Allowed)
+    let request = CountRequest { limits: vec![limit], namespace: "demo".to_owned() };
+    matches!(replica.decide(request).await.unwrap(), Counted::Allowed)
 }
 
 #[tokio::test(start_paused = true)]
@@ -42,6 +44,14 @@ async fn replicas_share_a_limit_while_one_of_them_leads() {
     tokio::spawn(Server::builder().add_service(LeaderServer::new(service)).serve_with_incoming(incoming));
     let link = watch::Sender::new(Some(LeaderClient::connect(url).await.unwrap()));
     let follower = replica().with_leader(link.subscribe());
+
+    // A replica of the previous release, which sends no namespace, has used all counters.
+    let limit = |client: usize| {
+        let counter = Counter::new("many/limits/0", &client.to_string(), 60_000, NOW);
+        Limit { count: Some((&RequestCount { counter, requests: 1 }).into()), ..Limit::default() }
+    };
+    let request = CountRequest { limits: (0..MAX_COUNTERS).map(limit).collect(), ..CountRequest::default() };
+    assert_eq!(leader.count_locally(request).unwrap(), Counted::Allowed);
 
     for (replica, is_allowed) in [(&follower, true), (&leader, true), (&follower, false), (&leader, false)] {
         assert_eq!(allows(replica).await, is_allowed);

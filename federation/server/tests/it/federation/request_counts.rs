@@ -49,7 +49,7 @@ impl Agent {
     }
 
     fn allows(&self, limits: &[(Counter, u64, bool)]) -> bool {
-        self.counts.count(limits, now()) == Counted::Allowed
+        self.counts.count("demo", limits, now()) == Counted::Allowed
     }
 }
 
