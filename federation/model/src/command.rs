@@ -243,7 +243,7 @@ pub enum Command {
     },
     /// Takes the VIPs back of services that no cluster has exported for `keep_ms`. Since [`COMMAND_SET`] 1.
     ReleaseUnusedVips {
-        /// The time in milliseconds. All servers must use the same, so that they have the same VIPs.
+        /// The time in milliseconds. The leader shortens it when VIPs are scarce.
         keep_ms: u64,
     },
     /// Revokes a join token. Since [`COMMAND_SET`] 1.

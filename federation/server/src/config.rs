@@ -100,7 +100,7 @@ pub struct VipConfig {
     pub v4: Option<Ipv4Net>,
     /// IPv6 range.
     pub v6: Option<Ipv6Net>,
-    /// Hours for which a service keeps its VIP after its last export was withdrawn.
+    /// Hours for which a service keeps its VIP after its last export was withdrawn. Shorter if the range is nearly exhausted.
     pub keep_hours: u32,
 }
 

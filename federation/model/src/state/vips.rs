@@ -6,6 +6,9 @@ use crate::ids::{ServiceId, UnixMillis};
 use crate::item::ItemKey;
 use crate::rejection::Rejection;
 
+/// One in this many VIPs stays available for new services, if unused VIPs can be released for that.
+const RESERVE_DIVISOR: usize = 16;
+
 impl State {
     /// Assigns a VIP to a service that has none. Reuses one only when the range is exhausted, because clients may still
     /// know the address of its previous service.
@@ -37,6 +40,26 @@ impl State {
             self.free_vips.extend(self.vips.remove(&service));
             changed.push(ItemKey::Vip(service));
         }
+    }
+
+    /// The `keep_ms` of a `ReleaseUnusedVips` command that is due because VIPs are scarce, at most the configured `keep_ms`. The
+    /// command releases the VIPs that were unused for the longest time, until the reserve is available.
+    pub fn early_vip_release(&self, now: UnixMillis, keep_ms: u64) -> Option<u64> {
+        let capacity = self.vip_ranges.capacity() as usize;
+        let available = capacity.saturating_sub(self.vips.len());
+        if available > capacity / 2 {
+            return None;
+        }
+        let missing = (capacity / RESERVE_DIVISOR).max(1).saturating_sub(available);
+        let mut unused_since: Vec<_> = self.unused_vips.values().collect();
+        unused_since.sort_unstable();
+        if let Some(newest) = unused_since.into_iter().take(missing).next_back() {
+            return Some(now.since(*newest).min(keep_ms));
+        }
+        // The command records since when a VIP is unused. VIPs with the same time can only be released together.
+        let lacks_time =
+            |service| !self.exports.contains_key(service) && !self.unused_vips.contains_key(service);
+        self.vips.keys().any(lacks_time).then_some(keep_ms)
     }
 
     /// Whether a VIP was ever assigned. The ranges are then fixed.

@@ -17,6 +17,8 @@ use federation_api::federation::admin_client::AdminClient;
 use federation_api::federation::publish_request::Message as Request;
 use federation_kit::testing::eventually;
 use federation_model::{FederationView, Revision};
+use federation_server::Config;
+use federation_server::config::VipConfig;
 use federation_trust::{DomainCa, JoinTokenText, PrivateKey, SharedIdentity, infra};
 use tonic::{Code, Status};
 
@@ -211,5 +213,26 @@ async fn vip_of_a_withdrawn_service_is_released() {
     let node = &federation.servers[leader].node;
     let vips = || node.read(|state, _| state.vips().map(|(id, _)| id.name.to_string()).collect::<Vec<_>>());
     eventually(LONG, async || vips() == ["b"]).await.unwrap();
+    federation.stop().await;
+}
+
+#[tokio::test]
+async fn withdrawn_exports_use_up_no_vips_of_other_clusters() {
+    let vips = VipConfig { v4: Some("127.240.0.0/30".parse().unwrap()), ..VipConfig::default() };
+    let federation = Federation::start_configured(|config| Config { vips, ..config }).await;
+    let leader = federation.leader().await;
+    let node = &federation.servers[leader].node;
+    eventually(LONG, async || node.read(|state, _| state.vip_ranges() == vips.ranges())).await.unwrap();
+    let mut east = Publisher::open(federation.agent(leader, "east")).await.unwrap();
+    east.commit(Request::Hello(hello("east", '1'))).await;
+    east.commit(Request::Put(export("a", 1, &[]))).await;
+    east.commit(Request::Put(export("b", 1, &[]))).await;
+    let mut west = Publisher::open(federation.agent(leader, "west")).await.unwrap();
+    west.commit(Request::Hello(hello("west", '2'))).await;
+    assert_eq!(west.refused(Request::Put(export("c", 1, &[]))).await, "vips_exhausted");
+
+    east.commit(Request::Remove(wire::RemoveExport { service: Some(service("a")), generation: 2 })).await;
+    eventually(LONG, async || node.read(|state, _| state.vips().count() == 1)).await.unwrap();
+    west.commit(Request::Put(export("c", 1, &[]))).await;
     federation.stop().await;
 }

@@ -90,6 +90,10 @@ impl Federation {
     }
 
     pub(crate) async fn start_with(limits: Limits) -> Self {
+        Self::start_configured(|config| Config { limits, ..config }).await
+    }
+
+    pub(crate) async fn start_configured(configure: impl Fn(Config) -> Config) -> Self {
         let clusterset: TrustDomain = "lab".parse().unwrap();
         let ca = DomainCa::create(&clusterset, lifetime()).unwrap();
         let dir = tempfile::tempdir().unwrap();
@@ -99,7 +103,7 @@ impl Federation {
         let mut bound = Vec::new();
         for id in (1..=3).map(ServerId) {
             let (trigger, process) = Process::new("isthmus-server");
-            let config = Config { limits, ..config(id, dir.path()) };
+            let config = configure(config(id, dir.path()));
             let listeners = Listeners::bind(&config, &process).await.unwrap();
             bound.push((config, listeners, trigger, process));
         }

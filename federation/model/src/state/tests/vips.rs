@@ -48,6 +48,26 @@ fn released_vip_is_reused_only_when_the_range_is_exhausted() {
     assert_eq!(machine.reject(put(1, export("east", "a", 2))), Rejection::VipsExhausted);
 }
 
+#[test]
+fn exhausted_range_releases_only_the_oldest_unused_vip() {
+    const DAY_MS: u64 = 86_400_000;
+    let due = |machine: &Machine| machine.state.early_vip_release(UnixMillis(machine.now), DAY_MS);
+    let mut machine = machine();
+    assert_eq!(due(&machine), None, "all VIPs are in use");
+    for (name, now) in [("b", 1_000), ("a", 2_000)] {
+        machine.now = now;
+        machine.accept(remove("east", name, 1));
+        assert!(due(&machine).is_some());
+        assert_eq!(machine.accept(Command::ReleaseUnusedVips { keep_ms: DAY_MS }), []);
+    }
+    machine.now = 3_000;
+    let keep_ms = due(&machine).unwrap();
+    assert_eq!(machine.accept(Command::ReleaseUnusedVips { keep_ms }), [ItemKey::Vip(service("b"))]);
+    assert_eq!(due(&machine), None, "the reserve is available");
+    machine.put(export("west", "c", 1));
+    assert_eq!((vip(&machine, "a"), vip(&machine, "c")), (Some(1), Some(2)));
+}
+
 /// Servers of the previous release read the snapshots and must write the same ones.
 #[test]
 fn state_without_released_vips_is_stored_as_before() {
