@@ -26,6 +26,8 @@ use crate::state::Node;
 const INTERVAL: Duration = Duration::from_secs(1);
 
 type Pods = BTreeMap<String, Arc<PodConfig>>;
+/// The `namespace/name` of a pod, and whether its rules were written.
+type PodResult<'a> = (&'a str, io::Result<()>);
 
 #[derive(Debug)]
 pub(crate) struct Reconciler {
@@ -80,11 +82,16 @@ impl Reconciler {
     fn pass(&mut self) {
         let pods = self.node.config.borrow().pods.clone();
         self.sandboxes.retain(|uid, sandbox| pods.contains_key(uid) && sandbox.exists());
-        let problem = self.write_rules(&pods).err();
-        if problem.is_none() {
+        let mut results = Vec::new();
+        let of_node = self.write_rules(&pods, &mut results).err();
+        if of_node.is_none() && !fails_all_namespaces(&results) {
             self.ready = None;
         }
-        let problem = problem.or_else(|| pods.values().find_map(|pod| pod.waypoint_problem()));
+        let of_pod = || {
+            results.iter().find_map(|(pod, result)| Some(format!("pod {pod}: {}", result.as_ref().err()?)))
+        };
+        let problem =
+            of_node.or_else(of_pod).or_else(|| pods.values().find_map(|pod| pod.waypoint_problem()));
         let redirected =
             self.sandboxes.iter().filter_map(|(uid, sandbox)| Some((uid.clone(), sandbox.is_redirected()?)));
         self.node.report(|report| {
@@ -95,8 +102,8 @@ impl Reconciler {
         });
     }
 
-    /// Returns the first error, after it has tried all pods.
-    fn write_rules(&mut self, pods: &Pods) -> Result<(), String> {
+    /// Returns the first error of the node, after it has tried all pods.
+    fn write_rules<'a>(&mut self, pods: &'a Pods, results: &mut Vec<PodResult<'a>>) -> Result<(), String> {
         let turn = self.ownership.turn().map_err(|error| format!("lock_dir: {error}"))?;
         if turn.as_ref().is_none_or(|turn| turn.is_takeover) {
             self.sandboxes.values_mut().for_each(Sandbox::forget_rules);
@@ -114,13 +121,10 @@ impl Reconciler {
         self.sandboxes.extend(found.into_iter().map(|(uid, network)| (uid, Sandbox::new(network))));
 
         let held = self.hold_after_reboot(pods);
-        let mut result = self.mark_probes(pods).and(held);
+        let result = self.mark_probes(pods).and(held);
         for (uid, pod) in pods {
             let Some(sandbox) = self.sandboxes.get_mut(uid) else { continue };
-            let written = sandbox
-                .reconcile(&self.node, pod, &self.host)
-                .map_err(|error| format!("pod {}: {error}", pod.name));
-            result = result.and(written);
+            results.push((&pod.name, sandbox.reconcile(&self.node, pod, &self.host)));
         }
         result
     }
@@ -145,5 +149,24 @@ impl Reconciler {
             self.probed = Some(probed);
         }
         Ok(())
+    }
+}
+
+/// Whether the proxy is at fault, so that its rollout must stop. The pods of one namespace cannot stop it.
+fn fails_all_namespaces(results: &[PodResult<'_>]) -> bool {
+    let namespaces: BTreeSet<_> = results.iter().map(|(pod, _)| pod.split('/').next()).collect();
+    namespaces.len() > 1 && results.iter().all(|(_, result)| result.is_err())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failing_pods_of_one_namespace_do_not_stop_a_rollout() {
+        let failed = |pod| (pod, Err(io::Error::other("nft")));
+        assert!(!fails_all_namespaces(&[failed("team/a"), failed("team/b")]));
+        assert!(!fails_all_namespaces(&[failed("team/a"), ("shop/a", Ok(()))]));
+        assert!(fails_all_namespaces(&[failed("team/a"), failed("shop/a")]));
     }
 }

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Output, Stdio};
 use std::sync::OnceLock;
+use std::thread;
 
 use nix::sched::{CloneFlags, setns};
 
@@ -71,12 +72,28 @@ impl Network {
     /// # Errors
     /// With its output if it fails.
     pub fn nft(&self, rules: &str) -> Result<(), String> {
-        match self.enter(|| Command::new("nft").arg(rules).output()) {
+        match self.enter(|| run_nft(rules)) {
             Ok(output) if output.status.success() => Ok(()),
             Ok(output) => Err(format!("nft: {}", String::from_utf8_lossy(&output.stderr).trim())),
             Err(error) => Err(format!("cannot run nft in the network namespace: {error}")),
         }
     }
+}
+
+/// Passes the rules on standard input, because Linux limits an argument to 128 KiB.
+fn run_nft(rules: &str) -> io::Result<Output> {
+    let mut nft = Command::new("nft")
+        .args(["-f", "-"])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped())
+        .spawn()?;
+    let input = nft.stdin.take();
+    thread::scope(|scope| {
+        // The errors of nft can fill their pipe before it has read all rules. If it ends early, its output has the cause.
+        scope.spawn(|| input.map(|mut input| writeln!(input, "{rules}")));
+        nft.wait_with_output()
+    })
 }
 
 /// Returns the thread to a namespace, also after a panic.

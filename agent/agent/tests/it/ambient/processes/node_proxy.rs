@@ -32,6 +32,21 @@ fn strict_pod_accepts_only_mtls() {
 }
 
 #[test]
+fn node_proxy_writes_rules_that_exceed_the_limit_of_an_argument() {
+    isolated(async |mut mesh| {
+        mesh.apply([strict()]);
+        mesh.outsider.wait_until_refused(WEB).await;
+        let ports: Vec<_> = (10_000..50_000).step_by(2).chain([8_080]).map(|port| port.to_string()).collect();
+        mesh.cluster
+            .network
+            .annotations
+            .insert("isthmus.dev/exclude-inbound-ports".to_owned(), ports.join(","));
+        mesh.apply([]);
+        mesh.outsider.wait_until_it_reaches(WEB).await;
+    });
+}
+
+#[test]
 fn client_follows_the_tcp_route_of_its_namespace() {
     isolated(async |mut mesh| {
         let route = |clients| {
