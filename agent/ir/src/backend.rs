@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use agent_data_plane::ServicePortId;
 use agent_policy::{BackendTls, Certificate, Domain, HashKey, Source, TrafficPolicy};
+use federation_model::Namespace;
 
 use crate::locality::LocalityOrder;
 use crate::{PortEndpoints, Topology, TopologyHints};
@@ -59,6 +60,8 @@ pub struct Backend {
     pub spans_clusters: bool,
     /// The contents of the Secret that its DestinationRule names. With an error, it has no endpoints.
     pub credentials: Result<Credentials, SecretError>,
+    /// The namespace of that Secret, if the client may use it.
+    pub secret_namespace: Option<Namespace>,
 }
 
 /// Why a client has no [`Credentials`].
@@ -103,6 +106,7 @@ impl Backend {
         Self {
             spans_clusters: id.domain == Domain::Clusterset,
             credentials: Ok(Credentials::default()),
+            secret_namespace: None,
             id,
             port,
             policy,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use agent_policy::{Destination, HashKey, PortRoutes, ServiceRoutes};
+use agent_policy::{Client, Destination, HashKey, PortRoutes, ServiceRoutes};
 
 use crate::{BackendId, Catalog, Origin, Unresolved};
 
@@ -45,6 +45,14 @@ impl Routes {
     /// The backend of one of the destinations.
     pub fn backend(&self, to: &Destination) -> Option<&BackendId> {
         self.destinations.get(to)?.as_ref().ok()
+    }
+
+    /// The destinations and mirrors of the rules that apply to a client. `None` if no rule does.
+    pub fn backends_of(&self, client: Client<'_>) -> Option<Vec<&BackendId>> {
+        let applies = self.rules.applicable(client);
+        let mut rules = self.rules.0.iter().filter(|rule| applies(rule)).peekable();
+        rules.peek()?;
+        Some(rules.flat_map(|rule| rule.action.destinations()).filter_map(|to| self.backend(to)).collect())
     }
 
     /// The backends that get mirrored requests.

@@ -90,15 +90,16 @@ impl Ir {
         }
         let view = self.for_waypoints();
         let (backend, routes) = (view.backend(id)?, view.routes().get(id));
+        // The waypoint follows no route for single clients, so such a route must not decide about it.
+        let destinations = routes.and_then(|routes| routes.backends_of(view.client));
+        let needs_routes = destinations.is_some() || routes.is_some_and(|routes| routes.hash.is_some());
         let app = backend.port.app;
-        if app == AppProtocol::Tcp
-            || backend.pod().is_some()
-            || (routes.is_none() && app != AppProtocol::Http2)
+        if app == AppProtocol::Tcp || backend.pod().is_some() || (!needs_routes && app != AppProtocol::Http2)
         {
             return None;
         }
         let mut local = Vec::new();
-        for to in routes.iter().flat_map(|routes| routes.destinations.values().flatten()).chain([id]) {
+        for to in destinations.into_iter().flatten().chain([id]) {
             if to.domain == Domain::External || to.port.service.namespace != id.port.service.namespace {
                 return None;
             }

@@ -120,6 +120,10 @@ async fn read(client: &Client, reference: &Reference) -> Option<Texts> {
         Reference::Certificate(key) | Reference::SecretAuthorities(key) => ("secrets", key),
         Reference::Authorities(key) | Reference::Parameters(key) => ("configmaps", key),
     };
+    // Any other text could change the path, or never get an answer.
+    if !is_object_name(namespace) || !is_object_name(name) {
+        return Some(Err("has an invalid name: use lowercase letters, digits, '-' and '.'".to_owned()));
+    }
     let response =
         call::get(client, &format!("/api/v1/namespaces/{namespace}/{resource}/{name}")).await.ok()?;
     match response.status {
@@ -136,8 +140,20 @@ async fn read(client: &Client, reference: &Reference) -> Option<Texts> {
             };
             Some(Ok(object.data.into_iter().filter_map(|(key, value)| Some((key, decode(value)?))).collect()))
         }
+        StatusCode::BAD_REQUEST | StatusCode::UNPROCESSABLE_ENTITY => {
+            Some(Err(format!("cannot be read: {}", response.status)))
+        }
         _ => None,
     }
+}
+
+/// Whether it is a DNS subdomain, as Kubernetes requires for the names of Secrets and ConfigMaps.
+fn is_object_name(name: &str) -> bool {
+    let is_label = |label: &str| {
+        let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+        !label.is_empty() && label.bytes().all(is_allowed)
+    };
+    name.len() <= 253 && name.split('.').all(is_label)
 }
 
 /// Envoy would reject the whole configuration for one invalid certificate.
@@ -148,7 +164,7 @@ fn certificate(data: &BTreeMap<String, String>) -> Result<Arc<Certificate>, Stri
     };
     let (chain, key) = (text("tls.crt", "cert")?, text("tls.key", "key")?);
     let certificates = CertificateDer::pem_slice_iter(chain.as_bytes()).collect::<Result<Vec<_>, _>>();
-    let certificates = certificates.ok().filter(|chain| !chain.is_empty());
+    let certificates = certificates.ok().filter(|chain| is_x509(chain));
     let certificates = certificates.ok_or("has no valid certificate in the key tls.crt")?;
     let private_key = PrivateKeyDer::from_pem_slice(key.as_bytes());
     let private_key = private_key.map_err(|_| "has no valid private key in the key tls.key")?;
@@ -162,7 +178,40 @@ fn authorities(data: &BTreeMap<String, String>) -> Result<String, String> {
     let pem = data.get("ca.crt").or_else(|| data.get("cacert")).ok_or("has no text in the key ca.crt")?;
     let certificates = CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<Vec<_>, _>>();
     match certificates {
-        Ok(certificates) if !certificates.is_empty() => Ok(pem.clone()),
+        Ok(certificates) if is_x509(&certificates) => Ok(pem.clone()),
         _ => Err("has no valid CA certificates in the key ca.crt".to_owned()),
+    }
+}
+
+/// A PEM block can contain any bytes.
+fn is_x509(certificates: &[CertificateDer<'_>]) -> bool {
+    !certificates.is_empty()
+        && certificates.iter().all(|der| x509_parser::parse_x509_certificate(der).is_ok())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn invalid_name_is_an_error_without_a_request() {
+        let server = tower::service_fn(async |request: http::Request<kube::client::Body>| -> Result<http::Response<kube::client::Body>, String> {
+            Err(format!("unexpected request for {}", request.uri()))
+        });
+        let client = Client::new(server, "demo");
+        for name in ["my-cert ", "../../shop/secrets/private", "a?watch=true", "..", ""] {
+            let key = ObjectKey { namespace: "demo".into(), name: name.into() };
+            let result = read(&client, &Reference::Certificate(key)).await;
+            assert!(
+                matches!(&result, Some(Err(error)) if error.contains("invalid name")),
+                "{name:?}: {result:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn ca_certificate_must_be_x509() {
+        let pem = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
+        assert!(authorities(&[("ca.crt".to_owned(), pem.to_owned())].into()).is_err());
     }
 }

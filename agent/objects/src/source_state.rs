@@ -152,6 +152,10 @@ pub enum Reason {
     UnknownProvider,
     /// An older Telemetry applies to the same workloads, so that this one is ignored.
     SameWorkloads,
+    /// A ServiceEntry names an address that has another owner.
+    AddressInUse,
+    /// The ServiceEntries of a namespace are too large together.
+    QuotaExceeded,
 }
 
 impl Problem {
@@ -207,7 +211,7 @@ impl Reason {
     ];
 
     /// Every reason of a problem that [`Analyzer`](agent_translate::analysis::Analyzer) find.
-    pub const OF_ROUTES: [Self; 24] = [
+    pub const OF_ROUTES: [Self; 26] = [
         Self::NotRootNamespace,
         Self::UnknownService,
         Self::UnknownPort,
@@ -232,6 +236,8 @@ impl Reason {
         Self::OpenService,
         Self::UnknownProvider,
         Self::SameWorkloads,
+        Self::AddressInUse,
+        Self::QuotaExceeded,
     ];
 
     /// The name of the variant, as the reason of Events and conditions: `UnknownService`.
@@ -280,6 +286,8 @@ impl Reason {
             Self::OpenService => "open_service",
             Self::UnknownProvider => "unknown_provider",
             Self::SameWorkloads => "same_workloads",
+            Self::AddressInUse => "address_in_use",
+            Self::QuotaExceeded => "quota_exceeded",
             Self::NotRootNamespace => "not_root_namespace",
         }
     }

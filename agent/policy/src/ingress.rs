@@ -10,8 +10,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Destination, Domain, Hostname, PortRoutes};
 
+/// The port of the admin interface of sidecars and gateways, on their loopback address.
+pub const ENVOY_ADMIN_PORT: u16 = 15_000;
 /// Ports that Envoy itself uses.
-pub const ENVOY_PORTS: [u16; 3] = [15_000, 15_021, 15_090];
+pub const ENVOY_PORTS: [u16; 3] = [ENVOY_ADMIN_PORT, 15_021, 15_090];
 
 /// What the Envoys of one Gateway accept.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

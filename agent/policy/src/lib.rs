@@ -54,8 +54,9 @@ pub use destination_rule::{
 pub use forward::{Abort, Cors, Delay, Fault, Forward, Mirror, Retries, Share, WeightedDestination};
 pub use hostname::{Hostname, InvalidHostname};
 pub use ingress::{
-    BackendTls, Certificate, ClientCertificateMode, ClientCertificates, Decrypted, ENVOY_PORTS,
-    GatewayTopology, HttpHosts, Ingress, SubjectName, Targets, TcpPort, TlsHost, TlsOptions, TlsVersion,
+    BackendTls, Certificate, ClientCertificateMode, ClientCertificates, Decrypted, ENVOY_ADMIN_PORT,
+    ENVOY_PORTS, GatewayTopology, HttpHosts, Ingress, SubjectName, Targets, TcpPort, TlsHost, TlsOptions,
+    TlsVersion,
 };
 pub use locality::{Locality, LocalityLb, LocalityPattern, TopologyLabel, TopologyMatch};
 pub use matching::{HttpMatch, Request, ValueMatch, claim_path, matches_labels};

@@ -34,6 +34,18 @@ pub struct ServiceEntry {
     pub clients: Clients,
     /// When the resource was created, in RFC 3339. Older ones take precedence.
     pub created: String,
+    /// Whether no proxy of another namespace may use it, not even a gateway. The translation sets it for endpoints of other owners.
+    #[serde(skip)]
+    pub is_confined: bool,
+}
+
+impl ServiceEntry {
+    /// Its addresses that are not ranges.
+    pub fn single_addresses(&self) -> impl Iterator<Item = IpAddr> {
+        let is_single =
+            |(address, length): &&(IpAddr, u8)| *length == if address.is_ipv4() { 32 } else { 128 };
+        self.addresses.iter().filter(is_single).map(|(address, _)| *address)
+    }
 }
 
 /// A port of a [`ServiceEntry`].
@@ -81,6 +93,9 @@ pub struct WorkloadEntry {
     /// Set if `isthmus machine token` has created it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machine: Option<Registration>,
+    /// When the resource was created, in RFC 3339. The oldest machine keeps an address.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub created: String,
 }
 
 impl WorkloadEntry {

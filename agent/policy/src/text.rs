@@ -1,5 +1,7 @@
 //! Conditions on text.
 
+mod re2;
+
 use std::fmt;
 
 use regex::{Regex, RegexBuilder};
@@ -92,6 +94,7 @@ impl TryFrom<String> for Pattern {
         if pattern.len() > MAX_PATTERN {
             return Err(PatternError(format!("has more than {MAX_PATTERN} bytes")));
         }
+        re2::check(&pattern).map_err(PatternError)?;
         compile(&pattern, MAX_COMPILED)?;
         Ok(Self(pattern))
     }

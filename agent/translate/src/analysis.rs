@@ -149,6 +149,7 @@ pub fn check(objects: &LocalObjects, inventory: &Inventory, settings: &MeshSetti
     access::check(objects, check);
     findings.extend(servers::by_selector(&objects.istio_gateways).filter_map(|server| server.finding()));
     findings.extend(root_namespace::check(objects, settings));
+    findings.extend_from_slice(&inventory.left_out);
     findings
 }
 

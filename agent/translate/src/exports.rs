@@ -12,6 +12,7 @@ use agent_policy::{AuthorizationPolicy, ByNamespace, Client, DestinationRules, D
 
 use crate::Translator;
 use crate::cluster::MeshObjects;
+use crate::routing::destination_rules;
 use crate::security::shared::share_policies;
 
 /// The inputs of a translation that exist before the imports are planned.
@@ -39,7 +40,10 @@ impl Translator {
         if let Some(mesh) = mesh {
             let workloads = self.workloads(objects, mesh, &facts.trust_domain);
             lister.apply(view, &facts.trust_domain, &workloads);
-            add_subsets(view, &self.routing(objects).destination_rules, &workloads);
+            let rules = self
+                .export_rules
+                .get(objects.destination_rules.clone(), |rules| destination_rules(rules, &self.settings));
+            add_subsets(view, &rules, &workloads);
         }
         share_policies(view, objects);
         let policies = self.security_policies(objects, shared_policies, &facts.trust_domain);

@@ -1,8 +1,9 @@
 //! Translates the resources of a cluster and its imports into the IR, and derives statuses and findings from the result. Pure.
 //!
-//! Reading order: [`cluster`] (decoded pods and Services) → [`Translator`] → [`workloads`] → [`routing`] (precedence and scope of routes) →
+//! Reading order: [`cluster`] (decoded pods and Services) → [`Translator`] → `addresses` → [`workloads`] → [`routing`] (precedence and scope of routes) →
 //! [`security`] → `exports` → `catalog` → `backends` → [`ingress`] → [`status`] → [`analysis`].
 
+mod addresses;
 pub mod analysis;
 mod backends;
 mod catalog;

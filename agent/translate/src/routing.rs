@@ -1,5 +1,6 @@
 //! Collects what user resources say about each service.
 
+pub(crate) mod admission;
 pub(crate) mod delegates;
 pub(crate) mod scope;
 pub mod service_entries;

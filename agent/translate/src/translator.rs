@@ -14,18 +14,21 @@ use agent_objects::{LocalObjects, ObjectKey, PeerAuthentication, Table};
 use agent_policy::envoy_filter::{EnvoyFilter, EnvoyFilters};
 use agent_policy::telemetry::{Providers, Telemetries, Telemetry};
 use agent_policy::{
-    AuthorizationPolicy, ByNamespace, DestinationRules, Domain, HashKey, Routing, ServiceRoutes, StreamRule,
+    AuthorizationPolicy, ByNamespace, DestinationRule, DestinationRules, Domain, HashKey, Routing,
+    ServiceRoutes, StreamRule,
 };
 use federation_model::{ClusterId, ServiceId, TrustDomain};
 
 use crate::MeshSettings;
-use crate::backends::client_tls;
+use crate::analysis::AnalysisFinding;
+use crate::backends::client_tls::{self, SecretErrors};
 use crate::backends::headless::HeadlessPods;
 use crate::catalog::catalog;
 use crate::cluster::MeshObjects;
 use crate::ingress::backends::GatewayPlanner;
 use crate::ingress::contents::{Contents, Reference};
 use crate::ingress::{EnvoyState, Ingresses};
+use crate::routing::admission::{Admitted, admit};
 use crate::routing::{routing, routing_resources};
 use crate::security::SecurityCache;
 use crate::workloads::peer_authentication::PeerPolicies;
@@ -61,8 +64,10 @@ pub struct Translation {
     pub mesh: Arc<MeshObjects>,
     /// The Secrets and ConfigMaps that ingress gateways and DestinationRules need.
     pub references: BTreeSet<Reference>,
-    /// Why the Secrets of DestinationRules cannot be used, by their names.
-    pub(crate) secret_errors: BTreeMap<String, String>,
+    /// Why the Secrets of DestinationRules cannot be used.
+    pub(crate) secret_errors: SecretErrors,
+    /// The parts of ServiceEntries that the IR leaves out.
+    pub(crate) left_out: Vec<AnalysisFinding>,
     /// What Telemetry resources can name.
     pub(crate) providers: Arc<Providers>,
 }
@@ -75,6 +80,8 @@ pub struct Translation {
 pub struct Translator {
     pub(crate) settings: Arc<MeshSettings>,
     routing: Memo<LocalObjects, Routing>,
+    /// For exports, which cannot wait for `routing`: it depends on the imports.
+    pub(crate) export_rules: Memo<Table<DestinationRule>, DestinationRules>,
     workloads: Memo<(Arc<MeshObjects>, Table<PeerAuthentication>, TrustDomain), Workloads>,
     pub(crate) security: SecurityCache,
     local_ports: Memo<(Arc<MeshObjects>, Arc<Workloads>, ClusterId), LocalPorts>,
@@ -123,7 +130,9 @@ impl Translator {
     pub fn translate(&mut self, input: Input<'_>) -> Translation {
         let Input { objects, mesh, clusterset, contents, .. } = input;
         let (settings, trust) = (&Arc::clone(&self.settings), &clusterset.trust);
-        let routing = self.routing(objects);
+        let Admitted { entries, findings } = admit(objects, mesh, &clusterset.imports, &settings.root);
+        let key = LocalObjects { service_entries: entries, ..routing_resources(objects) };
+        let routing = self.routing.get(key, |objects| routing(objects, settings));
         let workloads = self.workloads(objects, mesh, &trust.trust_domain);
         let key = (mesh.clone(), workloads.clone(), trust.cluster.clone());
         let local_ports =
@@ -173,12 +182,9 @@ impl Translator {
             mesh: mesh.clone(),
             references,
             secret_errors: secrets.errors,
+            left_out: findings,
             providers: settings.telemetry.clone(),
         }
-    }
-
-    pub(crate) fn routing(&mut self, objects: &LocalObjects) -> Arc<Routing> {
-        self.routing.get(routing_resources(objects), |objects| routing(objects, &self.settings))
     }
 
     pub(crate) fn workloads(

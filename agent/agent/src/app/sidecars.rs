@@ -149,9 +149,9 @@ impl SidecarTasks {
             )
         });
         if self.machines.is_some() {
-            let (client, source) = (client.clone(), self.source);
+            let (client, source, translations) = (client.clone(), self.source, self.translations.clone());
             leadership.spawn_writer(process, "endpoints of machines", move |drain| {
-                machines::slices::run(client.clone(), source.clone(), drain)
+                machines::slices::run(client.clone(), source.clone(), translations.clone(), drain)
             });
         }
         if let Some(ingress) = self.ingress {

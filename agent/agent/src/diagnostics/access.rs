@@ -134,8 +134,10 @@ fn rules_of(
     labels: &BTreeMap<String, String>,
 ) -> Vec<RouteRule> {
     let workload = PolicyTarget::Pod(Some(labels));
-    let policies =
-        [&access.rules, &access.shared].map(|rules| access.select(rules, &service.namespace, workload));
+    let policies = [
+        access.select(&access.rules, &service.namespace, workload),
+        access.select_shared(&service.namespace, workload),
+    ];
     let policies = policies.into_iter().flatten().flatten();
     let of_policy = |(namespace, name, policy): (&str, &str, &AuthorizationPolicy)| {
         let source = format!("AuthorizationPolicy {namespace}/{name}");

@@ -13,7 +13,7 @@ use agent_inject::ambient::MODE_LABEL;
 use agent_ir::{Clusterset, Ir};
 use agent_policy::Semantics;
 use agent_translate::cluster::{AmbientSettings, MeshPod};
-use agent_translate::{MeshSettings, Translator};
+use agent_translate::{MeshSettings, Translation, Translator};
 use federation_model::ExportScope;
 use federation_model::testing::parse;
 use serde_json::{Value, json};
@@ -51,6 +51,10 @@ impl Cluster {
     }
 
     fn translate_with(&self, federation: Clusterset) -> Arc<Ir> {
+        self.translation(federation).ir
+    }
+
+    fn translation(&self, federation: Clusterset) -> Translation {
         let pods = [
             ("demo", "web", "web", "a"),
             ("demo", "db", "db", "b"),
@@ -84,7 +88,6 @@ impl Cluster {
             &mut Translator::new(MeshSettings { semantics: self.semantics, ..settings() }),
             federation,
         )
-        .ir
     }
 
     fn config(&self) -> NodeConfig {

@@ -7,6 +7,7 @@ mod acceptance;
 mod agent;
 mod diagnostics;
 mod difference;
+mod generated;
 mod incremental;
 mod outputs;
 mod render;

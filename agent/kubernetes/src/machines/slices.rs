@@ -8,6 +8,8 @@ use agent_data_plane::machine::{GROUP_LABEL, HEARTBEAT, READY};
 use agent_mcs::names::{FIELD_MANAGER, SLICE_MANAGED_BY};
 use agent_objects::LocalObjects;
 use agent_objects::source_state::SourceState;
+use agent_translate::Translation;
+use agent_translate::cluster::MeshObjects;
 use agent_translate::cluster::machines::{SLICE_MANAGER, endpoint_slice};
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::chain;
@@ -34,15 +36,21 @@ const SLICES: &str = "/apis/discovery.k8s.io/v1";
 type Heartbeats = BTreeMap<String, (String, Instant)>;
 
 /// Runs until the drain.
-pub async fn run(client: Client, source: watch::Receiver<Arc<SourceState>>, drain: DrainWatcher) {
+pub async fn run(
+    client: Client,
+    source: watch::Receiver<Arc<SourceState>>,
+    translations: watch::Receiver<Option<Arc<Translation>>>,
+    drain: DrainWatcher,
+) {
     let mut ready = Heartbeats::new();
     loop {
         let pass = async {
-            let state = Arc::clone(&source.borrow());
+            let (state, translation) = (Arc::clone(&source.borrow()), translations.borrow().clone());
             // Kubernetes deletes the slices of the last machine with its entry.
             if state.loaded
+                && let Some(translation) = translation
                 && state.objects.workload_entries.values().any(|entry| entry.machine.is_some())
-                && let Err(error) = reconcile(&client, &state.objects, &mut ready).await
+                && let Err(error) = reconcile(&client, &state.objects, &translation.mesh, &mut ready).await
             {
                 tracing::warn!(error = %chain(&error), "cannot update the EndpointSlices of machines, retrying");
             }
@@ -59,6 +67,7 @@ pub async fn run(client: Client, source: watch::Receiver<Arc<SourceState>>, drai
 async fn reconcile(
     client: &Client,
     objects: &LocalObjects,
+    mesh: &MeshObjects,
     ready: &mut Heartbeats,
 ) -> Result<(), RequestError> {
     *ready = ready_machines(client, std::mem::take(ready)).await?;
@@ -74,7 +83,8 @@ async fn reconcile(
             services = list(client, &format!("/api/v1/namespaces/{}/services", key.namespace)).await?;
         }
         for service in &services {
-            let Some(slice) = endpoint_slice(service, key, entry, ready.contains_key(&machine.uid)) else {
+            let Some(slice) = endpoint_slice(mesh, service, key, entry, ready.contains_key(&machine.uid))
+            else {
                 continue;
             };
             if existing

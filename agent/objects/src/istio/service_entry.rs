@@ -156,6 +156,7 @@ impl Kind for ServiceEntry {
             names: spec.subject_alt_names.0.into_iter().filter_map(Line::non_empty).collect(),
             clients: spec.export_to.into_clients(&namespace),
             created: metadata.creation_timestamp.unwrap_or_default(),
+            is_confined: false,
         };
         match validation::first_error(&entry) {
             Some((field, message)) => Err(Finding::new(FieldPath::of(&["spec"]).join(field), message)),

@@ -74,6 +74,7 @@ impl From<WorkloadEntrySpec> for WorkloadEntry {
             weight: endpoint.weight.and_then(Number::non_zero).unwrap_or(1),
             service_account: Some(endpoint.service_account).filter(|account| !account.is_empty()),
             machine: None,
+            created: String::new(),
         }
     }
 }
@@ -86,8 +87,9 @@ struct Manifest {
 }
 
 #[derive(Default, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 struct Metadata {
+    creation_timestamp: Option<String>,
     uid: Option<String>,
     annotations: Option<BTreeMap<String, Value>>,
     labels: BTreeMap<String, String>,
@@ -98,7 +100,7 @@ impl Kind for WorkloadEntry {
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         let Manifest { metadata, spec } = document.parse()?;
-        let mut entry = Self::from(spec);
+        let mut entry = Self { created: metadata.creation_timestamp.unwrap_or_default(), ..Self::from(spec) };
         entry.labels.extend(metadata.labels);
         let annotation = |name| Some(metadata.annotations.as_ref()?.get(name)?.as_str()?.to_owned());
         entry.machine = annotation(TOKEN_HASH).zip(metadata.uid).map(|(token_hash, uid)| Registration {

@@ -98,7 +98,7 @@ impl SecurityPolicies {
 
     fn lower(&self, namespace: &Namespace, workload: PolicyTarget<'_>) -> Option<EffectivePolicies> {
         let local = self.select(&self.rules, namespace, workload)?;
-        let shared = self.select(&self.shared, namespace, workload)?;
+        let shared = self.select_shared(namespace, workload)?;
         let authentications = owned(self.select(&self.tokens, namespace, workload)?);
         let rate_limits = owned(self.select(&self.limits, namespace, workload)?);
         let enforced =

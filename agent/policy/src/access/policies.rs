@@ -157,6 +157,23 @@ impl SecurityPolicies {
         })
     }
 
+    /// The policies of other clusters in a namespace. They never apply to other namespaces, not even from a root namespace.
+    pub fn shared_in<'a>(
+        &'a self,
+        namespace: &'a Namespace,
+    ) -> impl Iterator<Item = (&'a str, &'a str, &'a AuthorizationPolicy)> {
+        self.in_scope(&self.shared, namespace).filter(|(own, ..)| *own == namespace.as_str())
+    }
+
+    /// The same as [`Self::select`] for the policies of other clusters.
+    pub fn select_shared<'a>(
+        &'a self,
+        namespace: &'a Namespace,
+        workload: PolicyTarget<'_>,
+    ) -> Option<Vec<(&'a str, &'a str, &'a AuthorizationPolicy)>> {
+        select(self.shared_in(namespace), workload)
+    }
+
     /// Those of `policies` that apply to a workload, with their namespaces and names. `None`: its labels are not known yet, and they
     /// matter.
     pub fn select<'a, T: Selective>(
@@ -165,18 +182,25 @@ impl SecurityPolicies {
         namespace: &'a Namespace,
         workload: PolicyTarget<'_>,
     ) -> Option<Vec<(&'a str, &'a str, &'a T)>> {
-        let needs_selector = !T::COVERS_GATEWAYS && matches!(workload, PolicyTarget::Gateway(_));
-        let mut applying = Vec::new();
-        for policy in self.in_scope(policies, namespace) {
-            let selection = policy.2.selection();
-            if selection.includes(workload)?
-                && !(needs_selector && selection.labels().is_some_and(BTreeMap::is_empty))
-            {
-                applying.push(policy);
-            }
-        }
-        Some(applying)
+        select(self.in_scope(policies, namespace), workload)
     }
+}
+
+fn select<'a, T: Selective>(
+    policies: impl Iterator<Item = (&'a str, &'a str, &'a T)>,
+    workload: PolicyTarget<'_>,
+) -> Option<Vec<(&'a str, &'a str, &'a T)>> {
+    let needs_selector = !T::COVERS_GATEWAYS && matches!(workload, PolicyTarget::Gateway(_));
+    let mut applying = Vec::new();
+    for policy in policies {
+        let selection = policy.2.selection();
+        if selection.includes(workload)?
+            && !(needs_selector && selection.labels().is_some_and(BTreeMap::is_empty))
+        {
+            applying.push(policy);
+        }
+    }
+    Some(applying)
 }
 
 impl Selective for AuthorizationPolicy {

@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use agent_objects::FieldPath;
 use agent_objects::source_state::{Reason, Severity};
-use agent_policy::{Client, DestinationRule, Domain, RuleEntry, RuleHost, ServiceRef, matches_labels};
+use agent_policy::{
+    Client, DestinationRule, Domain, RuleEntry, RuleHost, ServiceRef, Source, matches_labels,
+};
 
 use super::{Checker, list};
 
@@ -15,7 +17,11 @@ const TOPOLOGY_LABELS: &str = "topology.istio.io/";
 impl Checker<'_> {
     pub(super) fn destination_rule(&mut self, rule: &Arc<DestinationRule>) {
         let host = FieldPath::of(&["spec", "host"]);
-        for message in rule.credentials().filter_map(|name| self.inventory.secret_errors.get(name)) {
+        let source = Source::new(self.kind.kind, self.key);
+        for message in rule
+            .credentials()
+            .filter_map(|name| self.inventory.secret_errors.get(&(source.clone(), name.clone())))
+        {
             self.add(
                 Severity::Error,
                 Reason::InvalidCertificate,

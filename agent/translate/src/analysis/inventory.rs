@@ -1,5 +1,6 @@
 //! The services, pods and providers that resources can name.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -9,9 +10,12 @@ use agent_objects::LocalObjects;
 use agent_policy::telemetry::Providers;
 use federation_model::{Namespace, ServiceId, TrustDomain};
 
+use super::AnalysisFinding;
+use crate::backends::client_tls::SecretErrors;
 use crate::catalog::catalog;
 use crate::cluster::{MeshObjects, MeshPod};
-use crate::routing::routing;
+use crate::routing::admission::admit;
+use crate::routing::{routing, routing_resources};
 use crate::{MeshSettings, Translation};
 
 type Labels = Arc<BTreeMap<String, String>>;
@@ -34,17 +38,20 @@ pub struct Inventory {
     pub(super) providers: Option<BTreeSet<String>>,
     /// Those of Telemetries.
     pub(super) telemetry: Option<Arc<Providers>>,
-    /// Why the Secrets of DestinationRules cannot be used, by their names.
-    pub(super) secret_errors: BTreeMap<String, String>,
+    /// Why the Secrets of DestinationRules cannot be used.
+    pub(super) secret_errors: SecretErrors,
+    /// The parts of ServiceEntries that proxies do not get.
+    pub(super) left_out: Vec<AnalysisFinding>,
 }
 
 impl Inventory {
     /// What the proxies know.
-    pub fn new(Translation { ir, mesh, secret_errors, providers, .. }: &Translation) -> Self {
+    pub fn new(Translation { ir, mesh, secret_errors, left_out, providers, .. }: &Translation) -> Self {
         let trust_domains = ir.trust().cluster_domains.keys().chain(ir.trust().bundles.keys());
 
         Self {
             secret_errors: secret_errors.clone(),
+            left_out: left_out.clone(),
             trust_domains: Some(trust_domains.cloned().collect()),
             providers: Some(ir.policies.all.authorizers.keys().cloned().collect()),
             telemetry: Some(Arc::clone(providers)),
@@ -58,13 +65,16 @@ impl Inventory {
         mesh: Option<&MeshObjects>,
         settings: &MeshSettings,
     ) -> Self {
-        let catalog = |mesh: &MeshObjects| {
-            Arc::new(catalog(mesh, &BTreeMap::new(), &routing(objects, settings), settings))
+        let known = mesh.map_or_else(|| Cow::Owned(MeshObjects::from_files(objects)), Cow::Borrowed);
+        let imports = BTreeMap::new();
+        let admitted = admit(objects, &known, &imports, &settings.root);
+        let resources = LocalObjects { service_entries: admitted.entries, ..routing_resources(objects) };
+        let catalog = Arc::new(catalog(&known, &imports, &routing(&resources, settings), settings));
+        let inventory = match mesh {
+            Some(mesh) => Self::with_pods(catalog, mesh),
+            None => Self { catalog, ..Self::default() },
         };
-        match mesh {
-            Some(mesh) => Self::with_pods(catalog(mesh), mesh),
-            None => Self { catalog: catalog(&MeshObjects::from_files(objects)), ..Self::default() },
-        }
+        Self { left_out: admitted.findings, ..inventory }
     }
 
     /// For files, which declare no pods.

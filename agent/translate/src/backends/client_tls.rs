@@ -8,7 +8,7 @@ use agent_ir::{
     Backend, ClientBackends, Credentials, DataPlaneMode, Discovery, Endpoint, IngressGateway, SecretError,
 };
 use agent_objects::ObjectKey;
-use agent_policy::{Client, Domain, HttpVersion, ServerTls, TlsMode};
+use agent_policy::{Client, Domain, HttpVersion, RuleEntry, ServerTls, Source, TlsMode};
 use federation_model::{AppProtocol, Namespace};
 
 use crate::ingress::contents::{Reference, authority_secrets, first_valid};
@@ -41,16 +41,12 @@ impl Context<'_> {
             Some(TlsMode::Mesh) | None => {}
         }
         if let Some((tls, name)) = backend.policy.origination().zip(backend.secret()) {
-            // Otherwise, a rule could make the pods of other namespaces use their Secrets.
             let rule = self.routing.destination_rules.select(&backend.id.host(), owner, client);
-            let may_read =
-                caller == Caller::Gateway || rule.is_some_and(|entry| !entry.rule.selector.is_empty());
-            backend.credentials = match client.namespace {
-                Some(namespace) if may_read => {
-                    self.credentials(tls, &secret(namespace, name)).map_err(SecretError::Invalid)
-                }
-                _ => Err(SecretError::NotAllowed),
-            };
+            let namespace = self.secret_namespace(rule, client, caller);
+            let credentials = namespace.clone().and_then(|namespace| {
+                self.credentials(tls, &secret(namespace, name)).map_err(SecretError::Invalid)
+            });
+            (backend.credentials, backend.secret_namespace) = (credentials, namespace.ok().cloned());
         }
         if backend.credentials.is_err() {
             (backend.discovery, backend.port.priorities) = (Discovery::Static, Arc::default());
@@ -63,6 +59,32 @@ impl Context<'_> {
             .is_some_and(|limits| limits.http_version == Some(HttpVersion::Http2));
         if upgrades && backend.port.endpoints().all(|endpoint| endpoint.via == Via::Plain) {
             backend.port.app = AppProtocol::Http2;
+        }
+    }
+
+    /// Decides each use of a Secret by a DestinationRule. A rule must not make a proxy use the Secrets of another namespace, and a key must
+    /// not reach the pods of another namespace. Root namespaces are trusted with both.
+    fn secret_namespace<'a>(
+        &self,
+        rule: Option<&'a RuleEntry>,
+        client: Client<'a>,
+        caller: Caller,
+    ) -> Result<&'a Namespace, SecretError> {
+        let (rule, proxy) = rule.zip(client.namespace).ok_or(SecretError::NotAllowed)?;
+        let is_root = |namespace: &Namespace| self.settings.root.contains(namespace.as_str());
+        match caller {
+            // A rule with a selector applies only in its namespace.
+            Caller::Sidecar if rule.rule.selector.is_empty() => Err(SecretError::NotAllowed),
+            _ if rule.namespace == *proxy
+                || is_root(&rule.namespace)
+                || self.settings.semantics.is_istio() =>
+            {
+                Ok(proxy)
+            }
+            _ if is_root(proxy) => Ok(&rule.namespace),
+            _ => Err(SecretError::Invalid(format!(
+                "a gateway in {proxy} cannot use its Secret: give that gateway a DestinationRule with a workloadSelector in {proxy}"
+            ))),
         }
     }
 
@@ -100,36 +122,35 @@ impl Context<'_> {
     }
 }
 
+/// Why a Secret cannot be used, by the resource that names it and by its name.
+pub(crate) type SecretErrors = BTreeMap<(Source, String), String>;
+
 /// The Secrets that DestinationRules name for clients that may read them.
 #[derive(Default)]
 pub(crate) struct UsedSecrets {
     /// What the agent must read.
     pub(crate) references: Vec<Reference>,
-    /// Why a Secret cannot be used, by its name.
-    pub(crate) errors: BTreeMap<String, String>,
+    pub(crate) errors: SecretErrors,
 }
 
 pub(crate) fn used_secrets<'a>(
     sidecars: &'a ClientBackends,
     gateways: impl Iterator<Item = &'a Arc<IngressGateway>>,
 ) -> UsedSecrets {
-    let of_sidecars =
-        sidecars.iter().flat_map(|(class, all)| all.values().map(|backend| (&class.namespace, backend)));
-    let of_gateways = gateways.flat_map(|gateway| {
-        let (namespace, _) = gateway.class.target();
-        gateway.backends.values().flatten().map(move |backend| (namespace, backend))
-    });
+    let of_sidecars = sidecars.values().flat_map(|all| all.values());
+    let of_gateways = gateways.flat_map(|gateway| gateway.backends.values().flatten());
     let mut used = UsedSecrets::default();
-    for (namespace, backend) in of_sidecars.chain(of_gateways) {
+    for backend in of_sidecars.chain(of_gateways) {
         let Some(name) = backend.secret() else { continue };
-        match &backend.credentials {
-            Err(SecretError::NotAllowed) => continue,
-            Err(SecretError::Invalid(error)) => drop(used.errors.insert(name.clone(), error.clone())),
-            Ok(_) => {}
+        if let Err(SecretError::Invalid(error)) = &backend.credentials {
+            used.errors
+                .extend(backend.sources.iter().map(|source| ((source.clone(), name.clone()), error.clone())));
         }
-        let secret = secret(namespace, name);
-        used.references.extend(authority_secrets(&secret).map(Reference::SecretAuthorities));
-        used.references.push(Reference::Certificate(secret));
+        if let Some(namespace) = &backend.secret_namespace {
+            let secret = secret(namespace, name);
+            used.references.extend(authority_secrets(&secret).map(Reference::SecretAuthorities));
+            used.references.push(Reference::Certificate(secret));
+        }
     }
     used
 }

@@ -112,6 +112,7 @@ impl Context<'_> {
             weight: 1,
             service_account: None,
             machine: None,
+            created: String::new(),
         };
         let is_usable = |workload: &&WorkloadEntry| {
             entry.resolution != Resolution::Static || workload.address.parse::<IpAddr>().is_ok()
@@ -165,10 +166,7 @@ impl Context<'_> {
                 first_only: resolution == Resolution::DnsFirst,
             },
         };
-        let is_single = |(address, length): &&(IpAddr, u8)| {
-            id.subset.is_none() && *length == if address.is_ipv4() { 32 } else { 128 }
-        };
-        let vip = entry.addresses.iter().filter(is_single).map(|(address, _)| *address).collect();
+        let vip = if id.subset.is_none() { entry.single_addresses().collect() } else { Vec::new() };
         let targets = endpoints.iter().map(|endpoint| self.external_target(host, port, endpoint)).collect();
         let port =
             PortEndpoints { vip, connect_timeout: CONNECT_TIMEOUT, ..PortEndpoints::new(port.app, targets) };

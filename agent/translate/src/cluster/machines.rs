@@ -1,5 +1,6 @@
 //! Virtual machines are ambient pods for the mesh, and endpoints for Kubernetes. So policies, exports and kube-proxy need no special case.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -7,7 +8,7 @@ use std::sync::Arc;
 use agent_data_plane::machine::{GROUP_LABEL, NAME_PREFIX};
 use agent_data_plane::sidecars::PortSet;
 use agent_data_plane::workload_info::WorkloadInfo;
-use agent_ir::PodNetwork;
+use agent_ir::{Imports, PodNetwork};
 use agent_objects::{ObjectKey, SERVICE_NAME, SLICE_MANAGED_BY, Table};
 use agent_policy::{WorkloadEntry, matches_labels};
 use k8s_openapi::api::core::v1::{Service, ServicePort};
@@ -16,51 +17,62 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference}
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 use super::{MeshObjects, MeshPod};
+use crate::addresses::{AddressOwners, AddressUse};
 
 /// The value of [`SLICE_MANAGED_BY`] on the EndpointSlices of machines.
 pub const SLICE_MANAGER: &str = "machines.isthmus.dev";
 
-/// An entry must not take the address of a pod, and none gets an address that several name.
+/// An entry must not take the address of a pod or a Service. Of several with one address, only the oldest gets it.
 pub(super) fn as_pods(
     objects: &MeshObjects,
     entries: &Table<WorkloadEntry>,
 ) -> BTreeMap<ObjectKey, Arc<MeshPod>> {
-    let machines = entries.iter().filter_map(|(key, entry)| {
-        Some((key, entry, entry.machine.as_ref()?, entry.address.parse::<IpAddr>().ok()?))
+    let mut by_address: BTreeMap<IpAddr, Vec<_>> = BTreeMap::new();
+    for (key, entry) in entries {
+        if let (Some(machine), Ok(address)) = (&entry.machine, entry.address.parse()) {
+            by_address.entry(address).or_default().push((key, entry, machine));
+        }
+    }
+    let imports = Imports::new();
+    let owners = LazyCell::new(|| AddressOwners::new(objects, &imports));
+    let pods = by_address.into_iter().filter_map(|(address, mut machines)| {
+        machines.sort_by_key(|(_, entry, _)| &entry.created);
+        let &(key, entry, machine) = machines.first()?;
+        if machines.get(1).is_some_and(|(_, other, _)| other.created == entry.created) {
+            return None;
+        }
+        owners.claim(&key.namespace, &entry.address, AddressUse::Machine).ok()?;
+        let network = PodNetwork {
+            uid: machine.uid.clone(),
+            waits_for_rules: true,
+            condition: Some(machine.has_reported),
+            machine: Some(machine.clone()),
+            ..PodNetwork::default()
+        };
+        let pod = MeshPod {
+            namespace: key.namespace.parse().ok()?,
+            service_account: entry.service_account.clone()?,
+            addresses: vec![address],
+            labels: entry.labels.clone().into(),
+            workload: WorkloadInfo::new(entry.labels.get(GROUP_LABEL)?, &key.namespace, &entry.labels).into(),
+            inbound_ports: PortSet { by_default: false, exceptions: machine.ports.clone() },
+            node: None,
+            gateway: None,
+            network: Some(network.into()),
+        };
+        Some((pod_key(key), pod.into()))
     });
-    let pods = objects.pods.values().chain(objects.pods_without_sidecar.values());
-    let mut owners: BTreeMap<IpAddr, u32> =
-        pods.flat_map(|pod| &pod.addresses).map(|address| (*address, 1)).collect();
-    machines.clone().for_each(|(.., address)| *owners.entry(address).or_default() += 1);
-    let pods = machines.filter(|(.., address)| owners.get(address) == Some(&1)).filter_map(
-        |(key, entry, machine, address)| {
-            let network = PodNetwork {
-                uid: machine.uid.clone(),
-                waits_for_rules: true,
-                condition: Some(machine.has_reported),
-                machine: Some(machine.clone()),
-                ..PodNetwork::default()
-            };
-            let pod = MeshPod {
-                namespace: key.namespace.parse().ok()?,
-                service_account: entry.service_account.clone()?,
-                addresses: vec![address],
-                labels: entry.labels.clone().into(),
-                workload: WorkloadInfo::new(entry.labels.get(GROUP_LABEL)?, &key.namespace, &entry.labels)
-                    .into(),
-                inbound_ports: PortSet { by_default: false, exceptions: machine.ports.clone() },
-                node: None,
-                gateway: None,
-                network: Some(network.into()),
-            };
-            Some((ObjectKey { name: format!("{NAME_PREFIX}{}", key.name).into(), ..key.clone() }, pod.into()))
-        },
-    );
     pods.collect()
 }
 
-/// The EndpointSlice of a machine that has joined, if a Service of its namespace selects it.
+fn pod_key(entry: &ObjectKey) -> ObjectKey {
+    ObjectKey { name: format!("{NAME_PREFIX}{}", entry.name).into(), ..entry.clone() }
+}
+
+/// The EndpointSlice of a machine that has joined, if a Service of its namespace selects it. The mesh must have accepted its address:
+/// the Service would otherwise expose a pod of another namespace.
 pub fn endpoint_slice(
+    mesh: &MeshObjects,
     service: &Service,
     key: &ObjectKey,
     entry: &WorkloadEntry,
@@ -68,6 +80,8 @@ pub fn endpoint_slice(
 ) -> Option<EndpointSlice> {
     let (name, spec) = (service.metadata.name.as_deref()?, service.spec.as_ref()?);
     let machine = entry.machine.as_ref().filter(|machine| machine.has_reported)?;
+    let address = entry.address.parse().ok()?;
+    mesh.ambient.get(&pod_key(key)).filter(|pod| pod.addresses.contains(&address))?;
     spec.selector
         .as_ref()
         .filter(|selector| !selector.is_empty() && matches_labels(selector, &entry.labels))?;

@@ -18,7 +18,7 @@ use agent_policy::{
 use federation_model::ServicePort;
 use federation_model::export::Protocol;
 
-use crate::security::shared::selector;
+use crate::security::shared::{export_label, selector};
 
 /// Adds authorization rules to exports, and warns about rules that the gateways must check but cannot. Exports with sidecars need the
 /// rules too: the gateway terminates mTLS for a client that opens a session with it.
@@ -30,9 +30,10 @@ pub(super) fn add_gateway_access(view: &mut LocalView, objects: &LocalObjects, p
         // Gateways always decrypt datagrams.
         let is_deciding =
             !own.gateways_forward || own.export.ports.iter().any(|port| port.protocol == Protocol::Udp);
-        let selector = selector(objects, &own.source);
-        let [local, shared] = [&policies.rules, &policies.shared]
-            .map(|rules| candidates(policies.in_scope(rules, &id.namespace), selector));
+        let mut labels = selector(objects, &own.source).clone();
+        labels.extend([export_label(&own.source)]);
+        let local = candidates(policies.in_scope(&policies.rules, &id.namespace), &labels);
+        let shared = candidates(policies.shared_in(&id.namespace), &labels);
         if local.is_empty() && shared.is_empty() {
             continue;
         }

@@ -12,8 +12,8 @@ use agent_ir::{
 };
 use agent_objects::{LocalObjects, ObjectKey};
 use agent_policy::{
-    Call, Client, Connection, Decrypted, Destination, Domain, Ingress, Semantics, Sent, Targets, TcpPort,
-    TlsHost, TrafficPolicy, Verdict,
+    Call, Client, Connection, Decrypted, Destination, Domain, Ingress, Sent, Targets, TcpPort, TlsHost,
+    TrafficPolicy, Verdict,
 };
 use federation_model::{AppProtocol, Namespace};
 
@@ -117,13 +117,7 @@ impl Context<'_> {
                 let id = self.catalog.resolve(to, origin)?;
                 let backend = match id.domain {
                     Domain::External => {
-                        let port = match self.settings.semantics {
-                            Semantics::Isthmus => external
-                                .iter()
-                                .find(|port| port.backend(&id).is_some())
-                                .or_else(|| preferred(external, &id, &namespace)),
-                            Semantics::Istio => preferred(external, &id, &namespace),
-                        };
+                        let port = self.gateway_entry(external, &id, &namespace);
                         port.and_then(|port| {
                             self.external_backend(id, &port.host, &port.port, client, Caller::Gateway)
                         })
@@ -152,6 +146,24 @@ impl Context<'_> {
             Some((format!("{}/{}", key.namespace, planned.deployment), Arc::new(gateway)))
         });
         gateways.collect()
+    }
+
+    /// The declaration of an external port that a gateway uses. That of its own namespace comes first. With the default semantics,
+    /// `exportTo` does not matter, because a gateway serves the routes of many namespaces.
+    fn gateway_entry<'a>(
+        &self,
+        external: &'a [Arc<ExternalPort>],
+        id: &BackendId,
+        namespace: &Namespace,
+    ) -> Option<&'a Arc<ExternalPort>> {
+        if self.settings.semantics.is_istio() {
+            return preferred(external, id, namespace);
+        }
+        let is_own = |port: &ExternalPort| port.host.namespace == *namespace;
+        let usable = external
+            .iter()
+            .filter(|port| port.id.port == id.port && (is_own(port) || !port.host.entry.is_confined));
+        usable.min_by_key(|port| (!is_own(port), port.backend(id).is_none()))
     }
 
     fn ingress_backend(

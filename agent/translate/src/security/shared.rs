@@ -3,7 +3,8 @@
 //! A cluster publishes them with its exports, so that they can only affect services that it exports itself. The other clusters apply
 //! them to their own pods of these services. They can deny clients there, but never let one in that a local policy denies.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use agent_exports::local::{LocalExport, LocalView};
@@ -14,6 +15,8 @@ use agent_policy::{
 use federation_model::export::{MAX_POLICIES, MAX_POLICY_SPEC, SharedPolicy};
 use federation_model::{Cluster, ClusterId, Export, FederationView, ServiceId, TrustDomain};
 use serde_json::{Value, json};
+
+use crate::cluster::MeshObjects;
 
 /// Adds the shared policies of the cluster to its exports.
 pub fn share_policies(view: &mut LocalView, objects: &LocalObjects) {
@@ -56,21 +59,23 @@ pub fn shared_policies(
     view: &FederationView,
     own: &ClusterId,
     objects: &LocalObjects,
+    mesh: Option<&MeshObjects>,
 ) -> ByNamespace<AuthorizationPolicy> {
     let mut policies = ByNamespace::new();
-    let exports =
-        view.exports.iter().flat_map(|(id, exports)| exports.values().map(move |export| (id, export)));
+    let exported = view.exports.iter().filter(|(id, _)| objects.exports.contains_key(id));
+    let exports = exported.flat_map(|(id, exports)| exports.values().map(move |export| (id, export)));
     for (id, export) in exports.filter(|(_, export)| !export.policies.is_empty() && export.cluster != *own) {
         let Some(Cluster { trust_domain, .. }) = view.clusters.get(&export.cluster) else { continue };
-        let Some(labels) = objects.services.contains_key(id).then(|| selector(objects, id)) else { continue };
+        let endpoints = endpoint_labels(objects, mesh, id);
         for SharedPolicy { name, spec } in &export.policies {
-            let (policy, selector) = match decode(id, name, spec, trust_domain) {
-                Some(policy) => (policy.clone(), policy.selection.labels().cloned().unwrap_or_default()),
-                None => (deny_all(), BTreeMap::new()),
-            };
-            if let Some(selector) = merge(&selector, labels) {
-                let policy = AuthorizationPolicy { selection: Selection::Pods(selector), ..policy };
-                let name = format!("{name} of {} for {}", export.cluster, id.name);
+            let policy = decode(id, name, spec, trust_domain).unwrap_or_else(deny_all);
+            let selector = policy.selection.labels().cloned().unwrap_or_default();
+            for (index, selector) in
+                endpoints.iter().filter_map(|labels| merge(&selector, labels)).enumerate()
+            {
+                let policy = AuthorizationPolicy { selection: Selection::Pods(selector), ..policy.clone() };
+                let suffix = if index == 0 { String::new() } else { format!(" ({index})") };
+                let name = format!("{name} of {} for {}{suffix}", export.cluster, id.name);
                 let of_namespace: &mut BTreeMap<_, _> =
                     policies.entry(id.namespace.as_str().into()).or_default();
                 of_namespace.insert(name.into(), Arc::new(policy));
@@ -78,6 +83,34 @@ pub fn shared_policies(
         }
     }
     policies
+}
+
+/// Selectors for the endpoints of a Service. Without a selector of its own, these are the labels of each pod among its endpoints, and the
+/// label by which east-west gateways know the export.
+fn endpoint_labels(
+    objects: &LocalObjects,
+    mesh: Option<&MeshObjects>,
+    id: &ServiceId,
+) -> BTreeSet<BTreeMap<String, String>> {
+    let selector = selector(objects, id);
+    if !selector.is_empty() {
+        return [selector.clone()].into();
+    }
+    let mut all = BTreeSet::from([[export_label(id)].into()]);
+    if let Some((mesh, service)) = mesh.and_then(|mesh| Some((mesh, mesh.services.get(id)?))) {
+        let endpoints = service.ports.iter().flat_map(|port| port.endpoints.iter().chain(&port.unready));
+        let addresses: BTreeSet<_> = endpoints.map(SocketAddr::ip).collect();
+        let pods = mesh.pods.values().filter(|pod| {
+            pod.namespace == id.namespace && pod.addresses.iter().any(|ip| addresses.contains(ip))
+        });
+        all.extend(pods.map(|pod| pod.labels.as_ref().clone()));
+    }
+    all
+}
+
+/// Selects an export at the east-west gateways. No pod can have a label whose name has spaces.
+pub(crate) fn export_label(id: &ServiceId) -> (String, String) {
+    ("endpoint of the export".to_owned(), id.name.to_string())
 }
 
 /// The labels of all pods of a Service. Without a selector, they are unknown.

@@ -22,7 +22,12 @@ pub(super) fn addresses(port: &ExternalPort) -> impl Iterator<Item = SocketAddr>
         .map(|address| SocketAddr::new(*address, port.port.number.get()))
 }
 
-/// The filter chains for the addresses of services, and for ports of other addresses.
+/// Whether several hosts have the addresses of an HTTP port, so that the `Host` header must select one.
+pub(super) fn selects_by_host(port: &ExternalPort) -> bool {
+    port.port.app != AppProtocol::Tcp && port.host.entry.hosts.len() > 1
+}
+
+/// The filter chains for the addresses of services, and for ports of other addresses. An earlier one of `external` takes precedence.
 pub(super) fn destinations(
     ir: &Ir,
     scope: &EgressScope,
@@ -36,13 +41,14 @@ pub(super) fn destinations(
             (SocketAddr::new(*address, id.port.port.get()), ChainSelection::new(entry.spans_clusters, app))
         }));
     }
-    let mut oldest_first = external.to_vec();
-    oldest_first.sort_by_key(|port| &port.host.entry.created);
-    for external @ ExternalPort { host, port, .. } in oldest_first {
+    for external @ ExternalPort { host, port, .. } in external.iter().copied() {
         let (number, mut protocol) = (port.number.get(), ChainSelection::new(false, port.app));
         let has_routes = scope.streams(external).next().is_some();
         if port.app != AppProtocol::Tcp {
             unknown.http.insert(number);
+            if selects_by_host(external) {
+                protocol = ChainSelection::Declared(external::HTTP.into());
+            }
         } else if port.tls {
             unknown.tls.insert(number);
             if has_routes {
@@ -73,8 +79,7 @@ pub(super) fn destinations(
 fn tcp_chain(scope: &EgressScope, port: &ExternalPort) -> Option<FilterChain> {
     let entry = &port.host.entry;
     let keeps_address = port.is_transparent && entry.resolution == Resolution::Original;
-    let is_single = |(address, bits): &(IpAddr, u8)| *bits == if address.is_ipv4() { 32 } else { 128 };
-    let has_ranges = entry.addresses.is_empty() || !entry.addresses.iter().all(is_single);
+    let has_ranges = entry.addresses.is_empty() || entry.single_addresses().count() < entry.addresses.len();
     match scope.outbound {
         _ if !has_ranges && scope.streams(port).next().is_none() => None,
         OutboundTrafficPolicy::AllowAny

@@ -45,9 +45,9 @@ const PREFIX: &str = "external/";
 pub(crate) const SELECTOR: &str = "external/%REQ(:authority)%:%DOWNSTREAM_LOCAL_PORT%";
 
 /// The values of [`SELECTOR`] for a host.
-pub(crate) fn domains(host: &Hostname, port: u16) -> Vec<String> {
+pub(crate) fn domains(host: &str, port: u16) -> Vec<String> {
     // Envoy accepts a wildcard only at the beginning.
-    let prefix = if host.as_str().starts_with('*') { "" } else { PREFIX };
+    let prefix = if host.starts_with('*') { "" } else { PREFIX };
     vec![format!("{prefix}{host}:{port}"), format!("{prefix}{host}:{port}:{port}")]
 }
 

@@ -1,9 +1,11 @@
 //! The listeners and external services of sidecars that can reach the same destinations.
 
+use std::collections::BTreeSet;
+
 use agent_ir::{ClientView, EgressScope, ExternalPort, Ir};
 use agent_policy::Client;
 
-use super::chains::{addresses, destinations, tls_chains};
+use super::chains::{addresses, destinations, selects_by_host, tls_chains};
 use super::pod_destinations::PodRanges;
 use super::{capture, external};
 use crate::http::virtual_host::VirtualHost;
@@ -30,8 +32,12 @@ impl Scope {
             .filter_map(|index| view.external_ports().get(*index))
             .map(AsRef::as_ref)
             .collect();
-        let (known, unknown) = destinations(ir, scope, &ports);
-        let backends = ports.iter().flat_map(|port| &port.backends);
+        // An address that several ServiceEntries name belongs to the oldest.
+        let mut oldest_first = ports.clone();
+        oldest_first.sort_by_key(|port| &port.host.entry.created);
+        let (known, unknown) = destinations(ir, scope, &oldest_first);
+        // The last cluster with a name replaces the others.
+        let backends = oldest_first.iter().rev().flat_map(|port| &port.backends);
         let mut upstreams: Vec<_> = backends.flat_map(|backend| upstream::for_sidecars(backend)).collect();
         let tls = (!unknown.tls.is_empty()).then(|| {
             upstreams.push(Upstream::inline(&external::tls_cluster()));
@@ -47,17 +53,8 @@ impl Scope {
                     .collect(),
             )
         });
-        let hosts = ports.iter().filter_map(|port| {
-            let mut domains = external::domains(&port.host.host, port.port.number.get());
-            domains.extend(addresses(port).map(|address| address.to_string()));
-            Some(VirtualHost {
-                id: port.id.clone(),
-                routes: port.routes.clone()?,
-                cluster: upstream::name(&port.id),
-                domains,
-            })
-        });
-        let (for_all, by_client): (Vec<_>, _) = hosts.partition(|host| host.routes.rules.are_for_all());
+        let (for_all, by_client): (Vec<_>, _) =
+            virtual_hosts(&oldest_first).partition(|host| host.routes.rules.are_for_all());
         let others = (!unknown.http.is_empty()).then(|| external::others(scope.outbound));
         let others = others.map(|host| (host.name.clone(), Resource::new(&host)));
         Self {
@@ -76,4 +73,24 @@ impl Scope {
     pub(super) fn virtual_hosts(&self, client: Client<'_>) -> [ResourceSet; 2] {
         [self.virtual_hosts.clone(), self.by_client.iter().map(|host| host.encode(Some(client))).collect()]
     }
+}
+
+/// Envoy rejects all virtual hosts if two have the same domain, so only the first one gets it.
+fn virtual_hosts<'a>(ports: &'a [&ExternalPort]) -> impl Iterator<Item = VirtualHost> + 'a {
+    let mut taken = BTreeSet::new();
+    ports.iter().filter_map(move |port| {
+        let (routes, number) = (port.routes.clone()?, port.port.number.get());
+        let mut domains = external::domains(port.host.host.as_str(), number);
+        for address in addresses(port) {
+            domains.push(address.to_string());
+            if selects_by_host(port) {
+                let host =
+                    if address.is_ipv4() { address.ip().to_string() } else { format!("[{}]", address.ip()) };
+                domains.extend(external::domains(&host, number));
+            }
+        }
+        domains.retain(|domain| taken.insert(domain.clone()));
+        let host = VirtualHost { id: port.id.clone(), routes, cluster: upstream::name(&port.id), domains };
+        (!host.domains.is_empty()).then_some(host)
+    })
 }

@@ -109,7 +109,8 @@ impl MeshPlanner {
             None if is_source_new => Some(MeshObjects::from_files(source).into()),
             None => self.objects.clone(),
         };
-        let shared = agent_translate::security::shared::shared_policies(view, cluster, source);
+        let shared =
+            agent_translate::security::shared::shared_policies(view, cluster, source, objects.as_deref());
         let has_changed = objects != self.objects || shared != self.shared_policies;
         (self.objects, self.shared_policies) = (objects, shared);
         has_changed

@@ -1,4 +1,4 @@
-//! A real Envoy accepts the resources of each case. It runs in a network namespace, where it can bind any port and reach no server.
+//! A real Envoy accepts the resources of each case, also of generated ones. It runs in a network namespace, where it can bind any port and reach no server.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::agent::Agent;
 use super::outputs::{encode_fresh, nodes};
-use super::{CASES, resources};
+use super::{CASES, generated, resources};
 use crate::support::certificates::WebCa;
 use crate::support::envoy::Envoy;
 use crate::support::network::in_network_namespace;
@@ -133,8 +133,8 @@ fn envoy_accepts_the_resources_of_all_cases() {
         tokio::spawn(server.serve_with_incoming(LocalIncoming::bind(&socket(&dir)).await.unwrap()));
 
         let mut all = Vec::new();
-        for case in CASES.keys() {
-            let resources = with_certificates(resources(case));
+        let files = CASES.keys().map(|case| (case.clone(), with_certificates(resources(case))));
+        for (case, resources) in files.chain(generated::cases()) {
             for semantics in [Semantics::Isthmus, Semantics::Istio] {
                 let mut agent = Agent::new(&resources, semantics);
                 agent.authorities = ca.bundle().authorities;

@@ -85,8 +85,12 @@ impl Agent {
         accept(&mut view, &west, &settings);
 
         let mut east = decode(resources, "east");
-        east.shared_policies =
-            agent_translate::security::shared::shared_policies(&view, &parse("east"), &east.objects);
+        east.shared_policies = agent_translate::security::shared::shared_policies(
+            &view,
+            &parse("east"),
+            &east.objects,
+            Some(&east.mesh),
+        );
         let exports = self.exports("east", &east);
         accept(&mut view, &exports, &settings);
 

@@ -163,16 +163,21 @@ async fn requests_leave_the_mesh_through_a_gateway() {
             "resolution": "STATIC",
             "endpoints": [{ "address": server.ip(), "ports": { "http": server.port() } }],
         });
-        document("ServiceEntry", name, &entry)
+        // Only a root namespace can send the gateway of another namespace to a loopback address.
+        let mut entry = document("ServiceEntry", name, &entry);
+        entry["metadata"]["namespace"] = "isthmus-system".into();
+        entry
     };
     let tls = json!({ "mode": "SIMPLE", "insecureSkipVerify": true });
     let rule = json!({ "host": "secure.example.com", "trafficPolicy": { "tls": tls } });
+    let mut rule = document("DestinationRule", "secure", &rule);
+    rule["metadata"]["namespace"] = "isthmus-system".into();
     let hosts = ["plain.example.com", "secure.example.com"];
     let route = |host: &str| service(host, &[host], json!({ "http": [{ "route": to(host) }] }));
     let documents = [
         host(hosts[0], plain),
         host(hosts[1], secure),
-        document("DestinationRule", "secure", &rule),
+        rule,
         gateway_with(&[server(port, "HTTP", &hosts, Value::Null)]),
         route(hosts[0]),
         route(hosts[1]),

@@ -1,9 +1,11 @@
 use std::num::NonZeroU16;
 
+use agent_data_plane::sidecars::PortSet;
 use agent_policy::{Call, PolicyTarget, SecurityPolicies, Sent, Verdict};
-use federation_model::{Item, SpiffeId, testing};
+use federation_model::{AppProtocol, Item, SpiffeId, testing};
 
 use super::*;
+use crate::cluster::{MeshPod, MeshPort, MeshService};
 
 /// Objects of a cluster with the Service `shop/web`, whose pods have the label `app=web`.
 fn objects(policies: &[Value]) -> LocalObjects {
@@ -23,6 +25,7 @@ fn objects(policies: &[Value]) -> LocalObjects {
         let kind = agent_objects::KINDS.iter().find(|known| known.resource.kind == kind).unwrap();
         (kind.decode)(&document).unwrap().store(document.key(), &mut objects);
     }
+    objects.exports.insert("shop/web".parse().unwrap(), Arc::default());
     objects
 }
 
@@ -44,7 +47,7 @@ fn decide(in_east: &[Value], in_west: &[Value]) -> [bool; 2] {
     }
     view.upsert(Item::Export(Arc::clone(&local.exports[&id].export)));
     let policies = SecurityPolicies {
-        shared: shared_policies(&view, &"west".parse().unwrap(), &west),
+        shared: shared_policies(&view, &"west".parse().unwrap(), &west, None),
         ..crate::security::security_policies(&west, &"isthmus-system".parse().unwrap())
     };
     let labels = BTreeMap::from([("app".to_owned(), "web".to_owned())]);
@@ -86,4 +89,61 @@ fn shared_policies_hold_in_other_clusters_and_widen_nothing() {
     ] {
         assert_eq!(decide(&in_east, &in_west), expected, "{in_east:?} {in_west:?}");
     }
+}
+
+/// The pods of west that are denied, if both clusters export the Service `namespace/legacy` without a selector, and east denies all its clients.
+fn denied_pods(namespace: &str, is_exported: bool) -> Vec<String> {
+    let id: ServiceId = format!("{namespace}/legacy").parse().unwrap();
+    let spec = json!({ "action": "DENY", "rules": [{}] }).to_string();
+    let policies = vec![SharedPolicy { name: "deny".to_owned(), spec }];
+    let mut view = FederationView::default();
+    view.upsert(Item::Cluster(testing::cluster("east")));
+    view.upsert(Item::Export(Export { policies, ..testing::export("east", &id.to_string()) }.into()));
+    let mut objects = LocalObjects::default();
+    objects.services.insert(id.clone(), Arc::default());
+    if is_exported {
+        objects.exports.insert(id.clone(), Arc::default());
+    }
+    let pod = |namespace: &str, app: &str, address: &str| MeshPod {
+        namespace: namespace.parse().unwrap(),
+        service_account: "default".to_owned(),
+        addresses: vec![address.parse().unwrap()],
+        labels: Arc::new([("app".to_owned(), app.to_owned())].into()),
+        workload: Arc::default(),
+        inbound_ports: PortSet::all(),
+        node: None,
+        gateway: None,
+        network: None,
+    };
+    let pods = [
+        ("endpoint", pod(namespace, "a", "10.1.0.1")),
+        ("neighbor", pod(namespace, "b", "10.1.0.2")),
+        ("stranger", pod("other", "a", "10.1.0.3")),
+    ];
+    let port = MeshPort {
+        port: NonZeroU16::MIN,
+        name: None,
+        app: AppProtocol::Tcp,
+        endpoints: ["10.1.0.1:80", "10.1.0.3:80"].map(testing::parse).into(),
+        unready: BTreeSet::new(),
+        zones: BTreeMap::new(),
+    };
+    let mesh = MeshObjects {
+        services: [(id, MeshService { ports: vec![port], ..MeshService::default() }.into())].into(),
+        pods: pods.map(|(name, pod)| (format!("{}/{name}", pod.namespace).into(), pod.into())).into(),
+        ..MeshObjects::default()
+    };
+    let shared = shared_policies(&view, &testing::parse("west"), &objects, Some(&mesh));
+    let policies = SecurityPolicies { shared, root: testing::parse("root"), ..SecurityPolicies::default() };
+    let denied = mesh.pods.iter().filter(|(_, pod)| {
+        !policies.select_shared(&pod.namespace, PolicyTarget::Pod(Some(&pod.labels))).unwrap().is_empty()
+    });
+    denied.map(|(key, _)| key.to_string()).collect()
+}
+
+#[test]
+fn shared_policy_applies_only_to_the_endpoints_of_an_export() {
+    assert_eq!(denied_pods("shop", true), ["shop/endpoint"]);
+    assert_eq!(denied_pods("root", true), ["root/endpoint"]);
+    assert!(denied_pods("shop", false).is_empty());
 }
