@@ -270,7 +270,7 @@ pub enum Verb {
     /// List exported services with their VIP, ports and exporting clusters.
     #[command(after_help = SERVICES_EXAMPLES)]
     Services {
-        /// Include services that no cluster exports any more. They keep their VIP for a day.
+        /// Include services that no cluster exports any more. They keep their VIP for up to a day.
         #[arg(long)]
         all: bool,
     },
