@@ -17,6 +17,7 @@ PHASES = {
     "policy": "the policy matrix, and policies that fail closed",
     "endpoints": "probes, load balancing and pods that end",
     "ambient": "node proxies, waypoints and machines",
+    "isolation": "the resources of one namespace change nothing for the others",
     "istio": "both semantics, and Istio's gateways and extensions",
     "disruption": "crashes, rollouts, failed nodes and a CA rotation",
     "upgrade": "an upgrade to another build, and its rollback",

@@ -32,7 +32,7 @@ VERSIONS = {
     "discovery.k8s.io/v1": ["EndpointSlice"],
     "multicluster.x-k8s.io/v1beta1": ["ServiceExport"],
     "security.istio.io/v1": ["AuthorizationPolicy", "PeerAuthentication", "RequestAuthentication"],
-    "networking.istio.io/v1": ["DestinationRule", "Sidecar", "VirtualService", "WorkloadGroup"],
+    "networking.istio.io/v1": ["DestinationRule", "ServiceEntry", "Sidecar", "VirtualService", "WorkloadGroup"],
     "isthmus.dev/v1alpha1": ["RateLimitPolicy"],
     "telemetry.istio.io/v1": ["Telemetry"],
     "gateway.networking.k8s.io/v1": ["Gateway", "HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute"],

@@ -6,6 +6,7 @@ import ssl
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from http.client import HTTPConnection, HTTPException, HTTPResponse
 from pathlib import Path
 from typing import Any
@@ -62,6 +63,48 @@ def status(host: str, path: str = "/", headers: dict[str, str] | None = None) ->
 
 def seen(host: str, headers: dict[str, str], path: str = "/") -> Any:
     return received(request(host, path, headers=headers))
+
+
+def responder(host: str, name: str = "", path: str = "/", port: int = HTTP) -> str | int:
+    """The Deployment that answers a request with the `Host` header `name`, or else the status."""
+    with closing(HTTPConnection(host, port, timeout=CONNECT_SECONDS)) as connection:
+        connection.request("GET", path, headers={"Host": name} if name else {})
+        response = connection.getresponse()
+        return str(received(response)["pod"].rsplit("-", 2)[0]) if response.status == 200 else response.status
+
+
+def first_line(host: str, port: int, data: str) -> str:
+    with send(host, port, data) as connection:
+        connection.settimeout(CONNECT_SECONDS)
+        return read_until(connection, "\n")
+
+
+def page_status(host: str, port: int, path: str) -> int:
+    return request(host, path, port=port).status
+
+
+def seen_after_pause(host: str, port: int, seconds: float, headers: dict[str, str]) -> Any:
+    """Pauses between the connection and its request."""
+    with closing(HTTPConnection(host, port, timeout=CONNECT_SECONDS)) as connection:
+        connection.connect()
+        time.sleep(seconds)
+        connection.request("GET", "/", headers=headers)
+        return received(connection.getresponse())
+
+
+def stay_silent(host: str, port: int, seconds: int) -> str:
+    """Completes a TLS handshake, and then sends nothing. A failed handshake is an error."""
+    context = ssl._create_unverified_context()
+    context.set_alpn_protocols(["h2"])
+    with context.wrap_socket(socket.create_connection((host, port), seconds), server_hostname=host) as connection:
+        try:
+            while connection.recv(4096):
+                pass
+        except TimeoutError:
+            return "open"
+        except (ConnectionError, ssl.SSLError):
+            pass
+    return "closed"
 
 
 def addresses(host: str) -> list[str]:
