@@ -71,7 +71,7 @@ priorityClass:
 networkPolicy:
   # Creates NetworkPolicies that allow what the components need, and deny other incoming connections.
   enabled: false
-  # Peers that may read status and metrics. Include Prometheus, and the API server for the CLI. Default: all.
+  # Peers that may read metrics, such as Prometheus. Default: all.
   adminFrom: []
 
 podMonitor:

@@ -1,5 +1,5 @@
 {{- /* Allows what a component needs, and denies other incoming connections. Arguments: the root context, the component, the ports
-for all clients, and the port of status and metrics. Outgoing connections go to any pod, cluster or JWKS endpoint. */}}
+for all clients, and the port of probes and metrics. Outgoing connections go to any pod, cluster or JWKS endpoint. */}}
 {{- define "isthmus.networkPolicy" }}
 {{- $root := index . 0 }}{{- $name := index . 1 }}
 ---

@@ -1,18 +1,18 @@
 //! Runs `kubectl`, which knows how to reach and authenticate to a cluster.
 
+mod agent;
 mod cluster;
+mod pages;
 
 use std::process::Stdio;
 
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 
+pub(crate) use self::agent::Agent;
 pub(crate) use self::cluster::Cluster;
-use crate::arguments::KubectlArgs;
+pub(crate) use self::pages::Pages;
 use crate::failure::{Failure, Kind};
-
-/// The port of the agent's status page.
-const AGENT_PORT: u16 = 15_014;
 
 /// A port of this machine that is forwarded to a pod until it is dropped.
 #[derive(Debug)]
@@ -63,44 +63,6 @@ pub(crate) async fn run(context: Option<&str>, arguments: &[&str]) -> Result<Str
     execute(kubectl, "", &arguments.join(" ")).await
 }
 
-/// The pods of the cluster's agent: the ready ones, or all if none is ready.
-async fn agents(cluster: &KubectlArgs) -> Result<Vec<String>, Failure> {
-    let (context, namespace) = (cluster.context.as_deref(), cluster.system_namespace.as_str());
-    let selector = "app.kubernetes.io/name=isthmus-agent";
-    let columns = r#"jsonpath={range .items[*]}{.metadata.name} {.status.conditions[?(@.type=="Ready")].status}{"\n"}{end}"#;
-    let found =
-        run(context, &["--namespace", namespace, "get", "pods", "-l", selector, "-o", columns]).await?;
-    let has_ready = found.lines().any(|line| line.ends_with(" True"));
-    let usable = found.lines().filter(|line| !has_ready || line.ends_with(" True"));
-    Ok(usable.filter_map(|line| Some(line.split_whitespace().next()?.to_owned())).collect())
-}
-
-async fn page(cluster: &KubectlArgs, pod: &str, path: &str) -> Result<String, Failure> {
-    let path =
-        format!("/api/v1/namespaces/{}/pods/{pod}:{AGENT_PORT}/proxy/{path}", cluster.system_namespace);
-    run(cluster.context.as_deref(), &["get", "--raw", &path]).await
-}
-
-fn no_agent(cluster: &KubectlArgs) -> Failure {
-    Failure::new(Kind::NotFound, format!("no agent runs in the namespace {}", cluster.system_namespace))
-        .hint("select another cluster or namespace with --context and --system-namespace")
-}
-
-/// Requests a page of one replica of the cluster's agent through the API server.
-pub(crate) async fn agent_page(cluster: &KubectlArgs, path: &str) -> Result<String, Failure> {
-    page(cluster, agents(cluster).await?.first().ok_or_else(|| no_agent(cluster))?, path).await
-}
-
-/// Requests a page of each replica. Each one knows only its own proxies.
-pub(crate) async fn agent_pages(cluster: &KubectlArgs, path: &str) -> Result<Vec<(String, String)>, Failure> {
-    let mut pages = Vec::new();
-    for pod in agents(cluster).await? {
-        let page = page(cluster, &pod, path).await?;
-        pages.push((pod, page));
-    }
-    if pages.is_empty() { Err(no_agent(cluster)) } else { Ok(pages) }
-}
-
 /// Forwards a free port to a port of a pod, including those on its loopback interface.
 pub(crate) async fn forward(
     context: Option<&str>,
@@ -128,7 +90,13 @@ async fn forward_with(mut kubectl: Command, pod: &str, port: u16) -> Result<Forw
     let output = kubectl.wait_with_output().await.map_err(Failure::from_io)?;
     let error = String::from_utf8_lossy(&output.stderr);
     let kind = if error.contains("(NotFound)") { Kind::NotFound } else { Kind::Unreachable };
-    Err(Failure::new(kind, format!("cannot connect to {pod}: {}", error.trim())))
+    let cause = format!("cannot connect to {pod}: {}", error.trim());
+    if error.to_lowercase().contains("forbidden") {
+        let next =
+            "ask for the permissions to get pods and to create pods/portforward in the namespace of the pod";
+        return Err(Failure::new(Kind::Unreachable, cause).hint(next));
+    }
+    Err(Failure::new(kind, cause))
 }
 
 fn no_output() -> Failure {

@@ -1,15 +1,18 @@
-//! The admin endpoint of a daemon: read-only HTTP without authentication. Bind it to loopback, or to a network that
-//! only operators and Prometheus can reach.
+//! The admin endpoint of a daemon: read-only HTTP without authentication. Probes and metrics are open to all clients,
+//! the other pages only to clients on the same machine or in the same pod.
 //!
 //! `/livez` responds while the process runs. `/readyz` returns 503 with the reasons while the process is not ready or
 //! drains. `/metrics` is in OpenMetrics format. `/config` shows the effective configuration without secrets. The
 //! endpoint stays available during a drain.
+
+mod local_only;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::extract::State;
 use axum::http::{StatusCode, header};
+use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
@@ -82,7 +85,9 @@ impl AdminServer {
     pub async fn run(self, drain: DrainWatcher) {
         let drain = drain.into_observer();
         let ready = Router::new().route("/readyz", get(readyz)).with_state((self.readiness, drain.clone()));
-        let served = axum::serve(self.listener, self.router.merge(ready)).with_graceful_shutdown({
+        let router = self.router.merge(ready).layer(from_fn_with_state(self.local, local_only::check));
+        let service = router.into_make_service_with_connect_info::<SocketAddr>();
+        let served = axum::serve(self.listener, service).with_graceful_shutdown({
             let drain = drain.clone();
             async move { drain.finished().await }
         });
@@ -130,6 +135,36 @@ mod tests {
     async fn page(address: SocketAddr, path: &str) -> (u16, String) {
         let response = reqwest::get(format!("http://{address}{path}")).await.unwrap();
         (response.status().as_u16(), response.text().await.unwrap())
+    }
+
+    #[tokio::test]
+    async fn pod_cannot_read_the_routes_and_policies_of_other_namespaces() {
+        let server = AdminServer::bind("127.0.0.1:0".parse().unwrap(), Readiness::new()).await.unwrap();
+        let routes = Router::new().route("/routes/{name}", get(async || "private"));
+        let server = server.metrics(Registry::default()).config("private").merge(routes);
+        let address = server.local_addr();
+        let (_trigger, watcher) = drain::channel();
+        let mut tasks = tokio::task::JoinSet::new();
+        tasks.spawn(server.run(watcher));
+        let get = async |source: [u8; 4], host: &str, path: &str| {
+            let client = reqwest::Client::builder().no_proxy().local_address(std::net::IpAddr::from(source));
+            let request = client.build().unwrap().get(format!("http://{address}{path}"));
+            let response = request.header(header::HOST, host).send().await.unwrap();
+            (response.status().as_u16(), response.text().await.unwrap())
+        };
+        // A sidecar forwards the connections of other pods from this address.
+        let (remote, local) = ([127, 0, 0, 6], [127, 0, 0, 1]);
+
+        for path in ["/livez", "/readyz", "/metrics", "/metrics?format=text"] {
+            assert_eq!(get(remote, "agent.example", path).await.0, 200, "{path}");
+        }
+        for path in ["/config", "/routes/web"] {
+            let (status, text) = get(remote, "localhost", path).await;
+            let command = format!("port-forward POD {}", address.port());
+            assert!(status == 403 && text.contains(&command), "{path}: {status} {text}");
+            assert_eq!(get(local, "rebound.example", path).await.0, 421);
+            assert_eq!(get(local, "localhost:8080", path).await, (200, "private".to_owned()));
+        }
     }
 
     #[tokio::test]

@@ -14,7 +14,7 @@ import yaml
 from support import lab
 from support.callers import CALLERS, LOCAL, LOCAL_PLAIN, REMOTE, REMOTE_PLAIN, Caller
 from support.cli import WEST
-from support.components import leader
+from support.components import agent_pages, leader
 from support.lab import (
     AMBIENT,
     MACHINE,
@@ -22,7 +22,6 @@ from support.lab import (
     NAMESPACES,
     PLAIN,
     POOL,
-    SYSTEM,
     WAYPOINT,
     WITHOUT_NODE_PROXY,
     Json,
@@ -180,10 +179,9 @@ def ask_cli(cell: Cell) -> str:
 
 def ask_agent(cells: list[Cell]) -> list[tuple[Cell, str]]:
     """The pages that the CLI prints. Starting it for each cell would take most of the time."""
-    agent = kubectl("-n", SYSTEM, "get", "pod", leader(), "-o", "jsonpath={.status.podIP}")
     paths = {cell: f"/access/{cell.service[1]}/{cell.service[0]}?{urlencode(question(cell))}" for cell in cells}
     distinct = list(set(paths.values()))
-    pages = LOCAL_PLAIN.call_at([(0, "calls.text", agent, 15014, path) for path in distinct], concurrency=2)
+    pages = agent_pages(leader(), distinct)
     return [(cell, pages[distinct.index(path)]) for cell, path in paths.items()]
 
 

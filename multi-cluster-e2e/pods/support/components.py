@@ -1,11 +1,13 @@
 """The agents, gateways and Helm releases of Isthmus, by default those in west."""
 
 import json
+import subprocess
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from functools import partial
+from http.client import HTTPConnection
 
-from support.lab import DEPLOY, SYSTEM, clusters, docker, kubectl, nodes, run, stopped, wait_for, wait_ready
+from support.lab import DEPLOY, ENVIRONMENT, SYSTEM, clusters, docker, kubectl, nodes, run, stopped, wait_for, wait_ready
 
 AGENT, GATEWAY, SERVER = "isthmus-agent", "isthmus-gateway", "isthmus-server"
 API_SERVER = "/etc/kubernetes/manifests/kube-apiserver.yaml"
@@ -21,8 +23,28 @@ def pods_of(name: str, cluster: str = "west") -> list[str]:
     return kubectl("-n", SYSTEM, "get", "pods", "-l", selector, "-o", "jsonpath={..metadata.name}", cluster=cluster).split()
 
 
+def agent_pages(pod: str, paths: list[str]) -> list[str]:
+    """An agent serves them only inside its pod, so they are read through a forwarded port."""
+    command = ["kubectl", "--context=kind-west", "-n", SYSTEM, "port-forward", "--address=127.0.0.1", f"pod/{pod}", ":15014"]
+    with ExitStack() as stack:
+        forward = stack.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=ENVIRONMENT))
+        stack.callback(forward.kill)
+        assert forward.stdout
+        # Forwarding from 127.0.0.1:43210 -> 15014
+        words = forward.stdout.readline().split()
+        assert words[:2] == ["Forwarding", "from"], f"{command}: {words}"
+        connection = stack.enter_context(closing(HTTPConnection(words[2], timeout=60)))
+        pages = []
+        for path in paths:
+            connection.request("GET", path)
+            response = connection.getresponse()
+            pages.append(response.read().decode())
+            assert response.status == 200, f"{path}: {response.status} {pages[-1]}"
+        return pages
+
+
 def status(pod: str) -> dict[str, dict[str, object]]:
-    return dict(json.loads(kubectl("get", "--raw", f"/api/v1/namespaces/{SYSTEM}/pods/{pod}:15014/proxy/status")))
+    return dict(json.loads(agent_pages(pod, ["/status"])[0]))
 
 
 def delete_leader() -> None:

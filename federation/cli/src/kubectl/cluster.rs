@@ -99,12 +99,6 @@ impl Cluster {
         .await
     }
 
-    /// Requests a page of a pod through the API server.
-    pub(crate) async fn page(&self, pod: &str, port: u64, path: &str) -> Result<String, Failure> {
-        let path = format!("/api/v1/namespaces/{}/pods/{pod}:{port}/proxy/{path}", self.namespace);
-        self.run(&["get", "--request-timeout=10s", "--raw", &path]).await
-    }
-
     pub(crate) async fn forward(&self, pod: &str, port: u16) -> Result<ForwardedPort, Failure> {
         forward_with(self.configure(command(Some(&self.context))), pod, port).await
     }

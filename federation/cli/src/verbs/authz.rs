@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{explain_request, plain_text, proxy};
 use crate::arguments::{AuthzCommand, Format, KubectlArgs, RequestArgs};
 use crate::failure::{Failure, Kind};
-use crate::kubectl;
+use crate::kubectl::Agent;
 use crate::output::{Report, Table, print};
 
 /// How a client without mTLS is called.
@@ -107,7 +107,7 @@ async fn check(
 
 /// Requests a page that only agents with sidecars have.
 async fn page(cluster: &KubectlArgs, path: &str) -> Result<String, Failure> {
-    kubectl::agent_page(cluster, path).await.map_err(explain_missing_page)
+    Agent::new(cluster).page(path).await.map_err(explain_missing_page)
 }
 
 pub(super) fn explain_missing_page(failure: Failure) -> Failure {

@@ -10,7 +10,7 @@ use super::explain_pod::ServicePortRoute;
 use super::{explain_request, proxy};
 use crate::arguments::{KubectlArgs, RequestArgs};
 use crate::failure::{Failure, Kind};
-use crate::kubectl;
+use crate::kubectl::Agent;
 use crate::output::Report;
 
 /// What a Gateway does with a request.
@@ -33,7 +33,7 @@ pub async fn fetch(
 ) -> Result<GatewayExplanation, Failure> {
     let host = host_name(host);
     let query = explain_request::encode([("header", format!("host: {host}"))].into_iter(), request)?;
-    let page = kubectl::agent_page(cluster, &format!("gateways/{gateway}?{query}")).await;
+    let page = Agent::new(cluster).page(&format!("gateways/{gateway}?{query}")).await;
     let page = page.map_err(|failure| match failure.kind() {
         Kind::NotFound => {
             let cause = format!("the agent of the cluster knows no Gateway {gateway}");

@@ -13,8 +13,7 @@ use super::proxy;
 use crate::arguments::{KubectlArgs, RequestArgs};
 use crate::failure::{Failure, Kind};
 use crate::json::Fields;
-use crate::kubectl;
-use crate::kubectl::Cluster;
+use crate::kubectl::{Agent, Cluster};
 use crate::output::{Report, Table};
 
 /// How a pod reaches a service.
@@ -80,9 +79,10 @@ pub async fn fetch(
     pod: &str,
     request: &RequestArgs,
 ) -> Result<PodExplanation, Failure> {
-    let is_proxy = proxy::status(cluster).await?.proxies.iter().any(|proxy| proxy.name == pod);
+    let agent = Agent::new(cluster);
+    let is_proxy = proxy::status(&agent).await?.proxies.iter().any(|proxy| proxy.name == pod);
     let ambient = if is_proxy { pod.contains(NAME_PREFIX) } else { is_redirected(cluster, pod).await };
-    let mut routes = parse(&routes_page(cluster, service, pod, request).await?, request)?;
+    let mut routes = parse(&routes_page(&agent, service, pod, request).await?, request)?;
     if !request.is_present() {
         // For each named client, the agent also evaluates a default request.
         routes.iter_mut().for_each(|route| route.request = None);
@@ -100,16 +100,16 @@ pub async fn fetch(
 
 /// The routes as the pod sees them. An agent that does not know the pod, or has an earlier release, gets its namespace and labels.
 async fn routes_page(
-    cluster: &KubectlArgs,
+    agent: &Agent<'_>,
     service: &ServiceId,
     pod: &str,
     request: &RequestArgs,
 ) -> Result<String, Failure> {
-    let page = async |query: String| kubectl::agent_page(cluster, &format!("routes/{service}?{query}")).await;
+    let page = async |query: String| agent.page(&format!("routes/{service}?{query}")).await;
     if let Ok(page) = page(explain_request::encode([("pod", pod.to_owned())].into_iter(), request)?).await {
         return Ok(page);
     }
-    let query = match explain_request::query(cluster, pod, request).await {
+    let query = match explain_request::query(agent.cluster, pod, request).await {
         // A virtual machine, or a pod that does not exist yet.
         Err(failure) if !request.is_present() && matches!(failure.kind(), Kind::NotFound | Kind::Usage) => {
             let namespace = pod.split_once('/').map(|(namespace, _)| ("namespace", namespace.to_owned()));

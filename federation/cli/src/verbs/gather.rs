@@ -5,12 +5,13 @@ mod redact;
 use std::fs::OpenOptions;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use std::time::{Duration, SystemTime};
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use futures::future::{LocalBoxFuture, join_all};
-use futures::{FutureExt, StreamExt, stream};
+use futures::{FutureExt, StreamExt, TryFutureExt, stream};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -20,7 +21,7 @@ use crate::client::Client;
 use crate::failure::{Failure, Kind};
 use crate::home::Home;
 use crate::json::Fields;
-use crate::kubectl::Cluster;
+use crate::kubectl::{Cluster, Pages};
 use crate::output::Report;
 use crate::setup::helm::crd_names;
 use crate::setup::{Progress, facts};
@@ -155,10 +156,12 @@ fn of_pod<'a>(
         reads.push((format!("{name}/previous-log.txt"), log("--previous")));
     }
     let admin = pod.list("/spec/containers/0/ports").iter().filter(|port| port.text("/name") == "http");
-    for port in admin.map(|port| port.number("/containerPort")) {
-        let pages = [("status", "json"), ("metrics", "txt")];
-        reads.extend(pages.map(|(page, extension)| {
-            (format!("{name}/{page}.{extension}"), cluster.page(name, port, page).boxed_local())
+    for port in admin.filter_map(|port| u16::try_from(port.number("/containerPort")).ok()) {
+        // The port closes when both pages are read.
+        let pages = Pages::open(name, cluster.forward(name, port)).map_ok(Rc::new).boxed_local().shared();
+        reads.extend([("status", "json"), ("metrics", "txt")].map(|(page, extension)| {
+            let pages = pages.clone();
+            (format!("{name}/{page}.{extension}"), async move { pages.await?.get(page).await }.boxed_local())
         }));
     }
     reads

@@ -78,7 +78,9 @@ struct PodIp {
 /// Asks the agent of the cluster, and the API server for the names of pods.
 pub async fn fetch(cluster: &KubectlArgs) -> Result<PlainText, Failure> {
     let mut connections: Vec<Connection> = Vec::new();
-    for (_, page) in kubectl::agent_pages(cluster, "plain-text").await.map_err(authz::explain_missing_page)? {
+    for (_, page) in
+        kubectl::Agent::new(cluster).pages("plain-text").await.map_err(authz::explain_missing_page)?
+    {
         connections.append(&mut serde_json::from_str(&page).map_err(|error| proxy::other_version(&error))?);
     }
     // A sidecar can have reported to several replicas.

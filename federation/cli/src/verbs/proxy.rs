@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use serde::{Deserialize, Serialize};
 
-use crate::arguments::{Format, KubectlArgs, PodArgs, ProxyCommand, Section};
+use crate::arguments::{Format, PodArgs, ProxyCommand, Section};
 use crate::failure::{Failure, Kind};
 use crate::kubectl::{self, ForwardedPort};
 use crate::output::{Report, Table, format_age, print, write};
@@ -15,7 +15,7 @@ const ADMIN_PORT: u16 = 15_000;
 /// Runs a subcommand.
 pub async fn run(command: ProxyCommand, output: Format) -> Result<(), Failure> {
     match command {
-        ProxyCommand::Status { cluster } => print(&status(&cluster).await?, output),
+        ProxyCommand::Status { cluster } => print(&status(&kubectl::Agent::new(&cluster)).await?, output),
         ProxyCommand::Config { pod, section } => {
             let path = match section {
                 None => "/config_dump?include_eds",
@@ -109,14 +109,14 @@ struct KubernetesStatus {
 }
 
 /// Asks all replicas of the cluster's agent.
-pub(super) async fn status(cluster: &KubectlArgs) -> Result<Proxies, Failure> {
+pub(super) async fn status(agent: &kubectl::Agent<'_>) -> Result<Proxies, Failure> {
     let mut all = Proxies {
         proxies: Vec::new(),
         pods_without_sidecar: Vec::new(),
         ambient_pods_to_replace: Vec::new(),
         agents: Vec::new(),
     };
-    for (name, page) in kubectl::agent_pages(cluster, "status").await? {
+    for (name, page) in agent.pages("status").await? {
         let AgentStatus { xds, ambient_pods_to_replace, kubernetes, replica } =
             serde_json::from_str(&page).map_err(|error| other_version(&error))?;
         let alone = || ReplicaStatus { role: "leader".to_owned(), reaches_leader: true };
