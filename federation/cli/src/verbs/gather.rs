@@ -1,6 +1,8 @@
 //! `gather`: one archive for a bug report. What cannot be read is listed in it, and stops nothing.
 
+mod kept;
 mod redact;
+mod text;
 
 use std::fs::OpenOptions;
 use std::os::unix::fs::OpenOptionsExt;
@@ -61,7 +63,7 @@ pub(super) struct Gathered {
     errors: Vec<String>,
 }
 
-/// A path in the archive, and its content before the redaction.
+/// A path in the archive, and its redacted content.
 type Entry = (String, Result<String, Failure>);
 
 pub(super) async fn run(connection: &ConnectionArgs, arguments: &GatherArgs) -> Result<Gathered, Failure> {
@@ -85,8 +87,8 @@ pub(super) async fn run(connection: &ConnectionArgs, arguments: &GatherArgs) -> 
     let (mut files, mut errors) = (Vec::new(), Vec::new());
     for (path, content) in entries {
         match content {
-            Ok(content) => files.push((path, redact::redact(&content))),
-            Err(failure) => errors.push(redact::redact(&format!("{path}: {}", failure.cause()))),
+            Ok(content) => files.push((path, content)),
+            Err(failure) => errors.push(text::without_credentials(&format!("{path}: {}", failure.cause()))),
         }
     }
     files.push(("errors.txt".to_owned(), errors.iter().map(|error| format!("{error}\n")).collect()));
@@ -101,7 +103,7 @@ pub(super) async fn run(connection: &ConnectionArgs, arguments: &GatherArgs) -> 
 
 async fn of_servers(connection: &ConnectionArgs) -> Vec<Entry> {
     fn entry(name: &str, report: Result<impl Serialize, Failure>) -> Entry {
-        (format!("{name}.json"), report.map(|report| json!(report).to_string()))
+        (format!("{name}.json"), report.map(|report| redact::page(json!(report))))
     }
     let mut entries = vec![entry("version", Ok(version::fetch(connection).await))];
     match Client::connect(connection).await {
@@ -123,7 +125,7 @@ async fn of_cluster(cluster: &Cluster, progress: &Progress) -> Vec<Entry> {
         Ok(pods) => pods,
         Err(failure) => return vec![(directory, Err(failure))],
     };
-    let list = async |arguments: &[&str]| Ok(json!(cluster.get(arguments).await?).to_string());
+    let list = async |arguments: &[&str]| cluster.get(arguments).await.map(redact::objects);
     let crds = crd_names();
     let mut reads: Vec<(String, LocalBoxFuture<'_, Result<String, Failure>>)> = Vec::new();
     reads.extend(OBJECTS.map(|(name, arguments)| (format!("{name}.json"), list(arguments).boxed_local())));
@@ -149,7 +151,8 @@ fn of_pod<'a>(
 ) -> Vec<(String, LocalBoxFuture<'a, Result<String, Failure>>)> {
     let name = pod.name();
     let log = move |previous| {
-        async move { cluster.run(&["logs", name, "--tail=5000", previous]).await }.boxed_local()
+        async move { cluster.run(&["logs", name, "--tail=5000", previous]).await.map(|log| text::log(&log)) }
+            .boxed_local()
     };
     let mut reads = vec![(format!("{name}/log.txt"), log("--previous=false"))];
     if pod.number("/status/containerStatuses/0/restartCount") > 0 {
@@ -159,10 +162,17 @@ fn of_pod<'a>(
     for port in admin.filter_map(|port| u16::try_from(port.number("/containerPort")).ok()) {
         // The port closes when both pages are read.
         let pages = Pages::open(name, cluster.forward(name, port)).map_ok(Rc::new).boxed_local().shared();
-        reads.extend([("status", "json"), ("metrics", "txt")].map(|(page, extension)| {
-            let pages = pages.clone();
-            (format!("{name}/{page}.{extension}"), async move { pages.await?.get(page).await }.boxed_local())
-        }));
+        let get = |path| pages.clone().and_then(move |pages| async move { pages.get(path).await });
+        let status = get("status").map(|page| {
+            let page = serde_json::from_str(&page?)
+                .map_err(|_| Failure::new(Kind::Refused, "the page is not JSON"))?;
+            Ok(redact::page(page))
+        });
+        reads.push((format!("{name}/status.json"), status.boxed_local()));
+        reads.push((
+            format!("{name}/metrics.txt"),
+            get("metrics").map_ok(|page| text::metrics(&page)).boxed_local(),
+        ));
     }
     reads
 }
