@@ -68,6 +68,7 @@ impl StatusPage {
         let local = Arc::clone(&self.local.borrow());
         let view = Arc::clone(&self.view.borrow());
         let mut page = json!({
+            "version": federation_kit::build_info::version(),
             "cluster": self.plan.cluster,
             "instance": self.instance,
             "trust_domain": self.plan.trust_domain,

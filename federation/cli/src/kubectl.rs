@@ -9,7 +9,7 @@ use std::process::Stdio;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 
-pub(crate) use self::agent::Agent;
+pub(crate) use self::agent::{AGENT_PORT, Agent};
 pub(crate) use self::cluster::Cluster;
 pub(crate) use self::pages::Pages;
 use crate::failure::{Failure, Kind};

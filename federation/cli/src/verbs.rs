@@ -58,7 +58,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Status => print(&status::fetch(&connect().await?).await?, output),
         Verb::Install(arguments) => install::run(&connection, &arguments, output).await,
         Verb::Join(arguments) => join::run(&connection, &arguments, output).await,
-        Verb::Upgrade(arguments) => print(&upgrade::run(&connection, &arguments).await?, output),
+        Verb::Upgrade(arguments) => upgrade::run(&connection, &arguments, output).await,
         Verb::Uninstall(arguments) => print(&uninstall::run(&connection, &arguments).await?, output),
         Verb::Gather(arguments) => print(&gather::run(&connection, &arguments).await?, output),
         Verb::Probe(command) => probe::run(command).await,

@@ -75,7 +75,9 @@ class Lab:
             self.create(*OPTIONS, "--values", VALUES)
         elif installed != self.build():
             self.up(*OPTIONS, "--empty")
-            run("isthmus", "upgrade", "--values", VALUES, f"--set=image.tag=kind,podAnnotations.image=build-{self.build()}")
+            image = f"--set=image.tag=kind,podAnnotations.image=build-{self.build()}"
+            # An interrupted run can leave resources that this build rejects.
+            run("isthmus", "upgrade", "--force", "--values", VALUES, image)
             for cluster in clusters():
                 wait_rolled_out(cluster)
         self.mark_installed()

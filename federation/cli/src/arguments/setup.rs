@@ -126,6 +126,9 @@ pub struct UpgradeArgs {
     /// The chart. Releases keep the values that are not given.
     #[command(flatten)]
     pub chart: ChartArgs,
+    /// Continue although this release rejects mesh resources that are in use, or applies only a part of them.
+    #[arg(long)]
+    pub force: bool,
 }
 
 /// Arguments of `uninstall`.

@@ -8,7 +8,7 @@ use crate::arguments::KubectlArgs;
 use crate::failure::{Failure, Kind};
 
 /// The port of the agent's pages.
-const AGENT_PORT: u16 = 15_014;
+pub(crate) const AGENT_PORT: u16 = 15_014;
 
 /// The agent of a cluster. The first request finds its replicas. Each replica gets one forwarded port, when it is first needed.
 #[derive(Debug)]

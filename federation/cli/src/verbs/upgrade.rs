@@ -1,5 +1,6 @@
 //! `upgrade`: brings servers, CRDs, agents and gateways to the release of this binary, in this order.
 
+mod affected;
 mod sidecars;
 mod versions;
 
@@ -10,16 +11,17 @@ use futures::future::try_join_all;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use self::affected::AffectedResource;
 use super::snapshot;
 use super::status::{self, ServerState};
 use super::version::VERSION;
-use crate::arguments::{ConnectionArgs, UpgradeArgs};
+use crate::arguments::{ConnectionArgs, Format, UpgradeArgs};
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::home::Home;
 use crate::json::{Fields, merged, without};
 use crate::kubectl::Cluster;
-use crate::output::Report;
+use crate::output::{Report, note, print};
 use crate::setup::facts::check_access;
 use crate::setup::helm::{Helm, Release, with_defaults};
 use crate::setup::rollout::{self, Until};
@@ -36,6 +38,8 @@ pub(super) struct Upgraded {
     backup: Option<PathBuf>,
     /// Pods (`context: namespace/name`) that get the new sidecar when they are replaced.
     old_sidecars: Vec<String>,
+    /// What this release rejects or applies only in part.
+    affected_resources: Vec<AffectedResource>,
     /// Only with `--dry-run`.
     #[serde(skip_serializing_if = "Option::is_none")]
     manifests: Option<String>,
@@ -54,7 +58,11 @@ struct Upgrade<'a> {
     progress: Progress,
 }
 
-pub(super) async fn run(connection: &ConnectionArgs, arguments: &UpgradeArgs) -> Result<Upgraded, Failure> {
+pub(super) async fn run(
+    connection: &ConnectionArgs,
+    arguments: &UpgradeArgs,
+    output: Format,
+) -> Result<(), Failure> {
     let home = Home::new(connection);
     let clusters = home
         .load()?
@@ -70,8 +78,18 @@ pub(super) async fn run(connection: &ConnectionArgs, arguments: &UpgradeArgs) ->
     let manifests =
         servers.iter().chain(&agents).map(|change| upgrade.render(change, arguments.chart.dry_run));
     let manifests = try_join_all(manifests).await?.concat();
+    upgraded.affected_resources = upgrade.affected_resources(&agents).await?;
     if arguments.chart.dry_run {
-        return Ok(Upgraded { manifests: Some(manifests), ..upgraded });
+        return print(&Upgraded { manifests: Some(manifests), ..upgraded }, output);
+    }
+    if !arguments.force && upgraded.affected_resources.iter().any(|resource| resource.new) {
+        if output == Format::Json {
+            print(&Upgraded { contexts: Vec::new(), ..upgraded }, output)?;
+        }
+        return Err(problem(
+            "the upgrade would change the effect of the resources that are listed as new, so nothing was upgraded",
+            "correct them and run this command again, or add --force to upgrade anyway",
+        ));
     }
     upgraded.backup = upgrade.servers(&servers, &home).await?;
     for change in &agents {
@@ -82,7 +100,7 @@ pub(super) async fn run(connection: &ConnectionArgs, arguments: &UpgradeArgs) ->
         home.update(|saved| saved.values = merged([&saved.values, &json!({"image": given.at("/image")})]))
             .await?;
     }
-    Ok(upgraded)
+    print(&upgraded, output)
 }
 
 impl Upgrade<'_> {
@@ -125,6 +143,19 @@ impl Upgrade<'_> {
             }
         }
         report_all(problems).map(|()| (servers, agents))
+    }
+
+    /// Lists them on standard error at once: the command can still stop, or print manifests.
+    async fn affected_resources(&self, agents: &[Change<'_>]) -> Result<Vec<AffectedResource>, Failure> {
+        let mut all = Vec::new();
+        for Change { cluster, values, .. } in agents {
+            self.progress.step(format_args!("checking the mesh resources of {}", cluster.context));
+            all.extend(affected::find(self.connection, cluster, &with_defaults(values)).await?);
+        }
+        if !all.is_empty() {
+            note(affected::to_text(&all));
+        }
+        Ok(all)
     }
 
     async fn render(&self, change: &Change<'_>, is_dry_run: bool) -> Result<String, Failure> {

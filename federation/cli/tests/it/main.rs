@@ -14,3 +14,4 @@ mod reports;
 mod sample;
 mod snapshot;
 mod top;
+mod upgrade;

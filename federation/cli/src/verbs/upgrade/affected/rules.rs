@@ -1,0 +1,58 @@
+//! Which problems an upgrade lists. Pure.
+
+use agent_objects::source_state::{Problem, Reason, Severity};
+use serde_json::Value;
+
+use super::cluster_state::ClusterState;
+use crate::json::Fields;
+
+/// The findings which mean that a resource, or a part of it, does not apply. Other findings are advice, and stop no upgrade.
+/// Add the code of each new restriction.
+const RESTRICTIONS: [Reason; 3] = [Reason::AddressInUse, Reason::InvalidCertificate, Reason::QuotaExceeded];
+
+/// `status` is the status page of the running agent, or null.
+pub(super) fn problems(state: &ClusterState, status: &Value) -> Vec<Problem> {
+    let findings = state.findings().into_iter().filter(|finding| RESTRICTIONS.contains(&finding.reason));
+    let mut problems = state.invalid.clone();
+    problems.extend(findings.map(Problem::from));
+    // Agents report their version since they limit shared policies.
+    if status.at("/version").is_null() {
+        problems.extend(narrowed_shared_policies(state));
+    }
+    problems
+}
+
+/// Whether the running agent has the problem too. Its message can differ, and for an invalid resource it names no field.
+pub(super) fn is_reported(problem: &Problem, status: &Value) -> bool {
+    let object = problem.object.as_ref().map(ToString::to_string).unwrap_or_default();
+    status.list("/source/problems").iter().any(|reported| {
+        reported.text("/object") == object
+            && reported.text("/reason") == problem.reason.as_str()
+            && reported.at("/field").as_str().is_none_or(|field| Some(field) == problem.field.as_deref())
+    })
+}
+
+/// Earlier releases applied the policies of other clusters also beyond the endpoints of the export: to the whole namespace of a Service
+/// without a selector, and from a root namespace to all namespaces. No agent reports that, because the policies are valid.
+fn narrowed_shared_policies(state: &ClusterState) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    for (id, exports) in state.view.exports.iter().filter(|(id, _)| state.objects.exports.contains_key(id)) {
+        let selector =
+            state.objects.services.get(id).and_then(|service| service.spec.as_ref()?.selector.as_ref());
+        let has_selector = selector.is_some_and(|selector| !selector.is_empty());
+        if has_selector && !state.settings.root.contains(id.namespace.as_str()) {
+            continue;
+        }
+        for export in exports.values().filter(|export| export.cluster != state.id) {
+            problems.extend(export.policies.iter().map(|policy| {
+                let object = format!("AuthorizationPolicy {}/{} of {}", id.namespace, policy.name, export.cluster);
+                let message = format!(
+                    "is shared, and now applies only to the endpoints of the Service {id}: if other pods of this cluster need it, \
+                     create it here"
+                );
+                Problem::of_object(Severity::Warning, Reason::OtherNamespace, object.as_str(), message)
+            }));
+        }
+    }
+    problems
+}

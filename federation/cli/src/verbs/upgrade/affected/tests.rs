@@ -1,0 +1,112 @@
+use std::sync::Arc;
+
+use agent_manifests::yaml::{self, Node};
+use federation_model::Export;
+use federation_model::export::SharedPolicy;
+use federation_model::testing::{self, parse};
+use serde_json::json;
+
+use super::*;
+use crate::setup::helm::with_defaults;
+
+const CLUSTER: &str = "
+{apiVersion: v1, kind: Service, metadata: {name: web, namespace: shop}, spec: {clusterIP: 10.96.0.7, ports: [{name: http, port: 80}]}}
+---
+{apiVersion: v1, kind: Pod, metadata: {name: web-1, namespace: shop}, status: {podIPs: [{ip: 10.1.0.7}]}}
+";
+
+fn istio(kind: &str, name: &str, spec: &str) -> String {
+    let (namespace, name) = name.split_once('/').unwrap();
+    format!(
+        "---\n{{apiVersion: networking.istio.io/v1, kind: {kind}, metadata: {{name: {name}, namespace: {namespace}}}, spec: {spec}}}\n"
+    )
+}
+
+fn state(resources: &str, secrets: &[(&str, &str)], view: FederationView) -> ClusterState {
+    let documents = yaml::documents(format!("{CLUSTER}{resources}").as_bytes()).unwrap();
+    let objects: Vec<Value> = documents.iter().map(Node::to_json).collect();
+    let values = with_defaults(&json!({"ingress": {"enabled": true}}));
+    let settings = cluster_state::settings(&values, "isthmus-system").unwrap().unwrap();
+    let secrets =
+        secrets.iter().map(|&(namespace, name)| ObjectKey { namespace: namespace.into(), name: name.into() });
+    ClusterState::new(parse("east"), settings, &objects, secrets.collect(), view)
+}
+
+fn listed(state: &ClusterState) -> Vec<String> {
+    let problems = rules::problems(state, &Value::Null).into_iter();
+    problems.map(|problem| format!("{} {}", problem.object.unwrap(), problem.reason.as_str())).collect()
+}
+
+#[test]
+fn upgrade_lists_rejected_resources_and_taken_addresses_but_no_advice() {
+    let route = |regex| {
+        format!(
+            "{{hosts: [missing], http: [{{match: [{{uri: {{regex: '{regex}'}}}}], route: [{{destination: {{host: missing}}}}]}}]}}"
+        )
+    };
+    let entry = |address| {
+        format!(
+            "{{hosts: [db.example], exportTo: ['.'], addresses: [{address}], ports: [{{name: tcp, number: 80, protocol: TCP}}]}}"
+        )
+    };
+    let resources = [
+        istio("VirtualService", "team/long", &route("/[a-z]{1,1024}")),
+        istio("VirtualService", "team/short", &route("/[a-z]{1,8}")),
+        istio("ServiceEntry", "a/service", &entry("10.96.0.7")),
+        istio("ServiceEntry", "b/pod", &entry("10.1.0.7")),
+        istio("ServiceEntry", "c/external", &entry("192.0.2.1")),
+    ];
+    assert_eq!(
+        listed(&state(&resources.concat(), &[], FederationView::default())),
+        [
+            "VirtualService team/long field",
+            "ServiceEntry a/service address_in_use",
+            "ServiceEntry b/pod address_in_use"
+        ]
+    );
+}
+
+#[test]
+fn upgrade_lists_a_rule_whose_secret_is_only_in_the_namespace_of_the_gateway() {
+    let resources = [
+        istio(
+            "Gateway",
+            "isthmus-system/edge",
+            "{selector: {app: edge}, servers: [{port: {name: http, number: 80, protocol: HTTP}, hosts: ['*']}]}",
+        ),
+        istio(
+            "VirtualService",
+            "shop/web",
+            "{hosts: [shop.example], gateways: [isthmus-system/edge], http: [{route: [{destination: {host: web}}]}]}",
+        ),
+        istio(
+            "DestinationRule",
+            "shop/web",
+            "{host: web, trafficPolicy: {tls: {mode: MUTUAL, credentialName: client}}}",
+        ),
+    ];
+    let with_secret_in =
+        |namespace| listed(&state(&resources.concat(), &[(namespace, "client")], FederationView::default()));
+    assert_eq!(with_secret_in("isthmus-system"), ["DestinationRule shop/web invalid_certificate"]);
+    assert_eq!(with_secret_in("shop"), [""; 0]);
+}
+
+#[test]
+fn upgrade_lists_a_shared_policy_of_a_service_without_a_selector() {
+    let policies = vec![SharedPolicy { name: "deny".into(), spec: "{}".into() }];
+    let export = Export { policies, ..testing::export("west", "shop/web") };
+    let mut view = FederationView::default();
+    Arc::make_mut(view.exports.get_or_insert_with(&parse("shop/web"), Arc::default))
+        .insert(parse("west"), export.into());
+    assert_eq!(listed(&state("", &[], view.clone())), [""; 0]);
+
+    let export = "---\n{apiVersion: multicluster.x-k8s.io/v1beta1, kind: ServiceExport, metadata: {name: web, namespace: shop}}";
+    let state = state(export, &[], view);
+    assert_eq!(listed(&state), ["AuthorizationPolicy shop/deny of west other_namespace"]);
+    assert_eq!(rules::problems(&state, &json!({"version": "0.2.0"})), []);
+}
+
+#[test]
+fn upgrade_checks_no_resources_without_a_mesh() {
+    assert!(cluster_state::settings(&with_defaults(&Value::Null), "isthmus-system").unwrap().is_none());
+}
