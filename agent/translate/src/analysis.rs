@@ -38,6 +38,7 @@ use crate::ingress::istio::servers;
 use crate::routing::service_entries;
 
 pub(crate) use self::hidden_rules::{includes_path, includes_text};
+pub use external_hosts::narrowed_service_entries;
 pub use inventory::Inventory;
 
 /// A validation error in a mesh resource.

@@ -1,11 +1,36 @@
 //! Checks of ServiceEntries.
 
-use agent_objects::FieldPath;
-use agent_objects::source_state::Reason;
-use agent_policy::ServiceEntry;
+use agent_objects::source_state::{Reason, Severity};
+use agent_objects::{FieldPath, Kind, LocalObjects, ObjectKey};
+use agent_policy::{Clients, ServiceEntry};
 use federation_model::AppProtocol;
 
-use super::Checker;
+use super::{AnalysisFinding, Checker};
+use crate::MeshSettings;
+
+/// The ServiceEntries whose `exportTo` includes namespaces that do not get them. Unlike [`super::check`], it also lists those without
+/// `exportTo`, which earlier releases gave to all namespaces.
+pub fn narrowed_service_entries(objects: &LocalObjects, settings: &MeshSettings) -> Vec<AnalysisFinding> {
+    objects.service_entries.iter().filter_map(|(key, entry)| narrowed(key, entry, settings)).collect()
+}
+
+fn narrowed(key: &ObjectKey, entry: &ServiceEntry, settings: &MeshSettings) -> Option<AnalysisFinding> {
+    let names_others = entry.clients == Clients::All
+        || entry.clients.listed().any(|other| *other.as_str() != *key.namespace);
+    let is_narrowed =
+        names_others && !settings.semantics.is_istio() && !settings.root.contains(&key.namespace);
+    is_narrowed.then(|| AnalysisFinding {
+        kind: &ServiceEntry::RESOURCE,
+        key: key.clone(),
+        field: FieldPath::of(&["spec", "exportTo"]),
+        severity: Severity::Warning,
+        reason: Reason::NotRootNamespace,
+        message: format!(
+            "applies only to the clients and routes of {}: if other namespaces use its hosts, copy it there or move it to a root namespace",
+            key.namespace
+        ),
+    })
+}
 
 impl Checker<'_> {
     /// Without addresses, only the port identifies a TCP service.
@@ -35,6 +60,9 @@ impl Checker<'_> {
     /// Clients use the ServiceEntry of their own namespace, or else the oldest one.
     pub(super) fn service_entry(&mut self, entry: &ServiceEntry) {
         self.shared_tcp_port(entry);
+        if entry.clients != Clients::All {
+            self.findings.extend(narrowed(self.key, entry, self.settings));
+        }
         for (index, host) in entry.hosts.iter().enumerate() {
             let of_host = host.id().and_then(|id| self.entries.get(&id)).into_iter().flatten();
             let older = of_host.take_while(|(key, ..)| *key != self.key);
