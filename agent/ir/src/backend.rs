@@ -26,6 +26,8 @@ pub struct BackendId {
     pub subset: Option<String>,
     /// The first cluster IP or VIP of the service, or the address of one pod of a headless Service.
     pub address: Option<IpAddr>,
+    /// For an external host: the namespace whose ServiceEntry applies. `None`: the client decides.
+    pub entry_namespace: Option<Namespace>,
 }
 
 impl BackendId {
@@ -90,7 +92,7 @@ pub enum Discovery {
     /// The proxy resolves names.
     Dns {
         /// The name of each endpoint, in their order.
-        hosts: Vec<String>,
+        hosts: Arc<[String]>,
         /// Whether only the first address of a response is used.
         first_only: bool,
     },

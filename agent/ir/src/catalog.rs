@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::num::NonZeroU16;
+use std::sync::Arc;
 
 use agent_data_plane::ServicePortId;
-use agent_policy::{Destination, Domain, HashKey};
-use federation_model::{AppProtocol, ServiceId};
+use agent_policy::{Destination, Domain, ExternalHost, HashKey};
+use federation_model::{AppProtocol, Namespace, ServiceId};
 
-use crate::BackendId;
+use crate::{BackendId, ClientHashing};
 
 /// All services, without their endpoints.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -29,8 +30,12 @@ pub struct CatalogEntry {
     pub sticky: bool,
     /// Whether its endpoints can be in other clusters.
     pub spans_clusters: bool,
-    /// The keys for consistent hashing that DestinationRules set, by port and subset.
+    /// The keys for consistent hashing that the DestinationRule for all clients sets, by port and subset.
     pub hash_keys: BTreeMap<(NonZeroU16, Option<String>), HashKey>,
+    /// Set if some clients can have other keys.
+    pub client_hashing: Option<Arc<ClientHashing>>,
+    /// The declarations of an external service, the oldest first.
+    pub hosts: Vec<Arc<ExternalHost>>,
 }
 
 /// What a route is attached to. It supplies the domain and port that a destination omits.
@@ -86,9 +91,12 @@ impl Catalog {
             (None, Origin::Service(domain, _)) => &[domain, Domain::External],
             (None, _) => &[Domain::Cluster, Domain::External],
         };
+        // The ServiceEntries of other namespaces come last. They can apply if they belong to the client or the gateway.
+        let in_scope = domains.iter().map(|domain| (*domain, to.route_namespace.as_ref()));
+        let others = domains.contains(&Domain::External).then_some((Domain::External, None));
         let mut closest = Unresolved::Service;
-        for domain in domains {
-            match self.resolve_in(*domain, to, origin) {
+        for (domain, namespace) in in_scope.chain(others) {
+            match self.resolve_in(domain, to, origin, namespace) {
                 Ok(id) => return Ok(id),
                 Err(reason) => closest = closest.max(reason),
             }
@@ -96,7 +104,14 @@ impl Catalog {
         Err(closest)
     }
 
-    /// The key for consistent hashing that a DestinationRule sets for a backend.
+    /// Whether a backend is a Service, or the routes of a namespace have a ServiceEntry for it.
+    pub fn is_visible(&self, id: &BackendId, namespace: &Namespace) -> bool {
+        let mut hosts = self.get(id.domain, &id.port.service).into_iter().flat_map(|entry| &entry.hosts);
+        id.domain != Domain::External
+            || hosts.any(|host| host.is_visible_to_routes(namespace) && host.has_port(id.port.port))
+    }
+
+    /// The key for consistent hashing that the DestinationRule for all clients sets for a backend.
     pub fn hash_key(&self, id: &BackendId) -> Option<&HashKey> {
         self.get(id.domain, &id.port.service)?.hash_keys.get(&(id.port.port, id.subset.clone()))
     }
@@ -109,15 +124,25 @@ impl Catalog {
         })
     }
 
-    fn resolve_in(&self, domain: Domain, to: &Destination, origin: Origin) -> Result<BackendId, Unresolved> {
+    /// With a namespace, only the ServiceEntries that its routes can name count.
+    fn resolve_in(
+        &self,
+        domain: Domain,
+        to: &Destination,
+        origin: Origin,
+        namespace: Option<&Namespace>,
+    ) -> Result<BackendId, Unresolved> {
         let id =
             if domain == Domain::External { to.service.external_id() } else { Some(to.service.id.clone()) };
         let id = id.ok_or(Unresolved::Service)?;
         let entry = self.get(domain, &id).ok_or(Unresolved::Service)?;
-        let ports = if origin == Origin::IngressUdp {
-            entry.udp.clone()
-        } else {
-            entry.tcp.keys().copied().collect()
+        let ports = match namespace {
+            _ if origin == Origin::IngressUdp => entry.udp.clone(),
+            Some(namespace) if domain == Domain::External => {
+                let hosts = entry.hosts.iter().filter(|host| host.is_visible_to_routes(namespace));
+                hosts.flat_map(|host| &host.entry.ports).map(|port| port.number).collect()
+            }
+            _ => entry.tcp.keys().copied().collect(),
         };
         let port = match (to.port, origin) {
             (Some(port), _) => ports.get(&port),
@@ -129,7 +154,15 @@ impl Catalog {
         if to.subset.as_ref().is_some_and(|subset| !entry.subsets.contains(subset)) {
             return Err(Unresolved::Subset);
         }
-        Ok(entry.id(domain, &id, port, to.subset.clone()))
+        let mut id = entry.id(domain, &id, port, to.subset.clone());
+        // The routes of a Service also apply to clients that do not get the ServiceEntries of its namespace.
+        if matches!(origin, Origin::Service(Domain::Cluster | Domain::Clusterset, _)) {
+            let mut own = entry.hosts.iter().filter(|host| Some(&host.namespace) == namespace);
+            if own.any(|host| host.serves_other_clients() && host.has_port(port)) {
+                id.entry_namespace = namespace.cloned();
+            }
+        }
+        Ok(id)
     }
 }
 
@@ -140,6 +173,7 @@ impl CatalogEntry {
             port: ServicePortId { service: service.clone(), port },
             subset,
             address: self.addresses.first().copied(),
+            entry_namespace: None,
         }
     }
 }

@@ -24,7 +24,7 @@ pub struct ScopedTables {
     pub rules: Arc<DestinationRules>,
     /// The HTTP routes of local and imported services.
     pub routes: Arc<RouteTable>,
-    /// The ports of external services. Those of older ServiceEntries come first.
+    /// The ports of external services, sorted by service. Those of older ServiceEntries come first.
     pub external: Arc<Vec<Arc<ExternalPort>>>,
     /// The Sidecar resources.
     pub sidecars: Sidecars,
@@ -103,7 +103,7 @@ impl<'a> ClientView<'a> {
             }
         }
         match id.domain {
-            Domain::External => self.external_port(&id.port)?.backend(id),
+            Domain::External => self.declaration(id)?.backend(id),
             _ => self.tables.backends.get(id),
         }
     }

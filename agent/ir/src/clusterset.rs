@@ -77,7 +77,13 @@ impl ImportedPort {
     /// The backend without any DestinationRule, for clients in the cluster `local`.
     pub(crate) fn backend(&self, port: &ServicePortId, local: &ClusterId) -> Backend {
         let address = self.port.vip.first().copied();
-        let id = BackendId { domain: Domain::Clusterset, port: port.clone(), subset: None, address };
+        let id = BackendId {
+            domain: Domain::Clusterset,
+            port: port.clone(),
+            subset: None,
+            address,
+            entry_namespace: None,
+        };
         let backend = Backend::new(id, self.port.clone(), TrafficPolicy::default());
         Backend { has_gateway_target: self.port.has_gateway_target(local), ..backend }
     }

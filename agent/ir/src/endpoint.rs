@@ -87,6 +87,11 @@ impl PortEndpoints {
         self.priorities.iter().flat_map(|priority| &priority.endpoints)
     }
 
+    /// Whether no endpoint gets mTLS.
+    pub fn is_plaintext(&self) -> bool {
+        self.endpoints().all(|endpoint| endpoint.via == Via::Plain)
+    }
+
     /// Changes or removes each endpoint. Priorities without an endpoint are removed.
     pub fn filter_map(&mut self, change: impl Fn(Endpoint) -> Option<Endpoint>) {
         let priorities = self.priorities.iter().map(|priority| Priority {

@@ -1,11 +1,11 @@
 //! External services, and the destinations that each sidecar can reach.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use agent_data_plane::ServicePortId;
 use agent_data_plane::sidecars::OutboundTrafficPolicy;
-use agent_policy::{Client, Clients, EntryPort, ExternalHost, Hostname, Sidecar, Source};
+use agent_policy::{Client, Clients, Domain, EntryPort, ExternalHost, Hostname, Sidecar, Source};
 use federation_model::Namespace;
 
 use crate::{Backend, BackendId, ClientView, Routes};
@@ -13,7 +13,7 @@ use crate::{Backend, BackendId, ClientView, Routes};
 /// A port of a host, as one ServiceEntry declares it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExternalPort {
-    /// The id of the backend with all endpoints.
+    /// The id of the backend with all endpoints. With [`BackendId::entry_namespace`], only routes lead to the port.
     pub id: BackendId,
     /// The host with its ServiceEntry.
     pub host: Arc<ExternalHost>,
@@ -25,8 +25,10 @@ pub struct ExternalPort {
     pub routes: Option<Arc<Routes>>,
     /// The routes for TCP and TLS. The first match applies.
     pub streams: Vec<StreamRoute>,
-    /// Whether connections would be the same without the ServiceEntry: it has no endpoints and rules.
+    /// Whether it has no endpoints, no other target port, and no DestinationRule for all clients. See [`EgressScope::is_transparent`].
     pub is_transparent: bool,
+    /// The namespaces whose clients can have a DestinationRule of their own.
+    pub exceptions: Arc<BTreeSet<Namespace>>,
 }
 
 /// A TCP or TLS route for an external service.
@@ -48,11 +50,33 @@ impl ExternalPort {
         self.backends.iter().find(|backend| backend.id == *id)
     }
 
-    /// A client prefers the ServiceEntry of its namespace, which has the lower rank. `None` if it is not exported to the client.
+    /// A client prefers the ServiceEntry of its namespace, which has the lower rank. `None` if the client does not get it.
     pub fn rank(&self, client: Option<&Namespace>) -> Option<bool> {
-        let is_exported = self.host.entry.clients.includes(client.map(Namespace::as_str));
-        is_exported.then_some(client != Some(&self.host.namespace))
+        let is_visible = self.id.entry_namespace.is_some() || self.host.is_visible(client);
+        is_visible.then_some(client != Some(&self.host.namespace))
     }
+}
+
+/// The declarations of a backend's port among `all`, which are sorted by service.
+pub fn declarations<'a>(
+    all: &'a [Arc<ExternalPort>],
+    id: &BackendId,
+) -> impl Iterator<Item = &'a Arc<ExternalPort>> {
+    let service = &id.port.service;
+    let of_service = all.iter().skip(all.partition_point(|port| port.id.port.service < *service));
+    of_service
+        .take_while(move |port| port.id.port.service == *service)
+        .filter(|port| port.id.port == id.port && port.id.entry_namespace == id.entry_namespace)
+}
+
+/// The declaration of a port that the clients of a namespace use.
+pub fn preferred<'a>(
+    all: &'a [Arc<ExternalPort>],
+    id: &BackendId,
+    client: Option<&Namespace>,
+) -> Option<&'a Arc<ExternalPort>> {
+    let ranked = declarations(all, id).filter_map(|port| Some((port.rank(client)?, port)));
+    ranked.min_by_key(|(rank, _)| *rank).map(|(_, port)| port)
 }
 
 /// The destinations that a sidecar can reach.
@@ -62,7 +86,7 @@ pub struct EgressScope {
     pub outbound: OutboundTrafficPolicy,
     /// Positions in [`ClientView::external_ports`].
     pub external: Vec<usize>,
-    /// The namespace of the client, if a TCP or TLS route names it.
+    /// The namespace of the client, if a TCP or TLS route or a DestinationRule names it.
     namespace: Option<Namespace>,
     /// The resource that lists the allowed hosts, and the namespace of the client.
     restriction: Option<(Sidecar, Option<Namespace>)>,
@@ -74,6 +98,12 @@ impl EgressScope {
         port.streams
             .iter()
             .filter(|route| route.clients.includes(self.namespace.as_ref().map(Namespace::as_str)))
+    }
+
+    /// Whether connections to a port would be the same without its ServiceEntry.
+    pub fn is_transparent(&self, port: &ExternalPort) -> bool {
+        let has_rule = self.namespace.as_ref().is_some_and(|own| port.exceptions.contains(own));
+        port.is_transparent && !has_rule && self.streams(port).next().is_none()
     }
 
     /// Whether it includes a service that a resource in `namespace` declares.
@@ -92,12 +122,18 @@ impl<'a> ClientView<'a> {
         &self.tables.external
     }
 
-    /// The declaration of a port that the client uses. Without a namespace, the oldest one.
-    pub fn external_port(self, id: &ServicePortId) -> Option<&'a Arc<ExternalPort>> {
-        let client = self.client.namespace;
-        let ports = self.tables.external.iter().filter(|port| port.id.port == *id);
-        let ranked = ports.filter_map(|port| Some((client.is_some() && port.rank(client)?, port)));
-        ranked.min_by_key(|(rank, _)| *rank).map(|(_, port)| port)
+    /// The declaration of a port that the client uses. Without a namespace: that for all clients, or else the oldest one.
+    pub fn external_port(self, port: &ServicePortId) -> Option<&'a Arc<ExternalPort>> {
+        let (domain, port) = (Domain::External, port.clone());
+        self.declaration(&BackendId { domain, port, subset: None, address: None, entry_namespace: None })
+    }
+
+    pub(crate) fn declaration(self, id: &BackendId) -> Option<&'a Arc<ExternalPort>> {
+        let (all, client) = (self.tables.external.as_slice(), self.client.namespace);
+        match preferred(all, id, client) {
+            None if client.is_none() => declarations(all, id).next(),
+            port => port,
+        }
     }
 
     /// The destinations of a sidecar.
@@ -109,13 +145,14 @@ impl<'a> ClientView<'a> {
             outbound == OutboundTrafficPolicy::RegistryOnly || self.tables.sidecars.semantics.is_istio();
         let restriction = sidecar.filter(|sidecar| sidecar.hosts.is_some() && restricts);
         let restriction = restriction.map(|sidecar| (sidecar.clone(), client.namespace.cloned()));
-        let mut named = self
-            .tables
-            .external
-            .iter()
-            .flat_map(|port| &port.streams)
-            .flat_map(|route| route.clients.listed());
-        let namespace = named.find(|named| client.namespace == Some(named)).cloned();
+        let is_named = |own: &&Namespace| {
+            let mut ports = self.tables.external.iter().filter(|port| port.rank(Some(own)).is_some());
+            ports.any(|port| {
+                (port.is_transparent && port.routes.is_none() && port.exceptions.contains(*own))
+                    || port.streams.iter().any(|route| route.clients.listed().any(|named| named == *own))
+            })
+        };
+        let namespace = client.namespace.filter(is_named).cloned();
         let scope = EgressScope { outbound, namespace, external: Vec::new(), restriction };
         let mut preferred = BTreeMap::new();
         for (index, port) in self.tables.external.iter().enumerate() {

@@ -13,6 +13,7 @@ pub mod dns;
 mod east_west;
 mod endpoint;
 mod external;
+mod hashing;
 mod ingress;
 mod locality;
 pub mod memo;
@@ -35,7 +36,8 @@ pub use client::{BackendLayers, ClientBackends, ClientView, Scoped, ScopedTables
 pub use clusterset::{Clusterset, ImportedPort, Imports};
 pub use east_west::GatewayEncoder;
 pub use endpoint::{Endpoint, PortEndpoints, Priority, RemoteEndpoint};
-pub use external::{EgressScope, ExternalPort, StreamRoute};
+pub use external::{EgressScope, ExternalPort, StreamRoute, declarations, preferred};
+pub use hashing::ClientHashing;
 pub use ingress::{GatewayMembers, IngressGateway, RouteProtocol};
 pub use locality::{ClusterLocality, LocalityOrder, Topology, TopologyHints};
 pub use policies::{Policies, WorkloadClass};

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use agent_policy::{Client, Destination, HashKey, PortRoutes, ServiceRoutes};
+use agent_policy::{Client, Destination, HashKey, PortRoute, PortRoutes, ServiceRoutes};
 
-use crate::{BackendId, Catalog, Origin, Unresolved};
+use crate::{BackendId, Catalog, ClientHashing, Origin, Unresolved};
 
 /// The ports that have routes or consistent hashing. Other requests go to the backend of their port.
 pub type RouteTable = BTreeMap<BackendId, Arc<Routes>>;
@@ -17,10 +17,12 @@ pub struct Routes {
     pub rules: PortRoutes,
     /// The backend of each destination and mirror in them.
     pub destinations: BTreeMap<Destination, Result<BackendId, Unresolved>>,
-    /// The key for consistent hashing.
+    /// The key for consistent hashing of clients without a DestinationRule of their own. See [`Self::hash_key`].
     pub hash: Option<HashKey>,
     /// Without one, the keys of the destinations.
     pub destination_hashes: BTreeMap<Destination, HashKey>,
+    /// The port and the destinations whose key depends on the client.
+    pub client_hashing: BTreeMap<BackendId, Arc<ClientHashing>>,
 }
 
 impl Routes {
@@ -39,7 +41,47 @@ impl Routes {
         let hashes = destinations
             .iter()
             .filter_map(|(to, id)| Some((to.clone(), catalog.hash_key(id.as_ref().ok()?)?.clone())));
-        Self { destination_hashes: hashes.collect(), rules, destinations, hash }
+        let client_hashing = destinations.values().flatten().chain([port]).filter_map(|id| {
+            Some((id.clone(), catalog.get(id.domain, &id.port.service)?.client_hashing.clone()?))
+        });
+        Self {
+            destination_hashes: hashes.collect(),
+            client_hashing: client_hashing.collect(),
+            rules,
+            destinations,
+            hash,
+        }
+    }
+
+    /// Whether all clients have the same rules and keys.
+    pub fn are_for_all(&self) -> bool {
+        self.rules.are_for_all() && self.client_hashing.is_empty()
+    }
+
+    /// Whether they exist only because the DestinationRules of other clients have a key for `port`.
+    pub fn are_for_others(&self, port: &BackendId, client: Client<'_>) -> bool {
+        self.rules.0.is_empty()
+            && self.hash.is_none()
+            && !self.client_hashing.is_empty()
+            && self.hash_key(port, client, None).is_none()
+    }
+
+    /// The key for consistent hashing of a client: that of `port`, or else the first one of the destinations of `rule`.
+    pub fn hash_key(
+        &self,
+        port: &BackendId,
+        client: Client<'_>,
+        rule: Option<&PortRoute>,
+    ) -> Option<HashKey> {
+        let key = |id: &BackendId, common: Option<&HashKey>| {
+            self.client_hashing
+                .get(id)
+                .and_then(|hashing| hashing.key(id, client))
+                .or_else(|| common.cloned())
+        };
+        key(port, self.hash.as_ref()).or_else(|| {
+            rule?.action.destinations().find_map(|to| key(self.backend(to)?, self.destination_hashes.get(to)))
+        })
     }
 
     /// The backend of one of the destinations.

@@ -92,7 +92,7 @@ impl Ir {
         let (backend, routes) = (view.backend(id)?, view.routes().get(id));
         // The waypoint follows no route for single clients, so such a route must not decide about it.
         let destinations = routes.and_then(|routes| routes.backends_of(view.client));
-        let needs_routes = destinations.is_some() || routes.is_some_and(|routes| routes.hash.is_some());
+        let needs_routes = destinations.is_some() || self.catalog.hash_key(id).is_some();
         let app = backend.port.app;
         if app == AppProtocol::Tcp || backend.pod().is_some() || (!needs_routes && app != AppProtocol::Http2)
         {

@@ -154,7 +154,7 @@ pub enum Reason {
     SameWorkloads,
     /// A ServiceEntry names an address that has another owner.
     AddressInUse,
-    /// The ServiceEntries of a namespace are too large together.
+    /// The ServiceEntries, DestinationRules or routes of a namespace are too large together.
     QuotaExceeded,
 }
 

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::num::NonZeroU16;
 
-use federation_model::ServiceId;
+use federation_model::{Namespace, ServiceId};
 use serde::{Deserialize, Serialize};
 
 use crate::{Hostname, cluster_domain};
@@ -68,6 +68,10 @@ pub struct Destination {
     pub port: Option<NonZeroU16>,
     /// The name of a [`Subset`](crate::Subset) of the service; `None`: all endpoints.
     pub subset: Option<String>,
+    /// The namespace of the route, which decides between the ServiceEntries for a host. `None` in EnvoyFilters, and in resources that an
+    /// earlier release has saved.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub route_namespace: Option<Namespace>,
 }
 
 impl ServiceRef {

@@ -39,12 +39,16 @@ pub enum RuleHost {
 }
 
 impl DestinationRule {
-    /// The names of the Secrets that it uses.
-    pub fn credentials(&self) -> impl Iterator<Item = &String> {
+    /// The policies of the service, of its ports and of its subsets.
+    pub fn policies(&self) -> impl Iterator<Item = &TrafficPolicy> {
         let of_subsets =
             self.subsets.values().flat_map(|subset| subset.ports.values().chain([&subset.policy]));
-        let policies = self.ports.values().chain([&self.policy]).chain(of_subsets);
-        policies.filter_map(|policy| policy.origination()?.credential.as_ref())
+        self.ports.values().chain([&self.policy]).chain(of_subsets)
+    }
+
+    /// The names of the Secrets that it uses.
+    pub fn credentials(&self) -> impl Iterator<Item = &String> {
+        self.policies().filter_map(|policy| policy.origination()?.credential.as_ref())
     }
 
     /// What applies to a port of the service or of one of its subsets. The settings of a port replace the others completely,

@@ -108,7 +108,12 @@ impl DestinationRules {
 
     /// The namespaces whose clients can follow another rule than all others.
     pub fn exceptions(&self, host: &str, owner: &Namespace) -> impl Iterator<Item = &Namespace> {
-        self.restricted(host, owner).flat_map(|entry| entry.rule.clients.listed().chain([&entry.namespace]))
+        self.restricted(host, owner).flat_map(move |entry| {
+            let applies = move |namespace: &&Namespace| {
+                self.level(entry, owner, Client { namespace: Some(namespace), ..Client::UNKNOWN }).is_some()
+            };
+            entry.rule.clients.listed().filter(applies).chain([&entry.namespace])
+        })
     }
 
     /// The class of a client.

@@ -40,6 +40,11 @@ pub struct ServiceEntry {
 }
 
 impl ServiceEntry {
+    /// Whether it lists or selects endpoints.
+    pub fn has_endpoints(&self) -> bool {
+        !self.endpoints.is_empty() || !self.selector.is_empty()
+    }
+
     /// Its addresses that are not ranges.
     pub fn single_addresses(&self) -> impl Iterator<Item = IpAddr> {
         let is_single =
@@ -49,7 +54,7 @@ impl ServiceEntry {
 }
 
 /// A port of a [`ServiceEntry`].
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct EntryPort {
     /// The port to which clients connect.
     pub number: NonZeroU16,
@@ -116,10 +121,35 @@ pub struct ExternalHost {
     pub namespace: Namespace,
     /// The ServiceEntry.
     pub entry: Arc<ServiceEntry>,
+    /// Whether only the clients and routes of its namespace get it, whatever `exportTo` says.
+    pub is_local: bool,
     /// The WorkloadEntries that it selects.
-    pub workloads: Vec<Arc<WorkloadEntry>>,
+    pub workloads: Arc<[Arc<WorkloadEntry>]>,
     /// HTTP routes.
     pub routes: Vec<ServiceRoutes>,
     /// TCP and TLS routes. The first match applies.
     pub streams: Vec<StreamRule>,
+}
+
+impl ExternalHost {
+    /// Whether the ServiceEntry declares a port.
+    pub fn has_port(&self, number: NonZeroU16) -> bool {
+        self.entry.ports.iter().any(|port| port.number == number)
+    }
+
+    /// Whether the clients of a namespace get it. Without a namespace: whether all clients do.
+    pub fn is_visible(&self, client: Option<&Namespace>) -> bool {
+        self.entry.clients.includes(client.map(Namespace::as_str))
+            && (!self.is_local || client == Some(&self.namespace))
+    }
+
+    /// Whether the routes of a namespace can name it.
+    pub fn is_visible_to_routes(&self, namespace: &Namespace) -> bool {
+        self.namespace == *namespace || self.is_visible(Some(namespace))
+    }
+
+    /// Whether other clients reach it through the routes of the Services in its namespace.
+    pub fn serves_other_clients(&self) -> bool {
+        self.is_local && self.entry.clients == Clients::All
+    }
 }

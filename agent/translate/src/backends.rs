@@ -3,14 +3,14 @@
 pub(crate) mod client_tls;
 pub(crate) mod clients;
 pub(crate) mod external;
+pub(crate) mod external_endpoints;
 pub(crate) mod headless;
 
 use std::sync::Arc;
 
 use agent_data_plane::{ServicePortId, Via};
 use agent_ir::{
-    Backend, BackendId, Backends, CatalogEntry, Endpoint, LocalityOrder, Origin, PortEndpoints, Priority,
-    TopologyHints,
+    Backend, BackendId, Backends, Endpoint, LocalityOrder, Origin, PortEndpoints, Priority, TopologyHints,
 };
 use agent_policy::{Balancing, Client, Domain, LocalityLb, RuleEntry, Source, Subset, TrafficPolicy};
 use federation_model::{AppProtocol, Namespace};
@@ -21,12 +21,6 @@ use crate::translator::Context;
 
 /// Sum of the weights in each priority of a traffic split.
 const TOTAL_WEIGHT: u64 = 1_000_000;
-
-/// The id of a port, and those of its subsets.
-pub(crate) fn with_subsets(id: &BackendId, entry: &CatalogEntry) -> impl Iterator<Item = BackendId> {
-    let subsets = [None].into_iter().chain(entry.subsets.iter().cloned().map(Some));
-    subsets.map(|subset| BackendId { subset, ..id.clone() })
-}
 
 /// What the DestinationRule of a client says about a backend.
 #[derive(Default)]
@@ -39,10 +33,8 @@ pub(crate) struct AppliedRule<'a> {
 impl Context<'_> {
     /// The backends of clients without rules of their own.
     pub(crate) fn backends(&self, headless: &HeadlessPods, last: &Backends) -> Backends {
-        let all = self
-            .catalog
-            .ports()
-            .flat_map(|(id, _, entry)| self.port_backends(&id, entry, headless, Client::UNKNOWN));
+        let all =
+            self.catalog.ports().flat_map(|(id, ..)| self.port_backends(&id, headless, Client::UNKNOWN));
         all.map(|backend| (backend.id.clone(), agent_ir::memo::reuse(last.get(&backend.id), backend)))
             .collect()
     }
@@ -51,18 +43,24 @@ impl Context<'_> {
     pub(crate) fn port_backends(
         &self,
         id: &BackendId,
-        entry: &CatalogEntry,
         headless: &HeadlessPods,
         client: Client<'_>,
     ) -> Vec<Backend> {
-        let all = with_subsets(id, entry).filter_map(|id| self.backend(id, client, Caller::Sidecar));
-        let all: Vec<_> = all.collect();
+        let ids = self.with_subsets(id, &id.port.service.namespace, client).into_iter();
+        let all: Vec<_> = ids.filter_map(|id| self.backend(id, client, Caller::Sidecar)).collect();
         let pods =
             all.first().zip(headless.get(id)).map(|(service, pods)| headless::pod_backends(service, pods));
         all.into_iter()
             .map(|backend| self.with_tcp_route(backend, client))
             .chain(pods.unwrap_or_default())
             .collect()
+    }
+
+    /// The id of a port, and those of the subsets that a client has.
+    fn with_subsets(&self, id: &BackendId, owner: &Namespace, client: Client<'_>) -> Vec<BackendId> {
+        let rule = self.routing.destination_rules.select(&id.host(), owner, client);
+        let subsets = rule.into_iter().flat_map(|entry| entry.rule.subsets.keys().cloned().map(Some));
+        [None].into_iter().chain(subsets).map(|subset| BackendId { subset, ..id.clone() }).collect()
     }
 
     /// The settings and the subset that a client uses. `None` if its DestinationRule lacks the subset.

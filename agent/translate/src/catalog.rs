@@ -1,10 +1,12 @@
 //! Lists local, imported and external services in one table.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use agent_data_plane::ServicePortId;
-use agent_ir::{Catalog, CatalogEntry, Imports};
-use agent_policy::{Domain, Routing, RuleEntry};
+use agent_ir::{Catalog, CatalogEntry, ClientHashing, Imports};
+use agent_policy::{Client, DestinationRules, Domain, Routing, RuleEntry};
+use federation_model::Namespace;
 
 use super::MeshSettings;
 use crate::cluster::MeshObjects;
@@ -35,7 +37,7 @@ pub(crate) fn catalog(
         entry.tcp.insert(id.port, port.app);
     }
     for ((domain, id), entry) in &mut services {
-        add_rules(entry, routing.destination_rules.usable(&domain.host(id), &id.namespace));
+        add_rules(entry, &routing.destination_rules, &domain.host(id), &[&id.namespace]);
         let is_imported =
             |port: &_| imports.contains_key(&ServicePortId { service: id.clone(), port: *port });
         let is_balanced = || {
@@ -46,22 +48,35 @@ pub(crate) fn catalog(
     }
     for (id, hosts) in &routing.external {
         let entry = services.entry((Domain::External, id.clone())).or_default();
-        for host in hosts {
-            entry.tcp.extend(host.entry.ports.iter().map(|port| (port.number, port.app)));
-            add_rules(entry, routing.destination_rules.usable(host.host.as_str(), &host.namespace));
-        }
+        let ports = hosts.iter().flat_map(|host| &host.entry.ports);
+        entry.tcp.extend(ports.map(|port| (port.number, port.app)));
+        entry.hosts.clone_from(hosts);
+        let owners: Vec<_> = hosts.iter().map(|host| &host.namespace).collect();
+        add_rules(entry, &routing.destination_rules, &Domain::External.host(id), &owners);
     }
     Catalog(services)
 }
 
-/// All clients have the same routes, so the first key for consistent hashing applies.
-fn add_rules<'a>(entry: &mut CatalogEntry, rules: impl Iterator<Item = &'a RuleEntry>) {
-    for RuleEntry { rule, .. } in rules {
+/// Adds the subsets of all clients. Only the rule for all clients sets the keys for consistent hashing that they have in common.
+/// There is no such rule if several ServiceEntries declare the host.
+fn add_rules(entry: &mut CatalogEntry, rules: &Arc<DestinationRules>, host: &str, owners: &[&Namespace]) {
+    let common = if let [owner] = owners { rules.select(host, owner, Client::UNKNOWN) } else { None };
+    for usable @ RuleEntry { rule, .. } in owners.iter().flat_map(|owner| rules.usable(host, owner)) {
         entry.subsets.extend(rule.subsets.keys().cloned());
+        if rule.policies().all(|policy| policy.hash_key(false).is_none()) {
+            continue;
+        }
+        if common.is_none_or(|common| !std::ptr::eq(common, usable)) {
+            entry.client_hashing.get_or_insert_with(|| {
+                let (rules, hosts) = (Arc::clone(rules), entry.hosts.clone());
+                ClientHashing { rules, hosts, sticky: entry.sticky }.into()
+            });
+            continue;
+        }
         for (name, subset) in rule.subsets.iter().map(Some).chain([None]).map(Option::unzip) {
             for port in entry.tcp.keys() {
                 if let Some(key) = rule.policy_of(port.get(), subset).hash_key(false) {
-                    entry.hash_keys.entry((*port, name.cloned())).or_insert(key);
+                    entry.hash_keys.insert((*port, name.cloned()), key);
                 }
             }
         }

@@ -1,7 +1,9 @@
 //! Collects what user resources say about each service.
 
-pub(crate) mod admission;
+mod admission;
+mod cost;
 pub(crate) mod delegates;
+pub(crate) mod quota;
 pub(crate) mod scope;
 pub mod service_entries;
 

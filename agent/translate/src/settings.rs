@@ -41,6 +41,11 @@ pub struct MeshSettings {
 }
 
 impl MeshSettings {
+    /// Whether the ServiceEntries of a namespace apply only to its own clients and routes.
+    pub(crate) fn is_local_entry(&self, namespace: &str) -> bool {
+        !self.semantics.is_istio() && !self.root.contains(namespace)
+    }
+
     /// Whether the agent reads the Secrets that resources name.
     pub fn may_read_secrets(&self) -> bool {
         self.read_secrets || (self.ingress_namespace.is_some() && self.ingress.enabled)

@@ -17,6 +17,7 @@ use serde_json::Value;
 
 use self::conditions::{Cause, with_times};
 use crate::Translation;
+use crate::analysis::AnalysisFinding;
 use crate::cluster::RouteKey;
 use crate::ingress::Ingresses;
 
@@ -25,14 +26,15 @@ use crate::ingress::Ingresses;
 pub struct RouteStatuses<'a> {
     catalog: &'a Catalog,
     ingresses: &'a Ingresses,
+    left_out: &'a [AnalysisFinding],
     /// The GRPCRoute for a port of a service, by the namespace of the route.
     grpc: BTreeMap<(&'a Arc<str>, &'a ServiceRef, NonZeroU16), &'a ObjectKey>,
 }
 
 impl<'a> RouteStatuses<'a> {
     /// The statuses of the routes of a translation.
-    pub fn new(Translation { ir, mesh, ingresses, .. }: &'a Translation) -> Self {
-        let mut statuses = Self { catalog: &ir.catalog, ingresses, grpc: BTreeMap::new() };
+    pub fn new(Translation { ir, mesh, ingresses, left_out, .. }: &'a Translation) -> Self {
+        let mut statuses = Self { catalog: &ir.catalog, ingresses, left_out, grpc: BTreeMap::new() };
         let mut grpc = BTreeMap::new();
         let routes = mesh.routes.iter().filter(|((kind, _), _)| **kind == GrpcRoute::RESOURCE);
         for ((_, key), route) in routes.filter(|(_, route)| route.problem.is_none()) {
@@ -81,6 +83,11 @@ impl<'a> RouteStatuses<'a> {
         if let Some(problem) = &route.problem {
             return Err(Cause::new("UnsupportedValue", problem.clone()));
         }
+        if let Some(finding) =
+            self.left_out.iter().find(|finding| *finding.kind == *key.0 && finding.key == key.1)
+        {
+            return Err(Cause::new("UnsupportedValue", format!("the route {}", finding.message)));
+        }
         let Some(Parent { service, port }) = parent else { return Ok(()) };
         let ports = self.ports(service, *port);
         let ports = ports.map_err(|message| Cause::new("NoMatchingParent", message))?;
@@ -106,13 +113,31 @@ impl<'a> RouteStatuses<'a> {
     fn resolve_backends(&self, route: &RouteObject, origin: Origin) -> Result<(), Cause> {
         let backends = route.backends.as_ref();
         let backends = backends.map_err(|message| Cause::new("InvalidKind", message.clone()))?;
-        let missing = backends.iter().find_map(|to| self.resolve(to, origin).err());
+        let missing = backends
+            .iter()
+            .find_map(|to| self.resolve(to, origin).err().or_else(|| self.foreign_entry(route, to)));
         missing.map_or(Ok(()), |message| Err(Cause::new("BackendNotFound", message)))
+    }
+
+    /// Why a route cannot use an external host: neither its namespace nor that of a Gateway gets a ServiceEntry for it.
+    fn foreign_entry(&self, route: &RouteObject, to: &Destination) -> Option<String> {
+        let (id, own) = (self.catalog.resolve(to, Origin::Ingress).ok()?, to.route_namespace.as_ref()?);
+        let mut namespaces = route.gateways.iter().flat_map(|parent| &parent.namespace).chain([own]);
+        let is_visible = namespaces.any(|namespace| self.catalog.is_visible(&id, namespace));
+        (!is_visible).then(|| {
+            format!(
+                "the ServiceEntry for {} applies only to another namespace: create one in {own}",
+                to.service
+            )
+        })
     }
 
     /// The ports of the service that `port` selects; `None` selects all. Errors say what does not exist.
     fn ports(&self, service: &ServiceRef, port: Option<NonZeroU16>) -> Result<BTreeSet<NonZeroU16>, String> {
-        self.resolve(&Destination { service: service.clone(), port, subset: None }, Origin::Ingress)
+        self.resolve(
+            &Destination { service: service.clone(), port, subset: None, route_namespace: None },
+            Origin::Ingress,
+        )
     }
 
     fn resolve(&self, to: &Destination, origin: Origin) -> Result<BTreeSet<NonZeroU16>, String> {

@@ -1,5 +1,8 @@
 //! Translations for tests.
 
+#[cfg(test)]
+pub(crate) mod resources;
+
 use std::sync::Arc;
 
 use agent_data_plane::testing::gateway_config;

@@ -28,7 +28,7 @@ use crate::cluster::MeshObjects;
 use crate::ingress::backends::GatewayPlanner;
 use crate::ingress::contents::{Contents, Reference};
 use crate::ingress::{EnvoyState, Ingresses};
-use crate::routing::admission::{Admitted, admit};
+use crate::routing::quota::Admission;
 use crate::routing::{routing, routing_resources};
 use crate::security::SecurityCache;
 use crate::workloads::peer_authentication::PeerPolicies;
@@ -66,7 +66,7 @@ pub struct Translation {
     pub references: BTreeSet<Reference>,
     /// Why the Secrets of DestinationRules cannot be used.
     pub(crate) secret_errors: SecretErrors,
-    /// The parts of ServiceEntries that the IR leaves out.
+    /// The resources and the parts of ServiceEntries that the IR leaves out.
     pub(crate) left_out: Vec<AnalysisFinding>,
     /// What Telemetry resources can name.
     pub(crate) providers: Arc<Providers>,
@@ -79,6 +79,7 @@ pub struct Translation {
 #[derive(Debug, Default)]
 pub struct Translator {
     pub(crate) settings: Arc<MeshSettings>,
+    admission: Admission,
     routing: Memo<LocalObjects, Routing>,
     /// For exports, which cannot wait for `routing`: it depends on the imports.
     pub(crate) export_rules: Memo<Table<DestinationRule>, DestinationRules>,
@@ -130,9 +131,9 @@ impl Translator {
     pub fn translate(&mut self, input: Input<'_>) -> Translation {
         let Input { objects, mesh, clusterset, contents, .. } = input;
         let (settings, trust) = (&Arc::clone(&self.settings), &clusterset.trust);
-        let Admitted { entries, findings } = admit(objects, mesh, &clusterset.imports, &settings.root);
-        let key = LocalObjects { service_entries: entries, ..routing_resources(objects) };
-        let routing = self.routing.get(key, |objects| routing(objects, settings));
+        let (objects, findings) = self.admission.admit(objects, mesh, &clusterset.imports, settings);
+        let (objects, input) = (&*objects, Input { objects: &objects, ..input });
+        let routing = self.routing.get(routing_resources(objects), |objects| routing(objects, settings));
         let workloads = self.workloads(objects, mesh, &trust.trust_domain);
         let key = (mesh.clone(), workloads.clone(), trust.cluster.clone());
         let local_ports =

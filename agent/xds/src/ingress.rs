@@ -12,6 +12,7 @@ mod routes;
 pub(crate) mod tls;
 mod udp;
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -24,6 +25,7 @@ use self::ports::Ports;
 use crate::common::listener::REFUSED;
 use crate::resource::{Resource, ResourceType, Resources, Snapshot};
 use crate::upstream;
+use crate::upstream::external::SharedEndpoints;
 use crate::upstream::{ClientKind, Upstream};
 
 /// The beginning of the names of filter chains for mTLS with the identities of the mesh.
@@ -56,9 +58,10 @@ impl IngressBuilder {
             .values()
             .filter_map(|id| Some((upstream::name(id), Arc::clone(ir.provider_backend(id)?))));
         let backends: BTreeMap<_, _> = routed.chain(authorizers).collect();
-        let upstreams = self
-            .upstreams
-            .update(backends, |name, backend| Upstream::new(name.clone(), backend, ClientKind::Ingress));
+        let shared = RefCell::new(SharedEndpoints::default());
+        let upstreams = self.upstreams.update(backends, |name, backend| {
+            shared.borrow_mut().upstream(name.clone(), backend, ClientKind::Ingress)
+        });
         let others: Vec<_> =
             gateway.udp.iter().map(udp::upstream).chain([Upstream::without_endpoints(REFUSED)]).collect();
         let [clusters, endpoints] =

@@ -15,7 +15,7 @@ use agent_ir::{
     Backend, BackendId, Backends, Catalog, ClientView, EgressScope, Endpoint, ExternalPort, Ir, RouteTable,
     Topology,
 };
-use agent_policy::ClientClass;
+use agent_policy::{Client, ClientClass};
 use federation_model::Namespace;
 
 use self::pod_destinations::{PodRanges, range_of};
@@ -23,6 +23,7 @@ use self::scope::Scope;
 use crate::http::virtual_host::VirtualHost;
 use crate::resource::{ByName, Resource, ResourceSet, ResourceType, Resources, Snapshot};
 use crate::upstream;
+use crate::upstream::external::SharedEndpoints;
 use crate::upstream::{Upstream, endpoint};
 use crate::used_clusters::MAX_PRELOADED;
 
@@ -48,6 +49,8 @@ pub(crate) struct OutboundBuilder {
     /// The virtual hosts whose routes depend on the client.
     client_hosts: Arc<Vec<VirtualHost>>,
     by_client: Cache<Arc<Vec<VirtualHost>>, ClientKey, ResourceSet>,
+    /// The same by version, because most clients have the same routes.
+    by_version: Cache<Arc<Vec<VirtualHost>>, Arc<str>, Resource>,
     /// The backends whose endpoints depend on where a client runs.
     hinted: Arc<Vec<Arc<Backend>>>,
     nearby: Cache<Arc<Vec<Arc<Backend>>>, Vec<Topology>, ResourceSet>,
@@ -55,6 +58,8 @@ pub(crate) struct OutboundBuilder {
     at_place: Cache<Arc<Vec<Arc<Backend>>>, (usize, Topology), ByName>,
     /// The clusters and endpoints that differ for a class of clients.
     own: BTreeMap<ClientClass, OwnUpstreams>,
+    /// The clusters of each external port, which the scopes share.
+    external: Memo<Arc<Vec<Arc<ExternalPort>>>, Vec<Vec<Upstream>>>,
     scopes: Cache<ScopeInput, EgressScope, Scope>,
 }
 
@@ -71,9 +76,11 @@ impl OutboundBuilder {
             self.update_shared(ir, view);
         }
         let input = (ir.catalog.clone(), view.external_ports().clone(), self.pod_ranges.clone());
-        let scope = self
-            .scopes
-            .get(input, view.egress_scope(), |scope| Scope::new(ir, view, scope, &self.pod_ranges));
+        let scope = self.scopes.get(input, view.egress_scope(), |scope| {
+            let upstreams =
+                self.external.get(view.external_ports().clone(), |ports| external_upstreams(ports));
+            Scope::new(ir, view, scope, &self.pod_ranges, &upstreams)
+        });
         let pods = pods.upstreams(ir, &self.pod_ranges, self.shared.resources(ResourceType::Cluster));
 
         let mut snapshot = self.shared.clone();
@@ -102,7 +109,13 @@ impl OutboundBuilder {
         if !self.client_hosts.is_empty() {
             let key = (view.client.namespace.cloned(), view.client.labels.clone());
             let hosts = self.by_client.get(self.client_hosts.clone(), key, |_| {
-                self.client_hosts.iter().map(|host| host.encode(Some(view.client))).collect()
+                let hosts = self.client_hosts.iter().filter_map(|host| host.encode_for(view.client));
+                let share = |(name, host): (String, Resource)| {
+                    let shared =
+                        self.by_version.get(self.client_hosts.clone(), host.version.clone(), |_| host);
+                    (name, shared.as_ref().clone())
+                };
+                hosts.map(share).collect()
             });
             snapshot.add(ResourceType::VirtualHost, hosts.as_ref().clone());
         }
@@ -181,12 +194,12 @@ impl OutboundBuilder {
                     cluster,
                 })
             });
-            let (for_all, by_client): (Vec<_>, _) = hosts.partition(|host| host.routes.rules.are_for_all());
+            let (for_all, by_client): (Vec<_>, _) = hosts.partition(|host| host.routes.are_for_all());
             self.client_hosts = by_client.into();
             let for_all = for_all.into_iter().map(|host| ((host.id.clone(), host.cluster.clone()), host));
             let hosts = self
                 .hosts
-                .update(for_all, |_, host| host.encode(None))
+                .update(for_all, |_, host| host.encode(Client::UNKNOWN))
                 .into_iter()
                 .map(|(_, host)| host.as_ref().clone());
             let default = capture::default_host();
@@ -216,8 +229,17 @@ impl OutboundBuilder {
     }
 }
 
+fn external_upstreams(ports: &[Arc<ExternalPort>]) -> Vec<Vec<Upstream>> {
+    let mut shared = SharedEndpoints::default();
+    ports
+        .iter()
+        .map(|port| port.backends.iter().flat_map(|backend| shared.for_sidecars(backend)).collect())
+        .collect()
+}
+
 fn own_upstreams(backends: &Backends, client: &[Topology]) -> [ResourceSet; 2] {
-    let upstreams: Vec<_> = backends.values().flat_map(|backend| upstream::for_sidecars(backend)).collect();
+    let mut shared = SharedEndpoints::default();
+    let upstreams: Vec<_> = backends.values().flat_map(|backend| shared.for_sidecars(backend)).collect();
     let [clusters, endpoints] = upstream::by_type(upstreams.iter());
     let nearby =
         backends.values().filter_map(|backend| Some(endpoints_at(backend, backend.relevant_place(client)?)));

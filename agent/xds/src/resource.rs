@@ -1,5 +1,6 @@
 //! xDS resources by type and name. Versions are hashes of the content.
 
+mod body;
 mod resource_type;
 mod resources;
 
@@ -9,9 +10,10 @@ use std::ops::Deref;
 use std::sync::{Arc, LazyLock};
 
 use prost::{Message, Name};
-use prost_types::Any;
 use sha2::{Digest, Sha256};
 
+pub use self::body::Body;
+pub(crate) use self::body::Tail;
 pub use self::resource_type::ResourceType;
 pub use self::resources::{Resources, Version};
 
@@ -21,18 +23,28 @@ pub struct Resource {
     /// The hash of the content. Envoy reports it to the next agent, so it must not change between releases.
     pub version: Arc<str>,
     /// The packed message.
-    pub body: Arc<Any>,
+    pub body: Body,
 }
 
 impl Resource {
     /// Packs a message.
     pub fn new<M: Message + Name>(message: &M) -> Self {
+        Self::pack(message, None)
+    }
+
+    /// Packs the message that results from merging `tail` into `head`. Resources with the same tail share its memory.
+    pub(crate) fn with_tail<M: Message + Name>(head: &M, tail: &Tail) -> Self {
+        Self::pack(head, Some(tail.clone()))
+    }
+
+    fn pack<M: Message + Name>(message: &M, tail: Option<Tail>) -> Self {
         let value = message.encode_to_vec();
-        let hash = Sha256::new().chain_update(value.len().to_be_bytes()).chain_update(&value).finalize();
-        Self {
-            version: format!("{hash:.16x}").into(),
-            body: Arc::new(Any { type_url: M::type_url(), value }),
+        let mut hash = Sha256::new().chain_update(value.len().to_be_bytes()).chain_update(&value);
+        if let Some(tail) = &tail {
+            hash.update(tail.digest());
         }
+        let hash = hash.finalize();
+        Self { version: format!("{hash:.16x}").into(), body: Body::new(M::type_url(), value, tail) }
     }
 }
 

@@ -114,7 +114,9 @@ impl StandaloneBuilder {
 
 /// The name of a cluster, in Istio's format.
 fn name(id: &BackendId) -> String {
-    format!("outbound|{}|{}|{}", id.port.port, id.subset.as_deref().unwrap_or_default(), id.host())
+    let name =
+        format!("outbound|{}|{}|{}", id.port.port, id.subset.as_deref().unwrap_or_default(), id.host());
+    id.entry_namespace.iter().fold(name, |name, namespace| format!("{name}@{namespace}"))
 }
 
 fn routes(ports: &Ports, view: ClientView<'_>, client: Client<'_>, has_mesh: bool) -> Resources {
@@ -125,8 +127,10 @@ fn routes(ports: &Ports, view: ClientView<'_>, client: Client<'_>, has_mesh: boo
         configuration.max_direct_response_body_size_bytes = Some(capture::MAX_RESPONSE);
     }
     for host in &mut configuration.virtual_hosts {
-        if let Some((id, routes)) = by_cluster.get(&host.name) {
-            host.routes = virtual_host::routes(id, routes, &host.name, name, routes.rules.applicable(client));
+        if let Some((id, routes)) = by_cluster.get(&host.name)
+            && !routes.are_for_others(id, client)
+        {
+            host.routes = virtual_host::routes(id, routes, &host.name, name, client);
         }
     }
     Resources::shared([(OUTBOUND_HTTP.to_owned(), Resource::new(&configuration))].into())

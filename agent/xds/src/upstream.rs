@@ -3,6 +3,7 @@
 pub(crate) mod cluster;
 mod discovery;
 pub(crate) mod endpoint;
+pub(crate) mod external;
 mod server_tls;
 pub(crate) mod traffic_policy;
 
@@ -47,6 +48,7 @@ pub(crate) fn name(id: &BackendId) -> String {
         (None, Domain::Cluster) => format!("{port}.{}.{}", service.name, service.namespace),
         (None, _) => format!("{}:{port}", id.host()),
     };
+    let base = id.entry_namespace.iter().fold(base, |base, namespace| format!("{base}@{namespace}"));
     id.subset.iter().fold(base, |base, subset| format!("{base}/{subset}"))
 }
 
@@ -84,46 +86,7 @@ impl Upstream {
     }
 
     pub(crate) fn new(name: String, backend: &Backend, proxy: ClientKind) -> Self {
-        let Backend { id, port, policy, .. } = backend;
-        let alpn = alpn(backend, proxy);
-        let path = if backend.spans_clusters {
-            Path::of_import(port, backend.has_gateway_target, alpn)
-        } else {
-            Path::Direct
-        };
-        let mut cluster = cluster::service(name.clone(), port, path, alpn);
-        // Envoy ends this name at the first dot.
-        cluster.alt_stat_name = match id.domain {
-            Domain::Clusterset => id.port.to_string(),
-            Domain::Cluster => format!("local/{}", id.port),
-            Domain::External => format!("external/{}:{}", id.host().replace('.', "_"), id.port.port),
-        };
-        if proxy != ClientKind::WithoutMesh {
-            cluster.metadata = Some(telemetry::service_metadata(&id.host()));
-            traffic_policy::apply(policy, port.app, path, &mut cluster);
-        }
-        cluster.per_connection_buffer_limit_bytes =
-            (proxy == ClientKind::Ingress).then_some(ingress::BUFFER_LIMIT);
-        let origination = match (&backend.tls, &policy.tls) {
-            (Some(tls), _) => Some(ingress::tls::to_backend(tls, port.app)),
-            (None, Some(TlsMode::Server(tls))) => Some(server_tls::socket(tls, backend)),
-            _ => None,
-        };
-        if origination.is_some() {
-            let mut sockets = cluster.transport_socket_matches.iter_mut();
-            if let Some(plaintext) = sockets.find(|socket| socket.name == tls::PLAIN) {
-                plaintext.transport_socket = origination;
-            }
-        } else if proxy == ClientKind::Sidecar
-            && port.app == AppProtocol::Http
-            && id.domain != Domain::External
-        {
-            // Requests keep their version: many ports with the name `http` also serve gRPC.
-            let limits = policy.limits.clone().unwrap_or_default();
-            cluster.typed_extension_protocol_options =
-                cluster::protocol(AppProtocol::Undeclared, path, &limits);
-        }
-        discovery::apply(backend, &mut cluster);
+        let (port, cluster) = (&backend.port, of_backend(name.clone(), backend, proxy));
         let endpoints = match backend.discovery {
             Discovery::Static if proxy == ClientKind::WithoutMesh => {
                 Some(Resource::new(&endpoint::assignment(name.clone(), port)))
@@ -133,6 +96,47 @@ impl Upstream {
         };
         Self { name, cluster: Resource::new(&cluster), endpoints }
     }
+}
+
+/// The cluster `name` for a backend.
+fn of_backend(name: String, backend: &Backend, proxy: ClientKind) -> Cluster {
+    let Backend { id, port, policy, .. } = backend;
+    let alpn = alpn(backend, proxy);
+    let path = if backend.spans_clusters {
+        Path::of_import(port, backend.has_gateway_target, alpn)
+    } else {
+        Path::Direct
+    };
+    let mut cluster = cluster::service(name, port, path, alpn);
+    // Envoy ends this name at the first dot.
+    cluster.alt_stat_name = match id.domain {
+        Domain::Clusterset => id.port.to_string(),
+        Domain::Cluster => format!("local/{}", id.port),
+        Domain::External => format!("external/{}:{}", id.host().replace('.', "_"), id.port.port),
+    };
+    if proxy != ClientKind::WithoutMesh {
+        cluster.metadata = Some(telemetry::service_metadata(&id.host()));
+        traffic_policy::apply(policy, port.app, path, &mut cluster);
+    }
+    cluster.per_connection_buffer_limit_bytes =
+        (proxy == ClientKind::Ingress).then_some(ingress::BUFFER_LIMIT);
+    let origination = match (&backend.tls, &policy.tls) {
+        (Some(tls), _) => Some(ingress::tls::to_backend(tls, port.app)),
+        (None, Some(TlsMode::Server(tls))) => Some(server_tls::socket(tls, backend)),
+        _ => None,
+    };
+    if origination.is_some() {
+        let mut sockets = cluster.transport_socket_matches.iter_mut();
+        if let Some(plaintext) = sockets.find(|socket| socket.name == tls::PLAIN) {
+            plaintext.transport_socket = origination;
+        }
+    } else if proxy == ClientKind::Sidecar && port.app == AppProtocol::Http && id.domain != Domain::External {
+        // Requests keep their version: many ports with the name `http` also serve gRPC.
+        let limits = policy.limits.clone().unwrap_or_default();
+        cluster.typed_extension_protocol_options = cluster::protocol(AppProtocol::Undeclared, path, &limits);
+    }
+    discovery::apply(backend, &mut cluster);
+    cluster
 }
 
 /// Tells the sidecar of an endpoint that it gets HTTP.

@@ -124,11 +124,11 @@ pub(super) fn render_rule(rule: &PortRoute) -> Value {
 pub(super) fn render_targets(backend @ Backend { id, discovery, .. }: &Backend) -> Vec<Value> {
     let port = backend.preferring(None);
     let hosts = match discovery {
-        Discovery::Static => &[],
+        Discovery::Static => [].as_slice(),
         Discovery::Socket(path) => {
             return vec![render_target(0, &format!("unix://{path}"), 1, "outside", &Via::Plain)];
         }
-        Discovery::Dns { hosts, .. } => hosts.as_slice(),
+        Discovery::Dns { hosts, .. } => hosts.as_ref(),
         Discovery::OriginalDestination(port) => {
             return vec![render_target(
                 0,

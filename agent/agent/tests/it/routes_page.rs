@@ -168,19 +168,21 @@ async fn page_explains_hosts_outside_of_the_clusterset() {
 
 #[test]
 fn clients_prefer_the_service_entry_of_their_namespace() {
-    let entries = [("private", "."), ("shared", "*"), ("shop", ".")].map(|(namespace, export)| {
-        let port = json!({"number": 80, "name": "http", "protocol": "HTTP"});
-        let mut entry = resource(
-            "ServiceEntry",
-            "api",
-            json!({"hosts": ["api.example.com"], "ports": [port], "exportTo": [export]}),
-        );
-        entry["metadata"]["namespace"] = namespace.into();
-        entry
-    });
+    let entries = [("private", "."), ("isthmus-system", "*"), ("team", "*"), ("shop", ".")].map(
+        |(namespace, export)| {
+            let port = json!({"number": 80, "name": "http", "protocol": "HTTP"});
+            let mut entry = resource(
+                "ServiceEntry",
+                "api",
+                json!({"hosts": ["api.example.com"], "ports": [port], "exportTo": [export]}),
+            );
+            entry["metadata"]["namespace"] = namespace.into();
+            entry
+        },
+    );
     let ir = publish(&MeshSender::default(), &entries, federation()).ir;
     for (client, owner) in
-        [("private", "private"), ("shop", "shop"), ("shared", "shared"), ("demo", "shared")]
+        [("private", "private"), ("shop", "shop"), ("team", "team"), ("demo", "isthmus-system")]
     {
         let client = client.parse().unwrap();
         let view = ir.for_client(Client { namespace: Some(&client), ..Client::UNKNOWN });

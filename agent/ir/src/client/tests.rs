@@ -7,7 +7,13 @@ use super::*;
 use crate::{Clusterset, PortEndpoints, Proxy, Role};
 
 fn id() -> BackendId {
-    BackendId { domain: Domain::Cluster, port: parse("demo/web:80"), subset: None, address: None }
+    BackendId {
+        domain: Domain::Cluster,
+        port: parse("demo/web:80"),
+        subset: None,
+        address: None,
+        entry_namespace: None,
+    }
 }
 
 /// Clients in `shop` use HTTP/2, and all others HTTP/1.1.

@@ -183,7 +183,7 @@ impl TryFrom<MirrorFields> for Mirror {
 impl BackendObjectReference {
     fn resolve(self, own: &Namespace) -> Option<Destination> {
         let service = self.name?.in_namespace(self.namespace.unwrap_or_else(|| own.clone()));
-        Some(Destination { service, port: self.port, subset: None })
+        Some(Destination { service, port: self.port, subset: None, route_namespace: Some(own.clone()) })
     }
 }
 

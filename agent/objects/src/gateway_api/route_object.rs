@@ -145,6 +145,6 @@ impl Reference {
             return Err(format!("kind {kind:?} of group {group:?} is not supported"));
         };
         let service = name.in_namespace(self.namespace.unwrap_or_else(|| own.clone()));
-        Ok(Some(Destination { service, port: self.port, subset: None }))
+        Ok(Some(Destination { service, port: self.port, subset: None, route_namespace: Some(own.clone()) }))
     }
 }

@@ -25,6 +25,7 @@ impl IstioDestination {
             service: self.host.into_service(namespace),
             port: self.port.map(|port| port.number.0),
             subset: self.subset.map(|SubsetName(name)| name),
+            route_namespace: Some(namespace.clone()),
         }
     }
 }

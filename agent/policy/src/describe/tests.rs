@@ -15,7 +15,8 @@ fn pattern(text: &str) -> Pattern {
 
 fn to(subset: Option<&str>, weight: u32) -> WeightedDestination {
     let service = ServiceRef { id: "shop/reviews".parse().unwrap(), domain: None };
-    let to = Some(Destination { service, port: None, subset: subset.map(str::to_owned) });
+    let to =
+        Some(Destination { service, port: None, subset: subset.map(str::to_owned), route_namespace: None });
     WeightedDestination { to, weight, request: HeaderChanges::default(), response: HeaderChanges::default() }
 }
 

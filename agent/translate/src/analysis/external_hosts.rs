@@ -1,5 +1,6 @@
 //! Checks of ServiceEntries.
 
+use agent_ir::BackendId;
 use agent_objects::source_state::{Reason, Severity};
 use agent_objects::{FieldPath, Kind, LocalObjects, ObjectKey};
 use agent_policy::{Clients, ServiceEntry};
@@ -33,6 +34,19 @@ fn narrowed(key: &ObjectKey, entry: &ServiceEntry, settings: &MeshSettings) -> O
 }
 
 impl Checker<'_> {
+    /// Whether a route can use a backend that may be external. At a gateway, the ServiceEntries of its namespace also count.
+    pub(super) fn has_entry(&self, id: &BackendId, is_at_gateway: bool) -> bool {
+        let mut namespaces = vec![&self.key.namespace];
+        if is_at_gateway {
+            namespaces.extend(self.objects.istio_gateways.keys().map(|key| &key.namespace));
+        }
+        !self.settings.is_local_entry(&self.key.namespace)
+            || namespaces
+                .into_iter()
+                .flat_map(|name| name.parse())
+                .any(|name| self.inventory.catalog.is_visible(id, &name))
+    }
+
     /// Without addresses, only the port identifies a TCP service.
     fn shared_tcp_port(&mut self, entry: &ServiceEntry) {
         let ports = |entry: &ServiceEntry| -> Vec<_> {
@@ -43,11 +57,15 @@ impl Checker<'_> {
             tcp.map(|port| port.number).collect()
         };
         for port in ports(entry) {
-            let others = self.objects.service_entries.values().filter(|other| {
-                other.clients.includes(Some(&self.key.namespace)) && ports(other).contains(&port)
+            let others = self.objects.service_entries.iter().filter(|(key, other)| {
+                let is_in_scope =
+                    key.namespace == self.key.namespace || !self.settings.is_local_entry(&key.namespace);
+                is_in_scope
+                    && other.clients.includes(Some(&self.key.namespace))
+                    && ports(other).contains(&port)
             });
             if let Some(host) =
-                others.flat_map(|other| &other.hosts).find(|host| entry.hosts.first() != Some(host))
+                others.flat_map(|(_, other)| &other.hosts).find(|host| entry.hosts.first() != Some(host))
             {
                 let message = format!(
                     "is missing, so sidecars cannot tell its connections to port {port} from those to {host}: add addresses"

@@ -14,8 +14,8 @@ use super::AnalysisFinding;
 use crate::backends::client_tls::SecretErrors;
 use crate::catalog::catalog;
 use crate::cluster::{MeshObjects, MeshPod};
-use crate::routing::admission::admit;
-use crate::routing::{routing, routing_resources};
+use crate::routing::quota::Admission;
+use crate::routing::routing;
 use crate::{MeshSettings, Translation};
 
 type Labels = Arc<BTreeMap<String, String>>;
@@ -40,7 +40,7 @@ pub struct Inventory {
     pub(super) telemetry: Option<Arc<Providers>>,
     /// Why the Secrets of DestinationRules cannot be used.
     pub(super) secret_errors: SecretErrors,
-    /// The parts of ServiceEntries that proxies do not get.
+    /// The resources and the parts of ServiceEntries that proxies do not get.
     pub(super) left_out: Vec<AnalysisFinding>,
 }
 
@@ -67,14 +67,13 @@ impl Inventory {
     ) -> Self {
         let known = mesh.map_or_else(|| Cow::Owned(MeshObjects::from_files(objects)), Cow::Borrowed);
         let imports = BTreeMap::new();
-        let admitted = admit(objects, &known, &imports, &settings.root);
-        let resources = LocalObjects { service_entries: admitted.entries, ..routing_resources(objects) };
+        let (resources, left_out) = Admission::default().admit(objects, &known, &imports, settings);
         let catalog = Arc::new(catalog(&known, &imports, &routing(&resources, settings), settings));
         let inventory = match mesh {
             Some(mesh) => Self::with_pods(catalog, mesh),
             None => Self { catalog, ..Self::default() },
         };
-        Self { left_out: admitted.findings, ..inventory }
+        Self { left_out, ..inventory }
     }
 
     /// For files, which declare no pods.

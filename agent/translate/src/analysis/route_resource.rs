@@ -186,6 +186,15 @@ impl Checker<'_> {
             .chain(&unknown)
             .map(|origin| self.inventory.catalog.resolve(to, *origin))
             .collect();
+        if let Some(Ok(id)) = results.first()
+            && !self.has_entry(id, origins.contains(&Origin::Ingress))
+        {
+            let message = format!(
+                "the ServiceEntry for {service} applies only to another namespace: create one in {}, or in a root namespace",
+                self.key.namespace
+            );
+            self.warn(Reason::OtherNamespace, field(fields.service), message);
+        }
         let Some(Err(reason)) = results.last() else { return };
         // Only the requests to some ports or names fail.
         let severity = if results.first().is_some_and(Result::is_ok) { Severity::Warning } else { severity };

@@ -32,7 +32,8 @@ impl Context<'_> {
     ) {
         match backend.policy.tls.clone() {
             Some(TlsMode::Disable | TlsMode::Server(_))
-                if backend.id.domain == Domain::External && !self.settings.semantics.is_istio() => {}
+                if backend.id.domain == Domain::External
+                    && (!self.settings.semantics.is_istio() || backend.port.is_plaintext()) => {}
             Some(TlsMode::Disable | TlsMode::Server(_)) => {
                 backend.port.filter_map(|endpoint| Some(Endpoint { via: Via::Plain, ..endpoint }))
             }

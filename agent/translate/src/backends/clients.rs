@@ -4,11 +4,11 @@ use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use agent_ir::{Backend, ClientBackends, ExternalPort};
+use agent_ir::{Backend, ClientBackends, ExternalPort, preferred};
 use agent_policy::ClientClass;
 use federation_model::Namespace;
 
-use super::external::preferred;
+use super::external_endpoints::EndpointLists;
 use super::headless::HeadlessPods;
 use crate::translator::Context;
 
@@ -32,22 +32,21 @@ impl Context<'_> {
                 }
             }
         };
-        for (id, _, entry) in self.catalog.ports() {
+        for (id, ..) in self.catalog.ports() {
             let routes = self.routing.tcp.get(&(id.domain, id.port.service.clone())).into_iter().flatten();
             let namespaces = rules
                 .exceptions(&id.host(), &id.port.service.namespace)
                 .chain(routes.flat_map(|route| route.clients.listed()))
                 .collect();
-            add(namespaces, &|class| self.port_backends(&id, entry, headless, class.client()));
+            add(namespaces, &|class| self.port_backends(&id, headless, class.client()));
         }
+        let lists = EndpointLists::default();
         for port in external {
             let uses_port = |client: &&Namespace| {
-                preferred(external, &port.id, client).is_some_and(|used| Arc::ptr_eq(used, port))
+                preferred(external, &port.id, Some(client)).is_some_and(|used| Arc::ptr_eq(used, port))
             };
-            let namespaces =
-                rules.exceptions(port.host.host.as_str(), &port.host.namespace).filter(uses_port).collect();
-            add(namespaces, &|class| {
-                self.external_backends(&port.id, &port.host, &port.port, class.client())
+            add(port.exceptions.iter().filter(uses_port).collect(), &|class| {
+                self.external_backends(&port.id, &port.host, &port.port, class.client(), &lists)
             });
         }
         all

@@ -18,7 +18,7 @@ use agent_policy::{
 use federation_model::{AppProtocol, Namespace};
 
 use crate::backends::client_tls::Caller;
-use crate::backends::external::preferred;
+use crate::backends::external_endpoints::EndpointLists;
 use crate::backends::traffic_split;
 use crate::ingress::backend_tls::{TargetPorts, target_ports};
 use crate::ingress::contents::{self, Contents, Reference};
@@ -97,6 +97,7 @@ impl Context<'_> {
         external: &[Arc<ExternalPort>],
         policies: &Policies,
     ) -> BTreeMap<String, Arc<IngressGateway>> {
+        let lists = EndpointLists::default();
         let gateways = planned.gateways.iter().filter_map(|(key, planned)| {
             let class = class((key, planned))?;
             let namespace: Namespace = key.namespace.parse().ok()?;
@@ -114,14 +115,13 @@ impl Context<'_> {
             let resolve = |to, protocol| {
                 let origin =
                     if protocol == RouteProtocol::Udp { Origin::IngressUdp } else { Origin::Ingress };
-                let id = self.catalog.resolve(to, origin)?;
+                let id = self.catalog.resolve(to, origin).or_else(|reason| {
+                    let own =
+                        Destination { route_namespace: Some(namespace.clone()), ..Destination::clone(to) };
+                    self.catalog.resolve(&own, origin).or(Err(reason))
+                })?;
                 let backend = match id.domain {
-                    Domain::External => {
-                        let port = self.gateway_entry(external, &id, &namespace);
-                        port.and_then(|port| {
-                            self.external_backend(id, &port.host, &port.port, client, Caller::Gateway)
-                        })
-                    }
+                    Domain::External => self.external_gateway_backend(external, to, &id, client, &lists),
                     _ => self.ingress_backend(id, protocol, &listeners, client),
                 };
                 backend.map(Arc::new).ok_or(Unresolved::Service)
@@ -146,24 +146,6 @@ impl Context<'_> {
             Some((format!("{}/{}", key.namespace, planned.deployment), Arc::new(gateway)))
         });
         gateways.collect()
-    }
-
-    /// The declaration of an external port that a gateway uses. That of its own namespace comes first. With the default semantics,
-    /// `exportTo` does not matter, because a gateway serves the routes of many namespaces.
-    fn gateway_entry<'a>(
-        &self,
-        external: &'a [Arc<ExternalPort>],
-        id: &BackendId,
-        namespace: &Namespace,
-    ) -> Option<&'a Arc<ExternalPort>> {
-        if self.settings.semantics.is_istio() {
-            return preferred(external, id, namespace);
-        }
-        let is_own = |port: &ExternalPort| port.host.namespace == *namespace;
-        let usable = external
-            .iter()
-            .filter(|port| port.id.port == id.port && (is_own(port) || !port.host.entry.is_confined));
-        usable.min_by_key(|port| (!is_own(port), port.backend(id).is_none()))
     }
 
     fn ingress_backend(

@@ -6,32 +6,33 @@ use std::sync::Arc;
 use agent_ir::Imports;
 use agent_objects::source_state::{Reason, Severity};
 use agent_objects::{FieldPath, Kind, LocalObjects, ObjectKey, Table};
-use agent_policy::{Clients, Resolution, RootNamespaces, ServiceEntry, WorkloadEntry, matches_labels};
+use agent_policy::{Clients, Resolution, ServiceEntry, WorkloadEntry, matches_labels};
 use federation_model::{AppProtocol, Namespace};
 
+use super::cost::{EntrySize, multiplies};
+use super::destination_rules;
+use super::quota::Quota;
+use crate::MeshSettings;
 use crate::addresses::{AddressOwners, AddressUse, Conflict};
 use crate::analysis::AnalysisFinding;
 use crate::cluster::MeshObjects;
-
-/// Maximum [`cost`] of the ServiceEntries of one namespace. Root namespaces have no limit.
-const NAMESPACE_QUOTA: usize = 250_000;
-/// A backend without endpoints counts as this many endpoints.
-const BACKEND_COST: usize = 10;
 
 /// The ServiceEntries that the translation uses.
 #[derive(Debug, Default)]
 pub(crate) struct Admitted {
     pub(crate) entries: Table<ServiceEntry>,
+    /// How many endpoints each of them has, rounded up to a power of two if it selects them.
+    pub(crate) endpoints: BTreeMap<ObjectKey, usize>,
     /// What was removed, and why.
     pub(crate) findings: Vec<AnalysisFinding>,
 }
 
 /// Older ServiceEntries get the quota first, so a new one displaces none.
-pub(crate) fn admit(
+pub(super) fn admit_entries(
     objects: &LocalObjects,
     mesh: &MeshObjects,
     imports: &Imports,
-    root: &RootNamespaces,
+    settings: &MeshSettings,
 ) -> Admitted {
     let mut admitted = Admitted::default();
     if objects.service_entries.is_empty() {
@@ -40,64 +41,50 @@ pub(crate) fn admit(
     let owners = AddressOwners::new(mesh, imports);
     let mut oldest_first: Vec<_> = objects.service_entries.iter().collect();
     oldest_first.sort_by_key(|(key, entry)| (&entry.created, *key));
-    let mut quotas = BTreeMap::new();
+    let mut of_root = objects.destination_rules.clone();
+    of_root.retain(|key, rule| settings.root.contains(&key.namespace) && multiplies(rule));
+    let (root_rules, mut quota) = (destination_rules(&of_root, settings), Quota::default());
     for (key, entry) in oldest_first {
         let mut entry = Arc::clone(entry);
         admitted.remove_foreign_destinations(key, &mut entry, &owners);
-        if !root.contains(&key.namespace) {
-            let workloads = selected(&objects.workload_entries, key, &entry, |workload| &workload.labels);
-            let pods = selected(&mesh.pods, key, &entry, |pod| &pod.labels);
-            let cost = cost(&entry, entry.endpoints.len() + workloads.len() + pods.len());
-            let remaining = quotas.entry(&key.namespace).or_insert(NAMESPACE_QUOTA);
-            if cost > *remaining {
-                let message = format!(
-                    "is ignored, because its hosts × ports × addresses × endpoints cost {cost}, and the namespace has {remaining} of \
-                     {NAMESPACE_QUOTA} left: remove some, or move it to a root namespace"
-                );
-                admitted.report(
-                    key,
-                    Severity::Error,
-                    Reason::QuotaExceeded,
-                    FieldPath::of(&["spec"]),
-                    message,
-                );
+        let workloads = selected(&objects.workload_entries, key, &entry, |workload| &workload.labels);
+        let pods = selected(&mesh.pods, key, &entry, |pod| &pod.labels);
+        let endpoints = if entry.selector.is_empty() {
+            entry.endpoints.len()
+        } else {
+            (workloads.len() + pods.len()).next_power_of_two()
+        };
+        if !settings.root.contains(&key.namespace) {
+            let cost = EntrySize { key, entry: &entry, endpoints }.cost(&root_rules);
+            let factors = "hosts × ports × addresses × endpoints";
+            if let Some(finding) = quota.charge((&ServiceEntry::RESOURCE, key), cost, factors) {
+                admitted.findings.push(finding);
                 continue;
             }
-            *remaining -= cost;
             admitted.confine(key, &mut entry, &workloads, &owners);
         }
+        admitted.endpoints.insert(key.clone(), endpoints);
         admitted.entries.insert(key.clone(), entry);
     }
     admitted
 }
 
 /// The objects in the namespace of a ServiceEntry that its `workloadSelector` selects.
-fn selected<'a, T>(
+pub(super) fn selected<'a, T>(
     table: &'a Table<T>,
     key: &ObjectKey,
     entry: &ServiceEntry,
     labels: fn(&T) -> &BTreeMap<String, String>,
-) -> Vec<&'a T> {
+) -> Vec<&'a Arc<T>> {
     if entry.selector.is_empty() {
         return Vec::new();
     }
     let first = ObjectKey { name: "".into(), ..key.clone() };
     let of_namespace = table.range(first..).take_while(|(other, _)| other.namespace == key.namespace);
     of_namespace
-        .map(|(_, object)| object.as_ref())
+        .map(|(_, object)| object)
         .filter(|object| matches_labels(&entry.selector, labels(object)))
         .collect()
-}
-
-/// Each port of each host is a backend with all endpoints, and sidecars get it again under each single address.
-fn cost(entry: &ServiceEntry, endpoints: usize) -> usize {
-    let factors = [
-        entry.hosts.len(),
-        entry.ports.len(),
-        1 + entry.single_addresses().count(),
-        BACKEND_COST + endpoints,
-    ];
-    factors.into_iter().fold(1, usize::saturating_mul)
 }
 
 impl Admitted {
@@ -113,13 +100,7 @@ impl Admitted {
                 return false;
             };
             let message = format!("{address} is ignored, because it {conflict}: remove it");
-            self.report(
-                key,
-                Severity::Warning,
-                Reason::AddressInUse,
-                FieldPath::of(&["spec", field]),
-                message,
-            );
+            self.report(key, FieldPath::of(&["spec", field]), message);
             true
         };
         let hosts: Vec<_> =
@@ -145,7 +126,7 @@ impl Admitted {
         &mut self,
         key: &ObjectKey,
         entry: &mut Arc<ServiceEntry>,
-        selected: &[&WorkloadEntry],
+        selected: &[&Arc<WorkloadEntry>],
         owners: &AddressOwners<'_>,
     ) {
         let Some((address, conflict)) = foreign_endpoint(&key.namespace, entry, selected, owners) else {
@@ -162,26 +143,19 @@ impl Admitted {
                 "applies only to the clients and gateways of its namespace, because the endpoint {address} {conflict}: set exportTo to \".\", \
                  or move it to a root namespace"
             );
-            self.report(key, Severity::Warning, Reason::AddressInUse, FieldPath::of(&["spec"]), message);
+            self.report(key, FieldPath::of(&["spec"]), message);
         }
         let entry = Arc::make_mut(entry);
         (entry.clients, entry.is_confined) = (clients, true);
     }
 
-    fn report(
-        &mut self,
-        key: &ObjectKey,
-        severity: Severity,
-        reason: Reason,
-        field: FieldPath,
-        message: String,
-    ) {
+    fn report(&mut self, key: &ObjectKey, field: FieldPath, message: String) {
         self.findings.push(AnalysisFinding {
             kind: &ServiceEntry::RESOURCE,
             key: key.clone(),
             field,
-            severity,
-            reason,
+            severity: Severity::Warning,
+            reason: Reason::AddressInUse,
             message,
         });
     }
@@ -191,13 +165,13 @@ impl Admitted {
 fn foreign_endpoint(
     namespace: &str,
     entry: &ServiceEntry,
-    selected: &[&WorkloadEntry],
+    selected: &[&Arc<WorkloadEntry>],
     owners: &AddressOwners<'_>,
 ) -> Option<(String, Conflict)> {
     let mut endpoints: Vec<_> = entry
         .endpoints
         .iter()
-        .chain(selected.iter().copied())
+        .chain(selected.iter().copied().map(AsRef::as_ref))
         .map(|it| (it.address.as_str(), Some(&it.ports)))
         .collect();
     if endpoints.is_empty() && matches!(entry.resolution, Resolution::Dns | Resolution::DnsFirst) {
@@ -210,36 +184,4 @@ fn foreign_endpoint(
             Some((address.to_owned(), conflict))
         })
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use agent_objects::Document;
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn namespace_over_its_quota_loses_only_its_newest_entries() {
-        let entry = |namespace, name, created| {
-            let hosts: Vec<_> = (0..1_000).map(|host| format!("h{host}.example.com")).collect();
-            let ports: Vec<_> =
-                (1..=20).map(|number| json!({"number": number, "protocol": "HTTP"})).collect();
-            let metadata = json!({"namespace": namespace, "name": name, "creationTimestamp": created});
-            let object = json!({"metadata": metadata, "spec": {"hosts": hosts, "ports": ports}});
-            let document = Document::from_value(&object).unwrap();
-            (document.key().clone(), Arc::new(ServiceEntry::decode(&document).unwrap()))
-        };
-        let entries = ["team", "root"]
-            .into_iter()
-            .flat_map(|namespace| [entry(namespace, "a", "2027"), entry(namespace, "b", "2026")]);
-        let service_entries = entries.chain([entry("shop", "a", "2028")]).collect();
-        let objects = LocalObjects { service_entries, ..LocalObjects::default() };
-        let admitted = admit(&objects, &MeshObjects::default(), &Imports::new(), &"root".parse().unwrap());
-        let keys: Vec<_> = admitted.entries.keys().map(ToString::to_string).collect();
-        assert_eq!(keys, ["root/a", "root/b", "shop/a", "team/b"]);
-        let findings: Vec<_> =
-            admitted.findings.iter().map(|finding| (finding.key.to_string(), finding.reason)).collect();
-        assert_eq!(findings, [("team/a".to_owned(), Reason::QuotaExceeded)]);
-    }
 }

@@ -1,13 +1,15 @@
 //! VirtualServices that delegate requests to others: the rules of both are combined, as Istio does.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use agent_objects::{Delegation, ObjectKey, Table, VirtualService};
 use agent_policy::{Action, Clients, Forward, HeaderChanges, HttpMatch, HttpRoutes, HttpRule, Text};
 
 use crate::analysis::{includes_path, includes_text};
 
-/// Maximum number of conditions that a resource gets from its delegates. Those of both are multiplied.
+/// Maximum number of conditions that a resource gets from its delegates in one namespace. Those of both are multiplied.
 const MAX_MATCHES: usize = 5_000;
 
 /// The rules of a resource, with those of its delegates.
@@ -42,7 +44,7 @@ pub(crate) fn delegates<'a>(
     service: &VirtualService,
     all: &'a Table<VirtualService>,
 ) -> Vec<Result<&'a VirtualService, String>> {
-    let mut matches = 0;
+    let mut by_namespace: BTreeMap<Arc<str>, usize> = BTreeMap::new();
     let find = |Delegation { to, rule, .. }: &Delegation| {
         let Some(delegate) = all.get(to) else {
             return Err(format!("there is no valid VirtualService {to}; create it or correct the name"));
@@ -66,10 +68,15 @@ pub(crate) fn delegates<'a>(
             ));
         }
         let count = |rule: &HttpRule| rule.matches.len().max(1);
-        matches += count(rule) * delegate.routes.rules.iter().map(count).sum::<usize>();
-        if matches > MAX_MATCHES {
-            return Err(format!("the delegates add more than {MAX_MATCHES} matches: remove some"));
+        let added = count(rule) * delegate.routes.rules.iter().map(count).sum::<usize>();
+        let matches = by_namespace.entry(Arc::clone(&to.namespace)).or_default();
+        if *matches + added > MAX_MATCHES {
+            return Err(format!(
+                "the delegates add more than {MAX_MATCHES} matches in {}: remove some",
+                to.namespace
+            ));
         }
+        *matches += added;
         Ok(&**delegate)
     };
     service.delegations.iter().map(find).collect()

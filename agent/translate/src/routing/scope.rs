@@ -37,7 +37,7 @@ impl<'a> Attached<'a> {
     }
 
     /// Whether it is in the namespace of the service or in a root namespace.
-    fn is_trusted(&self, owner: &str, settings: &MeshSettings) -> bool {
+    pub(super) fn is_trusted(&self, owner: &str, settings: &MeshSettings) -> bool {
         *self.key.namespace == *owner || settings.root.contains(&self.key.namespace)
     }
 

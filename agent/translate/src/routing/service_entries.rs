@@ -6,10 +6,11 @@ use std::sync::Arc;
 use agent_objects::{LocalObjects, ObjectKey, ParentRef, StreamRoute};
 use agent_policy::{
     Clients, Domain, EntryPort, ExternalHost, Hostname, HttpRoutes, Order, Resolution, RouteKind,
-    ServiceEntry, Sidecars, Source, StreamRule, TcpRule, matches_labels,
+    ServiceEntry, Sidecars, Source, StreamRule, TcpRule,
 };
 use federation_model::{AppProtocol, ServiceId};
 
+use super::admission::selected;
 use super::scope;
 use super::scope::Attached;
 use crate::MeshSettings;
@@ -44,21 +45,33 @@ pub(crate) fn hosts(
         }
     }
     let by_entry = routes_of_entries(objects);
+    let workloads: BTreeMap<_, Arc<[_]>> = objects
+        .service_entries
+        .iter()
+        .map(|(key, entry)| {
+            let workloads = selected(&objects.workload_entries, key, entry, |workload| &workload.labels);
+            (key, workloads.into_iter().cloned().collect())
+        })
+        .collect();
     let host = |kind, &(key, host, entry): &(&ObjectKey, &Hostname, &Arc<ServiceEntry>)| {
-        let selects = |labels| !entry.selector.is_empty() && matches_labels(&entry.selector, labels);
-        let workloads = objects
-            .workload_entries
-            .iter()
-            .filter(|(other, workload)| other.namespace == key.namespace && selects(&workload.labels));
+        let is_local = settings.is_local_entry(&key.namespace);
         let mut names = host.covering().filter(|name| name == host || settings.semantics.is_istio());
         let resources = names.find_map(|name| by_host.get(&name.id()?)).into_iter().chain(by_entry.get(key));
-        let resources: Vec<_> = resources.flatten().cloned().collect();
+        // The routes of other namespaces apply only to clients that do not get a local entry.
+        let resources =
+            resources.flatten().filter(|resource| !is_local || resource.is_trusted(&key.namespace, settings));
+        let resources: Vec<_> = resources.cloned().collect();
         Some(Arc::new(ExternalHost {
             source: Source::new(kind, key),
             host: host.clone(),
             namespace: key.namespace.parse().ok()?,
             entry: Arc::clone(entry),
-            workloads: workloads.map(|(_, workload)| Arc::clone(workload)).collect(),
+            is_local,
+            workloads: if entry.selector.is_empty() {
+                Arc::default()
+            } else {
+                Arc::clone(workloads.get(key)?)
+            },
             routes: scope::http(&resources, &key.namespace, settings),
             streams: scope::streams(&resources, &key.namespace, settings),
         }))

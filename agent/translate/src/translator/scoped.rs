@@ -61,15 +61,15 @@ impl Translator {
             let ports = catalog.ports().filter_map(|(id, _, entry)| {
                 let resources = routing.http.get(&(id.domain, id.port.service.clone()));
                 // In Envoy, the key for consistent hashing is part of a route.
-                let hash = catalog.hash_key(&id).cloned();
-                let needs_routes = resources.is_some() || hash.is_some();
-                let hash = hash.or_else(|| {
-                    context
-                        .rule_for(&id, &id.port.service.namespace, Client::UNKNOWN)?
-                        .policy
-                        .hash_key(entry.sticky)
-                });
-                needs_routes.then(|| (id, (resources.cloned().unwrap_or_default(), hash, catalog.clone())))
+                let needs_routes = resources.is_some() || catalog.hash_key(&id).is_some();
+                let hash = if needs_routes {
+                    let rule = context.rule_for(&id, &id.port.service.namespace, Client::UNKNOWN);
+                    rule.and_then(|rule| rule.policy.hash_key(entry.sticky))
+                } else {
+                    None
+                };
+                (needs_routes || entry.client_hashing.is_some())
+                    .then(|| (id, (resources.cloned().unwrap_or_default(), hash, catalog.clone())))
             });
             let routes = self.port_routes.update(ports, |id, (resources, hash, catalog)| {
                 Routes::new(id, resources, hash.clone(), catalog)

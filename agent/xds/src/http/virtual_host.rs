@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use agent_envoy_api::envoy::config::route::v3 as rds;
 use agent_ir::{BackendId, Routes};
-use agent_policy::{Client, PortRoute};
+use agent_policy::Client;
 use rds::route_action::ClusterSpecifier;
 
 use super::rules::RouteContext;
@@ -19,13 +19,14 @@ pub(crate) fn routes(
     routes: &Routes,
     cluster: &str,
     name: fn(&BackendId) -> String,
-    applies: impl Fn(&PortRoute) -> bool,
+    client: Client<'_>,
 ) -> Vec<rds::Route> {
+    let (applies, hash) = (routes.rules.applicable(client), routes.hash_key(id, client, None));
     let context = RouteContext {
         cluster: Some(cluster),
         port: id.port.port.get(),
         tls: false,
-        hash: routes.hash.as_ref(),
+        hash: hash.as_ref(),
         resolve: &|to| routes.backend(to).map(name),
     };
     let mut rules = routes.rules.0.iter().filter(|rule| applies(rule)).peekable();
@@ -37,11 +38,11 @@ pub(crate) fn routes(
         )
         .routes;
     }
-    let hash = |rule: &PortRoute| {
-        context.hash.or_else(|| rule.action.destinations().find_map(|to| routes.destination_hashes.get(to)))
-    };
     rules
-        .flat_map(|rule| rules::routes(rule, &RouteContext { hash: hash(rule), ..context }))
+        .flat_map(|rule| {
+            let hash = routes.hash_key(id, client, Some(rule));
+            rules::routes(rule, &RouteContext { hash: hash.as_ref(), ..context })
+        })
         .chain([rules::not_found()])
         .collect()
 }
@@ -56,14 +57,17 @@ pub(crate) struct VirtualHost {
 }
 
 impl VirtualHost {
-    /// The resource for one client, or with all rules.
-    pub(crate) fn encode(&self, client: Option<Client<'_>>) -> (String, Resource) {
-        let applies = client.map(|client| self.routes.rules.applicable(client));
-        let applies = |rule: &PortRoute| applies.as_ref().is_none_or(|applies| applies(rule));
+    /// The same as [`Self::encode`], unless the client needs only the default virtual host.
+    pub(crate) fn encode_for(&self, client: Client<'_>) -> Option<(String, Resource)> {
+        (!self.routes.are_for_others(&self.id, client)).then(|| self.encode(client))
+    }
+
+    /// The resource for a client.
+    pub(crate) fn encode(&self, client: Client<'_>) -> (String, Resource) {
         let host = rds::VirtualHost {
             name: host_name(&self.cluster),
             domains: self.domains.clone(),
-            routes: routes(&self.id, &self.routes, &self.cluster, upstream::name, applies),
+            routes: routes(&self.id, &self.routes, &self.cluster, upstream::name, client),
             metadata: Some(telemetry::service_metadata(&self.id.host())),
             ..rds::VirtualHost::default()
         };

@@ -78,12 +78,13 @@ pub(super) fn destinations(
 /// `None` if the default chain has the same effect. Connections for other hosts on the same port then keep their destination.
 fn tcp_chain(scope: &EgressScope, port: &ExternalPort) -> Option<FilterChain> {
     let entry = &port.host.entry;
-    let keeps_address = port.is_transparent && entry.resolution == Resolution::Original;
+    let is_transparent = scope.is_transparent(port);
+    let keeps_address = is_transparent && entry.resolution == Resolution::Original;
     let has_ranges = entry.addresses.is_empty() || entry.single_addresses().count() < entry.addresses.len();
     match scope.outbound {
         _ if !has_ranges && scope.streams(port).next().is_none() => None,
         OutboundTrafficPolicy::AllowAny
-            if keeps_address || (port.is_transparent && entry.addresses.is_empty()) =>
+            if keeps_address || (is_transparent && entry.addresses.is_empty()) =>
         {
             None
         }

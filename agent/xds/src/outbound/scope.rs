@@ -25,24 +25,28 @@ pub(super) struct Scope {
 }
 
 impl Scope {
-    pub(super) fn new(ir: &Ir, view: ClientView<'_>, scope: &EgressScope, pods: &PodRanges) -> Self {
-        let ports: Vec<&ExternalPort> = scope
-            .external
-            .iter()
-            .filter_map(|index| view.external_ports().get(*index))
-            .map(AsRef::as_ref)
+    /// `upstreams` are those of each external port.
+    pub(super) fn new(
+        ir: &Ir,
+        view: ClientView<'_>,
+        scope: &EgressScope,
+        pods: &PodRanges,
+        upstreams: &[Vec<Upstream>],
+    ) -> Self {
+        let all = scope.external.iter();
+        let mut all: Vec<_> = all
+            .filter_map(|index| Some((view.external_ports().get(*index)?.as_ref(), upstreams.get(*index)?)))
             .collect();
+        let ports = with_listener(&all);
         // An address that several ServiceEntries name belongs to the oldest.
-        let mut oldest_first = ports.clone();
-        oldest_first.sort_by_key(|port| &port.host.entry.created);
+        all.sort_by_key(|(port, _)| &port.host.entry.created);
+        let oldest_first = with_listener(&all);
         let (known, unknown) = destinations(ir, scope, &oldest_first);
+        let tls = (!unknown.tls.is_empty())
+            .then(|| external::tls_listener(tls_chains(scope, &ports), scope.outbound));
+        let tls_upstream = tls.is_some().then(|| Upstream::inline(&external::tls_cluster()));
         // The last cluster with a name replaces the others.
-        let backends = oldest_first.iter().rev().flat_map(|port| &port.backends);
-        let mut upstreams: Vec<_> = backends.flat_map(|backend| upstream::for_sidecars(backend)).collect();
-        let tls = (!unknown.tls.is_empty()).then(|| {
-            upstreams.push(Upstream::inline(&external::tls_cluster()));
-            external::tls_listener(tls_chains(scope, &ports), scope.outbound)
-        });
+        let upstreams = all.iter().rev().flat_map(|(_, upstreams)| *upstreams).chain(&tls_upstream);
         let listeners = [false, true].map(|ipv6| {
             let outbound = capture::outbound(&known, pods, &unknown, scope.outbound, ipv6);
             Resources::shared(
@@ -54,13 +58,13 @@ impl Scope {
             )
         });
         let (for_all, by_client): (Vec<_>, _) =
-            virtual_hosts(&oldest_first).partition(|host| host.routes.rules.are_for_all());
+            virtual_hosts(&oldest_first).partition(|host| host.routes.are_for_all());
         let others = (!unknown.http.is_empty()).then(|| external::others(scope.outbound));
         let others = others.map(|host| (host.name.clone(), Resource::new(&host)));
         Self {
             listeners,
-            upstreams: upstream::by_type(upstreams.iter()),
-            virtual_hosts: for_all.iter().map(|host| host.encode(None)).chain(others).collect(),
+            upstreams: upstream::by_type(upstreams),
+            virtual_hosts: for_all.iter().map(|host| host.encode(Client::UNKNOWN)).chain(others).collect(),
             by_client,
         }
     }
@@ -71,8 +75,13 @@ impl Scope {
     }
 
     pub(super) fn virtual_hosts(&self, client: Client<'_>) -> [ResourceSet; 2] {
-        [self.virtual_hosts.clone(), self.by_client.iter().map(|host| host.encode(Some(client))).collect()]
+        [self.virtual_hosts.clone(), self.by_client.iter().map(|host| host.encode(client)).collect()]
     }
+}
+
+/// Only routes lead to the other ports.
+fn with_listener<'a, T>(ports: &[(&'a ExternalPort, T)]) -> Vec<&'a ExternalPort> {
+    ports.iter().map(|(port, _)| *port).filter(|port| port.id.entry_namespace.is_none()).collect()
 }
 
 /// Envoy rejects all virtual hosts if two have the same domain, so only the first one gets it.

@@ -65,7 +65,7 @@ impl Delta {
             resources.push(WireResource {
                 name: name.clone(),
                 version: resource.version.to_string(),
-                resource: Some(resource.body.as_ref().clone()),
+                resource: Some(resource.body.to_any()),
                 ..WireResource::default()
             });
         }

@@ -99,7 +99,7 @@ mod tests {
     use crate::resource::Resource;
 
     fn shared(versions: &BTreeMap<String, String>) -> Resources {
-        let resource = |version: &str| Resource { version: version.into(), body: Arc::default() };
+        let resource = |version: &str| Resource { version: version.into(), body: Default::default() };
         Resources::shared(versions.iter().map(|(name, version)| (name.clone(), resource(version))).collect())
     }
 

@@ -65,7 +65,7 @@ impl Sotw {
         let names = included.iter().map(|(name, _)| (*name).clone()).collect();
         subscription.held.update(current, &names);
         for (_, resource) in included {
-            resources.push(resource.body.as_ref().clone());
+            resources.push(resource.body.to_any());
         }
         resources.extend(retained);
         let nonce = self.last_nonce;
@@ -179,7 +179,7 @@ impl Session for Sotw {
                 delete_clusters = true;
                 if !names.is_empty() {
                     let resources = removed.iter().filter_map(|name| previous.resources(kind).get(name));
-                    let retained = resources.map(|resource| resource.body.as_ref().clone()).collect();
+                    let retained = resources.map(|resource| resource.body.to_any()).collect();
                     responses.push(self.respond(kind, names, retained));
                 }
             } else if !names.is_empty() || kind.is_full_state() && !removed.is_empty() {

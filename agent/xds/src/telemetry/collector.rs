@@ -32,6 +32,7 @@ pub(crate) fn cluster(collector: &Collector, backend: Option<&Arc<Backend>>) -> 
     };
     let mut backend = backend.map(|backend| Backend::clone(backend)).unwrap_or_else(|| {
         let id = BackendId {
+            entry_namespace: None,
             domain: Domain::Cluster,
             port: collector.service.clone(),
             subset: None,

@@ -60,17 +60,12 @@ pub(super) fn routes(ir: &Ir, namespace: &Namespace) -> RouteConfiguration {
     let hosts = of_namespace(ir, namespace).filter(|backend| backend.id.subset.is_none()).map(
         |Backend { id, .. }| {
             let default = Routes { hash: Some(HashKey::Client), ..Routes::default() };
-            let routes = view.routes().get(id).map_or(&default, AsRef::as_ref);
+            let routes = view.routes().get(id).filter(|routes| !routes.are_for_others(id, view.client));
+            let routes = routes.map_or(&default, AsRef::as_ref);
             VirtualHost {
                 name: cluster_name(id),
                 domains: vec![service_name(id)],
-                routes: virtual_host::routes(
-                    id,
-                    routes,
-                    &cluster_name(id),
-                    cluster_name,
-                    routes.rules.applicable(view.client),
-                ),
+                routes: virtual_host::routes(id, routes, &cluster_name(id), cluster_name, view.client),
                 metadata: Some(telemetry::service_metadata(&id.host())),
                 ..VirtualHost::default()
             }

@@ -28,7 +28,7 @@ pub(super) fn first_error(entry: &ServiceEntry) -> Option<(FieldPath, &'static s
     if !endpoints.is_empty() && !entry.selector.is_empty() {
         return Some((field("endpoints"), "cannot be used together with workloadSelector"));
     }
-    let has_endpoints = !endpoints.is_empty() || !entry.selector.is_empty();
+    let has_endpoints = entry.has_endpoints();
     let is_wildcard = |host: &Hostname| host.as_str().starts_with('*');
     match resolution {
         Resolution::Original if has_endpoints => {

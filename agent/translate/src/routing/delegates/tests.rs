@@ -133,3 +133,15 @@ fn unusable_delegates_are_left_out() {
         assert_eq!(rules, usize::from(expected.is_none()));
     }
 }
+
+#[test]
+fn large_delegate_displaces_no_delegate_of_another_namespace() {
+    let rule = |matches| json!({ "match": vec![json!({ "port": 80 }); matches], "route": [{ "destination": { "host": "web" } }] });
+    let delegate = |namespace: &str| json!({ "delegate": { "namespace": namespace, "name": "api" } });
+    let table = table(&[
+        ("edge/web", json!({ "hosts": ["web"], "http": [delegate("team"), delegate("shop")] })),
+        ("team/api", json!({ "http": vec![rule(100); 50] })),
+        ("shop/api", json!({ "http": [rule(1)] })),
+    ]);
+    assert!(delegates(&key("edge/web"), &table[&key("edge/web")], &table).iter().all(Result::is_ok));
+}

@@ -1,0 +1,182 @@
+//! Estimates what a resource costs the agent where its lists multiply each other. One unit is about 100 bytes of memory.
+
+mod routes;
+
+use std::collections::BTreeMap;
+
+use agent_ir::Imports;
+use agent_objects::{LocalObjects, ObjectKey};
+use agent_policy::{
+    DestinationRule, DestinationRules, Domain, Resolution, RuleHost, ServiceEntry, ServiceRef, TlsMode,
+};
+use federation_model::ServiceId;
+
+use self::routes::GatewayHosts;
+use super::domains;
+use crate::MeshSettings;
+use crate::cluster::MeshObjects;
+
+/// A backend with its cluster, or a virtual host.
+const BACKEND: usize = 30;
+/// An endpoint with its own SNI and identities.
+const MTLS_ENDPOINT: usize = 8;
+/// This many shared endpoints cost one unit for each cluster, because only a response has a copy of them.
+const SHARED_ENDPOINTS: usize = 4;
+
+/// The number of ports and of endpoints per port of each local and imported service.
+pub(super) type ServiceSizes = BTreeMap<(Domain, ServiceId), (usize, usize)>;
+
+/// Endpoints are rounded up to a power of two, so that few of their changes cause a new estimate.
+pub(super) fn service_sizes(mesh: &MeshObjects, imports: &Imports) -> ServiceSizes {
+    let local = mesh.services.iter().flat_map(|(id, service)| {
+        service.ports.iter().map(move |port| (Domain::Cluster, id, port.endpoints.len()))
+    });
+    let imported =
+        imports.iter().map(|(id, import)| (Domain::Clusterset, &id.service, import.port.endpoints().count()));
+    let mut sizes = ServiceSizes::new();
+    for (domain, id, endpoints) in local.chain(imported) {
+        let (ports, most) = sizes.entry((domain, id.clone())).or_default();
+        (*ports, *most) = (*ports + 1, endpoints.next_power_of_two().max(*most));
+    }
+    sizes
+}
+
+fn product<const N: usize>(factors: [usize; N]) -> usize {
+    factors.into_iter().fold(1, usize::saturating_mul)
+}
+
+fn sum(costs: impl IntoIterator<Item = usize>) -> usize {
+    costs.into_iter().fold(0, usize::saturating_add)
+}
+
+/// One copy of a value, by the length of its JSON.
+fn size(json: serde_json::Result<Vec<u8>>) -> usize {
+    json.map_or(0, |json| json.len().div_ceil(100))
+}
+
+fn requires_mtls(rule: &DestinationRule) -> bool {
+    rule.policies().any(|policy| matches!(policy.tls, Some(TlsMode::Mesh | TlsMode::MeshWithSni(_))))
+}
+
+/// Whether a DestinationRule adds backends to a ServiceEntry, or gives each host its own endpoints.
+pub(super) fn multiplies(rule: &DestinationRule) -> bool {
+    !rule.subsets.is_empty() || requires_mtls(rule)
+}
+
+/// An admitted ServiceEntry, or one that asks for admission.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct EntrySize<'a> {
+    pub(super) key: &'a ObjectKey,
+    pub(super) entry: &'a ServiceEntry,
+    /// Those that it lists or selects.
+    pub(super) endpoints: usize,
+}
+
+impl EntrySize<'_> {
+    /// Includes the subsets of `root_rules`, which have no quota of their own.
+    pub(super) fn cost(self, root_rules: &DestinationRules) -> usize {
+        let hosts = self.entry.hosts.len();
+        let mut costs = vec![self.backends(hosts, 1, false)];
+        if let Ok(owner) = self.key.namespace.parse() {
+            let rules = self.entry.hosts.iter().flat_map(|host| root_rules.usable(host.as_str(), &owner));
+            costs
+                .extend(rules.map(|it| self.backends(1, 1 + it.rule.subsets.len(), requires_mtls(&it.rule))));
+        }
+        sum(costs)
+    }
+
+    /// Each port of each host is a backend, and a cluster under its name and under each single address. The hosts share the endpoints,
+    /// unless mTLS puts the host into their SNI.
+    fn backends(self, hosts: usize, subsets: usize, requires_mtls: bool) -> usize {
+        let Self { entry, endpoints, .. } = self;
+        let has_mtls = requires_mtls || (entry.is_internal && entry.resolution == Resolution::Static);
+        let of_endpoints = if has_mtls {
+            product([endpoints, MTLS_ENDPOINT + entry.names.len()])
+        } else {
+            endpoints / SHARED_ENDPOINTS
+        };
+        let cluster = BACKEND + of_endpoints + entry.names.len() + entry.addresses.len() / SHARED_ENDPOINTS;
+        let clusters = product([hosts, subsets + entry.single_addresses().count(), cluster]);
+        product([entry.ports.len(), sum([clusters, product([subsets, endpoints, 2])])])
+    }
+}
+
+/// The services that multiply the DestinationRules and routes for them.
+pub(super) struct Targets<'a> {
+    objects: &'a LocalObjects,
+    settings: &'a MeshSettings,
+    services: &'a ServiceSizes,
+    /// The ServiceEntries, by each name and wildcard that applies to some of their hosts, with the number of these hosts.
+    external: BTreeMap<String, Vec<(EntrySize<'a>, usize)>>,
+    gateway_hosts: GatewayHosts<'a>,
+}
+
+impl<'a> Targets<'a> {
+    /// `endpoints` has the number of endpoints of each ServiceEntry.
+    pub(super) fn new(
+        objects: &'a LocalObjects,
+        services: &'a ServiceSizes,
+        endpoints: &BTreeMap<ObjectKey, usize>,
+        settings: &'a MeshSettings,
+    ) -> Self {
+        let mut external: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (key, entry) in &objects.service_entries {
+            let size = EntrySize { key, entry, endpoints: endpoints.get(key).copied().unwrap_or_default() };
+            let mut names: BTreeMap<String, usize> = BTreeMap::new();
+            for name in entry.hosts.iter().flat_map(|host| host.covering()) {
+                *names.entry(name.to_string()).or_default() += 1;
+            }
+            for (name, hosts) in names {
+                external.entry(name).or_default().push((size, hosts));
+            }
+        }
+        Self { objects, settings, services, external, gateway_hosts: GatewayHosts::new(objects) }
+    }
+
+    fn services(&self, service: &ServiceRef) -> impl Iterator<Item = (usize, usize)> {
+        domains(service).filter_map(|domain| self.services.get(&(domain, service.id.clone())).copied())
+    }
+
+    /// The ServiceEntries for a name that a namespace gets. Others must not use up its quota.
+    fn entries(&self, name: &str, namespace: &str) -> impl Iterator<Item = (EntrySize<'a>, usize)> {
+        self.external.get(name).into_iter().flatten().copied().filter(
+            move |(EntrySize { key, entry, .. }, _)| {
+                *key.namespace == *namespace
+                    || (!self.settings.is_local_entry(&key.namespace)
+                        && entry.clients.includes(Some(namespace)))
+            },
+        )
+    }
+
+    /// Each subset of each port is a backend, for each namespace in `exportTo`. A Service has one backend for each port anyway.
+    pub(super) fn destination_rule(&self, key: &ObjectKey, rule: &DestinationRule) -> usize {
+        let exports = if self.settings.semantics.is_istio() { rule.clients.listed().count() } else { 0 };
+        let copies = product([1 + rule.subsets.len(), exports.max(1)]);
+        let policy = rule.policies().map(|policy| size(serde_json::to_vec(policy))).max().unwrap_or_default();
+        let (name, services): (_, Vec<_>) = match &rule.host {
+            RuleHost::Service(service) => {
+                (service.external_id().map(|id| Domain::External.host(&id)), self.services(service).collect())
+            }
+            RuleHost::Wildcard(host) if copies == 1 => (Some(host.to_string()), Vec::new()),
+            RuleHost::Wildcard(host) => {
+                let suffix = host.as_str().trim_start_matches('*');
+                let below =
+                    self.services.iter().filter(|((domain, id), _)| domain.host(id).ends_with(suffix));
+                (Some(host.to_string()), below.map(|(_, size)| *size).collect())
+            }
+        };
+        let of_services = services
+            .into_iter()
+            .map(|(ports, endpoints)| product([ports, copies - 1, BACKEND + policy + 2 * endpoints]));
+        let name = name.unwrap_or_default();
+        let of_entries = self.entries(&name, &key.namespace).map(|(size, hosts)| {
+            let backends = size.backends(hosts, 1 + rule.subsets.len(), requires_mtls(rule));
+            let policies = product([hosts, size.entry.ports.len(), copies, policy]);
+            // The ServiceEntry has paid for the backends that a rule for all clients changes.
+            let is_for_all = rule.selector.is_empty() && exports == 0 && size.key.namespace == key.namespace;
+            let paid = if is_for_all { size.backends(hosts, 1, false) } else { 0 };
+            sum([product([backends, exports.max(1)]).saturating_sub(paid), policies])
+        });
+        sum(of_services.chain(of_entries))
+    }
+}
