@@ -3,7 +3,7 @@
 //! The traffic to imported services comes from the statistics of Envoy's clusters (`imports`), which no Telemetry resource can disable.
 //! The standard metrics (`standard`) add the workloads, and the failures that only they show.
 
-mod imports;
+pub(crate) mod imports;
 mod standard;
 mod values;
 

@@ -1,8 +1,11 @@
 //! Collects the traffic that the proxies of the cluster report, and detects when it begins or ceases to fail.
 
+mod nodes;
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use agent_ir::Ir;
 use federation_model::edge::WorkloadId;
 use federation_model::health::Cause;
 use federation_model::traffic::failure::FAILURE_LIFETIME;
@@ -33,9 +36,16 @@ struct Failing {
 }
 
 impl TrafficCollector {
-    /// Adds the report of an east-west gateway, a node proxy or another replica.
+    /// Adds the report of an east-west gateway or another replica.
     pub fn add(&self, report: &TrafficReport) {
         self.add_from(WorkloadId::default(), report);
+    }
+
+    /// Adds the part of a report that the node proxy or virtual machine `proxy`, a key of [`Ir::nodes`], can know.
+    pub fn add_from_node(&self, ir: &Ir, proxy: &str, mut report: TrafficReport) {
+        nodes::retain_own(&mut report, ir, proxy);
+        let (namespace, name) = proxy.split_once('/').unwrap_or(("", proxy));
+        self.add_from(WorkloadId::new(None, namespace, name), &report);
     }
 
     pub(crate) fn add_from(&self, reporter: WorkloadId, report: &TrafficReport) {

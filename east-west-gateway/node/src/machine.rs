@@ -1,8 +1,9 @@
 //! The node proxy on a virtual machine, which is its only workload. Only the addresses of Services and the ports of the WorkloadEntry are
 //! redirected, so SSH stays reachable.
 //!
-//! Reading order: [`setup`] → [`run`] → [`hosts`] → [`probe`] → [`tunnel`].
+//! Reading order: [`setup`] → [`consent`] → [`run`] → [`hosts`] → [`probe`] → [`tunnel`].
 
+mod consent;
 mod hosts;
 mod probe;
 pub(crate) mod setup;

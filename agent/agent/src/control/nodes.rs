@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use agent_ambient::{Changes, PROTOCOL_VERSION};
 use agent_api::NODE_PROTOCOL;
-use agent_api::gateway::gateway_control_server::GatewayControl;
 use agent_api::gateway::{CalledRequest, CalledResponse};
 use agent_api::node::node_control_server::NodeControl;
 use agent_api::node::{IssueRequest, IssueResponse, NodeReport, NodeUpdate};
@@ -14,6 +13,7 @@ use agent_data_plane::machine::NAME_PREFIX;
 use agent_inject::ambient::NODE_ACCOUNT;
 use agent_xds::config::PublishedIr;
 use agent_xds::{MeshReceiver, ProxyAccount, XdsStatus};
+use federation_model::traffic::TrafficReport;
 use federation_trust::csr;
 use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt};
@@ -97,8 +97,14 @@ impl NodeControl for NodeControlService {
     }
 
     async fn called(&self, request: Request<CalledRequest>) -> Result<Response<CalledResponse>, Status> {
-        authorize(&request)?;
-        self.gateways.called(request).await
+        let (_, proxy) = authorize(&request)?;
+        let report = TrafficReport::try_from(request.into_inner())
+            .map_err(|error| Status::invalid_argument(error.to_string()))?;
+        let published = self.mesh.borrow().clone();
+        if let Some(PublishedIr { ir, .. }) = published {
+            self.gateways.reports.traffic.add_from_node(&ir, &proxy, report);
+        }
+        Ok(Response::new(CalledResponse {}))
     }
 }
 

@@ -25,7 +25,7 @@ use super::probes::Probes;
 pub struct GatewayControlService {
     config: MeshReceiver,
     pub(super) issuer: Arc<dyn CertificateIssuer>,
-    reports: GatewayReports,
+    pub(super) reports: GatewayReports,
     stop: CancellationToken,
     /// Whether gateways listen on assigned ports instead of the VIPs.
     pub(super) has_assigned_ports: bool,

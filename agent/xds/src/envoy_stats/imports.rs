@@ -12,7 +12,7 @@ use federation_model::traffic::{ImportKey, TrafficStats};
 use super::values::{latencies, to_u32, to_u64};
 
 /// Whether the cluster imports the service, and the target exists. Any pod can send statistics, and invented names would displace others.
-pub(super) fn is_known(config: &Clusterset, (service, target): &ImportKey) -> bool {
+pub(crate) fn is_known(config: &Clusterset, (service, target): &ImportKey) -> bool {
     let first = ServicePortId { service: service.clone(), port: NonZeroU16::MIN };
     let imported = config.imports.range(first..).next().is_some_and(|(port, _)| port.service == *service);
     imported

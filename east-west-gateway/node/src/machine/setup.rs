@@ -15,7 +15,7 @@ use federation_kit::files::{create_private_dir, read_bounded, update, write_atom
 use rand::distr::{Alphanumeric, SampleString};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{CA, CREDENTIAL, DIRECTORY, MachineConfig, RULES, hosts, own_network};
+use super::{CA, CREDENTIAL, DIRECTORY, MachineConfig, RULES, consent, hosts, own_network};
 use crate::agent::Client;
 use crate::wait::has_rules;
 
@@ -35,6 +35,9 @@ enum Arguments {
     Join {
         /// File with the output of `isthmus machine token`.
         token: PathBuf,
+        /// Allow this `exec` probe of the WorkloadGroup to run as root, as a JSON array. Without it, join shows the command and asks.
+        #[arg(long, value_name = "COMMAND")]
+        allow_probe_command: Option<String>,
     },
     /// Remove the unit, the rules, the names and the credential. The ports of the machine then have no mTLS and no policies.
     Leave,
@@ -49,9 +52,9 @@ pub(crate) fn run() -> ExitCode {
         }
     };
     let result = match arguments {
-        Arguments::Join { token } => tokio::runtime::Runtime::new()
+        Arguments::Join { token, allow_probe_command } => tokio::runtime::Runtime::new()
             .or_exit(Exit::Internal)
-            .and_then(|runtime| runtime.block_on(join(&token))),
+            .and_then(|runtime| runtime.block_on(join(&token, allow_probe_command.as_deref()))),
         Arguments::Leave => leave(),
     };
     result
@@ -60,13 +63,17 @@ pub(crate) fn run() -> ExitCode {
         .into()
 }
 
-async fn join(file: &Path) -> Result<(), Failure> {
+async fn join(file: &Path, allowed_command: Option<&str>) -> Result<(), Failure> {
     let text = read_bounded(file, MAX_TOKEN_BYTES).or_exit(Exit::Usage)?;
     let token = serde_json::from_str(String::from_utf8_lossy(&text).trim_start_matches('\u{feff}'))
         .ok()
         .filter(|token: &Token| !token.gateways.is_empty());
     let Token { machine, secret, gateways, ca, probe } =
         token.ok_or("the file is not the output of `isthmus machine token`").or_exit(Exit::Usage)?;
+    if let Some(exec) = probe.as_ref().and_then(|probe| probe.exec.as_ref()) {
+        let config = fs::read_to_string(CONFIG).unwrap_or_default();
+        consent::require(&exec.command, allowed_command, &config, consent::ask).or_exit(Exit::Usage)?;
+    }
     nft("list tables")?;
     systemctl(&["daemon-reload"])?;
 
