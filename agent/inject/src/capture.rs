@@ -15,6 +15,8 @@ use crate::probes::{FIRST_PORT, MAX_PROBES};
 const OUTBOUND_PORT: u16 = 15_001;
 /// Its listener for incoming connections.
 const INBOUND_PORT: u16 = 15_006;
+/// The address of its listener that detects HTTP a second time, with the same port.
+const LATE_DETECTION: &str = "127.0.0.6";
 /// Connections to this port reach the readiness endpoint, but only with these rules.
 pub(crate) const STARTED_PORT: u16 = 15_020;
 /// `SO_PRIORITY` of the sidecar's connections to the application.
@@ -28,7 +30,8 @@ const METADATA_SERVICE: &str = "169.254.169.254/32";
 /// redirected to the inbound listener. The priority tells it from Envoy's connections to the application.
 ///
 /// Envoy discards a connection with its data if the client's FIN arrives during protocol detection. So a FIN is dropped until Envoy
-/// has sent data, or for a second. The client retransmits it.
+/// has sent data, or for a second. The client retransmits it. The second detection has no timeout, so there that
+/// time begins again with each segment of data.
 pub fn rules(options: &PodOptions) -> String {
     let probes = format!("{FIRST_PORT}-{}", FIRST_PORT + MAX_PROBES - 1);
     let own_ports = [METRICS_PORT.to_string(), READY_PORT.to_string(), probes];
@@ -46,6 +49,7 @@ table inet isthmus {{
     meta l4proto tcp ct state invalid drop
     tcp dport != {{ {INBOUND_PORT}, {OUTBOUND_PORT} }} return
     tcp flags syn update @undetected {{ tcp sport }}
+    ip daddr {LATE_DETECTION} tcp flags & (psh | fin) == psh update @undetected {{ tcp sport }}
     tcp flags fin tcp sport @undetected drop
   }}
   chain to_client {{

@@ -39,6 +39,8 @@ pub struct Workload {
     pub mtls_sources: Vec<Source>,
     /// The protocols that Services declare for its ports. `Undeclared` if they contradict each other.
     pub protocols: BTreeMap<u16, AppProtocol>,
+    /// The targets of the service port 80. A server there is not expected to speak first.
+    pub web_ports: BTreeSet<u16>,
     /// The ports of Services of which it is an endpoint, ready or not.
     pub services: BTreeSet<ServicePortId>,
     /// The first Service for each of its ports.
@@ -97,6 +99,7 @@ impl Workload {
             mtls_required: PortSet::default(),
             mtls_sources: Vec::new(),
             protocols: BTreeMap::new(),
+            web_ports: BTreeSet::new(),
             services: BTreeSet::new(),
             port_services: BTreeMap::new(),
             topology: Vec::new(),
@@ -107,6 +110,11 @@ impl Workload {
     /// `namespace/name`.
     pub fn key(&self) -> String {
         format!("{}/{}", self.namespace, self.name)
+    }
+
+    /// Whether it is a virtual machine.
+    pub fn is_machine(&self) -> bool {
+        self.network.as_ref().is_some_and(|network| network.machine.is_some())
     }
 
     /// What selects its policies.

@@ -118,6 +118,8 @@ pub enum Reason {
     HiddenRule,
     /// HTTP routes or policies belong to a port on which no proxy reads HTTP.
     NotHttp,
+    /// HTTP policies or a waypoint apply to a port without a declared protocol.
+    UndeclaredProtocol,
     /// The weights of a VirtualService do not add up to 100.
     Weights,
     /// An older DestinationRule has the same host, so that this one is ignored.
@@ -152,7 +154,7 @@ pub enum Reason {
     UnknownProvider,
     /// An older Telemetry applies to the same workloads, so that this one is ignored.
     SameWorkloads,
-    /// A ServiceEntry names an address that has another owner.
+    /// A ServiceEntry or an EndpointSlice names an address that has another owner.
     AddressInUse,
     /// The ServiceEntries, DestinationRules or routes of a namespace are too large together.
     QuotaExceeded,
@@ -211,7 +213,7 @@ impl Reason {
     ];
 
     /// Every reason of a problem that [`Analyzer`](agent_translate::analysis::Analyzer) find.
-    pub const OF_ROUTES: [Self; 26] = [
+    pub const OF_ROUTES: [Self; 27] = [
         Self::NotRootNamespace,
         Self::UnknownService,
         Self::UnknownPort,
@@ -221,6 +223,7 @@ impl Reason {
         Self::EmptySubset,
         Self::HiddenRule,
         Self::NotHttp,
+        Self::UndeclaredProtocol,
         Self::Weights,
         Self::SameHost,
         Self::OtherNamespace,
@@ -270,6 +273,7 @@ impl Reason {
             Self::EmptySubset => "empty_subset",
             Self::HiddenRule => "hidden_rule",
             Self::NotHttp => "not_http",
+            Self::UndeclaredProtocol => "undeclared_protocol",
             Self::Weights => "weights",
             Self::SameHost => "same_host",
             Self::OtherNamespace => "other_namespace",

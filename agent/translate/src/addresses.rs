@@ -1,11 +1,13 @@
-//! The owners of addresses and names. Each address that a user writes into a ServiceEntry or a WorkloadEntry passes [`AddressOwners::claim`].
+//! The owners of addresses and names. Each address that a user writes into a ServiceEntry, a WorkloadEntry or an EndpointSlice passes
+//! [`AddressOwners::claim`].
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use agent_ir::Imports;
+use agent_objects::ObjectKey;
 use agent_policy::{Domain, ENVOY_ADMIN_PORT};
-use federation_model::{Namespace, ServiceId};
+use federation_model::ServiceId;
 
 use crate::cluster::MeshObjects;
 
@@ -16,6 +18,8 @@ pub(crate) enum AddressUse {
     Destination,
     /// The proxies of other namespaces connect to this port of the address.
     Endpoint(u16),
+    /// An EndpointSlice lists it. The API server rejects loopback and link-local addresses there.
+    ServiceEndpoint,
     /// It is the address of a virtual machine.
     Machine,
 }
@@ -33,46 +37,94 @@ pub(crate) enum Conflict {
     AdminPort,
 }
 
+#[derive(Debug, Clone, Copy)]
+enum Owner<'a> {
+    Service(&'a ServiceId),
+    Workload(&'a ObjectKey),
+}
+
 /// The Services and workloads of the cluster, and its imports.
 #[derive(Debug)]
 pub(crate) struct AddressOwners<'a> {
-    addresses: HashMap<IpAddr, (Conflict, &'a Namespace)>,
+    /// Sorted. An address has two owners while the status of a pod that has ended still lists it.
+    addresses: Vec<(IpAddr, Owner<'a>)>,
     services: BTreeSet<(Domain, &'a ServiceId)>,
 }
 
 impl<'a> AddressOwners<'a> {
     pub(crate) fn new(mesh: &'a MeshObjects, imports: &'a Imports) -> Self {
-        let mut owners = Self { addresses: HashMap::new(), services: BTreeSet::new() };
-        for pod in mesh.pods.values().chain(mesh.pods_without_sidecar.values()).chain(mesh.ambient.values()) {
-            owners
-                .addresses
-                .extend(pod.addresses.iter().map(|address| (*address, (Conflict::Workload, &pod.namespace))));
+        let vips = imports.iter().map(|(id, import)| (&id.service, import.port.vip.iter().copied()));
+        Self::with_vips(mesh, vips)
+    }
+
+    /// For steps that precede the plan of the imports.
+    pub(crate) fn with_vips(
+        mesh: &'a MeshObjects,
+        vips: impl Iterator<Item = (&'a ServiceId, impl IntoIterator<Item = IpAddr>)>,
+    ) -> Self {
+        let (mut addresses, mut services) = (Vec::new(), BTreeSet::new());
+        for (id, service) in &mesh.services {
+            services.insert((Domain::Cluster, id));
+            addresses.extend(service.addresses.iter().map(|address| (*address, Owner::Service(id))));
         }
-        let local = mesh.services.iter().map(|(id, service)| (Domain::Cluster, id, &service.addresses));
-        let imported = imports.iter().map(|(id, import)| (Domain::Clusterset, &id.service, &import.port.vip));
-        for (domain, id, addresses) in local.chain(imported) {
-            owners.services.insert((domain, id));
-            owners
-                .addresses
-                .extend(addresses.iter().map(|address| (*address, (Conflict::Service, &id.namespace))));
+        for (id, vips) in vips {
+            services.insert((Domain::Clusterset, id));
+            addresses.extend(vips.into_iter().map(|address| (address, Owner::Service(id))));
         }
-        owners
+        for (key, pod) in mesh.pods.iter().chain(&mesh.pods_without_sidecar).chain(&mesh.ambient) {
+            addresses.extend(pod.addresses.iter().map(|address| (*address, Owner::Workload(key))));
+        }
+        addresses.sort_by_key(|(address, _)| *address);
+        Self { addresses, services }
     }
 
     /// Decides whether a resource in `namespace` can use an IP address, a DNS name or a Unix socket.
     pub(crate) fn claim(&self, namespace: &str, address: &str, usage: AddressUse) -> Result<(), Conflict> {
-        let Ok(address) = address.parse::<IpAddr>() else {
-            return self.claim_name(namespace, address, usage);
+        match address.parse() {
+            Ok(address) => self.claim_ip(namespace, address, usage),
+            Err(_) => self.claim_name(namespace, address, usage),
+        }
+    }
+
+    /// [`Self::claim`] for an address that is already parsed.
+    pub(crate) fn claim_ip(
+        &self,
+        namespace: &str,
+        address: IpAddr,
+        usage: AddressUse,
+    ) -> Result<(), Conflict> {
+        let is_own = |owner| match owner {
+            Owner::Service(id) => id.namespace.as_str() == namespace,
+            Owner::Workload(key) => *key.namespace == *namespace,
         };
-        let address = address.to_canonical();
-        match (self.addresses.get(&address), usage) {
-            (Some((_, owner)), AddressUse::Endpoint(_)) if owner.as_str() == namespace => Ok(()),
-            (Some((conflict, _)), _) => Err(*conflict),
-            (None, AddressUse::Endpoint(_) | AddressUse::Machine) if is_local(address) => {
+        match (self.owners(address).next(), usage) {
+            (_, AddressUse::Endpoint(_) | AddressUse::ServiceEndpoint)
+                if self.owners(address).any(is_own) =>
+            {
+                Ok(())
+            }
+            (Some(Owner::Service(_)), _) => Err(Conflict::Service),
+            (Some(Owner::Workload(_)), _) => Err(Conflict::Workload),
+            (None, AddressUse::Endpoint(_) | AddressUse::Machine) if is_local(address.to_canonical()) => {
                 Err(Conflict::Client)
             }
             (None, _) => Ok(()),
         }
+    }
+
+    /// The pods and virtual machines with this address.
+    pub(crate) fn workloads(&self, address: IpAddr) -> impl Iterator<Item = &'a ObjectKey> {
+        self.owners(address).filter_map(|owner| match owner {
+            Owner::Workload(key) => Some(key),
+            Owner::Service(_) => None,
+        })
+    }
+
+    fn owners(&self, address: IpAddr) -> impl Iterator<Item = Owner<'a>> {
+        let address = address.to_canonical();
+        let first = self.addresses.partition_point(|(other, _)| *other < address);
+        let following = self.addresses.get(first..).unwrap_or_default();
+        following.iter().take_while(move |(other, _)| *other == address).map(|(_, owner)| *owner)
     }
 
     /// The agent does not know what other names resolve to.

@@ -1,7 +1,7 @@
 //! Validation errors in mesh resources that only other objects or other rules show. The resources apply nevertheless.
 //!
 //! Reading order: [`inventory`] → [`route_resource`] (VirtualServices, HTTPRoutes and GRPCRoutes) → [`parents`] → [`hidden_rules`] →
-//! [`destination_rule`] → [`external_hosts`] → [`gateways`]; [`access`]; [`telemetry`].
+//! [`destination_rule`] → [`external_hosts`] → [`gateways`]; [`access`] → [`undeclared_protocol`]; [`telemetry`].
 
 mod access;
 mod ambient;
@@ -17,6 +17,7 @@ mod route_resource;
 mod telemetry;
 #[cfg(test)]
 mod tests;
+mod undeclared_protocol;
 
 use std::fmt::Display;
 
@@ -31,9 +32,11 @@ use agent_policy::{
     DestinationRule, DestinationRules, Domain, RootNamespaces, RuleEntry, ServiceEntry, ServiceRef,
 };
 use federation_model::Namespace;
+use k8s_openapi::api::core::v1::Service;
 
 use super::routing::{destination_rules, domains, routing_resources};
 use crate::MeshSettings;
+use crate::cluster::endpoints::ignored_endpoints_message;
 use crate::ingress::istio::servers;
 use crate::routing::service_entries;
 
@@ -79,6 +82,7 @@ impl Analyzer {
             istio_gateways: objects.istio_gateways.clone(),
             authorization_policies: objects.authorization_policies.clone(),
             request_authentications: objects.request_authentications.clone(),
+            rate_limit_policies: objects.rate_limit_policies.clone(),
             peer_authentications: objects.peer_authentications.clone(),
             envoy_filters: objects.envoy_filters.clone(),
             telemetries: objects.telemetries.clone(),
@@ -147,6 +151,16 @@ pub fn check(objects: &LocalObjects, inventory: &Inventory, settings: &MeshSetti
     for (key, telemetry) in &objects.telemetries {
         check(&Telemetry::RESOURCE, key, &|checker| checker.telemetry(telemetry));
     }
+    for (id, first) in &inventory.ignored_endpoints {
+        check(&Service::RESOURCE, &ObjectKey::from(id), &|checker| {
+            checker.warn(
+                Reason::AddressInUse,
+                FieldPath::of(&["endpoints"]),
+                ignored_endpoints_message(*first),
+            );
+        });
+    }
+    undeclared_protocol::check(objects, inventory, &mut check);
     access::check(objects, check);
     findings.extend(servers::by_selector(&objects.istio_gateways).filter_map(|server| server.finding()));
     findings.extend(root_namespace::check(objects, settings));

@@ -88,10 +88,9 @@ impl Context<'_> {
         let owner = id.port.service.namespace.clone();
         let AppliedRule { mut policy, subset, sources } = self.rule_for(&id, &owner, client)?;
         let (port, hints) = match id.domain {
-            Domain::Cluster => (
-                self.local_ports.get(&id.port)?.clone(),
-                self.mesh.services.get(&id.port.service)?.hints.clone(),
-            ),
+            Domain::Cluster => {
+                (self.local_port(&id.port, caller)?, self.mesh.services.get(&id.port.service)?.hints.clone())
+            }
             Domain::Clusterset => {
                 // Traffic between clusters always uses mTLS.
                 policy.tls = None;
@@ -102,7 +101,7 @@ impl Context<'_> {
         let mut backend = Backend { hints, sources, ..Backend::new(id, port, policy) };
         self.apply_connection_settings(&mut backend, &owner, client, caller);
         if backend.id.domain == Domain::Cluster {
-            self.complete_local(&mut backend);
+            self.complete_local(&mut backend, caller);
         }
         if let Some((name, subset)) = backend.id.subset.as_ref().zip(subset) {
             backend.port.filter_map(|endpoint| self.select(endpoint, &backend.id.port, name, subset));
@@ -111,6 +110,17 @@ impl Context<'_> {
         backend.has_gateway_target = backend.port.has_gateway_target(&self.clusterset.trust.cluster);
 
         Some(backend)
+    }
+
+    /// A gateway serves several namespaces, so it never leaves the choice to kube-proxy, which also uses the endpoints that the mesh ignores.
+    fn local_port(&self, id: &ServicePortId, caller: Caller) -> Option<PortEndpoints> {
+        let service = self.mesh.services.get(&id.service)?;
+        if caller != Caller::Gateway || !service.node_local {
+            return self.local_ports.get(id).cloned();
+        }
+        let port = service.ports.iter().find(|port| port.port == id.port)?;
+        let cluster = &self.clusterset.trust.cluster;
+        Some(crate::workloads::local_port(&id.service, service, port, None, self.workloads, cluster))
     }
 
     /// An imported port whose local endpoints have their workloads.
@@ -128,10 +138,11 @@ impl Context<'_> {
     }
 
     /// Leaves the choice of the endpoint to kube-proxy, or adds the endpoints of other clusters after the local ones.
-    fn complete_local(&self, Backend { id, port, policy, spans_clusters, .. }: &mut Backend) {
+    fn complete_local(&self, Backend { id, port, policy, spans_clusters, .. }: &mut Backend, caller: Caller) {
         let local = &self.clusterset.trust.cluster;
         if let (Some(Balancing::Passthrough), Some(address), None) =
             (&policy.balancing, id.address, &id.subset)
+            && caller != Caller::Gateway
         {
             let identity = |endpoint: &Endpoint| match endpoint.via {
                 Via::Plain => None,

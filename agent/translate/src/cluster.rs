@@ -16,12 +16,14 @@ use federation_model::{AppProtocol, Namespace, PortName, ServiceId, ServicePort,
 use k8s_openapi::api::core::v1::Service;
 
 mod ambient;
+pub(crate) mod endpoints;
 pub mod machines;
 mod topology;
 
 use agent_exports::derive::{cluster_ip_ports, service_backends};
 use agent_exports::local::InvalidExport;
 pub use ambient::AmbientSettings;
+pub use endpoints::EndpointFilter;
 
 use crate::ingress::NamespaceLabels;
 
@@ -30,6 +32,8 @@ use crate::ingress::NamespaceLabels;
 pub struct MeshObjects {
     /// Services, also headless ones.
     pub services: BTreeMap<ServiceId, Arc<MeshService>>,
+    /// The Services from which an [`EndpointFilter`] has removed endpoints, with the first of these addresses.
+    pub ignored_endpoints: BTreeMap<ServiceId, IpAddr>,
     /// The labels of namespaces.
     pub namespaces: NamespaceLabels,
     /// The pods that accept mTLS: those with a sidecar, and ambient pods whose connections are redirected.

@@ -12,6 +12,7 @@ use agent_policy::{AuthorizationPolicy, ByNamespace, Client, DestinationRules, D
 
 use crate::Translator;
 use crate::cluster::MeshObjects;
+use crate::cluster::endpoints::ignored_endpoints_message;
 use crate::routing::destination_rules;
 use crate::security::shared::share_policies;
 
@@ -37,8 +38,14 @@ impl Translator {
         input: ExportInput<'_>,
     ) {
         let ExportInput { facts, objects, mesh, shared_policies } = input;
+        let mut workloads = Arc::default();
         if let Some(mesh) = mesh {
-            let workloads = self.workloads(objects, mesh, &facts.trust_domain);
+            workloads = self.workloads(objects, mesh, &facts.trust_domain);
+            for (id, first) in
+                mesh.ignored_endpoints.iter().filter(|(id, _)| objects.exports.contains_key(id))
+            {
+                warn(view.warnings.entry(id.clone()).or_default(), &ignored_endpoints_message(*first));
+            }
             lister.apply(view, &facts.trust_domain, &workloads);
             let rules = self
                 .export_rules
@@ -47,8 +54,19 @@ impl Translator {
         }
         share_policies(view, objects);
         let policies = self.security_policies(objects, shared_policies, &facts.trust_domain);
-        authorization::add_gateway_access(view, objects, &policies);
+        authorization::add_gateway_access(view, objects, &policies, &workloads);
     }
+}
+
+/// Adds a warning to those of an export, once.
+fn warn(warnings: &mut String, warning: &str) {
+    if warnings.contains(warning) {
+        return;
+    }
+    if !warnings.is_empty() {
+        warnings.push_str("; ");
+    }
+    warnings.push_str(warning);
 }
 
 /// Clients of other clusters that have no endpoint list name a subset in the SNI.

@@ -15,9 +15,12 @@ use agent_policy::Domain;
 use federation_model::{AppProtocol, ClusterId, ServiceId, TrustDomain};
 
 use self::peer_authentication::PeerPolicies;
-use crate::cluster::{MeshObjects, MeshPod, MeshPort};
+use crate::cluster::{MeshObjects, MeshPod, MeshPort, MeshService};
 
 pub(crate) use self::nodes::ambient_nodes;
+
+/// The default port of HTTP.
+const WEB_PORT: u16 = 80;
 
 /// The ports of local Services.
 pub(crate) type LocalPorts = BTreeMap<ServicePortId, PortEndpoints>;
@@ -86,6 +89,9 @@ fn add_service(workload: &mut Workload, id: &ServiceId, port: &MeshPort, target:
         return;
     }
     workload.port_services.entry(target).or_insert_with(|| id.clone());
+    if port.port.get() == WEB_PORT {
+        workload.web_ports.insert(target);
+    }
     let app = match port.app {
         AppProtocol::Undeclared => return,
         AppProtocol::Tcp => AppProtocol::Tcp,
@@ -97,33 +103,46 @@ fn add_service(workload: &mut Workload, id: &ServiceId, port: &MeshPort, target:
     }
 }
 
-/// Clients use mTLS for endpoints whose proxy accepts it, and accept only the identity of the endpoint's service account.
+/// The endpoints of all TCP ports, for sidecars and node proxies.
 pub(crate) fn local_ports(mesh: &MeshObjects, workloads: &Workloads, cluster: &ClusterId) -> LocalPorts {
     let mut ports = LocalPorts::new();
     for (id, service) in &mesh.services {
-        let host = Domain::Cluster.host(id);
-        for MeshPort { port, app, endpoints, zones, .. } in &service.ports {
-            let endpoint = |address: SocketAddr| {
-                let workload = workloads.at(address.ip()).cloned();
-                let identity = workload.as_ref().and_then(|pod| pod.mtls_identity(address.port())).cloned();
-                let endpoint =
-                    Endpoint::new(address, cluster.clone(), Via::sidecar(port.get(), &host, identity));
-                Endpoint { zone: zones.get(&address.ip()).cloned(), workload, ..endpoint }
-            };
+        for port in &service.ports {
             // All sidecars get the same endpoints, so kube-proxy selects those of the node. It needs the address of the Service.
-            let endpoints = match service.addresses.first() {
-                Some(address) if service.node_local => vec![endpoint(SocketAddr::new(*address, port.get()))],
-                _ => endpoints.iter().copied().map(endpoint).collect(),
-            };
-            let endpoints = PortEndpoints {
-                vip: service.addresses.clone(),
-                sticky: service.sticky,
-                ..PortEndpoints::new(*app, endpoints)
-            };
-            ports.insert(ServicePortId { service: id.clone(), port: *port }, endpoints);
+            let through = if service.node_local { service.addresses.first().copied() } else { None };
+            let endpoints = local_port(id, service, port, through, workloads, cluster);
+            ports.insert(ServicePortId { service: id.clone(), port: port.port }, endpoints);
         }
     }
     ports
+}
+
+/// Clients use mTLS for endpoints whose proxy accepts it, and accept only the identity of the endpoint's service account. The cluster IP
+/// `through` replaces the endpoints.
+pub(crate) fn local_port(
+    id: &ServiceId,
+    service: &MeshService,
+    MeshPort { port, app, endpoints, zones, .. }: &MeshPort,
+    through: Option<IpAddr>,
+    workloads: &Workloads,
+    cluster: &ClusterId,
+) -> PortEndpoints {
+    let host = Domain::Cluster.host(id);
+    let endpoint = |address: SocketAddr| {
+        let workload = workloads.at(address.ip()).cloned();
+        let identity = workload.as_ref().and_then(|pod| pod.mtls_identity(address.port())).cloned();
+        let endpoint = Endpoint::new(address, cluster.clone(), Via::sidecar(port.get(), &host, identity));
+        Endpoint { zone: zones.get(&address.ip()).cloned(), workload, ..endpoint }
+    };
+    let endpoints = match through {
+        Some(address) => vec![endpoint(SocketAddr::new(address, port.get()))],
+        None => endpoints.iter().copied().map(endpoint).collect(),
+    };
+    PortEndpoints {
+        vip: service.addresses.clone(),
+        sticky: service.sticky,
+        ..PortEndpoints::new(*app, endpoints)
+    }
 }
 
 /// The exports of single StatefulSet pods, by the address of the pod.

@@ -74,6 +74,10 @@ pub(crate) fn patch(original: &Resource, patches: &[&Patch]) -> Resource {
 fn matching<'a>(listener: &Resource, patches: &[&'a Patch]) -> Option<(Listener, Vec<&'a Patch>)> {
     let listener: Listener =
         listener.body.to_msg().ok().filter(|it: &Listener| !it.filter_chains.is_empty())?;
+    // The inbound listener has already applied the patches for its connections.
+    if listener.name == inbound::late_detection::NAME {
+        return None;
+    }
     let Address::SocketAddress(address) = listener.address.as_ref()?.address.as_ref()? else { return None };
     let own = context(&listener);
     let matches = |patch: &&Patch| {

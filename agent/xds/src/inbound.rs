@@ -5,9 +5,10 @@
 
 mod builder;
 mod chain;
+pub(crate) mod late_detection;
 mod selection;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use agent_data_plane::sidecars::PortSet;
@@ -44,15 +45,21 @@ pub(crate) const LISTENER: &str = "inbound";
 /// The port to which connections are redirected.
 const INBOUND_PORT: u16 = 15_006;
 
-/// The ports that require mTLS, the declared protocols, the ports that lead to other addresses, and whether the pod has IPv6.
-type ListenerInput = (PortSet, BTreeMap<u16, AppProtocol>, BTreeMap<u16, SocketAddr>, bool);
+/// The ports that require mTLS, the declared protocols, the ports with [`late_detection`], those that lead to other addresses, and whether
+/// the pod has IPv6.
+type ListenerInput = (PortSet, BTreeMap<u16, AppProtocol>, BTreeSet<u16>, BTreeMap<u16, SocketAddr>, bool);
 
 /// The listener. Its filter chains depend only on what must close their connections: the first moment at which
-/// all ports require mTLS. [`peers`] and [`security`] have the rules.
-fn listener((required, protocols, forwards, ipv6): &ListenerInput) -> lds::Listener {
+/// all ports require mTLS, and whether any port has late detection. [`peers`] and [`security`] have the rules.
+fn listener((required, protocols, late, forwards, ipv6): &ListenerInput) -> lds::Listener {
     let refused =
         lds::FilterChain { name: REFUSED.to_owned(), filters: vec![refuse()], ..lds::FilterChain::default() };
-    let chains = Chain::ALL.into_iter().filter(|chain| chain.is_mtls() || *required != PortSet::all());
+    let late_chains = if late.is_empty() { &[][..] } else { &Chain::LATE };
+    let chains = Chain::USUAL
+        .iter()
+        .chain(late_chains)
+        .copied()
+        .filter(|chain| chain.is_mtls() || *required != PortSet::all());
     let filter_chains = chains.map(|chain| filter_chain(chain, forwards)).chain([refused]).collect();
     lds::Listener {
         name: LISTENER.to_owned(),
@@ -65,7 +72,7 @@ fn listener((required, protocols, forwards, ipv6): &ListenerInput) -> lds::Liste
         ],
         listener_filters_timeout: Some(duration(DETECTION_TIME)),
         continue_on_listener_filters_timeout: true,
-        filter_chain_matcher: Some(selection::matcher(required, protocols)),
+        filter_chain_matcher: Some(selection::matcher(required, protocols, late)),
         filter_chains,
         traffic_direction: TrafficDirection::Inbound.into(),
         access_log: vec![security::plain_text_log()],
@@ -74,17 +81,18 @@ fn listener((required, protocols, forwards, ipv6): &ListenerInput) -> lds::Liste
 }
 
 fn filter_chain(chain: Chain, forwards: &BTreeMap<u16, SocketAddr>) -> lds::FilterChain {
-    let tcp_proxy = |stage| security::authorized_tcp_proxy(stage, forward_to(APPLICATION, false));
+    let cluster = if Chain::LATE.contains(&chain) { late_detection::NAME } else { APPLICATION };
+    let tcp_proxy = |stage| security::authorized_tcp_proxy(stage, forward_to(cluster, false));
     let mut filters = if chain.is_mtls() { peers::network_filters().into() } else { Vec::new() };
     filters.extend((!forwards.is_empty()).then(|| filter_state::address_by_port(forwards)));
     match chain {
         Chain::MtlsHttp | Chain::PlainHttp => {
             filters.push(http_proxy(APPLICATION, chain.is_mtls(), Some(peers::http_filter())))
         }
-        Chain::MtlsTcp => {
+        Chain::MtlsTcp | Chain::MtlsLate => {
             filters.extend([peers::tcp_gate()].into_iter().chain(tcp_proxy(Stage::Handshake)));
         }
-        Chain::PlainTcp => filters.extend(tcp_proxy(Stage::Accept)),
+        Chain::PlainTcp | Chain::PlainLate => filters.extend(tcp_proxy(Stage::Accept)),
     }
     lds::FilterChain {
         name: chain.name().to_owned(),

@@ -83,6 +83,12 @@ pub(crate) fn http_filters() -> impl Iterator<Item = hcm::HttpFilter> {
         .map(|(name, types)| http::discovered(name, types.iter().map(|type_url| type_url()).collect()))
 }
 
+/// Those that have no counterpart for TCP, for requests on a connection that the rules for TCP have allowed.
+pub(crate) fn token_and_limit_filters() -> impl Iterator<Item = hcm::HttpFilter> {
+    http_filters()
+        .filter(|filter| [JWT, LIMITS, GLOBAL_LIMITS, STRICT_LIMITS].contains(&filter.name.as_str()))
+}
+
 /// The name that an HTTP filter has in Istio and in Envoy's documentation.
 pub(crate) fn envoy_name(filter: &str) -> &str {
     match filter {

@@ -112,7 +112,11 @@ fn metadata(key: &str, value: &str) -> Metadata {
 /// Gives a listener the filter chains of all `versions`. New connections use those of the last one.
 pub(crate) fn instrument(listener: &Resource, versions: &[&Settings]) -> Resource {
     let decoded = Listener::decode(listener.body.value.as_slice()).ok();
-    let Some(mut listener) = decoded.filter(|listener| !listener.filter_chains.is_empty()) else {
+    // The inbound listener has already counted the connections of the late detection.
+    let counts = |listener: &Listener| {
+        !listener.filter_chains.is_empty() && listener.name != inbound::late_detection::NAME
+    };
+    let Some(mut listener) = decoded.filter(counts) else {
         return listener.clone();
     };
     selection::use_matcher(&mut listener);

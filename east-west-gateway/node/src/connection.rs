@@ -116,8 +116,9 @@ impl<'a> Connection<'a> {
         self.log([0, 0], Some(error));
     }
 
-    /// Forwards data until the connection ends or is forbidden. Both sides get a reset, unless both have closed properly.
-    pub(crate) async fn relay(&self, client: &mut Client, server: &mut Server) {
+    /// Forwards data until the connection ends or is forbidden. Both sides get a reset, unless both have closed properly. The server has
+    /// already received `sent_bytes`.
+    pub(crate) async fn relay(&self, client: &mut Client, server: &mut Server, sent_bytes: usize) {
         let (counted, bytes) = (self.count(|key| key), [0, 0].map(AtomicUsize::new));
         let call = self.traffic_key(true).map(|key| self.proxy.node.traffic.connected(key, self.started, 0));
         let moved = |direction, count| {
@@ -126,6 +127,9 @@ impl<'a> Connection<'a> {
             counted.iter().for_each(|counted| counted.moved(direction, count));
             call.iter().for_each(|call| call.moved(direction, count));
         };
+        if sent_bytes > 0 {
+            moved(Direction::ToServer, sent_bytes);
+        }
         let result = self.while_allowed(copy(client, server, moved)).await;
         if result.is_ok() {
             stream::close_client(client);
@@ -134,7 +138,11 @@ impl<'a> Connection<'a> {
         self.log(bytes.map(AtomicUsize::into_inner), result.err().as_deref());
     }
 
-    async fn while_allowed(&self, copy: impl Future<Output = io::Result<()>>) -> Result<(), String> {
+    /// Fails with the text for the access log, also when the connection becomes forbidden.
+    pub(crate) async fn while_allowed<T>(
+        &self,
+        copy: impl Future<Output = io::Result<T>>,
+    ) -> Result<T, String> {
         let (mut copy, mut changes) = (pin!(copy), self.proxy.pod.access.subscribe());
         let mut was_allowed = false;
         loop {
@@ -186,7 +194,7 @@ impl<'a> Connection<'a> {
         )
     }
 
-    fn log(&self, [bytes_received, bytes_sent]: [usize; 2], error: Option<&str>) {
+    pub(crate) fn log(&self, [bytes_received, bytes_sent]: [usize; 2], error: Option<&str>) {
         if self.proxy.node.settings.access_log {
             tracing::info!(
                 target: "access",

@@ -54,6 +54,13 @@ impl Handshake {
             _ => Hop::NotHttp,
         }
     }
+
+    /// Whether a connection that goes to the application can still turn out to be HTTP for the waypoint.
+    pub(crate) fn needs_late_detection(&self, member: &Member, port: u16) -> bool {
+        matches!(self.content, Content::Unknown)
+            && self.hop(member, port) == Hop::NotHttp
+            && member.waypoint.as_ref().is_some_and(|waypoint| waypoint.is_http(port).is_none())
+    }
 }
 
 /// Terminates the mTLS of a peer. It recognizes HTTP as a sidecar does.

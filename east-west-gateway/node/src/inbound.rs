@@ -8,14 +8,16 @@ use agent_inject::ambient::rules::TO_APPLICATION;
 use east_west_gateway_data_path::dial::FirstData;
 use east_west_gateway_route::{RefusalReason, sni};
 use federation_kit::exit::chain;
+use tokio::io::AsyncWriteExt;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_util::either::Either;
 
 use crate::connection::{Accepted, Connection, NO_TIMEOUT, PodProxy};
 use crate::handshake::{self, HANDSHAKE_TIMEOUT, Handshake};
+use crate::late_detection::{self, Detected};
 use crate::session::{self, SEND_BUFFER, SESSION_ALPN};
-use crate::stream::{Client, Server, TlsClient, plain};
+use crate::stream::{Client, Server, TlsClient, close_server, plain};
 use crate::waypoint;
 
 /// The beginning of a connection, or of the session that carries it.
@@ -68,10 +70,50 @@ async fn serve_session(origin: &Arc<Origin>, mut client: TlsClient, permits: &Ar
 
 async fn serve_connection(origin: &Origin, member: Arc<Member>, mut client: Client) {
     let mut connection = Connection::new(&origin.proxy, origin.source, origin.destination);
-    let server = Box::pin(connect(origin, member, &mut connection, &mut client)).await;
-    if let Some(mut server) = server {
-        connection.relay(&mut client, &mut server).await;
+    let needs_detection = origin.handshake.needs_late_detection(&member, origin.destination.port());
+    let Some(mut server) = Box::pin(connect(origin, member, &mut connection, &mut client)).await else {
+        return;
+    };
+    let mut sent_bytes = 0;
+    if needs_detection {
+        let Some(sent) = Box::pin(divert_http(origin, &mut connection, &mut client, &mut server)).await
+        else {
+            return;
+        };
+        sent_bytes = sent;
     }
+    connection.relay(&mut client, &mut server, sent_bytes).await;
+}
+
+/// Replaces the application by the waypoint if the client sends HTTP. Returns how many bytes `server` has received. Reports its failures.
+async fn divert_http(
+    origin: &Origin,
+    connection: &mut Connection<'_>,
+    client: &mut Client,
+    server: &mut Server,
+) -> Option<usize> {
+    let Either::Left(Either::Left(application)) = server else { return Some(0) };
+    let detected = connection.while_allowed(late_detection::detect(client, application.get_mut())).await;
+    let (received, is_partly_sent) =
+        match detected.inspect_err(|error| connection.log([0, 0], Some(error))).ok()? {
+            Detected::Other { bytes } => return Some(bytes),
+            Detected::Http { received, is_partly_sent } => (received, is_partly_sent),
+        };
+    // Without a reset, a server can take the beginning of a line for a request.
+    if !is_partly_sent {
+        close_server(server);
+    }
+    connection.inbound.as_mut()?.hop = Hop::ToWaypoint;
+    let connected =
+        waypoint::connect(&origin.proxy, connection, connection.inbound.as_ref()?, origin.source.port())
+            .await;
+    *server = connected.inspect_err(|error| connection.fail(RefusalReason::Unreachable, error)).ok()?;
+    let send = async {
+        server.write_all(&received).await?;
+        server.flush().await
+    };
+    connection.while_allowed(send).await.inspect_err(|error| connection.log([0, 0], Some(error))).ok()?;
+    Some(received.len())
 }
 
 /// Authorizes the client, and connects to the application or the waypoint. Reports its failures.

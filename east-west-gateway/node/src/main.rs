@@ -1,7 +1,7 @@
 //! `isthmus-node`: the proxy for the ambient pods of one node. It has listeners and a certificate for each of them.
 //!
 //! Reading order: `app` → `agent` (configuration and certificates) → `reconciler` → `sandbox` (rules and listeners of a pod) → `outbound` →
-//! `session` → `inbound` → `connection` → `traffic`. `ownership` coordinates two processes during an upgrade.
+//! `session` → `inbound` → `late_detection` → `connection` → `traffic`. `ownership` coordinates two processes during an upgrade.
 //! On a virtual machine, `machine` replaces the reconciler. The tests are in `agent/agent/tests/it/ambient` and
 //! `multi-cluster-e2e/pods/ambient`.
 
@@ -12,6 +12,7 @@ mod config;
 mod connection;
 mod handshake;
 mod inbound;
+mod late_detection;
 mod listener;
 mod machine;
 mod outbound;

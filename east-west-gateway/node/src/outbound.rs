@@ -62,7 +62,7 @@ pub(crate) async fn serve(proxy: Arc<PodProxy>, accepted: Accepted) {
     match connected {
         Ok((mut server, peer)) => {
             connection.peer = peer;
-            connection.relay(&mut Either::Left(PrefixedIo::new(buffered, stream)), &mut server).await;
+            connection.relay(&mut Either::Left(PrefixedIo::new(buffered, stream)), &mut server, 0).await;
         }
         Err(Some(error)) => connection.fail(RefusalReason::Unreachable, &chain(&error).to_string()),
         Err(None) => connection.fail(RefusalReason::NoEndpoint, "the service has no ready endpoint"),

@@ -98,9 +98,11 @@ def test_sidecar_follows_topology_hints_as_kube_proxy_does() -> None:
 
     ports = [{"name": "http", "port": HTTP}]
     first, second = (pod_field(namespace, "server", "metadata.name") for namespace in (PLAIN, MESHED))
+    referrers = {"from": [{"group": "", "kind": "Service", "namespace": MESHED}]}
+    grant = resource("ReferenceGrant", "zoned", PLAIN, to=[{"group": "", "kind": "Pod"}], **referrers)
     kubectl("label", "nodes", "--all", "--overwrite", "topology.kubernetes.io/zone=a")
     try:
-        with applied(resource("Service", "zoned", ports=ports, trafficDistribution="PreferClose"), endpoints("ab")):
+        with applied(grant, resource("Service", "zoned", ports=ports, trafficDistribution="PreferClose"), endpoints("ab")):
             for zones, expected in (("ab", [first]), ("ba", [second]), ("bc", sorted([first, second]))):
                 apply(endpoints(zones))
                 wait_for(lambda: [caller.call("pods", host("zoned")) for caller in (LOCAL_PLAIN, LOCAL)], [expected] * 2)

@@ -35,7 +35,7 @@ VERSIONS = {
     "networking.istio.io/v1": ["DestinationRule", "ServiceEntry", "Sidecar", "VirtualService", "WorkloadGroup"],
     "isthmus.dev/v1alpha1": ["RateLimitPolicy"],
     "telemetry.istio.io/v1": ["Telemetry"],
-    "gateway.networking.k8s.io/v1": ["Gateway", "HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute"],
+    "gateway.networking.k8s.io/v1": ["Gateway", "HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute", "ReferenceGrant"],
 }
 # The label of the servers and ingress gateways, by which policies select them.
 TARGET = {"role": "target"}

@@ -7,6 +7,7 @@ mod authorizer;
 mod evaluator;
 mod gateway;
 pub mod greeting;
+mod late_detection;
 mod limits;
 mod matrix;
 mod standalone;

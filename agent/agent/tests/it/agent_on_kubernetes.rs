@@ -166,3 +166,41 @@ async fn gateway_of_istio_gets_envoys() {
     eventually(DEADLINE, is_created).await.unwrap();
     agent.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn export_loses_an_endpoint_when_a_pod_of_another_namespace_gets_its_address() {
+    const PODS: &str = "/api/v1/pods";
+    let federation = Federation::new();
+    let server = federation.start(1).await;
+    let root = tempfile::tempdir().unwrap();
+    write_token(&root.path().join("token"), &federation, "east");
+    let api = FakeApi::start().await;
+    api.kubeconfig(root.path());
+    api.set(|shared| shared.served.extend([PODS]));
+    api.export("echo");
+    create_gateways(&api, &["10.0.1.5"]);
+    let sidecars = "sidecars = { proxy_image = 'envoy', webhook = '127.0.0.1:0' }";
+    let agent = RunningAgent::start(config_with(root.path(), &server, sidecars)).await.unwrap();
+    let has_ready = async |count| {
+        let is_published = async || {
+            let catalog = federation.catalog.borrow();
+            catalog
+                .items
+                .values()
+                .any(|(_, item)| matches!(item, Item::Export(export) if export.ready() == count))
+        };
+        eventually(DEADLINE, is_published).await.unwrap();
+    };
+    has_ready(1).await;
+
+    let status = json!({"podIPs": [{"ip": "10.0.0.1"}]});
+    api.put(PODS, json!({"metadata": {"namespace": "shop", "name": "db"}, "status": status}));
+    has_ready(0).await;
+    let is_reported = |page: &Value| {
+        let mut problems = page["source"]["problems"].as_array().unwrap().iter();
+        problems
+            .any(|problem| problem["reason"] == "address_in_use" && problem["object"] == "Service demo/echo")
+    };
+    agent.wait_status("the finding", is_reported).await;
+    agent.stop().await;
+}

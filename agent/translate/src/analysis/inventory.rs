@@ -13,7 +13,7 @@ use federation_model::{Namespace, ServiceId, TrustDomain};
 use super::AnalysisFinding;
 use crate::backends::client_tls::SecretErrors;
 use crate::catalog::catalog;
-use crate::cluster::{MeshObjects, MeshPod};
+use crate::cluster::{EndpointFilter, MeshObjects, MeshPod};
 use crate::routing::quota::Admission;
 use crate::routing::routing;
 use crate::{MeshSettings, Translation};
@@ -42,6 +42,8 @@ pub struct Inventory {
     pub(super) secret_errors: SecretErrors,
     /// The resources and the parts of ServiceEntries that proxies do not get.
     pub(super) left_out: Vec<AnalysisFinding>,
+    /// See [`MeshObjects::ignored_endpoints`].
+    pub(super) ignored_endpoints: BTreeMap<ServiceId, IpAddr>,
 }
 
 impl Inventory {
@@ -70,7 +72,10 @@ impl Inventory {
         let (resources, left_out) = Admission::default().admit(objects, &known, &imports, settings);
         let catalog = Arc::new(catalog(&known, &imports, &routing(&resources, settings), settings));
         let inventory = match mesh {
-            Some(mesh) => Self::with_pods(catalog, mesh),
+            Some(mesh) => {
+                let filter = EndpointFilter::new(mesh, [], &objects.reference_grants, &settings.root);
+                Self::with_pods(catalog, &filter.filter_services())
+            }
             None => Self { catalog, ..Self::default() },
         };
         Self { left_out, ..inventory }
@@ -99,6 +104,7 @@ impl Inventory {
         Self {
             catalog,
             endpoints: endpoints.collect(),
+            ignored_endpoints: mesh.ignored_endpoints.clone(),
             ambient: mesh.ambient.values().map(selectable).collect(),
             pods: Some(pods().map(selectable).collect()),
             accounts: Some(pods().map(|pod| (pod.namespace.clone(), pod.service_account.clone())).collect()),

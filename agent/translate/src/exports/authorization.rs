@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use agent_data_plane::client_rules::{ClientCondition, ClientRule, ClientRules};
 use agent_exports::local::{LocalExport, LocalView};
+use agent_ir::Workloads;
 use agent_objects::LocalObjects;
 use agent_policy::{
     Attribute, AuthorizationPolicy, AuthorizationRule, Condition, PolicyAction, SecurityPolicies, Selection,
@@ -22,7 +23,14 @@ use crate::security::shared::{export_label, selector};
 
 /// Adds authorization rules to exports, and warns about rules that the gateways must check but cannot. Exports with sidecars need the
 /// rules too: the gateway terminates mTLS for a client that opens a session with it.
-pub(super) fn add_gateway_access(view: &mut LocalView, objects: &LocalObjects, policies: &SecurityPolicies) {
+///
+/// A pod of another namespace adds the policies of that namespace. A virtual machine does not: any namespace can register its address.
+pub(super) fn add_gateway_access(
+    view: &mut LocalView,
+    objects: &LocalObjects,
+    policies: &SecurityPolicies,
+    workloads: &Workloads,
+) {
     if policies.rules.is_empty() && policies.shared.is_empty() {
         return;
     }
@@ -34,7 +42,23 @@ pub(super) fn add_gateway_access(view: &mut LocalView, objects: &LocalObjects, p
         labels.extend([export_label(&own.source)]);
         let local = candidates(policies.in_scope(&policies.rules, &id.namespace), &labels);
         let shared = candidates(policies.shared_in(&id.namespace), &labels);
-        if local.is_empty() && shared.is_empty() {
+        let mut groups = vec![local, shared];
+        let pods = own
+            .backends
+            .iter()
+            .chain(&own.udp_backends)
+            .filter_map(|backend| workloads.at(backend.address.ip()));
+        let foreign: BTreeSet<_> = pods
+            .filter(|pod| pod.namespace != id.namespace && !pod.is_machine())
+            .map(|pod| (&pod.namespace, &pod.labels))
+            .collect();
+        for (namespace, labels) in foreign {
+            let mut of_pod = candidates(policies.in_scope(&policies.rules, namespace), labels);
+            // All labels of the pod are known.
+            of_pod.retain(|candidate| candidate.is_certain);
+            groups.extend([of_pod, candidates(policies.shared_in(namespace), labels)]);
+        }
+        if groups.iter().all(Vec::is_empty) {
             continue;
         }
         let mut unchecked = BTreeSet::new();
@@ -43,10 +67,13 @@ pub(super) fn add_gateway_access(view: &mut LocalView, objects: &LocalObjects, p
             let of_port = backends.filter(|backend| backend.port == number);
             let ports = of_port.map(|backend| backend.address.port()).collect();
             let mut gateway = Gateway { ports, unchecked: &mut unchecked };
-            // Both must allow a client.
-            let [local, shared] = [&local, &shared].map(|candidates| gateway.rules(candidates));
-            let deny = [local.deny, shared.deny].concat();
-            (number, ClientRules { deny, allow: [local.allow, shared.allow].concat() })
+            // Each group must allow a client.
+            let mut all = ClientRules::default();
+            for ClientRules { deny, allow } in groups.iter().map(|candidates| gateway.rules(candidates)) {
+                all.deny.extend(deny);
+                all.allow.extend(allow);
+            }
+            (number, all)
         });
         let clients: BTreeMap<NonZeroU16, ClientRules> = clients.collect();
         *own = Arc::new(LocalExport { clients, ..own.as_ref().clone() });
@@ -55,14 +82,7 @@ pub(super) fn add_gateway_access(view: &mut LocalView, objects: &LocalObjects, p
             let warning = format!(
                 "east-west gateways deny clients of other clusters because of AuthorizationPolicies that only a sidecar can check: {names}"
             );
-            let warnings = view.warnings.entry(own.source.clone()).or_default();
-            if warnings.contains(&warning) {
-                continue;
-            }
-            if !warnings.is_empty() {
-                warnings.push_str("; ");
-            }
-            warnings.push_str(&warning);
+            super::warn(view.warnings.entry(own.source.clone()).or_default(), &warning);
         }
     }
 }

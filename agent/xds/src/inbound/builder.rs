@@ -2,16 +2,21 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use agent_data_plane::sidecars::PortSet;
 use agent_ir::memo::Cache;
 use agent_ir::{ClientView, Workload};
 
-use super::{LISTENER, ListenerInput, listener};
+use super::{LISTENER, ListenerInput, late_detection, listener};
 use crate::node::NodeMeta;
 use crate::outbound::capture;
 use crate::resource::{Resource, ResourceSet, ResourceType, Snapshot};
+
+static LATE_LISTENER: LazyLock<ResourceSet> =
+    LazyLock::new(|| [(late_detection::NAME.to_owned(), Resource::new(&late_detection::listener()))].into());
+static LATE_CLUSTER: LazyLock<ResourceSet> =
+    LazyLock::new(|| [(late_detection::NAME.to_owned(), Resource::new(&late_detection::cluster()))].into());
 
 /// The listeners that pods have needed so far.
 #[derive(Debug, Default)]
@@ -44,7 +49,12 @@ impl InboundBuilder {
                     .offer([(cluster.name.clone(), Resource::new(&cluster))].into());
             }
         }
-        let key = (mtls_required, protocols, forwards, ipv6);
+        let late = pod.map(|pod| late_detection::ports(pod, &protocols)).unwrap_or_default();
+        if !late.is_empty() {
+            snapshot.add(ResourceType::Listener, LATE_LISTENER.clone());
+            snapshot.add(ResourceType::Cluster, LATE_CLUSTER.clone());
+        }
+        let key = (mtls_required, protocols, late, forwards, ipv6);
         let listener =
             self.0.get((), key, |input| [(LISTENER.to_owned(), Resource::new(&listener(input)))].into());
         snapshot.add(ResourceType::Listener, ResourceSet::clone(&listener));

@@ -7,10 +7,15 @@ pub(super) enum Chain {
     MtlsTcp,
     PlainHttp,
     PlainTcp,
+    /// Like `MtlsTcp`, followed by [`super::late_detection`].
+    MtlsLate,
+    /// The same for `PlainTcp`.
+    PlainLate,
 }
 
 impl Chain {
-    pub(super) const ALL: [Self; 4] = [Self::MtlsHttp, Self::MtlsTcp, Self::PlainHttp, Self::PlainTcp];
+    pub(super) const USUAL: [Self; 4] = [Self::MtlsHttp, Self::MtlsTcp, Self::PlainHttp, Self::PlainTcp];
+    pub(super) const LATE: [Self; 2] = [Self::MtlsLate, Self::PlainLate];
 
     pub(super) fn name(self) -> &'static str {
         match self {
@@ -18,10 +23,12 @@ impl Chain {
             Self::MtlsTcp => "mtls_tcp",
             Self::PlainHttp => "plain_http",
             Self::PlainTcp => "plain_tcp",
+            Self::MtlsLate => "mtls_late",
+            Self::PlainLate => "plain_late",
         }
     }
 
     pub(super) fn is_mtls(self) -> bool {
-        matches!(self, Self::MtlsHttp | Self::MtlsTcp)
+        matches!(self, Self::MtlsHttp | Self::MtlsTcp | Self::MtlsLate)
     }
 }

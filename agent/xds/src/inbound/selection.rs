@@ -18,41 +18,63 @@ use crate::common::matcher::{HTTP_DETECTED, OnMatch, by_protocol, chain, exact, 
 /// The first ALPN protocol of peers that send HTTP.
 const HTTP_OFFERED: [&str; 3] = ["h2", "http/1.1", HTTP_ALPN];
 
-pub(super) fn matcher(required: &PortSet, protocols: &BTreeMap<u16, AppProtocol>) -> Matcher {
-    let ports: BTreeSet<u16> = protocols.keys().chain(&required.exceptions).copied().collect();
-    let by_port = |select: fn(AppProtocol, bool) -> OnMatch| {
-        let others = select(AppProtocol::Undeclared, required.by_default);
+/// What decides about the connections to a port.
+#[derive(Clone, Copy)]
+struct Port {
+    app: AppProtocol,
+    requires_mtls: bool,
+    has_late_detection: bool,
+}
+
+pub(super) fn matcher(
+    required: &PortSet,
+    protocols: &BTreeMap<u16, AppProtocol>,
+    late: &BTreeSet<u16>,
+) -> Matcher {
+    let ports: BTreeSet<u16> = protocols.keys().chain(&required.exceptions).chain(late).copied().collect();
+    let by_port = |select: fn(Port) -> OnMatch| {
+        let others = select(Port {
+            app: AppProtocol::Undeclared,
+            requires_mtls: required.by_default,
+            has_late_detection: false,
+        });
         if ports.is_empty() {
             return others;
         }
-        let port = |port: &u16| {
-            let app = protocols.get(port).copied().unwrap_or(AppProtocol::Undeclared);
-            (port.to_string(), select(app, required.contains(*port)))
+        let port = |number: &u16| {
+            let port = Port {
+                app: protocols.get(number).copied().unwrap_or(AppProtocol::Undeclared),
+                requires_mtls: required.contains(*number),
+                has_late_detection: late.contains(number),
+            };
+            (number.to_string(), select(port))
         };
         nested(tree(&DestinationPortInput {}, exact(ports.iter().map(port)), Some(others)))
     };
-    let peers = prefixes([(SNI_PREFIX.to_owned(), by_port(|app, _| with_mtls(app)))]);
+    let peers = prefixes([(SNI_PREFIX.to_owned(), by_port(with_mtls))]);
     tree(&ServerNameInput {}, peers, Some(by_port(without_mtls)))
 }
 
-fn with_mtls(app: AppProtocol) -> OnMatch {
-    let [http, tcp] = [Chain::MtlsHttp, Chain::MtlsTcp].map(Chain::name).map(chain);
+fn with_mtls(Port { app, has_late_detection, .. }: Port) -> OnMatch {
+    let [http, tcp, late] = [Chain::MtlsHttp, Chain::MtlsTcp, Chain::MtlsLate].map(Chain::name).map(chain);
     match app {
         AppProtocol::Http | AppProtocol::Http2 => http,
         AppProtocol::Tcp => tcp,
         AppProtocol::Undeclared => {
             let offered = HTTP_OFFERED.map(|protocol| (format!("'{protocol}'"), http.clone()));
-            nested(tree(&ApplicationProtocolInput {}, prefixes(offered), Some(tcp)))
+            let others = if has_late_detection { late } else { tcp };
+            nested(tree(&ApplicationProtocolInput {}, prefixes(offered), Some(others)))
         }
     }
 }
 
-fn without_mtls(app: AppProtocol, requires_mtls: bool) -> OnMatch {
-    let [http, tcp] = [Chain::PlainHttp, Chain::PlainTcp].map(Chain::name).map(chain);
+fn without_mtls(Port { app, requires_mtls, has_late_detection }: Port) -> OnMatch {
+    let [http, tcp, late] = [Chain::PlainHttp, Chain::PlainTcp, Chain::PlainLate].map(Chain::name).map(chain);
     let plaintext = match app {
         _ if requires_mtls => return chain(REFUSED),
         AppProtocol::Tcp => return tcp,
         AppProtocol::Http | AppProtocol::Http2 => http,
+        AppProtocol::Undeclared if has_late_detection => nested(by_protocol(&HTTP_DETECTED, http, late)),
         AppProtocol::Undeclared => nested(by_protocol(&HTTP_DETECTED, http, tcp.clone())),
     };
     // The application terminates its own TLS.

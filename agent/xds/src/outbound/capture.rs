@@ -60,7 +60,7 @@ pub(crate) const MAX_RESPONSE: u32 = 64 * 1024;
 const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Ports on which the server speaks first: FTP, SSH, SMTP, POP3, IMAP, MySQL, NATS. The list is fixed, because Envoy replaces
 /// the listener if it changes, and closes all connections of the old one.
-const SERVER_FIRST: [u16; 9] = [21, 22, 25, 110, 143, 587, 3306, 4222, 33060];
+pub(crate) const SERVER_FIRST: [u16; 9] = [21, 22, 25, 110, 143, 587, 3306, 4222, 33060];
 
 /// The listener for connections of the application. `ports` are the services of the mesh, and `pods` the ranges of its
 /// pods.

@@ -116,12 +116,17 @@ pub(crate) fn to_cluster(name: &str) -> lds::Filter {
     filter("envoy.filters.network.tcp_proxy", &proxy)
 }
 
-/// The cluster with the listener for TLS. The PROXY protocol tells it the original destination.
+/// The cluster with the listener for TLS.
 pub(crate) fn tls_cluster() -> Cluster {
+    proxy_protocol_cluster(TLS, TLS_ADDRESS)
+}
+
+/// A cluster with another listener of this Envoy. The PROXY protocol tells it the original destination.
+pub(crate) fn proxy_protocol_cluster(name: &str, listener: SocketAddr) -> Cluster {
     let transport = ProxyProtocolUpstreamTransport {
         config: Some(ProxyProtocolConfig { version: Version::V2.into() }),
         transport_socket: Some(tls::plain()),
     };
     let socket = tls::socket("envoy.transport_sockets.upstream_proxy_protocol", &transport);
-    Cluster { transport_socket: Some(socket), ..cluster::single_endpoint(TLS.to_owned(), TLS_ADDRESS) }
+    Cluster { transport_socket: Some(socket), ..cluster::single_endpoint(name.to_owned(), listener) }
 }

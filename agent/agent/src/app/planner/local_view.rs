@@ -52,7 +52,8 @@ impl LocalViewCache {
             mesh.refresh(&source.objects, is_source_new, federation, &self.facts.cluster)
         });
         if is_source_new || is_mesh_new {
-            let mut view = self.builder.build(&source.objects, now);
+            let exportable = mesh.as_ref().map(|mesh| mesh.exportable(&source.objects, federation));
+            let mut view = self.builder.build(exportable.as_deref().unwrap_or(&source.objects), now);
             match mesh {
                 Some(mesh) => mesh.complete_exports(
                     &mut view,

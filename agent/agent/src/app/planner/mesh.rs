@@ -1,5 +1,6 @@
 //! The planner's steps for the mesh: it adds endpoints, subsets and policies to the exports, and publishes the IR.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -7,19 +8,22 @@ use agent_exports::listing::EndpointLister;
 use agent_exports::{ClusterFacts, LocalView, listing};
 use agent_ir::memo::Memo;
 use agent_objects::source_state::SourceState;
-use agent_objects::{LocalObjects, Table};
+use agent_objects::{LocalObjects, ReferenceGrant, Table};
 use agent_policy::{AuthorizationPolicy, ByNamespace, WorkloadEntry};
-use agent_translate::cluster::MeshObjects;
+use agent_translate::cluster::{EndpointFilter, MeshObjects};
 use agent_translate::ingress::contents::Contents;
 use agent_translate::{ExportInput, Input, MeshSettings, Translation, Translator};
 use agent_xds::MeshSender;
 use agent_xds::config::PublishedIr;
-use federation_model::{ClusterId, FederationView};
+use federation_model::{ClusterId, FederationView, ServiceId, SharedMap, Vip};
 use tokio::sync::watch;
 
 use crate::app::ingress::{EnvoyStates, IngressInputs};
 use crate::app::mesh::MeshChannels;
 use crate::jwks::{self, JwksByUrl};
+
+/// What decides about the endpoints of Services.
+type EndpointInput = (Arc<MeshObjects>, SharedMap<ServiceId, Vip>, Table<ReferenceGrant>);
 
 #[derive(Debug)]
 pub(in crate::app) struct MeshPlanner {
@@ -27,6 +31,8 @@ pub(in crate::app) struct MeshPlanner {
     translator: Translator,
     /// Services and pods; `None` until they are listed.
     objects: Option<Arc<MeshObjects>>,
+    /// Without the endpoints of other namespaces. Only on Kubernetes, because files have one author.
+    filtered: Memo<EndpointInput, MeshObjects>,
     with_ambient: Memo<(Arc<MeshObjects>, Table<WorkloadEntry>), MeshObjects>,
     /// Their source on Kubernetes.
     watched: Option<watch::Receiver<Option<Arc<MeshObjects>>>>,
@@ -49,6 +55,7 @@ impl MeshPlanner {
             settings: settings.clone(),
             translator: Translator::new(settings.clone()),
             objects: None,
+            filtered: Memo::default(),
             with_ambient: Memo::default(),
             watched,
             shared_policies: ByNamespace::new(),
@@ -96,7 +103,13 @@ impl MeshPlanner {
     ) -> bool {
         let objects = match &mut self.watched {
             Some(watched) => {
-                let objects = watched.borrow_and_update().clone();
+                let objects = watched.borrow_and_update().clone().map(|objects| {
+                    let input = (objects, view.vips.clone(), source.reference_grants.clone());
+                    self.filtered.get(input, |(objects, vips, grants)| {
+                        EndpointFilter::new(objects, vips.iter(), grants, &self.settings.root)
+                            .filter_services()
+                    })
+                });
                 objects.map(|objects| match &self.settings.ambient {
                     Some(ambient) => self
                         .with_ambient
@@ -114,6 +127,21 @@ impl MeshPlanner {
         let has_changed = objects != self.objects || shared != self.shared_policies;
         (self.objects, self.shared_policies) = (objects, shared);
         has_changed
+    }
+
+    /// The objects from which exports are derived: without the endpoints of other namespaces, once the pods are known.
+    pub(super) fn exportable<'a>(
+        &self,
+        source: &'a LocalObjects,
+        view: &FederationView,
+    ) -> Cow<'a, LocalObjects> {
+        match self.filtered.last() {
+            Some(mesh) if !source.slices.is_empty() => {
+                EndpointFilter::new(mesh, view.vips.iter(), &source.reference_grants, &self.settings.root)
+                    .filter_slices(source)
+            }
+            _ => Cow::Borrowed(source),
+        }
     }
 
     pub(super) fn complete_exports(

@@ -20,3 +20,10 @@ metadata: {name: db, namespace: demo}
 spec:
   hosts: [db]
   tcp: [{route: [{destination: {host: db}, weight: 75}, {destination: {host: replica}, weight: 25}]}]
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: ReferenceGrant
+metadata: {name: replica, namespace: shop}
+spec:
+  from: [{group: "", kind: Service, namespace: demo}]
+  to: [{group: "", kind: Pod}]

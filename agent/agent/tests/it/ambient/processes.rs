@@ -2,6 +2,7 @@
 //! the binaries of `make programs`. The API server and its token review are fakes, and the pods are bare processes.
 
 mod host;
+mod late_detection;
 mod machine;
 mod node_proxy;
 
@@ -47,6 +48,7 @@ struct Mesh {
     /// The node proxies of `web` and of `db`.
     proxies: Vec<Child>,
     cluster: Cluster,
+    ca: Ca,
     federation: Clusterset,
     agent: TlsServer,
     api: FakeApi,
@@ -68,9 +70,10 @@ impl Mesh {
             agent: start_with_nodes(&ca, parse(AGENT), Some(conditions), Some(parse(AGENT_FOR_MACHINES)))
                 .await,
             api,
+            ca,
             directory,
         };
-        mesh.write("ca.pem", &bundle_to_pem(&ca.bundle()));
+        mesh.write("ca.pem", &bundle_to_pem(&mesh.ca.bundle()));
         mesh.apply([]);
         mesh.proxies = vec![mesh.start_proxy("a"), mesh.start_proxy("b")];
         mesh.db.wait_until_it_reaches(WEB_SERVICE).await;

@@ -1,13 +1,16 @@
 //! What node proxies accept from waypoints, and when clients use them.
 
 use agent_ambient::{Hop, Inbound};
+use agent_objects::source_state::Reason;
+use agent_translate::analysis::{Analyzer, Inventory};
 use federation_model::testing::parse;
 use serde_json::{Value, json};
 
 use super::{Cluster, WEB, policy};
-use crate::support::resources::{resource, service};
+use crate::support::config;
+use crate::support::resources::{Resources, resource, service, settings};
 
-const ENVOY: &str = "10.0.0.9:15008";
+pub(super) const ENVOY: &str = "10.0.0.9:15008";
 
 /// Only `web` uses the waypoint.
 pub(super) fn cluster(resources: Vec<Value>) -> Cluster {
@@ -73,4 +76,27 @@ fn clients_use_a_waypoint_only_if_it_serves_all_endpoints() {
     assert_eq!(target("grpc", &[parse(WEB), parse("10.0.0.2:8080")]), None);
     assert_eq!(target("grpc", &[]), None);
     assert_eq!(target("tcp", &[parse(WEB)]), None);
+}
+
+#[test]
+fn analysis_warns_about_a_waypoint_and_http_policies_on_an_undeclared_port() {
+    let findings = |protocol| {
+        let policies = vec![
+            policy("DENY", json!({"to": [{"operation": {"paths": ["/admin"]}}]})),
+            resource("RequestAuthentication", "all", json!({})),
+            resource("RateLimitPolicy", "all", json!({"limits": [{"requests": 10}]})),
+        ];
+        let cluster =
+            cluster([service("web", "10.96.0.1", (protocol, 80), &[parse(WEB)]), policies].concat());
+        let (objects, translation) =
+            (Resources::decode(&cluster.resources).objects, cluster.translation(config([])));
+        let all = Analyzer::new(settings()).update(&objects, Inventory::new(&translation)).unwrap();
+        let undeclared = all.into_iter().filter(|finding| finding.reason == Reason::UndeclaredProtocol);
+        undeclared.map(|finding| finding.kind.kind).collect::<Vec<_>>()
+    };
+    assert_eq!(
+        findings("web"),
+        ["Service", "AuthorizationPolicy", "RequestAuthentication", "RateLimitPolicy"]
+    );
+    assert!(findings("http").is_empty() && findings("tcp").is_empty());
 }

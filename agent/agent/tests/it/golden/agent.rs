@@ -13,7 +13,7 @@ use agent_inject::ambient::MODE_LABEL;
 use agent_ir::PodNetwork;
 use agent_policy::telemetry::Provider;
 use agent_policy::{Authorizer, AuthorizerProtocol, Semantics};
-use agent_translate::cluster::AmbientSettings;
+use agent_translate::cluster::{AmbientSettings, EndpointFilter};
 use agent_translate::{ExportInput, MeshSettings, Translation, Translator};
 use federation_model::bundle::CaCertificate;
 use federation_model::testing::{self, parse};
@@ -168,7 +168,7 @@ pub(super) fn decode(resources: &[Value], cluster: &str) -> Resources {
         resource["kind"] != "Settings" && named.unwrap_or_else(|| "east".into()) == cluster
     });
     let mut all = Resources::decode(&resources);
-    all.objects.namespaces.extend(["demo", "shop"].map(parse));
+    all.objects.namespaces.extend(["demo", "shop", "team"].map(parse));
     all.mesh.zones = ["a", "b"].map(|node| (node.into(), Arc::new(parse(&format!("zone-{node}"))))).into();
     let without_sidecar = all.mesh.pods.extract_if(.., |_, pod| {
         pod.labels.contains_key(MODE_LABEL) || pod.service_account == "isthmus-node"
@@ -179,6 +179,9 @@ pub(super) fn decode(resources: &[Value], cluster: &str) -> Resources {
         Arc::make_mut(&mut pod).network = Some(network.into());
         all.mesh.pods_without_sidecar.insert(key, pod);
     }
+    let (grants, root) = (all.objects.reference_grants.clone(), settings().root);
+    let filter = EndpointFilter::new(&all.mesh, [], &grants, &root);
+    (all.objects, all.mesh) = (filter.filter_slices(&all.objects).into_owned(), filter.filter_services());
     let ambient =
         AmbientSettings { system: parse("isthmus-system"), reads_istio_label: false, has_machines: true };
     all.mesh = ambient.enroll(&all.mesh, &all.objects.workload_entries);

@@ -40,7 +40,12 @@ fn access(specs: &[Value], protocol: Protocol) -> ([bool; 3], Option<String>) {
     };
     let id: ServiceId = "demo/web".parse().unwrap();
     let mut view = LocalView { exports: [(id.clone(), Arc::new(own))].into(), ..LocalView::default() };
-    add_gateway_access(&mut view, &objects, &security_policies(&objects, &"isthmus-system".parse().unwrap()));
+    add_gateway_access(
+        &mut view,
+        &objects,
+        &security_policies(&objects, &"isthmus-system".parse().unwrap()),
+        &Workloads::default(),
+    );
     let own: TrustDomain = "east.lab".parse().unwrap();
     let rules = view.exports[&id].clients.values().next().cloned().unwrap_or_default();
     let allowed = [WEB, OTHER, GATEWAY].map(|client| {
