@@ -61,7 +61,7 @@ commonLabels: {}
 # Annotations for all pods.
 podAnnotations: {}
 
-# The PriorityClass of agents, gateways and servers.
+# The PriorityClass of agents, servers, east-west gateways, and the ingress gateways of root namespaces and ingress.gateways.
 priorityClass:
   # Whether the chart creates it.
   create: true
@@ -393,6 +393,9 @@ ingress:
     trustedProxies: 0
     # Whether each connection must begin with a PROXY protocol header.
     proxyProtocol: false
+  # With the default semantics: the selectors for which the Istio Gateways of all namespaces share pods in the system namespace.
+  # For other selectors, the pods run in the namespace of the Gateway.
+  sharedSelectors: [{istio: ingressgateway}, {istio: egressgateway}]
   # With Istio's semantics: the gateways that the agent runs while an Istio Gateway selects them. Remove those that you run yourself.
   # Reference: docs/reference/istio-gateway.md.
   gateways:

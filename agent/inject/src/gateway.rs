@@ -79,6 +79,14 @@ pub fn resource_name(gateway: &str) -> String {
     format!("gateway-{hash:016x}-isthmus")
 }
 
+/// The value of [`GATEWAY_LABEL`] for a Gateway. Labels are shorter than names. Those for Istio Gateways differ from the names of other
+/// Gateways.
+pub fn label_value(gateway: &str) -> String {
+    let label = gateway.replace('=', "_");
+    let is_valid = label.len() <= MAX_NAME && !label.contains([',', '/']);
+    if is_valid { label } else { resource_name(gateway) }
+}
+
 impl GatewayPods {
     /// The ServiceAccount, the Deployment, the Services and the PodDisruptionBudget. There is no Service without ports.
     pub fn objects(&self, settings: &Settings) -> Vec<Value> {
@@ -99,11 +107,13 @@ impl GatewayPods {
             .collect()
     }
 
-    /// Labels are shorter than names. Those for Istio Gateways differ from the names of other Gateways.
+    /// Whether the operator declared it in the settings of the agent.
+    pub fn is_declared(&self) -> bool {
+        self.declared_ports.is_some()
+    }
+
     fn selector(&self) -> BTreeMap<String, String> {
-        let label = self.name.replace('=', "_");
-        let is_valid = label.len() <= MAX_NAME && !label.contains([',', '/']);
-        [(GATEWAY_LABEL.into(), if is_valid { label } else { resource_name(&self.name) })].into()
+        [(GATEWAY_LABEL.into(), label_value(&self.name))].into()
     }
 
     fn common_metadata(&self) -> ObjectMeta {

@@ -69,8 +69,10 @@ pub struct Backend {
 /// Why a client has no [`Credentials`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SecretError {
-    /// It is a sidecar that the DestinationRule does not select.
+    /// It is a sidecar that the DestinationRule does not select, or that may not load its files.
     NotAllowed,
+    /// The agent has not read the Secret yet.
+    Unread,
     /// The Secret cannot be used, for this reason.
     Invalid(String),
 }
@@ -129,6 +131,11 @@ impl Backend {
     /// The name of the Secret with its [`Credentials`].
     pub fn secret(&self) -> Option<&String> {
         self.policy.origination()?.credential.as_ref()
+    }
+
+    /// Whether it has no endpoints only until the agent has read its Secret.
+    pub fn is_waiting(&self) -> bool {
+        self.credentials == Err(SecretError::Unread)
     }
 
     /// The key for consistent hashing.

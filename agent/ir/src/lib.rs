@@ -66,8 +66,8 @@ pub struct Ir {
     pub nodes: Arc<AmbientNodes>,
     /// The waypoints of ambient pods.
     pub waypoints: Arc<waypoint::Waypoints>,
-    /// The ingress gateways by their Deployment (`namespace/name`). `None` until their Secrets are read.
-    pub ingresses: Option<BTreeMap<String, Arc<IngressGateway>>>,
+    /// The ingress gateways by their Deployment (`namespace/name`).
+    pub ingresses: BTreeMap<String, Arc<IngressGateway>>,
     /// The security policies of each class of workloads.
     pub policies: Arc<Policies>,
     /// The backends of external authorizers, by the name of the provider.
@@ -93,7 +93,7 @@ impl Ir {
             pod_exports: BTreeMap::new(),
             nodes: Arc::default(),
             waypoints: Arc::default(),
-            ingresses: Some(BTreeMap::new()),
+            ingresses: BTreeMap::new(),
             policies: Arc::default(),
             authorizers: Arc::default(),
         }
@@ -106,7 +106,7 @@ impl Ir {
 
     /// The ingress gateway with this Deployment.
     pub fn ingress(&self, name: &str) -> Option<&Arc<IngressGateway>> {
-        self.ingresses.as_ref()?.get(name)
+        self.ingresses.get(name)
     }
 
     /// How a sidecar connects to the address of a pod.

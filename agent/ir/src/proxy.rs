@@ -51,7 +51,7 @@ impl Ir {
         if let Some((key, waypoint)) = waypoints.find(|(_, waypoint)| waypoint.deployment == account) {
             return Role::Waypoint(key, waypoint);
         }
-        let gateways = || self.ingresses.iter().flatten();
+        let gateways = || self.ingresses.iter();
         let by_pod = gateways()
             .find(|(_, it)| matches!(&it.members, GatewayMembers::Pods(pods) if pods.contains(pod)));
         let account = GatewayMembers::Account(format!("{namespace}/{account}"));
@@ -90,12 +90,19 @@ impl<'a> Proxy<'a> {
 
     /// Whether the agent has read all Secrets that this Envoy can need.
     pub fn has_secrets(self) -> bool {
-        let classes = self.ir.scoped.0.client_backends.iter();
-        let mut own = classes
-            .filter(|(class, _)| self.namespace == Some(&class.namespace))
-            .flat_map(|(_, all)| all.values());
-        let is_gateway = matches!(self.role, Role::Ingress(_) | Role::Waypoint(..));
-        self.ir.ingresses.is_some() || (!is_gateway && own.all(|backend| backend.secret().is_none()))
+        match self.role {
+            Role::Ingress(found) => found.is_none_or(|(_, gateway)| !gateway.is_waiting),
+            Role::Waypoint(..) => true,
+            Role::Sidecar(None) => {
+                // Any DestinationRule of the namespace could select the pod.
+                let classes = self.ir.scoped.0.client_backends.iter();
+                let own = classes.filter(|(class, _)| self.namespace == Some(&class.namespace));
+                own.flat_map(|(_, all)| all.values()).all(|backend| !backend.is_waiting())
+            }
+            Role::Sidecar(Some(_)) | Role::Standalone(_) => {
+                self.view().own_backends().all(|backend| !backend.is_waiting())
+            }
+        }
     }
 
     /// The checks of inbound connections.

@@ -2,18 +2,21 @@
 //!
 //! The agent may only read them by name, and not list all Secrets of the cluster. It therefore reads them again periodically.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod object_name;
+mod schedule;
+
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use agent_inject::gateway::Parameters;
 use agent_objects::ObjectKey;
-use agent_translate::ingress::contents::{Certificate, Contents, Reference};
+use agent_translate::ingress::contents::{Certificate, Contents, Reference, References};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use federation_kit::channel::send_if_changed;
 use federation_kit::drain::DrainWatcher;
 use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use http::StatusCode;
 use kube::Client;
 use rustls::pki_types::pem::PemObject;
@@ -23,16 +26,12 @@ use serde::Deserialize;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::call;
+use self::object_name::ObjectName;
+use self::schedule::{Attempt, DEADLINE, Outcome, Request, Schedule};
+use crate::call::{self, CallError};
 
-/// Time between two reads of an object, at least.
-const INTERVAL: Duration = Duration::from_secs(10);
-/// The same for each object, so that many objects cause no more than ten reads per second.
-const INTERVAL_PER_OBJECT: Duration = Duration::from_millis(100);
-/// Pause after a read without an answer, and before a missing object is read again: it is often created after the Gateway.
-const RETRY: Duration = Duration::from_secs(1);
-/// Maximum number of concurrent reads.
-const MAX_IN_FLIGHT: usize = 8;
+/// Time after which a read frees its slot, and is repeated with the longer timeout of all requests.
+const SLOW_READ: Duration = Duration::from_secs(3);
 
 type Texts = Result<BTreeMap<String, String>, String>;
 
@@ -42,95 +41,108 @@ struct Object {
     data: BTreeMap<String, String>,
 }
 
-/// Publishes the contents of `references` until the drain. An object is missing in [`Contents`] until the API server has answered.
+/// Publishes the contents of `references` until the drain. An object is missing in [`Contents`] until the API server has answered, or
+/// until its deadline makes it invalid. Afterwards, a read without an answer changes nothing.
 pub async fn run(
     client: Client,
-    mut references: watch::Receiver<BTreeSet<Reference>>,
+    mut references: watch::Receiver<References>,
     contents: watch::Sender<Arc<Contents>>,
     drain: DrainWatcher,
 ) {
-    let client = &client;
-    let mut known = BTreeSet::new();
-    let mut refresh_at = Instant::now();
+    let (mut schedule, mut reads) = (Schedule::default(), FuturesUnordered::new());
+    let publish =
+        |reference: &Reference, texts| contents.send_if_modified(|all| store(all, reference, texts));
+    references.mark_changed();
     loop {
-        let wanted = references.borrow_and_update().clone();
-        let count = u32::try_from(wanted.len()).unwrap_or(u32::MAX);
-        let is_due = refresh_at <= Instant::now();
-        if is_due {
-            refresh_at = Instant::now() + INTERVAL.max(INTERVAL_PER_OBJECT.saturating_mul(count));
+        while let Some((attempt, request)) = schedule.start(Instant::now()) {
+            reads.push(attempt_read(&client, attempt, request));
         }
-        let mut reads = Vec::new();
-        for reference in &wanted {
-            if is_due || !known.contains(reference) {
-                reads.push(async move { (reference, read(client, reference).await) });
+        while let Some(reference) = schedule.expire(Instant::now()) {
+            if !contents.borrow().has(&reference) {
+                let message =
+                    format!("cannot be read: no answer from the API server within {} s", DEADLINE.as_secs());
+                publish(&reference, Some(Err(message)));
             }
         }
-        let reads = futures::stream::iter(reads).buffer_unordered(MAX_IN_FLIGHT).collect::<Vec<_>>();
-        let results = tokio::select! {
-            results = reads => results,
-            () = drain.wait() => return,
-        };
-        let mut next = Contents::clone(&contents.borrow());
-        let mut missing_until = None;
-        next.certificates.retain(|key, _| wanted.contains(&Reference::Certificate(key.clone())));
-        next.authorities.retain(|key, _| wanted.contains(&Reference::Authorities(key.clone())));
-        next.secret_authorities.retain(|key, _| wanted.contains(&Reference::SecretAuthorities(key.clone())));
-        next.parameters.retain(|key, _| wanted.contains(&Reference::Parameters(key.clone())));
-        known.retain(|reference| wanted.contains(reference));
-        for (reference, result) in results {
-            // Without an answer, the last content remains.
-            let Some(result) = result else {
-                refresh_at = refresh_at.min(Instant::now() + RETRY);
-                continue;
-            };
-            if result.is_ok() {
-                known.insert(reference.clone());
-            } else {
-                known.remove(reference);
-                missing_until = Some(Instant::now() + RETRY.max(INTERVAL_PER_OBJECT.saturating_mul(count)));
-            }
-            match reference {
-                Reference::Certificate(key) => {
-                    next.certificates.insert(key.clone(), result.and_then(|data| certificate(&data)));
-                }
-                Reference::Authorities(key) => {
-                    next.authorities.insert(key.clone(), result.and_then(|data| authorities(&data)));
-                }
-                Reference::Parameters(key) => {
-                    next.parameters
-                        .insert(key.clone(), result.and_then(|data| Parameters::from_patches(&data)));
-                }
-                Reference::SecretAuthorities(key) => {
-                    next.secret_authorities.insert(key.clone(), result.and_then(|data| authorities(&data)));
-                }
-            }
-        }
-        send_if_changed(&contents, Arc::new(next));
+        let next_event = schedule.next_event();
         tokio::select! {
-            Ok(()) = references.changed() => {}
-            () = tokio::time::sleep_until(missing_until.unwrap_or(refresh_at).min(refresh_at)), if !wanted.is_empty() => {}
+            Ok(()) = references.changed() => {
+                let wanted = references.borrow_and_update().clone();
+                for unused in schedule.update(wanted, Instant::now()) {
+                    publish(&unused, None);
+                }
+            }
+            Some((attempt, request, result)) = reads.next() => {
+                let outcome = match &result {
+                    Ok(Ok(_)) => Outcome::Found,
+                    Ok(Err(_)) => Outcome::Missing,
+                    Err(outcome) => *outcome,
+                };
+                if schedule.finish(attempt, &request, outcome, Instant::now()) && let Ok(texts) = result {
+                    publish(&request.1, Some(texts));
+                }
+            }
+            () = tokio::time::sleep_until(next_event.unwrap_or_else(Instant::now)), if next_event.is_some() => {}
             () = drain.wait() => return,
         }
     }
 }
 
-/// The texts in an object, or why there are none. `None` without an answer.
-async fn read(client: &Client, reference: &Reference) -> Option<Texts> {
+/// Sets the content of an object, or removes it. Returns whether that is a change.
+fn store(contents: &mut Arc<Contents>, reference: &Reference, texts: Option<Texts>) -> bool {
+    macro_rules! set {
+        ($table:ident, $key:expr, $parse:expr) => {{
+            let content = texts.map(|texts| texts.and_then(|data| $parse(&data)));
+            if contents.$table.get($key) == content.as_ref() {
+                return false;
+            }
+            let table = &mut Arc::make_mut(contents).$table;
+            table.remove($key);
+            table.extend(content.map(|content| ($key.clone(), content)));
+        }};
+    }
+    match reference {
+        Reference::Certificate(key) => set!(certificates, key, certificate),
+        Reference::Authorities(key) => set!(authorities, key, authorities),
+        Reference::SecretAuthorities(key) => set!(secret_authorities, key, authorities),
+        Reference::Parameters(key) => set!(parameters, key, Parameters::from_patches),
+    }
+    true
+}
+
+async fn attempt_read(
+    client: &Client,
+    attempt: Attempt,
+    request: Request,
+) -> (Attempt, Request, Result<Texts, Outcome>) {
+    let reading = read(client, &request.1);
+    let result = match attempt {
+        Attempt::Retry => reading.await,
+        Attempt::First | Attempt::Refresh => {
+            tokio::time::timeout(SLOW_READ, reading).await.unwrap_or(Err(Outcome::NoAnswer))
+        }
+    };
+    (attempt, request, result)
+}
+
+/// The texts in an object, or why there are none. Fails without an answer.
+async fn read(client: &Client, reference: &Reference) -> Result<Texts, Outcome> {
     let (resource, ObjectKey { namespace, name }) = match reference {
         Reference::Certificate(key) | Reference::SecretAuthorities(key) => ("secrets", key),
         Reference::Authorities(key) | Reference::Parameters(key) => ("configmaps", key),
     };
-    // Any other text could change the path, or never get an answer.
-    if !is_object_name(namespace) || !is_object_name(name) {
-        return Some(Err("has an invalid name: use lowercase letters, digits, '-' and '.'".to_owned()));
-    }
-    let response =
-        call::get(client, &format!("/api/v1/namespaces/{namespace}/{resource}/{name}")).await.ok()?;
+    let Some((namespace, name)) = ObjectName::parse(namespace).zip(ObjectName::parse(name)) else {
+        return Ok(Err("has an invalid name: use lowercase letters, digits, '-' and '.'".to_owned()));
+    };
+    let response = call::get(client, &name.path(resource, namespace)).await.map_err(|error| match error {
+        CallError::Transport(_) => Outcome::Unreachable,
+        _ => Outcome::NoAnswer,
+    })?;
     match response.status {
-        StatusCode::NOT_FOUND => Some(Err("does not exist".to_owned())),
-        StatusCode::FORBIDDEN => Some(Err("cannot be read: the agent's role does not allow it".to_owned())),
+        StatusCode::NOT_FOUND => Ok(Err("does not exist".to_owned())),
+        StatusCode::FORBIDDEN => Ok(Err("cannot be read: the agent's role does not allow it".to_owned())),
         status if status.is_success() => {
-            let object: Object = response.object().ok()?;
+            let object: Object = response.object().map_err(|_| Outcome::NoAnswer)?;
             let is_secret = resource == "secrets";
             let decode = |value: String| {
                 if !is_secret {
@@ -138,22 +150,13 @@ async fn read(client: &Client, reference: &Reference) -> Option<Texts> {
                 }
                 String::from_utf8(BASE64_STANDARD.decode(value).ok()?).ok()
             };
-            Some(Ok(object.data.into_iter().filter_map(|(key, value)| Some((key, decode(value)?))).collect()))
+            Ok(Ok(object.data.into_iter().filter_map(|(key, value)| Some((key, decode(value)?))).collect()))
         }
         StatusCode::BAD_REQUEST | StatusCode::UNPROCESSABLE_ENTITY => {
-            Some(Err(format!("cannot be read: {}", response.status)))
+            Ok(Err(format!("cannot be read: {}", response.status)))
         }
-        _ => None,
+        _ => Err(Outcome::NoAnswer),
     }
-}
-
-/// Whether it is a DNS subdomain, as Kubernetes requires for the names of Secrets and ConfigMaps.
-fn is_object_name(name: &str) -> bool {
-    let is_label = |label: &str| {
-        let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
-        !label.is_empty() && label.bytes().all(is_allowed)
-    };
-    name.len() <= 253 && name.split('.').all(is_label)
 }
 
 /// Envoy would reject the whole configuration for one invalid certificate.
@@ -190,28 +193,4 @@ fn is_x509(certificates: &[CertificateDer<'_>]) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn invalid_name_is_an_error_without_a_request() {
-        let server = tower::service_fn(async |request: http::Request<kube::client::Body>| -> Result<http::Response<kube::client::Body>, String> {
-            Err(format!("unexpected request for {}", request.uri()))
-        });
-        let client = Client::new(server, "demo");
-        for name in ["my-cert ", "../../shop/secrets/private", "a?watch=true", "..", ""] {
-            let key = ObjectKey { namespace: "demo".into(), name: name.into() };
-            let result = read(&client, &Reference::Certificate(key)).await;
-            assert!(
-                matches!(&result, Some(Err(error)) if error.contains("invalid name")),
-                "{name:?}: {result:?}"
-            );
-        }
-    }
-
-    #[test]
-    fn ca_certificate_must_be_x509() {
-        let pem = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
-        assert!(authorities(&[("ca.crt".to_owned(), pem.to_owned())].into()).is_err());
-    }
-}
+mod tests;

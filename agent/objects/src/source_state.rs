@@ -158,6 +158,10 @@ pub enum Reason {
     AddressInUse,
     /// The ServiceEntries, DestinationRules or routes of a namespace are too large together.
     QuotaExceeded,
+    /// An Istio Gateway no longer gets pods outside of its namespace.
+    GatewayMoved,
+    /// A DestinationRule names files that the proxies of other namespaces do not load.
+    FileNotAllowed,
 }
 
 impl Problem {
@@ -213,7 +217,7 @@ impl Reason {
     ];
 
     /// Every reason of a problem that [`Analyzer`](agent_translate::analysis::Analyzer) find.
-    pub const OF_ROUTES: [Self; 27] = [
+    pub const OF_ROUTES: [Self; 29] = [
         Self::NotRootNamespace,
         Self::UnknownService,
         Self::UnknownPort,
@@ -241,6 +245,8 @@ impl Reason {
         Self::SameWorkloads,
         Self::AddressInUse,
         Self::QuotaExceeded,
+        Self::GatewayMoved,
+        Self::FileNotAllowed,
     ];
 
     /// The name of the variant, as the reason of Events and conditions: `UnknownService`.
@@ -292,6 +298,8 @@ impl Reason {
             Self::SameWorkloads => "same_workloads",
             Self::AddressInUse => "address_in_use",
             Self::QuotaExceeded => "quota_exceeded",
+            Self::GatewayMoved => "gateway_moved",
+            Self::FileNotAllowed => "file_not_allowed",
             Self::NotRootNamespace => "not_root_namespace",
         }
     }

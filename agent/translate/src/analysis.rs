@@ -24,7 +24,7 @@ use std::fmt::Display;
 use agent_ir::CatalogEntry;
 use agent_objects::source_state::{Problem, Reason, Severity, Subject};
 use agent_objects::{
-    FieldPath, GrpcRoute, HttpRoute, Kind, LocalObjects, ObjectKey, Resource, VirtualService,
+    FieldPath, GrpcRoute, HttpRoute, IstioGateway, Kind, LocalObjects, ObjectKey, Resource, VirtualService,
 };
 use agent_policy::envoy_filter::EnvoyFilter;
 use agent_policy::telemetry::Telemetry;
@@ -142,6 +142,9 @@ pub fn check(objects: &LocalObjects, inventory: &Inventory, settings: &MeshSetti
     for (key, rule) in &objects.destination_rules {
         check(&DestinationRule::RESOURCE, key, &|checker| checker.destination_rule(rule));
     }
+    for (key, gateway) in &objects.istio_gateways {
+        check(&IstioGateway::RESOURCE, key, &|checker| checker.istio_gateway(gateway));
+    }
     for (key, entry) in &objects.service_entries {
         check(&ServiceEntry::RESOURCE, key, &|checker| checker.service_entry(entry));
     }
@@ -162,7 +165,9 @@ pub fn check(objects: &LocalObjects, inventory: &Inventory, settings: &MeshSetti
     }
     undeclared_protocol::check(objects, inventory, &mut check);
     access::check(objects, check);
-    findings.extend(servers::by_selector(&objects.istio_gateways).filter_map(|server| server.finding()));
+    findings.extend(
+        servers::by_selector(&objects.istio_gateways, settings).filter_map(|server| server.finding()),
+    );
     findings.extend(root_namespace::check(objects, settings));
     findings.extend_from_slice(&inventory.left_out);
     findings

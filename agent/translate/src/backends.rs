@@ -115,7 +115,7 @@ impl Context<'_> {
     /// A gateway serves several namespaces, so it never leaves the choice to kube-proxy, which also uses the endpoints that the mesh ignores.
     fn local_port(&self, id: &ServicePortId, caller: Caller) -> Option<PortEndpoints> {
         let service = self.mesh.services.get(&id.service)?;
-        if caller != Caller::Gateway || !service.node_local {
+        if caller == Caller::Sidecar || !service.node_local {
             return self.local_ports.get(id).cloned();
         }
         let port = service.ports.iter().find(|port| port.port == id.port)?;
@@ -142,7 +142,7 @@ impl Context<'_> {
         let local = &self.clusterset.trust.cluster;
         if let (Some(Balancing::Passthrough), Some(address), None) =
             (&policy.balancing, id.address, &id.subset)
-            && caller != Caller::Gateway
+            && caller == Caller::Sidecar
         {
             let identity = |endpoint: &Endpoint| match endpoint.via {
                 Via::Plain => None,

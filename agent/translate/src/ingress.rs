@@ -1,19 +1,23 @@
 //! Gateways of the Gateway API: what their Envoys accept, and the status of all objects that take part.
 //!
 //! Reading order: [`contents`] (Secrets and ConfigMaps) → `listeners` → `attachment` (which routes a listener serves) → `hosts`
-//! → `build` → `deployment` → `status`. [`istio`] does the same for Istio Gateways.
+//! → `build` → `deployment` → `status`. [`istio`] does the same for Istio Gateways. `planner` combines both with `waiting`, and
+//! `backends` resolves the destinations.
 
+pub(crate) mod admin_interface;
 mod attachment;
 pub mod backend_tls;
 pub(crate) mod backends;
 mod build;
 pub mod contents;
 mod deployment;
-mod grants;
+pub(crate) mod grants;
 mod hosts;
 pub mod istio;
 mod listeners;
+pub(crate) mod planner;
 mod status;
+mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -213,9 +217,16 @@ pub fn plan(input: Input<'_>) -> Ingresses {
         let ingress = Ingress { topology, ..planner.ingress(certificate, &listeners) };
         let attached = listeners.iter().flat_map(|listener| &listener.routes);
         let services = attached.flat_map(|attached| build::destinations(&attached.route.rules));
-        let services = services.map(|to| to.service.id.clone()).collect();
+        let services: BTreeSet<_> = services.map(|to| to.service.id.clone()).collect();
+        let policies =
+            planner.backends.results.iter().filter(|(_, policy)| !policy.services.is_disjoint(&services));
+        let sources = std::iter::once((&Gateway::RESOURCE, key.clone()))
+            .chain(allowed.iter().map(|(key, _)| (&ListenerSet::RESOURCE, (*key).clone())))
+            .chain(policies.map(|(key, _)| (&BackendTlsPolicy::RESOURCE, key.clone())))
+            .collect();
         let target = GatewayTarget::new(&key.name, pods.labels.clone());
-        let mut gateway = PlannedGateway { services, ..PlannedGateway::managed(pods, target) }.with(ingress);
+        let mut gateway =
+            PlannedGateway { services, sources, ..PlannedGateway::managed(pods, target) }.with(ingress);
         if parameters.is_err() {
             gateway.pods = None;
         }

@@ -1,6 +1,6 @@
 //! Translates the resources of a cluster and its imports into the IR, and derives statuses and findings from the result. Pure.
 //!
-//! Reading order: [`cluster`] (decoded pods and Services) → [`Translator`] → `addresses` → [`workloads`] → [`routing`] (precedence and scope of routes) →
+//! Reading order: [`cluster`] (decoded pods and Services) → [`Translator`] → `addresses` → `secrets` → [`workloads`] → [`routing`] (precedence and scope of routes) →
 //! [`security`] → `exports` → `catalog` → `backends` → [`ingress`] → [`status`] → [`analysis`].
 
 mod addresses;
@@ -10,6 +10,7 @@ mod catalog;
 pub mod cluster;
 pub mod ingress;
 pub mod routing;
+mod secrets;
 pub mod security;
 mod settings;
 pub mod status;

@@ -73,7 +73,7 @@ impl Translator {
         &mut self,
         input: Input<'_>,
         workloads: &Workloads,
-        ingresses: Option<&Ingresses>,
+        ingresses: &Ingresses,
     ) -> Arc<Policies> {
         let all = self.security_policies(
             input.objects,
@@ -86,10 +86,7 @@ impl Translator {
             all.wait_for_keys(&last.all);
         }
         let pods = workloads.iter().filter(|pod| pod.mode.has_proxy()).map(|pod| pod.class());
-        let gateways = ingresses
-            .into_iter()
-            .flat_map(|planned| &planned.gateways)
-            .filter_map(crate::ingress::backends::class);
+        let gateways = ingresses.gateways.iter().filter_map(crate::ingress::backends::class);
         self.security.effective.get((all.into(), pods.chain(gateways).collect()), |(all, classes)| {
             Policies::new(all.clone(), classes, last.as_deref())
         })

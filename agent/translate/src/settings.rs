@@ -51,6 +51,12 @@ impl MeshSettings {
         self.read_secrets || (self.ingress_namespace.is_some() && self.ingress.enabled)
     }
 
+    /// Whether it is a root namespace. The system namespace always is one.
+    pub(crate) fn is_root(&self, namespace: &str) -> bool {
+        self.root.contains(namespace)
+            || self.ingress_namespace.as_ref().is_some_and(|system| system.as_str() == namespace)
+    }
+
     pub(crate) fn allows_envoy_filters(&self, namespace: &str) -> bool {
         self.root.contains(namespace)
             || [namespace, "*"].iter().any(|name| self.envoy_filter_namespaces.contains(*name))

@@ -2,7 +2,7 @@
 
 mod scoped;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use agent_ir::memo::{Memo, MemoTable};
@@ -25,8 +25,8 @@ use crate::backends::client_tls::{self, SecretErrors};
 use crate::backends::headless::HeadlessPods;
 use crate::catalog::catalog;
 use crate::cluster::MeshObjects;
-use crate::ingress::backends::GatewayPlanner;
-use crate::ingress::contents::{Contents, Reference};
+use crate::ingress::contents::{Contents, References};
+use crate::ingress::planner::GatewayPlanner;
 use crate::ingress::{EnvoyState, Ingresses};
 use crate::routing::quota::Admission;
 use crate::routing::{routing, routing_resources};
@@ -63,7 +63,7 @@ pub struct Translation {
     /// The Services, pods and routes that were translated.
     pub mesh: Arc<MeshObjects>,
     /// The Secrets and ConfigMaps that ingress gateways and DestinationRules need.
-    pub references: BTreeSet<Reference>,
+    pub references: References,
     /// Why the Secrets of DestinationRules cannot be used.
     pub(crate) secret_errors: SecretErrors,
     /// The resources and the parts of ServiceEntries that the IR leaves out.
@@ -97,8 +97,6 @@ pub struct Translator {
 
     telemetry: Memo<Table<Telemetry>, Telemetries>,
     envoy_filters: Memo<Table<EnvoyFilter>, EnvoyFilters>,
-    /// Whether all Secrets in use were read once.
-    has_secrets: bool,
 }
 
 type ByService<T> = BTreeMap<(Domain, ServiceId), T>;
@@ -153,15 +151,12 @@ impl Translator {
 
         let scoped = self.scoped_tables(&context, objects);
         let (mut references, planned) = self.gateways.plan(input, settings);
-        let policies = self.effective_policies(input, &workloads, planned.as_deref());
-        let ingresses =
-            planned.as_ref().map(|planned| context.ingress_gateways(planned, &scoped.external, &policies));
-        let secrets =
-            client_tls::used_secrets(&scoped.client_backends, ingresses.iter().flat_map(BTreeMap::values));
+        let policies = self.effective_policies(input, &workloads, &planned);
+        let ingresses = context.ingress_gateways(&planned, &scoped.external, &policies);
+        let secrets = client_tls::used_secrets(&scoped.client_backends, ingresses.values());
         if settings.may_read_secrets() {
             references.extend(secrets.references);
         }
-        self.has_secrets |= references.iter().all(|reference| contents.has(reference));
 
         let ir = Ir {
             clusterset: clusterset.clone(),
@@ -170,7 +165,7 @@ impl Translator {
             pod_exports: workloads::pod_exports(mesh, clusterset),
             nodes: self.nodes.get(workloads.clone(), |all| workloads::ambient_nodes(all)),
             waypoints: context.waypoints(objects).into(),
-            ingresses: if self.has_secrets { ingresses } else { None },
+            ingresses,
             authorizers: self.authorizers(&catalog).into(),
             catalog,
             local_ports,
@@ -179,7 +174,7 @@ impl Translator {
         };
         Translation {
             ir: ir.into(),
-            ingresses: planned.unwrap_or_default(),
+            ingresses: planned,
             mesh: mesh.clone(),
             references,
             secret_errors: secrets.errors,

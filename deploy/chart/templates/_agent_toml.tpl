@@ -118,6 +118,11 @@ topology.{{ snakecase $key }} = {{ toJson $value }}
 {{- if eq (toString .Values.semantics) "istio" }}
 gateways = {{ include "isthmus.inlineToml" (list "" (.Values.ingress.gateways | default list)) }}
 {{- end }}
+{{- /* An agent of the previous release rejects this key, so the default stays implicit. */}}
+{{- $defaultSelectors := list (dict "istio" "ingressgateway") (dict "istio" "egressgateway") }}
+{{- if and (hasKey .Values.ingress "sharedSelectors") (ne (toJson .Values.ingress.sharedSelectors) (toJson $defaultSelectors)) }}
+shared_selectors = [{{ range .Values.ingress.sharedSelectors }}{{ include "isthmus.inlineToml" (list "labels" .) }}, {{ end }}]
+{{- end }}
 {{- if hasKey .Values.ingress "publishedPorts" }}
 published_ports = {{ toJson .Values.ingress.publishedPorts }}
 {{- end }}

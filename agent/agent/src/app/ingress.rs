@@ -1,6 +1,6 @@
 //! Deploys the Envoys of ingress gateways and waypoints, and reads the Secrets that Gateways and DestinationRules name.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use agent_inject::Settings;
@@ -9,7 +9,7 @@ use agent_kubernetes::apply::gateway_pods::{self, GatewayObjects};
 use agent_kubernetes::{Client, references};
 use agent_objects::ObjectKey;
 use agent_objects::source_state::SourceState;
-use agent_translate::ingress::contents::{Contents, Reference};
+use agent_translate::ingress::contents::{Contents, References};
 use agent_translate::ingress::{EnvoyState, Ingresses};
 use federation_kit::channel::send_if_changed;
 use federation_kit::daemon::Process;
@@ -66,7 +66,7 @@ impl IngressTask {
 
     async fn follow(
         mut self,
-        references: watch::Sender<BTreeSet<Reference>>,
+        references: watch::Sender<References>,
         pods: watch::Sender<Option<Arc<GatewayObjects>>>,
         drain: DrainWatcher,
     ) {
@@ -74,9 +74,7 @@ impl IngressTask {
         while let Some(translation) = next(&mut self.translations, &drain).await {
             send_if_changed(&references, translation.references.clone());
             let planned = &translation.ingresses;
-            if translation.ir.ingresses.is_some()
-                && deployed.replace(Arc::clone(planned)).is_none_or(|last| !Arc::ptr_eq(&last, planned))
-            {
+            if deployed.replace(Arc::clone(planned)).is_none_or(|last| !Arc::ptr_eq(&last, planned)) {
                 let objects = planned.gateways.iter().map(|(key, gateway)| {
                     let objects = gateway.pods.iter().flat_map(|pods| pods.objects(&self.settings)).collect();
                     (key.clone(), (gateway.deployment.clone(), objects))

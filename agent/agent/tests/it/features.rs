@@ -23,7 +23,7 @@ fn agent_with_only_waypoints_runs_no_ingress_gateway() {
     resources.extend(gateway("public", "isthmus", 80, "HTTP"));
     resources.extend(gateway("way", "isthmus-waypoint", 15_008, "HBONE"));
     for (has_ingress, classes, gateways) in [
-        (true, vec!["isthmus", "isthmus-waypoint"], vec!["public", "way", "istio=edge"]),
+        (true, vec!["isthmus", "isthmus-waypoint"], vec!["istio=edge", "public", "way"]),
         (false, vec!["isthmus-waypoint"], vec!["way"]),
     ] {
         let mut settings = settings();

@@ -5,6 +5,7 @@ mod envoy_filters;
 mod external;
 mod gateway_tls;
 mod gateways;
+mod isolation;
 mod lookup;
 mod rate_limits;
 mod sidecar_resource;

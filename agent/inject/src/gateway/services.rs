@@ -44,7 +44,7 @@ pub struct Exposure {
     pub published_ports: BTreeSet<u16>,
     /// The number of pods of a new Gateway.
     pub replicas: NonZeroU16,
-    /// The PriorityClass of the pods.
+    /// The PriorityClass of declared gateways, and of those in a root namespace.
     pub priority_class: Option<String>,
     /// Whether the agent also creates the GatewayClass `istio`, and names the objects of its Gateways as Istio does.
     pub istio_class: bool,
@@ -54,6 +54,9 @@ pub struct Exposure {
     pub topology: Topology,
     /// The pods for Istio Gateways, with Istio's semantics.
     pub gateways: Vec<DeclaredGateway>,
+    /// With the default semantics: the selectors for which the Istio Gateways of all namespaces share pods in the system namespace.
+    /// Default: `istio = "ingressgateway"` and `istio = "egressgateway"`.
+    pub shared_selectors: Vec<BTreeMap<String, String>>,
 }
 
 impl Default for Exposure {
@@ -68,6 +71,9 @@ impl Default for Exposure {
             waypoints: false,
             topology: Topology::default(),
             gateways: Vec::new(),
+            shared_selectors: ["ingressgateway", "egressgateway"]
+                .map(|name| [("istio".to_owned(), name.to_owned())].into())
+                .into(),
         }
     }
 }

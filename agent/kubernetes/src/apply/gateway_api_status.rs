@@ -71,8 +71,7 @@ pub async fn run(
     loop {
         let translation = translations.borrow_and_update().clone();
         let start = Instant::now();
-        // Before the gateways are planned, routes would lose their entries for them.
-        if let Some(translation) = translation.filter(|translation| translation.ir.ingresses.is_some()) {
+        if let Some(translation) = translation {
             let Translation { mesh, ingresses, .. } = translation.as_ref();
             let statuses = RouteStatuses::new(&translation);
             let now = Time(k8s_openapi::jiff::Timestamp::now());

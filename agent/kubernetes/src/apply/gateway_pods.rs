@@ -33,6 +33,8 @@ const INTERVAL: Duration = Duration::from_secs(30);
 const PENDING: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(10));
 /// The same after a change in the cluster, such as a pod that is ready now.
 const AFTER_CHANGE: Duration = Duration::from_millis(300);
+/// Maximum number of Gateways of one namespace that are written before the other namespaces have their turn.
+const MAX_PER_TURN: usize = 4;
 /// The resources, in the order in which they are deleted.
 const RESOURCES: [(&str, &str); 4] = [
     ("PodDisruptionBudget", "/apis/policy/v1/namespaces/{}/poddisruptionbudgets"),
@@ -67,16 +69,20 @@ pub async fn run<T>(
     let mut search_at = Instant::now();
     loop {
         let wanted = desired.borrow_and_update().clone();
+        let mut has_more = false;
         if let Some(wanted) = wanted {
             let update = async {
                 let mut next = BTreeMap::clone(&states.borrow());
                 next.retain(|key, _| wanted.contains_key(key));
                 applied.retain(|key, _| wanted.get(key).is_some_and(|(_, objects)| !objects.is_empty()));
-                for (key, (_, objects)) in wanted.iter().filter(|(_, (_, objects))| !objects.is_empty()) {
-                    let last = applied.get(key);
-                    if last.is_some_and(|last| last.objects == *objects && Instant::now() < last.next_at) {
+                let mut written: BTreeMap<_, usize> = BTreeMap::new();
+                for (key, objects) in due(&wanted, &applied) {
+                    let count = written.entry(&key.namespace).or_default();
+                    if *count == MAX_PER_TURN {
+                        has_more = true;
                         continue;
                     }
+                    *count += 1;
                     let state = apply(&client, objects).await.unwrap_or_else(|message| {
                         tracing::warn!(gateway = %key, message, "cannot create the Envoys of a Gateway, retrying");
                         next.get(key).cloned().unwrap_or_default()
@@ -116,6 +122,9 @@ pub async fn run<T>(
                 () = drain.wait() => return,
             }
         }
+        if has_more {
+            continue;
+        }
         let next_at =
             applied.values().map(|applied| applied.next_at).min().unwrap_or(search_at).min(search_at);
         tokio::select! {
@@ -130,6 +139,23 @@ pub async fn run<T>(
             () = drain.wait() => return,
         }
     }
+}
+
+/// The Gateways to write now: those with changed objects first, then those that have waited longest.
+fn due<'a>(
+    wanted: &'a GatewayObjects,
+    applied: &BTreeMap<ObjectKey, Applied>,
+) -> Vec<(&'a ObjectKey, &'a Vec<Value>)> {
+    let now = Instant::now();
+    let mut due = Vec::new();
+    for (key, (_, objects)) in wanted.iter().filter(|(_, (_, objects))| !objects.is_empty()) {
+        let next_at = applied.get(key).filter(|last| last.objects == *objects).map(|last| last.next_at);
+        if next_at.is_none_or(|at| at <= now) {
+            due.push((next_at, key, objects));
+        }
+    }
+    due.sort_by_key(|(next_at, ..)| *next_at);
+    due.into_iter().map(|(_, key, objects)| (key, objects)).collect()
 }
 
 /// Creates the GatewayClass, if the API server has the kind.

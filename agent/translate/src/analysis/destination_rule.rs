@@ -10,6 +10,8 @@ use agent_policy::{
 };
 
 use super::{Checker, list};
+use crate::backends::client_tls::{Caller, names_files};
+use crate::secrets::may_use_files;
 
 /// Labels that no pod has: they select the place of an endpoint.
 const TOPOLOGY_LABELS: &str = "topology.istio.io/";
@@ -20,6 +22,7 @@ impl Checker<'_> {
         let source = Source::new(self.kind.kind, self.key);
         for message in rule
             .credentials()
+            .chain([&String::new()])
             .filter_map(|name| self.inventory.secret_errors.get(&(source.clone(), name.clone())))
         {
             self.add(
@@ -28,6 +31,14 @@ impl Checker<'_> {
                 FieldPath::of(&["spec"]),
                 format!("connections fail, because {message}"),
             );
+        }
+        if rule.selector.is_empty()
+            && names_files(rule)
+            && !may_use_files(&self.key.namespace, None, Caller::Sidecar, self.settings)
+        {
+            let message = "only the proxies of its namespace load its TLS files, so the clients of other namespaces cannot connect: add a \
+                           workloadSelector and give those clients a rule of their own, or move it to a root namespace";
+            self.warn(Reason::FileNotAllowed, FieldPath::of(&["spec"]), message);
         }
         let RuleHost::Service(service) = &rule.host else { return };
         if self.is_ignored(rule, service)

@@ -1,7 +1,9 @@
 //! Security policies and Telemetries that would reach further in Istio than they do here.
 
+use std::sync::Arc;
+
 use agent_objects::source_state::{Reason, Severity};
-use agent_objects::{FieldPath, Kind, LocalObjects, ObjectKey, PeerAuthentication, Resource};
+use agent_objects::{FieldPath, IstioGateway, Kind, LocalObjects, ObjectKey, PeerAuthentication, Resource};
 use agent_policy::telemetry::Telemetry;
 use agent_policy::{
     AuthorizationPolicy, GatewayTarget, ISTIO_ROOT, PolicyTarget, RequestAuthentication, Selection,
@@ -10,11 +12,11 @@ use agent_policy::{
 
 use super::AnalysisFinding;
 use crate::MeshSettings;
+use crate::ingress::istio::is_shared;
 
-pub(super) fn check(
-    objects: &LocalObjects,
-    MeshSettings { root, semantics, .. }: &MeshSettings,
-) -> Vec<AnalysisFinding> {
+pub(super) fn check(objects: &LocalObjects, settings: &MeshSettings) -> Vec<AnalysisFinding> {
+    let MeshSettings { root, semantics, .. } = settings;
+    let shared = || objects.istio_gateways.iter().filter(|(key, gateway)| is_shared(key, gateway, settings));
     let mesh_wide = Selection::Pods([].into());
     let peers = objects.peer_authentications.iter().filter(|(_, policy)| policy.selector.is_empty());
     let peers = peers.map(|(key, _)| (&PeerAuthentication::RESOURCE, key, &mesh_wide));
@@ -33,7 +35,7 @@ pub(super) fn check(
             Selection::Pods(_) if *key.namespace == *ISTIO_ROOT => format!(
                 "applies only to {ISTIO_ROOT}, which is not a root namespace; add it to the chart value sidecars.rootNamespaces"
             ),
-            _ if !semantics.is_istio() && selects_istio_gateway(objects, selection) => {
+            _ if !semantics.is_istio() && selects_any(shared().map(|(_, gateway)| gateway), selection) => {
                 "selects an Istio Gateway, which runs in the system namespace; move the policy to a root namespace".to_owned()
             }
             _ => return None,
@@ -59,10 +61,12 @@ pub(super) fn check(
 
 /// Whether the labels of a selector match the pods of an Istio Gateway.
 pub(super) fn selects_istio_gateway(objects: &LocalObjects, selection: &Selection) -> bool {
-    let mut gateways = objects
-        .istio_gateways
-        .values()
-        .map(|gateway| GatewayTarget::new(&gateway_labels(&gateway.selector), [].into()));
+    selects_any(objects.istio_gateways.values(), selection)
+}
+
+fn selects_any<'a>(gateways: impl Iterator<Item = &'a Arc<IstioGateway>>, selection: &Selection) -> bool {
+    let mut gateways =
+        gateways.map(|gateway| GatewayTarget::new(&gateway_labels(&gateway.selector), [].into()));
     selection.labels().is_some_and(|labels| !labels.is_empty())
         && gateways.any(|gateway| selection.includes(PolicyTarget::Gateway(&gateway)) == Some(true))
 }

@@ -7,18 +7,24 @@ use agent_data_plane::Via;
 use agent_ir::{
     Backend, ClientBackends, Credentials, DataPlaneMode, Discovery, Endpoint, IngressGateway, SecretError,
 };
-use agent_objects::ObjectKey;
-use agent_policy::{Client, Domain, HttpVersion, RuleEntry, ServerTls, Source, TlsMode};
+use agent_objects::{Kind, ObjectKey};
+use agent_policy::{
+    Client, DestinationRule, Domain, HttpVersion, RuleEntry, ServerTls, Source, TlsFiles, TlsMode,
+};
 use federation_model::{AppProtocol, Namespace};
 
-use crate::ingress::contents::{Reference, authority_secrets, first_valid};
+use crate::ingress::contents::{Reference, References, authority_secrets, first_valid};
+use crate::secrets::{SecretUser, may_use_files, may_use_secret};
 use crate::translator::Context;
 
 /// The kind of proxy that uses a backend.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Caller {
     Sidecar,
+    /// A gateway whose Deployment a user owns.
     Gateway,
+    /// A gateway that the agent runs.
+    ManagedGateway,
 }
 
 impl Context<'_> {
@@ -43,12 +49,12 @@ impl Context<'_> {
         }
         if let Some((tls, name)) = backend.policy.origination().zip(backend.secret()) {
             let rule = self.routing.destination_rules.select(&backend.id.host(), owner, client);
-            let namespace = self.secret_namespace(rule, client, caller);
-            let credentials = namespace.clone().and_then(|namespace| {
-                self.credentials(tls, &secret(namespace, name)).map_err(SecretError::Invalid)
-            });
+            let namespace = self.secret_namespace(rule, name, client, caller);
+            let credentials =
+                namespace.clone().and_then(|namespace| self.credentials(tls, &secret(namespace, name)));
             (backend.credentials, backend.secret_namespace) = (credentials, namespace.ok().cloned());
         }
+        self.restrict_files(backend, owner, client, caller);
         if backend.credentials.is_err() {
             (backend.discovery, backend.port.priorities) = (Discovery::Static, Arc::default());
         }
@@ -63,30 +69,49 @@ impl Context<'_> {
         }
     }
 
-    /// Decides each use of a Secret by a DestinationRule. A rule must not make a proxy use the Secrets of another namespace, and a key must
-    /// not reach the pods of another namespace. Root namespaces are trusted with both.
+    /// The namespace of the Secret of a rule: that of the proxy, or else that of the rule.
     fn secret_namespace<'a>(
         &self,
         rule: Option<&'a RuleEntry>,
+        name: &str,
         client: Client<'a>,
         caller: Caller,
     ) -> Result<&'a Namespace, SecretError> {
         let (rule, proxy) = rule.zip(client.namespace).ok_or(SecretError::NotAllowed)?;
-        let is_root = |namespace: &Namespace| self.settings.root.contains(namespace.as_str());
-        match caller {
-            // A rule with a selector applies only in its namespace.
-            Caller::Sidecar if rule.rule.selector.is_empty() => Err(SecretError::NotAllowed),
-            _ if rule.namespace == *proxy
-                || is_root(&rule.namespace)
-                || self.settings.semantics.is_istio() =>
-            {
-                Ok(proxy)
-            }
-            _ if is_root(proxy) => Ok(&rule.namespace),
-            _ => Err(SecretError::Invalid(format!(
-                "a gateway in {proxy} cannot use its Secret: give that gateway a DestinationRule with a workloadSelector in {proxy}"
-            ))),
+        // A rule with a selector applies only in its namespace.
+        if caller == Caller::Sidecar && rule.rule.selector.is_empty() {
+            return Err(SecretError::NotAllowed);
         }
+        let (namespace, settings) = (rule.namespace.as_str(), self.settings);
+        let user = SecretUser::DestinationRule { namespace, proxy: proxy.as_str(), settings };
+        let allowed =
+            [proxy, &rule.namespace].into_iter().find(|owner| may_use_secret(user, &secret(owner, name)));
+        allowed.ok_or_else(|| {
+            SecretError::Invalid(format!(
+                "a gateway in {proxy} cannot use its Secret: give that gateway a DestinationRule with a workloadSelector in {proxy}"
+            ))
+        })
+    }
+
+    /// Removes the paths that the proxy may not load. Without them, it must not connect.
+    fn restrict_files(&self, backend: &mut Backend, owner: &Namespace, client: Client<'_>, caller: Caller) {
+        let Some(TlsMode::Server(tls)) = &mut backend.policy.tls else { return };
+        if *tls.files == TlsFiles::default() {
+            return;
+        }
+        let rule = self.routing.destination_rules.select(&backend.id.host(), owner, client);
+        let proxy = client.namespace.map(Namespace::as_str);
+        if rule.is_some_and(|rule| may_use_files(rule.namespace.as_str(), proxy, caller, self.settings)) {
+            return;
+        }
+        *tls.files = TlsFiles::default();
+        backend.credentials = Err(match proxy {
+            Some(proxy) if caller != Caller::Sidecar => SecretError::Invalid(format!(
+                "a gateway in {proxy} does not load its files: use credentialName, or give that gateway a DestinationRule with a \
+                 workloadSelector in {proxy}"
+            )),
+            _ => SecretError::NotAllowed,
+        });
     }
 
     /// Gateways get mTLS only on request, because most of their ports expect none.
@@ -109,28 +134,35 @@ impl Context<'_> {
         });
     }
 
-    fn credentials(&self, tls: &ServerTls, secret: &ObjectKey) -> Result<Credentials, String> {
+    fn credentials(&self, tls: &ServerTls, secret: &ObjectKey) -> Result<Credentials, SecretError> {
         if !self.settings.may_read_secrets() {
-            return Err("the agent reads Secrets only with the chart value sidecars.readSecrets".to_owned());
+            let message = "the agent reads Secrets only with the chart value sidecars.readSecrets";
+            return Err(SecretError::Invalid(message.to_owned()));
+        }
+        if !references(secret).all(|reference| self.contents.has(&reference)) {
+            return Err(SecretError::Unread);
         }
         let certificate = tls.is_mutual.then(|| first_valid(&self.contents.certificates, [secret.clone()]));
         let authorities = (!tls.is_unverified)
             .then(|| first_valid(&self.contents.secret_authorities, authority_secrets(secret)));
         Ok(Credentials {
-            certificate: certificate.transpose()?.map(|(_, certificate)| certificate),
-            authorities: authorities.transpose()?.map(|(_, pem)| pem),
+            certificate: certificate
+                .transpose()
+                .map_err(SecretError::Invalid)?
+                .map(|(_, certificate)| certificate),
+            authorities: authorities.transpose().map_err(SecretError::Invalid)?.map(|(_, pem)| pem),
         })
     }
 }
 
-/// Why a Secret cannot be used, by the resource that names it and by its name.
+/// Why a Secret cannot be used, by the resource that names it and by its name. The name is empty for files.
 pub(crate) type SecretErrors = BTreeMap<(Source, String), String>;
 
 /// The Secrets that DestinationRules name for clients that may read them.
 #[derive(Default)]
 pub(crate) struct UsedSecrets {
     /// What the agent must read.
-    pub(crate) references: Vec<Reference>,
+    pub(crate) references: References,
     pub(crate) errors: SecretErrors,
 }
 
@@ -142,20 +174,34 @@ pub(crate) fn used_secrets<'a>(
     let of_gateways = gateways.flat_map(|gateway| gateway.backends.values().flatten());
     let mut used = UsedSecrets::default();
     for backend in of_sidecars.chain(of_gateways) {
-        let Some(name) = backend.secret() else { continue };
+        let name = backend.secret().map_or("", String::as_str);
         if let Err(SecretError::Invalid(error)) = &backend.credentials {
-            used.errors
-                .extend(backend.sources.iter().map(|source| ((source.clone(), name.clone()), error.clone())));
+            let sources = backend.sources.iter();
+            used.errors.extend(sources.map(|source| ((source.clone(), name.to_owned()), error.clone())));
         }
         if let Some(namespace) = &backend.secret_namespace {
-            let secret = secret(namespace, name);
-            used.references.extend(authority_secrets(&secret).map(Reference::SecretAuthorities));
-            used.references.push(Reference::Certificate(secret));
+            let rule = backend.sources.iter().find(|source| source.kind == DestinationRule::RESOURCE.kind);
+            let user = rule.and_then(|rule| rule.key.split('/').next()).unwrap_or(namespace.as_str());
+            used.references
+                .extend(references(&secret(namespace, name)).map(|reference| (user.into(), reference)));
         }
     }
     used
 }
 
+/// What the agent reads for a `credentialName`.
+fn references(secret: &ObjectKey) -> impl Iterator<Item = Reference> {
+    let authorities = authority_secrets(secret).map(Reference::SecretAuthorities);
+    authorities.into_iter().chain([Reference::Certificate(secret.clone())])
+}
+
 fn secret(namespace: &Namespace, name: &str) -> ObjectKey {
     ObjectKey { namespace: namespace.as_str().into(), name: name.into() }
+}
+
+/// Whether any TLS settings of a rule name a file.
+pub(crate) fn names_files(rule: &DestinationRule) -> bool {
+    let of_subsets = rule.subsets.values().flat_map(|subset| subset.ports.values().chain([&subset.policy]));
+    let policies = rule.ports.values().chain([&rule.policy]).chain(of_subsets);
+    policies.filter_map(|policy| policy.origination()).any(|tls| *tls.files != TlsFiles::default())
 }

@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use agent_ir::{Backend, ClientBackends, ExternalPort, preferred};
-use agent_policy::ClientClass;
+use agent_policy::{Client, ClientClass};
 use federation_model::Namespace;
 
+use super::client_tls::names_files;
 use super::external_endpoints::EndpointLists;
 use super::headless::HeadlessPods;
 use crate::translator::Context;
@@ -34,7 +35,7 @@ impl Context<'_> {
         };
         for (id, ..) in self.catalog.ports() {
             let routes = self.routing.tcp.get(&(id.domain, id.port.service.clone())).into_iter().flatten();
-            let namespaces = rules
+            let namespaces = self
                 .exceptions(&id.host(), &id.port.service.namespace)
                 .chain(routes.flat_map(|route| route.clients.listed()))
                 .collect();
@@ -50,6 +51,13 @@ impl Context<'_> {
             });
         }
         all
+    }
+
+    /// The namespaces whose clients can have other backends for a host. A rule for all clients has its files only in its own namespace.
+    pub(super) fn exceptions(&self, host: &str, owner: &Namespace) -> impl Iterator<Item = &Namespace> {
+        let rules = &self.routing.destination_rules;
+        let with_files = rules.select(host, owner, Client::UNKNOWN).filter(|entry| names_files(&entry.rule));
+        rules.exceptions(host, owner).chain(with_files.map(|entry| &entry.namespace))
     }
 
     fn classes(&self) -> BTreeMap<&Namespace, BTreeSet<ClientClass>> {

@@ -16,6 +16,7 @@ use federation_model::{AppProtocol, Namespace, ServiceId};
 
 use super::client_tls::Caller;
 use super::external_endpoints::EndpointLists;
+use crate::ingress::admin_interface;
 use crate::translator::Context;
 
 /// Connect timeout for servers on the internet.
@@ -120,6 +121,7 @@ impl Context<'_> {
         to: &Destination,
         id: &BackendId,
         gateway: Client<'_>,
+        caller: Caller,
         lists: &EndpointLists,
     ) -> Option<Backend> {
         let select = |route| {
@@ -132,7 +134,11 @@ impl Context<'_> {
         let is_default = select(None).is_some_and(|default| Arc::ptr_eq(default, port));
         let entry_namespace = if is_default { None } else { to.route_namespace.clone() };
         let id = BackendId { entry_namespace, ..id.clone() };
-        self.external_backend(id, (&port.host, &port.port), gateway, Caller::Gateway, lists)
+        let backend = self.external_backend(id, (&port.host, &port.port), gateway, caller, lists)?;
+        // These namespaces can reach the admin interface anyway.
+        let owner = &port.host.namespace;
+        let is_trusted = gateway.namespace == Some(owner) || self.settings.is_root(owner.as_str());
+        if is_trusted { Some(backend) } else { admin_interface::exclude(backend) }
     }
 
     /// A gateway uses the ServiceEntry with the lowest rank for the routes of a namespace. `None` if it must not use this one.

@@ -1,16 +1,15 @@
-//! Plans ingress gateways, and resolves the destinations of their routes.
+//! Resolves the destinations of the routes of ingress gateways.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use agent_data_plane::Via;
-use agent_ir::memo::Memo;
 use agent_ir::{
-    Backend, BackendId, Endpoint, ExternalPort, IngressGateway, Origin, Policies, PortEndpoints,
-    RouteProtocol, Unresolved, WorkloadClass,
+    Backend, BackendId, Endpoint, ExternalPort, GatewayMembers, IngressGateway, Origin, Policies,
+    PortEndpoints, RouteProtocol, Unresolved, WorkloadClass,
 };
-use agent_objects::{LocalObjects, ObjectKey};
+use agent_objects::ObjectKey;
 use agent_policy::{
     Call, Client, Connection, Decrypted, Destination, Domain, Ingress, Sent, Targets, TcpPort, TlsHost,
     TrafficPolicy, Verdict,
@@ -20,71 +19,11 @@ use federation_model::{AppProtocol, Namespace};
 use crate::backends::client_tls::Caller;
 use crate::backends::external_endpoints::EndpointLists;
 use crate::backends::traffic_split;
-use crate::ingress::backend_tls::{TargetPorts, target_ports};
-use crate::ingress::contents::{self, Contents, Reference};
-use crate::ingress::istio::GatewayWorkload;
-use crate::ingress::{self, EnvoyState, Ingresses, NamespaceLabels, PlannedGateway, istio};
+use crate::ingress::{Ingresses, PlannedGateway, admin_interface};
 use crate::translator::Context;
-use crate::{Input, MeshSettings};
 
 /// The endpoint for the datagrams of a missing destination. Nothing can listen on port 0.
 const DROP: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 0);
-
-type PlanInput = (
-    LocalObjects,
-    NamespaceLabels,
-    TargetPorts,
-    Arc<Contents>,
-    Arc<BTreeMap<ObjectKey, EnvoyState>>,
-    Vec<GatewayWorkload>,
-);
-
-#[derive(Debug, Default)]
-pub(crate) struct GatewayPlanner(Memo<PlanInput, Ingresses>);
-
-impl GatewayPlanner {
-    /// The Secrets and ConfigMaps in use, and the last plan for which all were read. An unread one would be reported as missing.
-    pub(crate) fn plan(
-        &mut self,
-        input: Input<'_>,
-        settings: &MeshSettings,
-    ) -> (BTreeSet<Reference>, Option<Arc<Ingresses>>) {
-        let Some(system) = &settings.ingress_namespace else {
-            return (BTreeSet::new(), Some(Arc::default()));
-        };
-        let Input { objects, mesh, contents, envoys, .. } = input;
-        let (objects, workloads) = if settings.ingress.enabled {
-            (objects, istio::workloads(objects, mesh, settings, system))
-        } else {
-            (&ingress::only_waypoints(objects), Vec::new())
-        };
-        let references = &contents::references(objects) | &istio::references(objects, &workloads);
-        if references.iter().all(|reference| contents.has(reference)) {
-            let key = (
-                ingress::relevant(objects),
-                mesh.namespaces.clone(),
-                target_ports(objects, mesh),
-                contents.clone(),
-                envoys.clone(),
-                workloads,
-            );
-            self.0.get(key, |(objects, namespaces, ports, contents, states, workloads)| {
-                let mut planned = ingress::plan(ingress::Input {
-                    objects,
-                    namespaces,
-                    ports,
-                    contents,
-                    states,
-                    exposure: &settings.ingress,
-                });
-                let istio = istio::plan(objects, contents, workloads, settings.semantics);
-                planned.gateways.extend(istio.envoys);
-                Ingresses { problems: istio.problems, ..planned }
-            });
-        }
-        (references, self.0.last().cloned())
-    }
-}
 
 pub(crate) fn class((key, gateway): (&ObjectKey, &PlannedGateway)) -> Option<WorkloadClass> {
     Some(WorkloadClass::Ingress(key.namespace.parse().ok()?, gateway.target.clone()))
@@ -112,6 +51,10 @@ impl Context<'_> {
                     Arc::make_mut(&mut listeners).udp.remove(&port);
                 }
             }
+            let caller = match planned.members {
+                GatewayMembers::Account(_) => Caller::ManagedGateway,
+                GatewayMembers::Pods(_) => Caller::Gateway,
+            };
             let resolve = |to, protocol| {
                 let origin =
                     if protocol == RouteProtocol::Udp { Origin::IngressUdp } else { Origin::Ingress };
@@ -121,17 +64,23 @@ impl Context<'_> {
                     self.catalog.resolve(&own, origin).or(Err(reason))
                 })?;
                 let backend = match id.domain {
-                    Domain::External => self.external_gateway_backend(external, to, &id, client, &lists),
-                    _ => self.ingress_backend(id, protocol, &listeners, client),
+                    Domain::External => {
+                        self.external_gateway_backend(external, to, &id, client, caller, &lists)
+                    }
+                    _ => self
+                        .ingress_backend(id, protocol, &listeners, client, caller)
+                        .and_then(admin_interface::exclude),
                 };
                 backend.map(Arc::new).ok_or(Unresolved::Service)
             };
-            let backends = destinations(&listeners)
+            let backends: BTreeMap<_, _> = destinations(&listeners)
                 .into_iter()
                 .map(|(to, protocol)| ((to.clone(), protocol), resolve(to, protocol)))
                 .collect();
             let mut gateway = IngressGateway {
                 class,
+                is_waiting: planned.is_waiting
+                    || backends.values().flatten().any(|backend| backend.is_waiting()),
                 members: planned.members.clone(),
                 listeners,
                 backends,
@@ -154,6 +103,7 @@ impl Context<'_> {
         protocol: RouteProtocol,
         listeners: &Ingress,
         client: Client<'_>,
+        caller: Caller,
     ) -> Option<Backend> {
         if protocol == RouteProtocol::Udp {
             let port = self
@@ -170,7 +120,7 @@ impl Context<'_> {
         } else {
             listeners.backend_tls.get(&(id.domain, id.port.clone()))
         };
-        let mut backend = Backend { tls: tls.cloned(), ..self.backend(id, client, Caller::Gateway)? };
+        let mut backend = Backend { tls: tls.cloned(), ..self.backend(id, client, caller)? };
         // Browsers use HTTP/2, but most services understand only HTTP/1.1.
         backend.port.app = match (protocol, backend.port.app) {
             (RouteProtocol::Grpc, _) | (RouteProtocol::Http, AppProtocol::Http2) => AppProtocol::Http2,

@@ -5,11 +5,13 @@ use std::sync::Arc;
 
 use agent_inject::gateway::Parameters;
 use agent_objects::listener::{Listener, ObjectRef};
-use agent_objects::{LocalObjects, ObjectKey};
+use agent_objects::{BackendTlsPolicy, Gateway, Kind, ListenerSet, LocalObjects, ObjectKey, Resource};
 
 use super::deployment::parameters_ref;
 use super::grants::{Grants, Referrer};
 use super::owned_gateways;
+use crate::cluster::RouteKey;
+use crate::secrets::{SecretUser, may_use_secret};
 use crate::status::conditions::Cause;
 
 pub use agent_policy::Certificate;
@@ -27,7 +29,12 @@ pub enum Reference {
     Parameters(ObjectKey),
 }
 
-/// What the Secrets and ConfigMaps contain, or why it cannot be used.
+/// References, each with the namespace of a resource that names it. Namespaces have equal shares of the reads.
+pub type References = BTreeSet<(Arc<str>, Reference)>;
+/// References, each with a resource that names it.
+pub(super) type ResourceReferences = BTreeSet<(RouteKey, Reference)>;
+
+/// What the Secrets and ConfigMaps contain, or why it cannot be used. An object that the agent has not read yet has no entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Contents {
     /// Certificates with their private keys.
@@ -48,47 +55,44 @@ pub(super) struct Reasons {
 }
 
 /// All Secrets and ConfigMaps that Gateways of this controller may use.
-pub fn references(objects: &LocalObjects) -> BTreeSet<Reference> {
+pub(super) fn references(objects: &LocalObjects) -> ResourceReferences {
     let grants = Grants(&objects.reference_grants);
-    let parameters = owned_gateways(objects).filter_map(|(key, gateway)| parameters_ref(key, gateway)?.ok());
-    let mut all: BTreeSet<_> = parameters.map(Reference::Parameters).collect();
-    let of_gateways = owned_gateways(objects).map(|(key, gateway)| ("Gateway", key, &gateway.spec.listeners));
-    let of_sets = objects.listener_sets.iter().map(|(key, set)| ("ListenerSet", key, &set.spec.listeners));
-    for (kind, key, listeners) in of_gateways.chain(of_sets) {
-        let secrets = listeners.iter().flat_map(|listener| {
-            client_ca_secrets(grants, Referrer { kind, namespace: &key.namespace }, listener)
-        });
-        all.extend(secrets.map(Reference::SecretAuthorities));
-    }
-    let mut add = |from: Referrer<'_>, reference: &ObjectRef, is_secret: bool| {
-        let expected = if is_secret { "Secret" } else { "ConfigMap" };
-        let kind = if is_secret { Reference::Certificate } else { Reference::Authorities };
-        all.extend(locate(grants, from, reference, expected).ok().map(kind));
+    let mut all = ResourceReferences::new();
+    let mut add = |resource: &'static Resource, key: &ObjectKey, references: Vec<Reference>| {
+        all.extend(references.into_iter().map(|reference| ((resource, key.clone()), reference)));
     };
-    let mut has_gateways = false;
-    for (key, gateway) in owned_gateways(objects) {
-        has_gateways = true;
-        let from = Referrer { kind: "Gateway", namespace: &key.namespace };
-        for listener in &gateway.spec.listeners {
-            listener.tls.iter().flat_map(|tls| &tls.certificate_refs).for_each(|one| add(from, one, true));
-        }
-        gateway.spec.tls.backend.client_certificate_ref.iter().for_each(|one| add(from, one, true));
-        let validations = gateway.spec.tls.frontend.validations();
-        validations
-            .flat_map(|validation| &validation.ca_certificate_refs)
-            .for_each(|one| add(from, one, false));
+    let certificate = |from: Referrer<'_>, one: &ObjectRef| {
+        locate(grants, from, one, "Secret").ok().map(Reference::Certificate)
+    };
+    let authorities = |from: Referrer<'_>, one: &ObjectRef| {
+        locate(grants, from, one, "ConfigMap").ok().map(Reference::Authorities)
+    };
+    let of_listeners = |from: Referrer<'_>, listeners: &[Listener]| -> Vec<Reference> {
+        let tls = listeners.iter().filter_map(|listener| listener.tls.as_ref());
+        let certificates = tls.flat_map(|tls| &tls.certificate_refs).filter_map(|one| certificate(from, one));
+        let of_clients = listeners.iter().flat_map(|listener| client_ca_secrets(grants, from, listener));
+        certificates.chain(of_clients.map(Reference::SecretAuthorities)).collect()
+    };
+    if owned_gateways(objects).next().is_none() {
+        return ResourceReferences::new();
     }
-    if !has_gateways {
-        return all;
+    for (key, gateway) in owned_gateways(objects) {
+        let (from, tls) = (Referrer { kind: "Gateway", namespace: &key.namespace }, &gateway.spec.tls);
+        let mut own = of_listeners(from, &gateway.spec.listeners);
+        own.extend(parameters_ref(key, gateway).and_then(Result::ok).map(Reference::Parameters));
+        own.extend(tls.backend.client_certificate_ref.iter().filter_map(|one| certificate(from, one)));
+        let of_clients = tls.frontend.validations().flat_map(|validation| &validation.ca_certificate_refs);
+        own.extend(of_clients.filter_map(|one| authorities(from, one)));
+        add(&Gateway::RESOURCE, key, own);
     }
     for (key, set) in &objects.listener_sets {
         let from = Referrer { kind: "ListenerSet", namespace: &key.namespace };
-        let tls = set.spec.listeners.iter().filter_map(|listener| listener.tls.as_ref());
-        tls.flat_map(|tls| &tls.certificate_refs).for_each(|one| add(from, one, true));
+        add(&ListenerSet::RESOURCE, key, of_listeners(from, &set.spec.listeners));
     }
     for (key, policy) in &objects.backend_tls_policies {
         let from = Referrer { kind: "BackendTLSPolicy", namespace: &key.namespace };
-        policy.spec.validation.ca_certificate_refs.iter().for_each(|one| add(from, one, false));
+        let own = policy.spec.validation.ca_certificate_refs.iter().filter_map(|one| authorities(from, one));
+        add(&BackendTlsPolicy::RESOURCE, key, own.collect());
     }
     all
 }
@@ -108,7 +112,7 @@ pub(super) fn client_ca_secrets(
         .and_then(|one| locate(grants, from, one, "Secret").ok())
         .into_iter()
         .flat_map(|key| authority_secrets(&key));
-    secrets.filter(|key| grants.allow(from, ("", "Secret"), &key.namespace, &key.name)).collect()
+    secrets.filter(|key| may_use_secret(SecretUser::GatewayApi { from, grants }, key)).collect()
 }
 
 /// In Istio, CA certificates can have a Secret of their own, which takes precedence.
@@ -127,10 +131,12 @@ fn locate(
         return Err(WrongRef::Kind);
     }
     let namespace = reference.namespace.as_ref().map_or(from.namespace, |namespace| namespace.as_str());
-    if !grants.allow(from, ("", kind), namespace, &reference.name) {
-        return Err(WrongRef::NotPermitted);
-    }
-    Ok(ObjectKey { namespace: namespace.into(), name: reference.name.as_str().into() })
+    let key = ObjectKey { namespace: namespace.into(), name: reference.name.as_str().into() };
+    let is_permitted = match kind {
+        "Secret" => may_use_secret(SecretUser::GatewayApi { from, grants }, &key),
+        _ => grants.allow(from, ("", kind), namespace, &reference.name),
+    };
+    if is_permitted { Ok(key) } else { Err(WrongRef::NotPermitted) }
 }
 
 enum WrongRef {
@@ -174,8 +180,7 @@ impl Contents {
     ) -> Result<(String, Arc<Certificate>), Cause> {
         let key = locate(grants, from, reference, "Secret");
         let key = key.map_err(|wrong| wrong.cause(reference, "Secret", reasons))?;
-        let found = self.certificates.get(&key).cloned();
-        match found.unwrap_or_else(|| Err("does not exist".to_owned())) {
+        match content(&self.certificates, &key) {
             Ok(certificate) => Ok((key.to_string(), certificate)),
             Err(message) => Err(Cause::new(reasons.invalid, format!("Secret {key} {message}"))),
         }
@@ -194,8 +199,7 @@ impl Contents {
             let found = locate(grants, from, reference, "ConfigMap")
                 .map_err(|wrong| wrong.cause(reference, "ConfigMap", reasons))
                 .and_then(|key| {
-                    let found = self.authorities.get(&key).cloned();
-                    let found = found.unwrap_or_else(|| Err("does not exist".to_owned()));
+                    let found = content(&self.authorities, &key);
                     found.map_err(|message| Cause::new(reasons.invalid, format!("ConfigMap {key} {message}")))
                 });
             match found {
@@ -207,17 +211,27 @@ impl Contents {
     }
 }
 
-/// The first valid content, or what is wrong with all.
+/// The content of an object. An unread one is invalid.
+pub(super) fn content<T: Clone>(
+    contents: &BTreeMap<ObjectKey, Result<T, String>>,
+    key: &ObjectKey,
+) -> Result<T, String> {
+    contents.get(key).cloned().unwrap_or_else(|| Err("has not been read yet".to_owned()))
+}
+
+/// The first valid content, or what is wrong with all. No Secret replaces a preferred one that is only unread.
 pub(crate) fn first_valid<T: Clone>(
     contents: &BTreeMap<ObjectKey, Result<T, String>>,
     secrets: impl IntoIterator<Item = ObjectKey>,
 ) -> Result<(ObjectKey, T), String> {
     let mut errors = Vec::new();
     for key in secrets {
-        match contents.get(&key) {
-            Some(Ok(found)) => return Ok((key, found.clone())),
-            Some(Err(message)) => errors.push(format!("Secret {key} {message}")),
-            None => errors.push(format!("Secret {key} does not exist")),
+        match content(contents, &key) {
+            Ok(found) => return Ok((key, found)),
+            Err(message) => errors.push(format!("Secret {key} {message}")),
+        }
+        if !contents.contains_key(&key) {
+            break;
         }
     }
     Err(errors.join("; "))

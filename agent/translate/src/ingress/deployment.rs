@@ -11,7 +11,8 @@ use agent_objects::{Gateway, ObjectKey};
 use agent_policy::{GatewayTarget, GatewayTopology, Ingress};
 use federation_model::ServiceId;
 
-use super::contents::Contents;
+use super::contents::{Contents, content};
+use crate::cluster::RouteKey;
 use crate::status::conditions::Cause;
 
 /// The Envoys of a Gateway, or those that Istio Gateways share.
@@ -27,6 +28,10 @@ pub struct PlannedGateway {
     pub(crate) target: GatewayTarget,
     /// The services that its routes name.
     pub(crate) services: BTreeSet<ServiceId>,
+    /// The resources whose Secrets and ConfigMaps it uses.
+    pub(super) sources: BTreeSet<RouteKey>,
+    /// Whether the agent has not read one of these yet.
+    pub(super) is_waiting: bool,
 }
 
 impl PlannedGateway {
@@ -37,7 +42,16 @@ impl PlannedGateway {
     }
 
     pub(super) fn new(deployment: String, members: GatewayMembers, target: GatewayTarget) -> Self {
-        Self { deployment, pods: None, ingress: Arc::default(), members, target, services: BTreeSet::new() }
+        Self {
+            deployment,
+            pods: None,
+            ingress: Arc::default(),
+            members,
+            target,
+            services: BTreeSet::new(),
+            sources: BTreeSet::new(),
+            is_waiting: false,
+        }
     }
 
     /// Sets the listeners, and with them the ports of the Service.
@@ -125,6 +139,6 @@ pub(super) fn parameters_ref(key: &ObjectKey, gateway: &Gateway) -> Option<Resul
 
 fn read_parameters(key: &ObjectKey, gateway: &Gateway, contents: &Contents) -> Result<Parameters, String> {
     let Some(key) = parameters_ref(key, gateway).transpose()? else { return Ok(Parameters::default()) };
-    let read = contents.parameters.get(&key).cloned().unwrap_or_else(|| Err("does not exist".to_owned()));
+    let read = content(&contents.parameters, &key);
     read.map_err(|message| format!("ConfigMap {key} {message}"))
 }

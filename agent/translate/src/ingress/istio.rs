@@ -16,16 +16,18 @@ use std::sync::Arc;
 
 use agent_objects::source_state::{Reason, Severity};
 use agent_objects::{FieldPath, IstioGateway, Kind, LocalObjects, ObjectKey, ServerKind};
-use agent_policy::{Decrypted, Hostname, Ingress, Semantics, TcpPort, TlsHost};
+use agent_policy::{Decrypted, Hostname, Ingress, TcpPort, TlsHost};
 
 use self::bindings::Binding;
 use self::certificates::Certificates;
 use self::servers::PlannedServer;
 use super::PlannedGateway;
 use super::contents::Contents;
+use crate::MeshSettings;
 use crate::analysis::AnalysisFinding;
 
-pub use self::certificates::references;
+pub(super) use self::certificates::references;
+pub(crate) use self::workloads::is_shared;
 pub use self::workloads::{GatewayWorkload, workloads};
 
 /// The Envoys for Istio's Gateways.
@@ -49,17 +51,18 @@ pub fn plan(
     objects: &LocalObjects,
     contents: &Contents,
     workloads: &[GatewayWorkload],
-    semantics: Semantics,
+    settings: &MeshSettings,
 ) -> IstioGateways {
     let mut planned = IstioGateways::default();
     let mut unserved: BTreeSet<_> = objects.istio_gateways.keys().collect();
     // The checks of routing resources report these.
-    let known: Vec<_> =
-        servers::by_selector(&objects.istio_gateways).filter_map(|server| server.finding()).collect();
+    let known: Vec<_> = servers::by_selector(&objects.istio_gateways, settings)
+        .filter_map(|server| server.finding())
+        .collect();
     for workload in workloads {
-        let bindings = workload
-            .gateways(objects)
-            .map(|(key, _)| (key, bindings::of_gateway(key, objects, &workload.key.namespace, semantics)));
+        let bindings = workload.gateways(objects).map(|(key, _)| {
+            (key, bindings::of_gateway(key, objects, &workload.key.namespace, settings.semantics))
+        });
         let bindings: BTreeMap<_, _> = bindings.collect();
         unserved.retain(|key| !bindings.contains_key(key));
         let servers = servers::plan(workload.gateways(objects).collect(), |port| workload.target_port(port));
@@ -73,7 +76,7 @@ pub fn plan(
                 .1
                 .push(Bound { server, bindings });
         }
-        let mut certificates = Certificates::new(contents, objects, workload);
+        let mut certificates = Certificates::new(contents, objects, workload, settings);
         let ingress = Ingress {
             tcp: listeners
                 .values()

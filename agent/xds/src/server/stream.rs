@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures::future::OptionFuture;
 use futures::{FutureExt, Stream, StreamExt, stream};
@@ -22,6 +22,9 @@ use crate::node::NodeInfo;
 use crate::resource::{ResourceType, Snapshot};
 use crate::session::{Acknowledgement, Outcome, Session};
 use crate::status::StreamStatus;
+
+/// Maximum wait of a new stream for its Secrets. Each has a shorter deadline, but a namespace can name new ones all the time.
+const SECRETS_TIMEOUT: Duration = Duration::from_secs(45);
 
 struct AdsStream<S: Session> {
     server: XdsServer,
@@ -158,7 +161,11 @@ impl XdsServer {
         let is_complete = |current: &Option<PublishedIr>| {
             current.as_ref().is_some_and(|it| node.proxy(&it.ir).has_secrets())
         };
-        let current = feed.wait_for(is_complete).await.ok()?.clone()?;
+        feed.wait_for(Option::is_some).await.ok()?;
+        if let Ok(Err(_)) = tokio::time::timeout(SECRETS_TIMEOUT, feed.wait_for(is_complete)).await {
+            return None;
+        }
+        let current = feed.borrow_and_update().clone()?;
         tracing::info!(node = node.id, "Envoy connected");
         let mut envoy = Envoy::new(self, &current.ir, node, account);
         envoy.observe::<S>(&request);

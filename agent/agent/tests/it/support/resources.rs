@@ -12,7 +12,7 @@ use agent_manifests::yaml::{self, Node};
 use agent_objects::{Document, KINDS, LocalObjects, ObjectKey, RouteObject};
 use agent_policy::{AuthorizationPolicy, ByNamespace};
 use agent_translate::cluster::{MeshObjects, MeshPod};
-use agent_translate::ingress::contents::{Certificate, Contents, Reference};
+use agent_translate::ingress::contents::{Certificate, Contents, Reference, References};
 use agent_translate::{Input, MeshSettings, Translation, Translator};
 use agent_xds::MeshSender;
 use serde_json::{Value, json};
@@ -92,21 +92,33 @@ impl Resources {
         all
     }
 
-    /// Translates once to learn which Secrets are missing, and again with that answer.
+    /// Translates until it has answered all references. Those without a resource do not exist.
     pub fn translate(mut self, translator: &mut Translator, federation: Clusterset) -> Translation {
-        let (mesh, federation) = (&self.mesh.into(), &federation.into());
-        let mut translate = |contents: &Contents| {
-            translator.translate(Input {
-                objects: &self.objects,
-                mesh,
-                clusterset: federation,
-                shared_policies: &self.shared_policies,
-                jwks: &Arc::default(),
-                contents: &contents.clone().into(),
-                envoys: &Arc::default(),
-            })
-        };
-        for reference in translate(&self.contents).references {
+        let federation = federation.into();
+        loop {
+            let translation = self.translate_once(translator, &federation);
+            if translation.references.iter().all(|(_, reference)| self.contents.has(reference)) {
+                return translation;
+            }
+            self.add_missing(translation.references);
+        }
+    }
+
+    /// Translates with unread references for the Secrets and ConfigMaps that it does not have.
+    pub fn translate_once(&self, translator: &mut Translator, federation: &Arc<Clusterset>) -> Translation {
+        translator.translate(Input {
+            objects: &self.objects,
+            mesh: &self.mesh.clone().into(),
+            clusterset: federation,
+            shared_policies: &self.shared_policies,
+            jwks: &Arc::default(),
+            contents: &self.contents.clone().into(),
+            envoys: &Arc::default(),
+        })
+    }
+
+    fn add_missing(&mut self, references: References) {
+        for (_, reference) in references {
             let missing = "does not exist".to_owned();
             match reference {
                 Reference::Certificate(key) => {
@@ -121,7 +133,6 @@ impl Resources {
                 }
             }
         }
-        translate(&self.contents)
     }
 
     fn add(&mut self, resource: &Value) {

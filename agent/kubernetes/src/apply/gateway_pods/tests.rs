@@ -84,3 +84,22 @@ async fn objects_of_users_stay_unchanged() {
     eventually(LONG, async || existing(&fake) == ["services"]).await.unwrap();
     assert_eq!(fake.get(&service), before);
 }
+
+#[tokio::test(start_paused = true)]
+async fn many_gateways_of_one_namespace_do_not_delay_another_namespace() {
+    let fake = FakeApiServer::new();
+    let (desired, mut states, _drain) = start(&fake, watch::channel(()).1);
+    let mut all = GatewayObjects::clone(&gateway().unwrap());
+    let (_, objects) = all.values().next().unwrap().clone();
+    for name in (0..50).map(|index| format!("edge-{index}")) {
+        let mut objects = objects.clone();
+        for object in &mut objects {
+            (object["metadata"]["namespace"], object["metadata"]["name"]) = (json!("busy"), json!(name));
+        }
+        all.insert(format!("busy/{name}").into(), (name, objects));
+    }
+    desired.send_replace(Some(all.into()));
+    let first = states.wait_for(|states| !states.is_empty()).await.unwrap().clone();
+    assert!(first.len() < 20 && first.contains_key(&"shop/web".to_owned().into()), "{first:?}");
+    states.wait_for(|states| states.len() == 51).await.unwrap();
+}

@@ -1,6 +1,6 @@
 //! The Secrets that Istio Gateways name.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use agent_objects::source_state::{Reason, Severity};
@@ -9,8 +9,11 @@ use agent_policy::{Certificate, ClientCertificates};
 
 use super::GatewayWorkload;
 use super::servers::PlannedServer;
+use crate::MeshSettings;
 use crate::analysis::AnalysisFinding;
-use crate::ingress::contents::{Contents, Reference, first_valid};
+use crate::ingress::contents::{Contents, Reference, ResourceReferences, first_valid};
+use crate::ingress::grants::Grants;
+use crate::secrets::{SecretUser, may_use_secret};
 
 /// Finds certificates, and collects those in use.
 pub(super) struct Certificates<'a> {
@@ -21,19 +24,24 @@ pub(super) struct Certificates<'a> {
 }
 
 /// All Secrets that Istio Gateways may use.
-pub fn references(objects: &LocalObjects, workloads: &[GatewayWorkload]) -> BTreeSet<Reference> {
-    let mut all = BTreeSet::new();
+pub(in crate::ingress) fn references(
+    objects: &LocalObjects,
+    workloads: &[GatewayWorkload],
+    settings: &MeshSettings,
+) -> ResourceReferences {
+    let mut all = ResourceReferences::new();
     let pairs = workloads
         .iter()
         .flat_map(|workload| workload.gateways(objects).map(move |gateway| (workload, gateway)));
     for (workload, (key, gateway)) in pairs {
-        let (lookup, servers) = (Lookup { objects, workload }, &gateway.servers);
+        let (lookup, servers) = (Lookup { objects, workload, settings }, &gateway.servers);
+        let of_gateway = |reference| ((&IstioGateway::RESOURCE, key.clone()), reference);
         for server in servers {
             let (ServerKind::Https(tls) | ServerKind::Tls(tls)) = &server.kind else { continue };
             let certificates = tls.credentials.iter().flat_map(|name| lookup.secrets(key, name));
-            all.extend(certificates.map(Reference::Certificate));
+            all.extend(certificates.map(Reference::Certificate).map(of_gateway));
             let authorities = tls.clients.iter().flat_map(|(name, _)| lookup.authorities(key, name));
-            all.extend(authorities.map(Reference::SecretAuthorities));
+            all.extend(authorities.map(Reference::SecretAuthorities).map(of_gateway));
         }
     }
     all
@@ -44,16 +52,20 @@ pub fn references(objects: &LocalObjects, workloads: &[GatewayWorkload]) -> BTre
 struct Lookup<'a> {
     objects: &'a LocalObjects,
     workload: &'a GatewayWorkload,
+    settings: &'a MeshSettings,
 }
 
 impl Lookup<'_> {
     /// The Secrets that can be meant, the preferred one first.
     fn secrets(self, gateway: &ObjectKey, name: &str) -> Vec<ObjectKey> {
-        let key = |namespace: &Arc<str>| ObjectKey { namespace: Arc::clone(namespace), name: name.into() };
-        let of_pods = self.workload.selector.is_none() || self.is_granted(gateway, name);
-        let of_gateway = self.workload.is_shared.then(|| key(&gateway.namespace));
-        let mut secrets: Vec<_> =
-            of_pods.then(|| key(&self.workload.key.namespace)).into_iter().chain(of_gateway).collect();
+        let Self { objects, workload, settings } = self;
+        let (proxy, grants) = (&workload.key.namespace, Grants(&objects.reference_grants));
+        let user = SecretUser::IstioGateway { namespace: &gateway.namespace, proxy, grants, settings };
+        let namespaces =
+            [proxy].into_iter().chain(workload.reads_gateway_namespace.then_some(&gateway.namespace));
+        let secrets =
+            namespaces.map(|namespace| ObjectKey { namespace: Arc::clone(namespace), name: name.into() });
+        let mut secrets: Vec<_> = secrets.filter(|secret| may_use_secret(user, secret)).collect();
         secrets.dedup();
         secrets
     }
@@ -65,17 +77,6 @@ impl Lookup<'_> {
         secrets.sort_by_key(|secret| secret.namespace != self.workload.key.namespace);
         secrets
     }
-
-    fn is_granted(self, gateway: &ObjectKey, secret: &str) -> bool {
-        let Ok(namespace) = gateway.namespace.parse() else { return false };
-        let from = (IstioGateway::RESOURCE.group, IstioGateway::RESOURCE.kind);
-        let mut grants = self
-            .objects
-            .reference_grants
-            .iter()
-            .filter(|(key, _)| key.namespace == self.workload.key.namespace);
-        grants.any(|(_, grant)| grant.allows(from, &namespace, ("", "Secret"), secret))
-    }
 }
 
 impl<'a> Certificates<'a> {
@@ -83,8 +84,14 @@ impl<'a> Certificates<'a> {
         contents: &'a Contents,
         objects: &'a LocalObjects,
         workload: &'a GatewayWorkload,
+        settings: &'a MeshSettings,
     ) -> Self {
-        Self { contents, lookup: Lookup { objects, workload }, used: BTreeMap::new(), problems: Vec::new() }
+        Self {
+            contents,
+            lookup: Lookup { objects, workload, settings },
+            used: BTreeMap::new(),
+            problems: Vec::new(),
+        }
     }
 
     /// The names of the certificates of a server, and those that its clients need. Without a certificate, Envoy refuses connections:
@@ -97,7 +104,10 @@ impl<'a> Certificates<'a> {
         let gateway = server.gateway;
         let mut names = Vec::new();
         for name in &tls.credentials {
-            match first_valid(&self.contents.certificates, self.lookup.secrets(gateway, name)) {
+            // A new ReferenceGrant adds a preferred Secret. Until that is read, the server keeps its certificate.
+            let mut secrets = self.lookup.secrets(gateway, name);
+            secrets.sort_by_key(|secret| !self.contents.certificates.contains_key(secret));
+            match first_valid(&self.contents.certificates, secrets) {
                 Ok((key, certificate)) => {
                     self.used.insert(key.to_string(), certificate);
                     names.push(key.to_string());
@@ -115,20 +125,27 @@ impl<'a> Certificates<'a> {
         }
     }
 
-    fn report(&mut self, server: &PlannedServer<'_>, message: String) {
+    fn report(&mut self, server: &PlannedServer<'_>, mut message: String) {
+        let Lookup { workload, settings, .. } = self.lookup;
+        if let Some(system) = &settings.ingress_namespace
+            && !settings.semantics.is_istio()
+        {
+            let pods = &workload.key.namespace;
+            message += &if settings.is_root(pods) {
+                format!("; a Secret in {pods} needs a ReferenceGrant for Gateways of other namespaces")
+            } else {
+                format!(
+                    "; a Secret in {system} needs a selector of the chart value ingress.sharedSelectors, and a ReferenceGrant"
+                )
+            };
+        }
         self.problems.push(AnalysisFinding {
             kind: &IstioGateway::RESOURCE,
             key: server.gateway.clone(),
             field: FieldPath::of(&["spec", "servers"]).index(server.position).key("tls"),
             severity: Severity::Error,
             reason: Reason::InvalidCertificate,
-            message: match self.lookup.workload {
-                GatewayWorkload { selector: Some(_), key, .. } => format!(
-                    "{message}; a Secret in {} needs a ReferenceGrant for Gateways of other namespaces",
-                    key.namespace
-                ),
-                _ => message,
-            },
+            message,
         });
     }
 }

@@ -8,6 +8,7 @@ use agent_objects::source_state::{Reason, Severity};
 use agent_objects::{FieldPath, IstioGateway, Kind, ObjectKey, Server, ServerKind, Table};
 use agent_policy::{Hostname, gateway_labels};
 
+use crate::MeshSettings;
 use crate::analysis::AnalysisFinding;
 
 /// A server of a Gateway.
@@ -44,11 +45,15 @@ impl Family {
 /// The hosts of a port, each with the Gateway that uses it.
 type UsedHosts<'a> = BTreeMap<&'a Hostname, &'a ObjectKey>;
 
-/// The servers of the Gateways with each selector.
-pub(crate) fn by_selector(gateways: &Table<IstioGateway>) -> impl Iterator<Item = PlannedServer<'_>> {
-    let mut groups: BTreeMap<String, Vec<_>> = BTreeMap::new();
+/// The servers of the Gateways with each selector. Those with pods in their own namespace conflict only there.
+pub(crate) fn by_selector<'a>(
+    gateways: &'a Table<IstioGateway>,
+    settings: &MeshSettings,
+) -> impl Iterator<Item = PlannedServer<'a>> + use<'a> {
+    let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (key, gateway) in gateways {
-        groups.entry(gateway_labels(&gateway.selector)).or_default().push((key, gateway));
+        let namespace = (!super::is_shared(key, gateway, settings)).then_some(&key.namespace);
+        groups.entry((namespace, gateway_labels(&gateway.selector))).or_default().push((key, gateway));
     }
     groups.into_values().flat_map(|gateways| plan(gateways, |port| port))
 }

@@ -5,6 +5,7 @@ use agent_policy::{Action, Certificate, Client, Request, Targets};
 use serde_json::{Value, json};
 
 use super::*;
+use crate::ingress::contents::Reference;
 
 /// Plans resources, which are in `shop` unless their name says more. The valid Secrets are `isthmus-system/tls` and `shop/own`, and
 /// `isthmus-system/tls-cacert` has CA certificates. Only `shop` has a ReferenceGrant for those of `isthmus-system`.
@@ -24,19 +25,30 @@ fn planned(documents: &[Value]) -> IstioGateways {
     }
     let certificate = Arc::new(Certificate { chain: "chain".to_owned(), key: "key".to_owned() });
     let key = |text: &str| ObjectKey::from(text.to_owned());
-    let contents = Contents {
+    let mut contents = Contents {
         certificates: ["isthmus-system/tls", "shop/own"]
             .map(|name| (key(name), Ok(certificate.clone())))
             .into(),
         secret_authorities: [(key("isthmus-system/tls-cacert"), Ok("CA".to_owned()))].into(),
         ..Contents::default()
     };
-    let workloads =
-        workloads(&objects, &Default::default(), &Default::default(), &"isthmus-system".parse().unwrap());
-    let references = references(&objects, &workloads);
-    let planned = plan(&objects, &contents, &workloads, Semantics::Isthmus);
-    let is_read =
-        |name: &String| references.contains(&super::super::contents::Reference::Certificate(key(name)));
+    let system: federation_model::Namespace = "isthmus-system".parse().unwrap();
+    let settings = MeshSettings { ingress_namespace: Some(system.clone()), ..MeshSettings::default() };
+    let workloads = workloads(&objects, &Default::default(), &settings, &system);
+    let references: Vec<_> =
+        references(&objects, &workloads, &settings).into_iter().map(|(_, one)| one).collect();
+    for reference in &references {
+        let missing = "does not exist".to_owned();
+        match reference.clone() {
+            Reference::Certificate(key) => _ = contents.certificates.entry(key).or_insert(Err(missing)),
+            Reference::SecretAuthorities(key) => {
+                _ = contents.secret_authorities.entry(key).or_insert(Err(missing))
+            }
+            other => panic!("{other:?}"),
+        }
+    }
+    let planned = plan(&objects, &contents, &workloads, &settings);
+    let is_read = |name: &String| references.contains(&Reference::Certificate(key(name)));
     assert!(planned.envoys.values().flat_map(|envoys| envoys.ingress.certificates.keys()).all(is_read));
     planned
 }
@@ -232,7 +244,7 @@ fn gateways_with_the_same_selector_share_envoys_and_ports() {
     let found = planned.envoys.iter().map(|(key, envoys)| (&*key.name, envoys.ingress.tcp.len()));
     assert_eq!(
         found.collect::<Vec<_>>(),
-        [("app=own", 1), ("istio=ingressgateway", 1), ("istio=ingressgateway,zone=a", 1)]
+        [("istio=ingressgateway", 1), ("app=own", 1), ("istio=ingressgateway,zone=a", 1)]
     );
     let shared = ObjectKey::from("isthmus-system/istio=ingressgateway".to_owned());
     assert!(matches!(planned.envoys[&shared].ingress.tcp.values().next(), Some(TcpPort::Http(_))));

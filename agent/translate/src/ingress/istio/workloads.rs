@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use agent_inject::gateway::{DeclaredGateway, Exposure, GatewayPods, resource_name};
 use agent_ir::GatewayMembers;
-use agent_objects::{IstioGateway, LocalObjects, ObjectKey};
+use agent_objects::{IstioGateway, Kind, LocalObjects, ObjectKey};
 use agent_policy::{GatewayTarget, GatewayTopology, gateway_labels, matches_labels};
 use federation_model::Namespace;
 
@@ -23,12 +23,10 @@ const REVISION_LABELS: [&str; 3] =
 pub struct GatewayWorkload {
     /// Their namespace, and a name such as `app=istio-ingressgateway` that no Kubernetes object can have.
     pub(super) key: ObjectKey,
-    /// Without listeners.
+    /// Without listeners. Its sources are the Gateways that it serves.
     pub(super) planned: PlannedGateway,
-    /// Set if the pods exist only for Gateways with exactly this selector.
-    pub(super) selector: Option<String>,
-    /// Whether they may have the Secrets of other namespaces, because the agent runs them in a root namespace.
-    pub(super) is_shared: bool,
+    /// Whether the Secrets of a Gateway can also be in its own namespace. In Istio, they are only in that of the pods.
+    pub(super) reads_gateway_namespace: bool,
     /// The port of a server is that of a Service. These are the ports of the pods behind them.
     pub(super) target_ports: BTreeMap<NonZeroU16, NonZeroU16>,
     pub(super) topology: GatewayTopology,
@@ -40,15 +38,39 @@ impl GatewayWorkload {
         &self,
         objects: &'a LocalObjects,
     ) -> impl Iterator<Item = (&'a ObjectKey, &'a Arc<IstioGateway>)> {
-        objects.istio_gateways.iter().filter(|(_, gateway)| match &self.selector {
-            Some(selector) => *selector == gateway_labels(&gateway.selector),
-            None => matches_labels(&gateway.selector, self.planned.target.labels()),
-        })
+        self.planned.sources.iter().filter_map(|(_, key)| objects.istio_gateways.get_key_value(key))
+    }
+
+    fn serve(&mut self, gateway: &ObjectKey) {
+        self.planned.sources.insert((&IstioGateway::RESOURCE, gateway.clone()));
+    }
+
+    /// Adds the Gateways whose selector matches its labels. With the default semantics, only pods in a root namespace serve the Gateways
+    /// of other namespaces: a Gateway takes hosts and ports from the pods, and their owner can read its routes.
+    fn selected_by(mut self, objects: &LocalObjects, settings: &MeshSettings) -> Self {
+        let serves_all = settings.semantics.is_istio() || settings.is_root(&self.key.namespace);
+        for (key, gateway) in &objects.istio_gateways {
+            if (serves_all || key.namespace == self.key.namespace)
+                && matches_labels(&gateway.selector, self.planned.target.labels())
+            {
+                self.serve(key);
+            }
+        }
+        self
     }
 
     pub(super) fn target_port(&self, port: NonZeroU16) -> NonZeroU16 {
         self.target_ports.get(&port).copied().unwrap_or(port)
     }
+}
+
+/// Whether a Gateway shares its pods with the Gateways of other namespaces. Otherwise, the agent runs them in its namespace, where they
+/// count toward its quota, and where their name cannot collide with that of another team.
+pub(crate) fn is_shared(key: &ObjectKey, gateway: &IstioGateway, settings: &MeshSettings) -> bool {
+    let selector = gateway_labels(&gateway.selector);
+    settings.semantics.is_istio()
+        || settings.is_root(&key.namespace)
+        || settings.ingress.shared_selectors.iter().any(|shared| gateway_labels(shared) == selector)
 }
 
 /// The pods of users, and those that the agent runs: with Istio's semantics the declared ones, otherwise some for each selector.
@@ -58,40 +80,56 @@ pub fn workloads(
     settings: &MeshSettings,
     system: &Namespace,
 ) -> Vec<GatewayWorkload> {
-    let mut all = of_users(mesh, &settings.ingress);
+    let select = |workload: GatewayWorkload| workload.selected_by(objects, settings);
+    let mut all: Vec<_> = of_users(mesh, settings).into_iter().map(select).collect();
     let managed: Vec<_> = if settings.semantics.is_istio() {
-        settings.ingress.gateways.iter().map(|gateway| declared(gateway, settings)).collect()
+        settings.ingress.gateways.iter().map(|gateway| select(declared(gateway, settings))).collect()
     } else {
-        let selectors: BTreeSet<_> =
-            objects.istio_gateways.values().map(|gateway| gateway_labels(&gateway.selector)).collect();
-        selectors
-            .into_iter()
-            .filter(|selector| !selector.is_empty())
-            .map(|selector| for_selector(selector, system, &settings.ingress))
-            .collect()
+        for_selectors(objects, &all, settings, system)
     };
-    for workload in managed {
-        if workload.gateways(objects).next().is_some() && !all.iter().any(|other| other.key == workload.key) {
-            all.push(workload);
-        }
-    }
+    let taken: BTreeSet<_> = all.iter().map(|workload| workload.key.clone()).collect();
+    all.extend(
+        managed
+            .into_iter()
+            .filter(|workload| !workload.planned.sources.is_empty() && !taken.contains(&workload.key)),
+    );
     all
 }
 
-fn for_selector(selector: String, system: &Namespace, exposure: &Exposure) -> GatewayWorkload {
-    let key = ObjectKey { namespace: system.as_str().into(), name: selector.as_str().into() };
-    let pods = deployment::pods(&key, resource_name(&selector), exposure);
+fn for_selectors(
+    objects: &LocalObjects,
+    of_users: &[GatewayWorkload],
+    settings: &MeshSettings,
+    system: &Namespace,
+) -> Vec<GatewayWorkload> {
+    let served: BTreeSet<_> =
+        of_users.iter().flat_map(|workload| &workload.planned.sources).map(|(_, key)| key).collect();
+    let mut all = BTreeMap::new();
+    for (key, gateway) in objects.istio_gateways.iter().filter(|(_, gateway)| !gateway.selector.is_empty()) {
+        let namespace = match is_shared(key, gateway, settings) {
+            true => system.as_str().into(),
+            false if served.contains(key) => continue,
+            false => Arc::clone(&key.namespace),
+        };
+        let pods = ObjectKey { namespace, name: gateway_labels(&gateway.selector).into() };
+        all.entry(pods).or_insert_with_key(|pods| for_selector(pods, &settings.ingress)).serve(key);
+    }
+    all.into_values().collect()
+}
+
+/// The name in `key` is the selector.
+fn for_selector(key: &ObjectKey, exposure: &Exposure) -> GatewayWorkload {
+    let pods = deployment::pods(key, resource_name(&key.name), exposure);
     GatewayWorkload {
-        key,
-        planned: PlannedGateway::managed(pods, GatewayTarget::new(&selector, BTreeMap::new())),
-        selector: Some(selector),
-        is_shared: true,
+        key: key.clone(),
+        planned: PlannedGateway::managed(pods, GatewayTarget::new(&key.name, BTreeMap::new())),
+        reads_gateway_namespace: true,
         target_ports: BTreeMap::new(),
         topology: deployment::topology(exposure.topology, exposure),
     }
 }
 
-fn declared(gateway: &DeclaredGateway, MeshSettings { ingress, root, .. }: &MeshSettings) -> GatewayWorkload {
+fn declared(gateway: &DeclaredGateway, MeshSettings { ingress, .. }: &MeshSettings) -> GatewayWorkload {
     let (key, target_ports) = (key(&gateway.namespace, gateway.name.as_str()), ingress.ports_of(gateway));
     let mut labels = gateway.labels.clone();
     labels.entry("app".to_owned()).or_insert_with(|| gateway.name.to_string());
@@ -104,15 +142,14 @@ fn declared(gateway: &DeclaredGateway, MeshSettings { ingress, root, .. }: &Mesh
     };
     GatewayWorkload {
         planned: PlannedGateway::managed(pods, GatewayTarget::with_labels(labels)),
-        selector: None,
-        is_shared: root.contains(&key.namespace),
+        reads_gateway_namespace: true,
         topology: deployment::topology(gateway.topology, ingress),
         target_ports,
         key,
     }
 }
 
-fn of_users(mesh: &MeshObjects, exposure: &Exposure) -> Vec<GatewayWorkload> {
+fn of_users(mesh: &MeshObjects, settings: &MeshSettings) -> Vec<GatewayWorkload> {
     let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (key, pod) in &mesh.pods_without_sidecar {
         let Some(topology) = pod.gateway else { continue };
@@ -134,10 +171,9 @@ fn of_users(mesh: &MeshObjects, exposure: &Exposure) -> Vec<GatewayWorkload> {
         GatewayWorkload {
             key: key(namespace, &name),
             planned: PlannedGateway::new(name, members, GatewayTarget::with_labels(labels)),
-            selector: None,
-            is_shared: false,
+            reads_gateway_namespace: !settings.semantics.is_istio(),
             target_ports: target_ports(mesh, namespace, &pods),
-            topology: deployment::topology(topology, exposure),
+            topology: deployment::topology(topology, &settings.ingress),
         }
     });
     workloads.collect()
