@@ -1,10 +1,11 @@
 //! Finds the resources that this release rejects or applies only in part. The running agent has the rules of its own release, so the
 //! CLI translates the resources itself.
 //!
-//! Reading order: this file (what is read) → [`cluster_state`] (decoding and translation) → [`rules`] (what is listed).
+//! Reading order: this file (what is read) → [`settings`] → [`cluster_state`] (decoding and translation) → [`rules`] (what is listed).
 
 mod cluster_state;
 mod rules;
+mod settings;
 
 use std::collections::BTreeSet;
 
@@ -41,7 +42,7 @@ pub(super) async fn find(
 ) -> Result<Vec<AffectedResource>, Failure> {
     let invalid =
         |error: String| Failure::new(Kind::Usage, format!("invalid values for {}: {error}", cluster.context));
-    let Some(settings) = cluster_state::settings(values, &cluster.namespace).map_err(invalid)? else {
+    let Some(settings) = settings::from_values(values, &cluster.namespace).map_err(invalid)? else {
         return Ok(Vec::new());
     };
     let id = values.text("/cluster").parse::<ClusterId>().map_err(|error| invalid(error.to_string()))?;
@@ -58,7 +59,7 @@ pub(super) async fn find(
     let status = status.unwrap_or_default();
     let affected = rules::problems(&state, &status).into_iter().map(|problem| AffectedResource {
         context: cluster.context.clone(),
-        new: !rules::is_reported(&problem, &status),
+        new: !rules::is_reported(&problem, &state, &status),
         problem,
     });
     Ok(affected.collect())

@@ -7,59 +7,22 @@ use agent_data_plane::sidecars::PortSet;
 use agent_data_plane::workload_info::WorkloadInfo;
 use agent_exports::LocalView;
 use agent_imports::{FailoverContext, PlanConfig, VipView, plan};
-use agent_inject::gateway::{Exposure, GATEWAY_POD_LABEL};
+use agent_inject::gateway::GATEWAY_POD_LABEL;
 use agent_inject::{SIDECAR_LABEL, texts};
 use agent_objects::source_state::{Problem, Reason, Severity, Subject};
 use agent_objects::{
-    AnyKind, Document, Finding, KINDS, LocalObjects, ObjectKey, SLICE_MANAGED_BY, Verdict, is_security_policy,
+    AnyKind, Document, Finding, KINDS, Kind, LocalObjects, ObjectKey, Resource, RouteObject,
+    SLICE_MANAGED_BY, ServiceExport, Verdict, is_security_policy,
 };
-use agent_policy::{ByNamespace, Certificate, ISTIO_ROOT, Semantics};
+use agent_policy::{ByNamespace, Certificate};
 use agent_translate::analysis::{self, AnalysisFinding, Inventory};
-use agent_translate::cluster::{MeshObjects, MeshPod};
-use agent_translate::ingress::contents::{Contents, Reference};
+use agent_translate::cluster::{EndpointFilter, MeshObjects, MeshPod};
+use agent_translate::ingress::contents::{Contents, Reference, References};
 use agent_translate::{Input, MeshSettings, Translator};
 use federation_model::{ClusterId, FederationView, IpFamily, Namespace};
-use serde::Deserialize;
 use serde_json::Value;
 
 use crate::json::Fields;
-
-/// The settings of the chart's agent that decide what it rejects. `None`: it reads no mesh resources. They can belong to Istio then.
-pub(super) fn settings(values: &Value, system: &str) -> Result<Option<MeshSettings>, String> {
-    let is_any = |pointers: &[&str]| pointers.iter().any(|pointer| values.is_true(pointer));
-    let has_envoys = is_any(&["/ingress/enabled", "/ambient/waypoints"]);
-    let has_proxies =
-        is_any(&["/sidecars/enabled", "/sidecars/readSecrets", "/ambient/enabled", "/ambient/machines"]);
-    if !values.is_true("/agent/enabled") || !(has_envoys || has_proxies) {
-        return Ok(None);
-    }
-    let is_istio = values.text("/semantics") == "istio";
-    let names = |pointer| values.list(pointer).iter().filter_map(Value::as_str);
-    let root =
-        [system].into_iter().chain(names("/sidecars/rootNamespaces")).chain(is_istio.then_some(ISTIO_ROOT));
-    let declared = if is_istio { values.list("/ingress/gateways") } else { &[] };
-    // The other fields have other names in the chart, and change no finding.
-    let declared = declared.iter().map(|gateway| {
-        let fields = ["name", "namespace", "labels"].into_iter();
-        let fields = fields.filter_map(|name| Some((name.to_owned(), gateway.get(name)?.clone())));
-        Deserialize::deserialize(Value::Object(fields.collect()))
-    });
-    let ingress = Exposure {
-        enabled: values.is_true("/ingress/enabled"),
-        istio_class: values.is_true("/ingress/istioClass"),
-        gateways: declared.collect::<Result<_, _>>().map_err(|error| format!("ingress.gateways: {error}"))?,
-        ..Exposure::default()
-    };
-    Ok(Some(MeshSettings {
-        root: root.flat_map(str::parse).collect(),
-        ingress_namespace: if has_envoys { system.parse().ok() } else { None },
-        ingress,
-        read_secrets: values.is_true("/sidecars/readSecrets"),
-        semantics: if is_istio { Semantics::Istio } else { Semantics::Isthmus },
-        envoy_filter_namespaces: names("/sidecars/envoyFilterNamespaces").map(str::to_owned).collect(),
-        ..MeshSettings::default()
-    }))
-}
 
 /// The input of a translation.
 #[derive(Debug)]
@@ -70,6 +33,8 @@ pub(super) struct ClusterState {
     pub(super) view: FederationView,
     /// The resources that cannot be decoded.
     pub(super) invalid: Vec<Problem>,
+    /// The routes among them that the running agent does not accept either.
+    pub(super) rejected_routes: Vec<Subject>,
     mesh: MeshObjects,
     secrets: BTreeSet<ObjectKey>,
 }
@@ -83,7 +48,16 @@ impl ClusterState {
         view: FederationView,
     ) -> Self {
         let (mesh, invalid) = (MeshObjects::default(), Vec::new());
-        let mut state = Self { id, settings, objects: LocalObjects::default(), view, invalid, mesh, secrets };
+        let mut state = Self {
+            id,
+            settings,
+            objects: LocalObjects::default(),
+            view,
+            invalid,
+            rejected_routes: Vec::new(),
+            mesh,
+            secrets,
+        };
         for object in objects {
             state.add(object);
         }
@@ -117,8 +91,35 @@ impl ClusterState {
         let Some(kind) = KINDS.iter().find(is_kind) else { return };
         match (kind.decode)(&document) {
             Ok(decoded) => drop(decoded.store(&key, &mut self.objects)),
-            Err(finding) => self.invalid.extend(invalid(kind, key, finding)),
+            Err(finding) => self.add_invalid(&kind.resource, object, key, finding),
         }
+    }
+
+    /// Leaves out the objects that are for Kubernetes or for another controller.
+    fn add_invalid(&mut self, kind: &'static Resource, object: &Value, key: ObjectKey, finding: Finding) {
+        let Finding { field, message, verdict } = finding;
+        // For a route at a Gateway, only the status shows whether the agent serves it.
+        let parents = object.list("/status/parents").iter();
+        let own_parents: Vec<_> = parents.filter(|parent| RouteObject::is_own(parent)).collect();
+        let is_rejected = match verdict {
+            Verdict::Invalid => !kind.is_built_in() && *kind != ServiceExport::RESOURCE,
+            Verdict::Unsupported => kind.is_of_istio() || !own_parents.is_empty(),
+            Verdict::Unused => false,
+        };
+        if !is_rejected {
+            return;
+        }
+        let subject = Subject::Object(kind, key);
+        let is_accepted = |it: &Value| it.text("/type") == "Accepted" && it.text("/status") == "True";
+        let is_served = own_parents.iter().flat_map(|parent| parent.list("/conditions")).any(is_accepted);
+        if !own_parents.is_empty() && !is_served {
+            self.rejected_routes.push(subject.clone());
+        }
+        let effect =
+            if is_security_policy(kind) { "the policy fails closed" } else { "the resource does not apply" };
+        let message = format!("{message}; correct it, or {effect}");
+        let problem = Problem::of_object(Severity::Error, Reason::Field, subject, message);
+        self.invalid.push(Problem { field: Some(field.to_string()), ..problem });
     }
 
     /// The findings of the translation and of the analysis.
@@ -126,7 +127,10 @@ impl ClusterState {
         let Some(config) = self.plan_config() else { return Vec::new() };
         let clusterset =
             plan(&self.view, &LocalView::default(), &config, &FailoverContext::default()).clusterset;
-        let (mut translator, mesh) = (Translator::new(self.settings.clone()), Arc::new(self.mesh.clone()));
+        let (vips, grants) = (self.view.vips.iter(), &self.objects.reference_grants);
+        let filter = EndpointFilter::new(&self.mesh, vips, grants, &self.settings.root);
+        let (mut translator, mesh) =
+            (Translator::new(self.settings.clone()), Arc::new(filter.filter_services()));
         let mut translate = |contents: Contents| {
             translator.translate(Input {
                 objects: &self.objects,
@@ -138,7 +142,7 @@ impl ClusterState {
                 envoys: &Arc::default(),
             })
         };
-        // Gateways are planned when their Secrets are known, and only then name the Secrets of their DestinationRules.
+        // A gateway names the Secrets of its DestinationRules only when its own Secrets are known.
         let mut translation = translate(Contents::default());
         for _ in 0..2 {
             translation = translate(self.contents(&translation.references));
@@ -161,12 +165,12 @@ impl ClusterState {
     }
 
     /// Takes each ConfigMap, and each Secret that exists, for valid.
-    fn contents(&self, references: &BTreeSet<Reference>) -> Contents {
+    fn contents(&self, references: &References) -> Contents {
         let mut contents = Contents::default();
         let pem = |key| {
             if self.secrets.contains(key) { Ok(String::new()) } else { Err("does not exist".to_owned()) }
         };
-        for reference in references {
+        for (_, reference) in references {
             match reference {
                 Reference::Certificate(key) => {
                     let certificate = pem(key).map(|pem| Certificate { chain: pem.clone(), key: pem }.into());
@@ -185,24 +189,6 @@ impl ClusterState {
         }
         contents
     }
-}
-
-/// `None` for objects that are valid for Kubernetes or for another controller.
-fn invalid(
-    kind: &'static AnyKind,
-    key: ObjectKey,
-    Finding { field, message, verdict }: Finding,
-) -> Option<Problem> {
-    let kind = &kind.resource;
-    let is_rejected = verdict == Verdict::Invalid || (verdict == Verdict::Unsupported && kind.is_of_istio());
-    if !is_rejected || kind.is_built_in() {
-        return None;
-    }
-    let effect =
-        if is_security_policy(kind) { "the policy fails closed" } else { "the resource does not apply" };
-    let message = format!("{message}; correct it, or {effect}");
-    let problem = Problem::of_object(Severity::Error, Reason::Field, Subject::Object(kind, key), message);
-    Some(Problem { field: Some(field.to_string()), ..problem })
 }
 
 fn pod(pod: &Value) -> Option<MeshPod> {

@@ -1,6 +1,7 @@
 //! Which problems an upgrade lists. Pure.
 
 use agent_objects::source_state::{Problem, Reason, Severity};
+use agent_translate::analysis::narrowed_service_entries;
 use serde_json::Value;
 
 use super::cluster_state::ClusterState;
@@ -8,22 +9,36 @@ use crate::json::Fields;
 
 /// The findings which mean that a resource, or a part of it, does not apply. Other findings are advice, and stop no upgrade.
 /// Add the code of each new restriction.
-const RESTRICTIONS: [Reason; 3] = [Reason::AddressInUse, Reason::InvalidCertificate, Reason::QuotaExceeded];
+const RESTRICTIONS: [Reason; 6] = [
+    Reason::AddressInUse,
+    Reason::FileNotAllowed,
+    Reason::GatewayMoved,
+    Reason::InvalidCertificate,
+    Reason::NotRootNamespace,
+    Reason::QuotaExceeded,
+];
 
 /// `status` is the status page of the running agent, or null.
 pub(super) fn problems(state: &ClusterState, status: &Value) -> Vec<Problem> {
     let findings = state.findings().into_iter().filter(|finding| RESTRICTIONS.contains(&finding.reason));
     let mut problems = state.invalid.clone();
     problems.extend(findings.map(Problem::from));
-    // Agents report their version since they limit shared policies.
+    // Agents that report their version already have these limits. No agent reports them, because the resources are valid.
     if status.at("/version").is_null() {
+        let entries =
+            narrowed_service_entries(&state.objects, &state.settings).into_iter().map(Problem::from);
+        let entries: Vec<_> = entries.filter(|entry| !problems.contains(entry)).collect();
+        problems.extend(entries);
         problems.extend(narrowed_shared_policies(state));
     }
     problems
 }
 
 /// Whether the running agent has the problem too. Its message can differ, and for an invalid resource it names no field.
-pub(super) fn is_reported(problem: &Problem, status: &Value) -> bool {
+pub(super) fn is_reported(problem: &Problem, state: &ClusterState, status: &Value) -> bool {
+    if state.rejected_routes.iter().any(|route| Some(route) == problem.object.as_ref()) {
+        return true;
+    }
     let object = problem.object.as_ref().map(ToString::to_string).unwrap_or_default();
     status.list("/source/problems").iter().any(|reported| {
         reported.text("/object") == object
@@ -33,7 +48,7 @@ pub(super) fn is_reported(problem: &Problem, status: &Value) -> bool {
 }
 
 /// Earlier releases applied the policies of other clusters also beyond the endpoints of the export: to the whole namespace of a Service
-/// without a selector, and from a root namespace to all namespaces. No agent reports that, because the policies are valid.
+/// without a selector, and from a root namespace to all namespaces.
 fn narrowed_shared_policies(state: &ClusterState) -> Vec<Problem> {
     let mut problems = Vec::new();
     for (id, exports) in state.view.exports.iter().filter(|(id, _)| state.objects.exports.contains_key(id)) {

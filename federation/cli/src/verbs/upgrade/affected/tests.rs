@@ -26,7 +26,7 @@ fn state(resources: &str, secrets: &[(&str, &str)], view: FederationView) -> Clu
     let documents = yaml::documents(format!("{CLUSTER}{resources}").as_bytes()).unwrap();
     let objects: Vec<Value> = documents.iter().map(Node::to_json).collect();
     let values = with_defaults(&json!({"ingress": {"enabled": true}}));
-    let settings = cluster_state::settings(&values, "isthmus-system").unwrap().unwrap();
+    let settings = settings::from_values(&values, "isthmus-system").unwrap().unwrap();
     let secrets =
         secrets.iter().map(|&(namespace, name)| ObjectKey { namespace: namespace.into(), name: name.into() });
     ClusterState::new(parse("east"), settings, &objects, secrets.collect(), view)
@@ -108,5 +108,67 @@ fn upgrade_lists_a_shared_policy_of_a_service_without_a_selector() {
 
 #[test]
 fn upgrade_checks_no_resources_without_a_mesh() {
-    assert!(cluster_state::settings(&with_defaults(&Value::Null), "isthmus-system").unwrap().is_none());
+    assert!(settings::from_values(&with_defaults(&Value::Null), "isthmus-system").unwrap().is_none());
+}
+
+#[test]
+fn upgrade_lists_a_rejected_route_only_if_it_is_at_a_gateway_of_isthmus() {
+    let is_new = |controller: &str, accepted: &str| {
+        let rule = json!({"matches": [{"path": {"type": "RegularExpression", "value": "/[a-z]{1,1024}"}}]});
+        let parent =
+            json!({"controllerName": controller, "conditions": [{"type": "Accepted", "status": accepted}]});
+        let route = json!({
+            "apiVersion": "gateway.networking.k8s.io/v1",
+            "kind": "HTTPRoute",
+            "metadata": {"name": "web", "namespace": "shop"},
+            "spec": {"parentRefs": [{"name": "edge"}], "rules": [rule]},
+            "status": {"parents": [parent]},
+        });
+        let state = state(&format!("---\n{route}"), &[], FederationView::default());
+        rules::problems(&state, &Value::Null)
+            .first()
+            .map(|problem| !rules::is_reported(problem, &state, &Value::Null))
+    };
+    let own = agent_objects::GATEWAY_CONTROLLER;
+    assert_eq!(
+        [is_new(own, "True"), is_new(own, "False"), is_new("other.example/a", "True")],
+        [Some(true), Some(false), None]
+    );
+}
+
+#[test]
+fn upgrade_lists_what_no_longer_reaches_other_namespaces() {
+    let entry = "{hosts: [db.example], resolution: DNS, ports: [{name: http, number: 80, protocol: HTTP}]}";
+    let gateway =
+        "{selector: {app: edge}, servers: [{port: {name: http, number: 80, protocol: HTTP}, hosts: ['*']}]}";
+    let tls = "{mode: MUTUAL, clientCertificate: /etc/cert.pem, privateKey: /etc/key.pem, caCertificates: /etc/ca.pem}";
+    let others = "---
+{apiVersion: v1, kind: Pod, metadata: {name: edge, namespace: shop, labels: {app: edge, isthmus.dev/gateway: injected}}}
+---
+{apiVersion: v1, kind: Service, metadata: {name: copy, namespace: team}, spec: {clusterIP: 10.96.0.8, ports: [{name: http, port: 80}]}}
+---
+apiVersion: discovery.k8s.io/v1
+kind: EndpointSlice
+metadata: {name: copy, namespace: team, labels: {kubernetes.io/service-name: copy}}
+addressType: IPv4
+ports: [{name: http, port: 80}]
+endpoints: [{addresses: [10.1.0.7]}]
+";
+    let resources = [
+        istio("ServiceEntry", "team/db", entry),
+        istio("Gateway", "team/edge", gateway),
+        istio("DestinationRule", "team/db", &format!("{{host: db.example, trafficPolicy: {{tls: {tls}}}}}")),
+        others.to_owned(),
+    ];
+    let mut listed = listed(&state(&resources.concat(), &[], FederationView::default()));
+    listed.sort();
+    assert_eq!(
+        listed,
+        [
+            "DestinationRule team/db file_not_allowed",
+            "Istio Gateway team/edge gateway_moved",
+            "Service team/copy address_in_use",
+            "ServiceEntry team/db not_root_namespace",
+        ]
+    );
 }
