@@ -14,7 +14,7 @@ zone: ""
 # Whether each pod of an exported headless Service gets a VIP if it has a hostname, as in a StatefulSet. Clusters in other networks then
 # reach it through the gateways. Otherwise, they resolve its name to the address of the pod.
 podVips: false
-# SPIFFE trust domain of the cluster. Default: <cluster>.<clusterset>
+# SPIFFE trust domain of the cluster. Default: <cluster>.<clusterset>. Another one needs `isthmus token create --trust-domain`, except with `isthmus install` and `join`.
 trustDomain: ""
 # DNS domain of the Services in this cluster.
 clusterDomain: cluster.local

@@ -153,8 +153,8 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         Verb::Trust { command } => trust::run(&connect().await?, command, output).await,
         Verb::Ca(command) => ca::run(command, output),
-        Verb::Token(TokenCommand::Create { cluster, ttl, format, namespace, name }) => {
-            let created = token::create(&connect().await?, &cluster, ttl).await?;
+        Verb::Token(TokenCommand::Create { cluster, trust_domain, ttl, format, namespace, name }) => {
+            let created = token::create(&connect().await?, &cluster, trust_domain.as_ref(), ttl).await?;
             note(created.note().trim_end());
             match (format, output) {
                 (TokenFormat::Token, _) => print(&created, output),

@@ -10,7 +10,9 @@ use federation_api::federation as wire;
 use federation_api::federation::admin_client::AdminClient as AdminStub;
 use federation_kit::grpc::ChannelActivity;
 use federation_model::health::CallHealth;
-use federation_model::{Bundle, ClusterId, FailoverInputs, FederationView, Revision, ServiceId, UnixMillis};
+use federation_model::{
+    Bundle, ClusterId, FailoverInputs, FederationView, Revision, ServiceId, TrustDomain, UnixMillis,
+};
 use federation_trust::{BundleSet, Identity, SharedBundles, SharedIdentity};
 use rustls::ClientConfig;
 use tonic::transport::Channel;
@@ -201,7 +203,18 @@ impl AdminClient {
         cluster: &ClusterId,
         ttl_seconds: u64,
     ) -> Result<CreatedToken, ClientError> {
-        let request = wire::CreateTokenRequest { cluster: cluster.to_string(), ttl_seconds };
+        self.create_token_with_domain(cluster, None, ttl_seconds).await
+    }
+
+    /// Like [`Self::create_token`]. The cluster gets `trust_domain` when it joins.
+    pub async fn create_token_with_domain(
+        &self,
+        cluster: &ClusterId,
+        trust_domain: Option<&TrustDomain>,
+        ttl_seconds: u64,
+    ) -> Result<CreatedToken, ClientError> {
+        let trust_domain = trust_domain.map(ToString::to_string).unwrap_or_default();
+        let request = wire::CreateTokenRequest { cluster: cluster.to_string(), ttl_seconds, trust_domain };
         let method = |mut stub: AdminStub<Channel>, request| async move { stub.create_token(request).await };
         let response = self.call(self.timing.response_timeout, request, method).await?;
         Ok(CreatedToken { token: response.token, expires: UnixMillis(response.expires_unix_millis) })

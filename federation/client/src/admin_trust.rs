@@ -35,6 +35,16 @@ impl AdminClient {
         self.call(COMMIT_TIMEOUT, request.clone(), method).await
     }
 
+    /// Allows a cluster to register with a trust domain.
+    pub async fn assign_trust_domain(
+        &self,
+        request: &wire::AssignTrustDomainRequest,
+    ) -> Result<wire::TrustChanged, ClientError> {
+        let method =
+            |mut stub: AdminStub<Channel>, request| async move { stub.assign_trust_domain(request).await };
+        self.call(COMMIT_TIMEOUT, request.clone(), method).await
+    }
+
     /// Revokes an identity or certificate, or lifts a revocation.
     pub async fn revoke(&self, request: &wire::RevokeRequest) -> Result<wire::TrustChanged, ClientError> {
         let method = |mut stub: AdminStub<Channel>, request| async move { stub.revoke(request).await };

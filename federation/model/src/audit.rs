@@ -108,6 +108,13 @@ pub enum Change {
     },
     /// A cluster joined with its token.
     TokenRedeemed,
+    /// An operator assigned a trust domain to a cluster, or to its join token.
+    TrustDomainAssigned {
+        /// The cluster.
+        cluster: ClusterId,
+        /// The trust domain.
+        trust_domain: TrustDomain,
+    },
     /// The VIP ranges were changed.
     VipsConfigured,
     /// An operator requested a CA rotation, or skipped clusters in one.
@@ -227,6 +234,7 @@ impl Change {
             Self::TokenCreated { .. } => "token_created",
             Self::TokenRevoked { .. } => "token_revoked",
             Self::TokenRedeemed => "token_redeemed",
+            Self::TrustDomainAssigned { .. } => "trust_domain_assigned",
             Self::VipsConfigured => "vips_configured",
             Self::RotationRequested { .. } => "rotation_asked",
             Self::RotationAborted { .. } => "rotation_aborted",
@@ -260,6 +268,7 @@ impl Change {
                 let skipped: Vec<&str> = skipped.iter().map(ClusterId::as_str).collect();
                 format!("{cluster} without {}", skipped.join(", "))
             }
+            Self::TrustDomainAssigned { cluster, trust_domain } => format!("{trust_domain} to {cluster}"),
             Self::DrainRequested { cluster, to } => format!("{cluster} to {to}"),
             Self::GatewayDrainRequested { cluster, gateway, to } => format!("{gateway} of {cluster} to {to}"),
             Self::RotationAdvanced { trust_domain, step } => format!("{trust_domain}: {step}"),

@@ -253,6 +253,17 @@ pub enum Command {
         /// The operator.
         by: Operator,
     },
+    /// Allows a cluster to register with a trust domain. Since [`ASSIGNED_DOMAINS_COMMAND_SET`].
+    AssignTrustDomain {
+        /// The cluster. It need not be registered.
+        cluster: ClusterId,
+        /// The trust domain.
+        trust_domain: TrustDomain,
+        /// If set, the assignment begins when the cluster redeems this join token.
+        token: Option<TokenHash>,
+        /// The operator.
+        by: Operator,
+    },
     /// Records that all servers know a set of commands. Since [`COMMAND_SET`] 2.
     RaiseCommandSet {
         /// The set.
@@ -270,11 +281,13 @@ pub enum Command {
 
 /// The newest set of commands that this release can apply. Servers propose a command only when all members know it,
 /// because the others could not read the log entry.
-pub const COMMAND_SET: u32 = 3;
+pub const COMMAND_SET: u32 = 4;
 /// The first set whose servers store endpoint lists. Earlier ones would drop them, and have another catalog.
 pub const ENDPOINT_LISTS_COMMAND_SET: u32 = 2;
 /// The first set whose servers store the host names of gateways.
 pub const NAMED_GATEWAYS_COMMAND_SET: u32 = 3;
+/// The first set whose servers store the trust domains that operators assign to clusters.
+pub const ASSIGNED_DOMAINS_COMMAND_SET: u32 = 4;
 
 impl Command {
     /// The cluster whose agent sends this command; `None` if an operator, a joining cluster or a server sends it.

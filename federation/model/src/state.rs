@@ -1,6 +1,7 @@
 //! The replicated state machine. Only `apply` changes it.
 
 mod apply;
+mod assigned_domains;
 mod audit_record;
 mod bundles;
 pub mod changes;
@@ -59,6 +60,9 @@ pub struct State {
     sessions: BTreeMap<ClusterId, Session>,
     /// Bundles as published by their owners. `rotations` and `revoked` are added when they are read.
     bundles: BTreeMap<TrustDomain, Bundle>,
+    /// The trust domain that an operator last assigned to each cluster.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    assigned_domains: BTreeMap<ClusterId, TrustDomain>,
     /// Federated trust domains outside of the clusterset. Their bundles are in `bundles`.
     #[serde(default)]
     relationships: BTreeMap<TrustDomain, Relationship>,

@@ -5,6 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{ClusterId, UnixMillis};
+use crate::trust_domain::TrustDomain;
 
 /// SHA-256 of a token's secret.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -45,4 +46,7 @@ pub struct JoinToken {
     pub expires: UnixMillis,
     /// The key that redeemed it. The same key may redeem it again.
     pub used_by: Option<KeyHash>,
+    /// The trust domain that the cluster gets when it joins.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trust_domain: Option<TrustDomain>,
 }

@@ -7,11 +7,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use axum::Router;
-use axum::serve::Listener;
+use axum::extract::connect_info::Connected;
+use axum::serve::{IncomingStream, Listener};
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::{Exit, Failure, OrExit};
 use federation_kit::files::read_bounded;
-use federation_kit::grpc::{HandshakeMetrics, TlsConnection, TlsIncoming};
+use federation_kit::grpc::{
+    AUTHENTICATION_TIMEOUT, Authentication, ClientLimits, HandshakeMetrics, TlsConnection, TlsIncoming,
+};
 use federation_trust::pem::{read_certificates, text_of_file};
 use federation_trust::{SharedIdentity, provider};
 use futures::StreamExt;
@@ -22,6 +25,8 @@ use serde::Deserialize;
 
 /// Maximum size of a PEM file in bytes.
 const MAX_PEM: u64 = 256 * 1024;
+/// Maximum number of connections of a port without a signed-in operator, and of those with one.
+const MAX_CONNECTIONS: usize = 1_024;
 
 /// An HTTPS port.
 #[derive(Debug, Clone, Deserialize)]
@@ -66,7 +71,9 @@ impl HttpsPort {
             }
         };
         tls.alpn_protocols = vec![b"http/1.1".to_vec()];
-        Ok(Self(TlsIncoming::bind(config.listen, Arc::new(tls), metrics).await?))
+        let limits = ClientLimits::unauthenticated(MAX_CONNECTIONS, AUTHENTICATION_TIMEOUT)
+            .authenticated(MAX_CONNECTIONS);
+        Ok(Self(TlsIncoming::bind(config.listen, Arc::new(tls), metrics).await?.limit_clients(limits)))
     }
 
     /// The bound address.
@@ -77,7 +84,18 @@ impl HttpsPort {
     /// Serves until the drain.
     pub(crate) async fn serve(self, router: Router, drain: DrainWatcher) -> std::io::Result<()> {
         let stopped = async move { drain.signaled().await };
-        axum::serve(self, router).with_graceful_shutdown(stopped).await
+        let service = router.into_make_service_with_connect_info::<HttpsClient>();
+        axum::serve(self, service).with_graceful_shutdown(stopped).await
+    }
+}
+
+/// The connection of a request. The port closes it soon unless a handler confirms its authentication.
+#[derive(Debug, Clone)]
+pub(crate) struct HttpsClient(pub(crate) Authentication);
+
+impl Connected<IncomingStream<'_, HttpsPort>> for HttpsClient {
+    fn connect_info(stream: IncomingStream<'_, HttpsPort>) -> Self {
+        Self(stream.io().peer().authentication.clone())
     }
 }
 

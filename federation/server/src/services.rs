@@ -18,6 +18,7 @@ mod report;
 mod tokens;
 mod traffic;
 mod trust;
+mod trust_domains;
 mod watch;
 
 use std::pin::Pin;
@@ -31,7 +32,7 @@ use federation_kit::grpc::TlsPeer;
 use federation_model::{Command, Rejection, Revision};
 use federation_raft::{Node, ProposeError};
 use futures::Stream;
-use tokio::sync::{Semaphore, watch as channel};
+use tokio::sync::watch as channel;
 use tonic::{Code, Request, Response, Status, Streaming};
 
 use crate::authz::{self, status_with_reason};
@@ -52,8 +53,6 @@ pub use self::watch::{Lag, WatchLags};
 
 /// How long a response may wait until this server has applied the change.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
-/// Maximum number of concurrent `Join` calls, the only method that needs no certificate.
-const MAX_CONCURRENT_JOINS: usize = 16;
 
 /// State that all calls share.
 #[derive(Debug)]
@@ -92,7 +91,7 @@ pub struct Context {
     pub dashboard: DashboardAddresses,
     /// Measurements and health of the clusterset.
     pub health: HealthMonitor,
-    joins: Semaphore,
+    joins: join::JoinLimits,
     started: Instant,
 }
 
@@ -110,7 +109,7 @@ impl Context {
         let (streams, rates) = (StreamLimiter::new(max_streams), RateLimiter::new(limits));
         let pressure = metrics.memory_pressure.clone();
         let memory = MemoryLimit::new(limits.memory_bytes, metrics.resident.clone(), pressure);
-        let (reports, joins) = (AgentStatuses::default(), Semaphore::new(MAX_CONCURRENT_JOINS));
+        let (reports, joins) = (AgentStatuses::default(), join::JoinLimits::default());
         let (watch, started) = (watch::SharedWatchState::default(), Instant::now());
         Self {
             node,
@@ -160,9 +159,9 @@ impl Context {
         Ok(servers)
     }
 
-    /// Checks that all servers know the commands of set 1.
-    async fn check_all_upgraded(&self) -> Result<(), Status> {
-        if self.node.all_know_commands(1).await {
+    /// Checks that all servers know the commands of `set`.
+    async fn check_all_upgraded(&self, set: u32) -> Result<(), Status> {
+        if self.node.read(|state, _| state.command_set() >= set) || self.node.all_know_commands(set).await {
             return Ok(());
         }
         let message =
@@ -252,8 +251,10 @@ impl Federation for FederationService {
         &self,
         request: Request<wire::JoinRequest>,
     ) -> Result<Response<wire::JoinResponse>, Status> {
-        let _joining = request.extensions().get::<TlsPeer>().map(|peer| peer.authentication.begin());
-        join::join(&self.0, request.into_inner()).await.map(Response::new)
+        let peer = request.extensions().get::<TlsPeer>();
+        let _joining = peer.map(|peer| peer.authentication.begin());
+        let source = peer.map(|peer| peer.address.into());
+        join::join(&self.0, source, request.into_inner()).await.map(Response::new)
     }
 
     async fn renew(

@@ -2214,6 +2214,9 @@ pub struct StatusResponse {
     /// The members that do not acknowledge log entries, according to the leader.
     #[prost(uint64, repeated, tag = "27")]
     pub stalled_servers: ::prost::alloc::vec::Vec<u64>,
+    /// Agents that this server refused within the last minute, because their trust domain is not assigned to their cluster.
+    #[prost(message, repeated, tag = "28")]
+    pub refused_trust_domains: ::prost::alloc::vec::Vec<RefusedAgent>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ProxyProblems {
@@ -2247,6 +2250,9 @@ pub struct RefusedAgent {
     /// Two running agents have this identity. Neither is refused.
     #[prost(bool, tag = "3")]
     pub copied: bool,
+    /// Only in `refused_trust_domains`: the trust domain of the agent.
+    #[prost(string, optional, tag = "4")]
+    pub trust_domain: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SharedCa {
@@ -2340,6 +2346,9 @@ pub struct CreateTokenRequest {
     /// At most 7 days; zero means one hour.
     #[prost(uint64, tag = "2")]
     pub ttl_seconds: u64,
+    /// The trust domain that the cluster gets when it joins. Empty: it keeps its own, or gets `<cluster>.<clusterset>`.
+    #[prost(string, tag = "3")]
+    pub trust_domain: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateTokenResponse {
@@ -2370,6 +2379,9 @@ pub struct JoinToken {
     pub expires_unix_millis: u64,
     #[prost(bool, tag = "4")]
     pub used: bool,
+    /// As in CreateTokenRequest.
+    #[prost(string, tag = "5")]
+    pub trust_domain: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RevokeTokenRequest {
@@ -2382,6 +2394,13 @@ pub struct RevokeTokenResponse {
     /// The cluster that can no longer join with the token.
     #[prost(string, tag = "1")]
     pub cluster: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AssignTrustDomainRequest {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub trust_domain: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RotationsRequest {}
@@ -2981,6 +3000,30 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("isthmus.federation.v1.Admin", "RevokeToken"));
             self.inner.unary(req, path, codec).await
         }
+        /// Allows a cluster to register with a trust domain. Its present one stays valid until it does.
+        pub async fn assign_trust_domain(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AssignTrustDomainRequest>,
+        ) -> std::result::Result<tonic::Response<super::TrustChanged>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/isthmus.federation.v1.Admin/AssignTrustDomain",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("isthmus.federation.v1.Admin", "AssignTrustDomain"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
         /// Lists the CA rotations in progress, with the clusters that they wait for.
         pub async fn rotations(
             &mut self,
@@ -3401,6 +3444,11 @@ pub mod admin_server {
             tonic::Response<super::RevokeTokenResponse>,
             tonic::Status,
         >;
+        /// Allows a cluster to register with a trust domain. Its present one stays valid until it does.
+        async fn assign_trust_domain(
+            &self,
+            request: tonic::Request<super::AssignTrustDomainRequest>,
+        ) -> std::result::Result<tonic::Response<super::TrustChanged>, tonic::Status>;
         /// Lists the CA rotations in progress, with the clusters that they wait for.
         async fn rotations(
             &self,
@@ -3957,6 +4005,51 @@ pub mod admin_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RevokeTokenSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/isthmus.federation.v1.Admin/AssignTrustDomain" => {
+                    #[allow(non_camel_case_types)]
+                    struct AssignTrustDomainSvc<T: Admin>(pub Arc<T>);
+                    impl<
+                        T: Admin,
+                    > tonic::server::UnaryService<super::AssignTrustDomainRequest>
+                    for AssignTrustDomainSvc<T> {
+                        type Response = super::TrustChanged;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AssignTrustDomainRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::assign_trust_domain(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AssignTrustDomainSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

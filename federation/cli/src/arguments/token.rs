@@ -1,7 +1,7 @@
 //! Arguments of `token`.
 
 use clap::{Subcommand, ValueEnum};
-use federation_model::ClusterId;
+use federation_model::{ClusterId, TrustDomain};
 
 use super::values::{parse_dns_label, parse_seconds};
 
@@ -9,6 +9,7 @@ const TOKEN_EXAMPLES: &str = "\
 Examples:
   isthmus token create --cluster north --ttl 1h > join-token
   isthmus token create --cluster north --format secret | kubectl apply -f -
+  isthmus token create --cluster north --trust-domain corp.example > join-token
   isthmus token list
   isthmus token revoke 3f9c02";
 
@@ -22,6 +23,9 @@ pub enum TokenCommand {
         /// Cluster that joins with the token.
         #[arg(long)]
         cluster: ClusterId,
+        /// Trust domain that the cluster gets when it joins [default: CLUSTER.CLUSTERSET].
+        #[arg(long, value_name = "DOMAIN")]
+        trust_domain: Option<TrustDomain>,
         /// Lifetime of the token, for example 90s, 30m, 12h or 7d.
         #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = parse_seconds)]
         ttl: u64,

@@ -26,6 +26,13 @@ const ABORT_EXAMPLE: &str = "\
 Example:
   isthmus trust abort east";
 
+const ASSIGN_EXAMPLE: &str = "\
+The servers reject an agent that changes its trust domain without this command. The present trust domain stays valid until \
+the agent registers with the new one. The cluster then gets all access that policies and trustDomainAliases give to that name.
+
+Example:
+  isthmus trust assign west corp.example";
+
 const FEDERATE_EXAMPLES: &str = "\
 The servers refresh the bundle at the interval that it asks for and distribute it to all clusters. Workloads can then \
 authenticate peers of that trust domain. This gives those peers no access to exports, which are granted to clusters only.
@@ -80,6 +87,14 @@ pub enum TrustCommand {
     Abort {
         /// Cluster whose rotation is aborted.
         cluster: ClusterId,
+    },
+    /// Allow a cluster to change to another trust domain.
+    #[command(after_help = ASSIGN_EXAMPLE)]
+    Assign {
+        /// Cluster that gets the trust domain.
+        cluster: ClusterId,
+        /// Name of the trust domain.
+        trust_domain: TrustDomain,
     },
     /// Federate with a trust domain outside the clusterset, for example a SPIRE server's (SPIFFE Federation).
     #[command(after_help = FEDERATE_EXAMPLES)]

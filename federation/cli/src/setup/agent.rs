@@ -1,5 +1,6 @@
 //! Installs the agents and east-west gateways of a cluster, and waits until other clusters know their addresses.
 
+use federation_model::TrustDomain;
 use serde_json::{Value, json};
 
 use super::helm::with_defaults;
@@ -10,6 +11,7 @@ use crate::arguments::ConnectionArgs;
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::json::Fields;
+use crate::verbs::trust::assign::assign;
 
 /// The token is used at once, but the image may take long to pull.
 const TOKEN_SECONDS: u64 = 3_600;
@@ -28,12 +30,22 @@ pub(crate) async fn install(
     let all = with_defaults(values);
     let has_joined =
         identity(target).await?.is_some_and(|secret| !secret.text("/data/membership.json").is_empty());
+    let read_catalog = async || Client::connect(connection).await?.catalog(None).await;
+    let view = progress.retry(read_catalog).await?.view;
+    let registered = view.clusters.get(name).map(|cluster| &cluster.trust_domain);
+    let default = format!("{name}.{}", all.text("/clusterset"));
+    let domain = domain_to_assign(&all, &target.given, registered.map_or(&default, TrustDomain::as_str))?;
     let create_token = async || {
         let client = Client::connect(connection).await?;
-        if has_joined && client.catalog(None).await?.view.clusters.contains_key(name) {
+        // An agent that is a member redeems no token.
+        if has_joined && let Some(domain) = &domain {
+            assign(&client, name, domain).await?;
+        }
+        if has_joined && registered.is_some() {
             return Ok(None);
         }
-        Ok(Some(client.call(client.admin.create_token(name, TOKEN_SECONDS)).await?.token))
+        let created = client.admin.create_token_with_domain(name, domain.as_ref(), TOKEN_SECONDS);
+        Ok(Some(client.call(created).await?.token))
     };
     if let Some(token) = progress.retry(create_token).await? {
         cluster.apply_secret(all.text("/agent/join/secret"), json!({"token": token})).await?;
@@ -48,6 +60,26 @@ pub(crate) async fn install(
     }
     rollout::wait_for_node_proxies(cluster, &all, progress).await?;
     target.home.update(|saved| saved.clusters.entry(name.clone()).or_default().is_installed = true).await
+}
+
+/// The trust domain in `values`, if the servers accept only `allowed` so far. The operator must have `given` it: the other
+/// values can come from the cluster's Helm release, which the cluster's own administrators control.
+fn domain_to_assign(values: &Value, given: &Value, allowed: &str) -> Result<Option<TrustDomain>, Failure> {
+    let domain = values.text("/trustDomain");
+    if domain.is_empty() || domain == allowed {
+        return Ok(None);
+    }
+    if given.text("/trustDomain") != domain {
+        return Err(problem(
+            format!(
+                "the Helm release has the trust domain {domain}, and the federation servers expect {allowed}"
+            ),
+            format!("choose one: --set trustDomain={domain} or --set trustDomain={allowed}"),
+        ));
+    }
+    let invalid =
+        |error| problem(format!("invalid trust domain: {error}"), "choose one with --set trustDomain=NAME");
+    domain.parse().map(Some).map_err(invalid)
 }
 
 async fn gateway_addresses(
@@ -70,4 +102,21 @@ async fn gateway_addresses(
         ));
     }
     Ok(super::abbreviate(&addresses))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_trust_domain_that_the_operator_gives_is_assigned() {
+        let decide = |in_values: &str, given: &str| {
+            let [values, given] = [in_values, given].map(|domain| json!({"trustDomain": domain}));
+            domain_to_assign(&values, &given, "west.lab").ok().map(|domain| domain.map(String::from))
+        };
+        assert_eq!(decide("", ""), Some(None));
+        assert_eq!(decide("west.lab", ""), Some(None));
+        assert_eq!(decide("corp.example", "corp.example"), Some(Some("corp.example".to_owned())));
+        assert_eq!(decide("corp.example", ""), None);
+    }
 }

@@ -215,10 +215,12 @@ impl From<StatusResponse> for ServerStats {
             refused_agents: status
                 .refused_agents
                 .into_iter()
+                .chain(status.refused_trust_domains)
                 .map(|agent| RefusedAgent {
                     cluster: agent.cluster,
                     instance: agent.instance,
                     copied: agent.copied,
+                    trust_domain: agent.trust_domain,
                 })
                 .collect(),
         }

@@ -1,7 +1,7 @@
 //! `token`: creates one-time join tokens for clusters, lists and revokes them.
 
 use federation_api::federation::JoinToken;
-use federation_model::ClusterId;
+use federation_model::{ClusterId, TrustDomain};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -31,8 +31,13 @@ pub struct CreatedToken {
 pub struct SecretObject(Value);
 
 /// Creates a token that is valid for `ttl` seconds.
-pub async fn create(client: &Client, cluster: &ClusterId, ttl: u64) -> Result<CreatedToken, Failure> {
-    let created = client.call(client.admin.create_token(cluster, ttl)).await?;
+pub async fn create(
+    client: &Client,
+    cluster: &ClusterId,
+    trust_domain: Option<&TrustDomain>,
+    ttl: u64,
+) -> Result<CreatedToken, Failure> {
+    let created = client.call(client.admin.create_token_with_domain(cluster, trust_domain, ttl)).await?;
     let has_agent = client.catalog(None).await.is_ok_and(|found| found.view.clusters.contains_key(cluster));
     Ok(CreatedToken {
         cluster: cluster.to_string(),
@@ -61,6 +66,9 @@ pub struct TokenRow {
     pub used: bool,
     /// Expiry time, RFC 3339.
     pub expires: String,
+    /// The trust domain that the cluster gets when it joins, if the token has one.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub trust_domain: String,
 }
 
 /// A revoked token.
@@ -78,6 +86,7 @@ pub async fn list(client: &Client) -> Result<TokenList, Failure> {
         cluster: token.cluster,
         used: token.used,
         expires: format_unix_millis(token.expires_unix_millis),
+        trust_domain: token.trust_domain,
     };
     Ok(TokenList { tokens: tokens.into_iter().map(row).collect() })
 }
@@ -93,9 +102,11 @@ impl Report for TokenList {
             return "No join tokens found. To create one: isthmus token create --cluster NAME\n".to_owned();
         }
         let mut table = Table::new(&["ID", "CLUSTER", "USED", "EXPIRES"]);
-        for TokenRow { id, cluster, used, expires } in &self.tokens {
+        for TokenRow { id, cluster, used, expires, trust_domain } in &self.tokens {
+            let cluster =
+                if trust_domain.is_empty() { cluster.clone() } else { format!("{cluster} ({trust_domain})") };
             let used = if *used { "yes" } else { "no" };
-            table.row([id.clone(), cluster.clone(), used.to_owned(), expires.clone()]);
+            table.row([id.clone(), cluster, used.to_owned(), expires.clone()]);
         }
         table.to_text()
     }

@@ -1,5 +1,6 @@
 //! `trust`: shows and manages trust domains.
 
+pub mod assign;
 pub mod federate;
 pub mod revoke;
 pub mod rotate;
@@ -18,6 +19,9 @@ pub async fn run(client: &Client, command: Option<TrustCommand>, output: Format)
             print(&rotate::rotate(client, &cluster, &without, detach).await?, output)
         }
         TrustCommand::Abort { cluster } => print(&rotate::abort(client, &cluster).await?, output),
+        TrustCommand::Assign { cluster, trust_domain } => {
+            print(&assign::assign(client, &cluster, &trust_domain).await?, output)
+        }
         TrustCommand::Federate { trust_domain, endpoint, endpoint_id, bundle } => {
             let options = federate::Options {
                 trust_domain: &trust_domain,

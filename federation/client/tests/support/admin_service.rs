@@ -99,6 +99,14 @@ impl Admin for Service {
         Err(Status::not_found(format!("no join token begins with {id}")))
     }
 
+    async fn assign_trust_domain(
+        &self,
+        request: Request<wire::AssignTrustDomainRequest>,
+    ) -> Result<Response<wire::TrustChanged>, Status> {
+        authorize(request)?;
+        Ok(Response::new(wire::TrustChanged::default()))
+    }
+
     async fn rotations(
         &self,
         request: Request<wire::RotationsRequest>,

@@ -30,7 +30,7 @@ pub struct FederationHealth {
     pub expiring_certificates: Vec<(String, i64)>,
     /// Groups of clusters that use the same CA key.
     pub shared_cas: Vec<Vec<String>>,
-    /// Agents that a server refused, because their cluster belongs to another agent.
+    /// Agents that a server refused, because of their identity or their trust domain.
     pub refused_agents: BTreeSet<RefusedAgent>,
     /// Clusters with a valid lease whose agent is connected to no server, and for how many milliseconds.
     pub disconnected_agents: Vec<(String, u64)>,
@@ -57,7 +57,7 @@ pub struct ProxyProblems {
     pub error: String,
 }
 
-/// An agent that is not the one that its cluster belongs to.
+/// An agent that is not the one that its cluster belongs to, or that has another trust domain than its cluster.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct RefusedAgent {
     /// The cluster in its certificate.
@@ -67,6 +67,9 @@ pub struct RefusedAgent {
     /// Whether two running agents have this id, because a data directory or Secret was copied. Neither is refused.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub copied: bool,
+    /// The trust domain of the agent, if the cause is that no operator has assigned it to the cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trust_domain: Option<String>,
 }
 
 /// The status of one server.

@@ -110,7 +110,7 @@ pub enum Problem {
         /// The id of the server.
         server: u64,
     },
-    /// An agent was refused, because its cluster belongs to another agent.
+    /// An agent was refused, because its cluster belongs to another agent or has another trust domain.
     AgentRefused(RefusedAgent),
     /// The lease of a cluster has expired.
     ClusterExpired {

@@ -132,8 +132,13 @@ impl State {
             Command::CreateToken { hash, cluster, expires, by: _ } => {
                 // Remove expired tokens, so that their number stays bounded.
                 self.tokens.retain(|_, token| token.expires > at);
-                let token =
-                    JoinToken { hash: *hash, cluster: cluster.clone(), expires: *expires, used_by: None };
+                let token = JoinToken {
+                    hash: *hash,
+                    cluster: cluster.clone(),
+                    expires: *expires,
+                    used_by: None,
+                    trust_domain: None,
+                };
                 // A retried command must not reset a token that was used in the meantime.
                 self.tokens.entry(*hash).or_insert(token);
                 Ok(())
@@ -173,6 +178,9 @@ impl State {
             Command::RevokeToken { hash, by: _ } => {
                 self.tokens.remove(hash).map(drop).ok_or(Rejection::UnknownToken)
             }
+            Command::AssignTrustDomain { cluster, trust_domain, token, by: _ } => {
+                self.assign_domain(cluster, trust_domain, token.as_ref())
+            }
             Command::RaiseCommandSet { to } => {
                 self.command_set = self.command_set.max(*to);
                 Ok(())
@@ -186,15 +194,8 @@ impl State {
             ("gateways", new.gateways.len(), MAX_GATEWAYS),
             ("host names of gateways", new.named_gateways.len(), MAX_NAMED_GATEWAYS),
         ])?;
-        let other =
-            self.clusters.values().find(|c| c.trust_domain == new.trust_domain && c.id != new.cluster);
-        if let Some(owner) = other {
-            let (trust_domain, owner) = (new.trust_domain.clone(), owner.id.clone());
-            return Err(Rejection::TrustDomainTaken { trust_domain, owner });
-        }
-        if self.relationships.contains_key(&new.trust_domain) {
-            return Err(Rejection::TrustDomainFederated { trust_domain: new.trust_domain.clone() });
-        }
+        self.check_domain_is_free(&new.cluster, &new.trust_domain)?;
+        self.check_domain_change(&new.cluster, &new.trust_domain)?;
         if self.clusters.contains_key(&new.cluster) {
             self.check_lease(&new.cluster, &new.instance)?;
         }
@@ -273,7 +274,12 @@ impl State {
         if token.expires <= at {
             return Err(Rejection::TokenExpired { at: token.expires });
         }
-        token.used_by = Some(key);
+        // A repeated join must not undo a later assignment.
+        if token.used_by.replace(key).is_none()
+            && let Some(domain) = token.trust_domain.clone()
+        {
+            self.set_assigned_domain(cluster, domain);
+        }
         if let Some(removed) = self.removed_clusters.get_mut(cluster) {
             removed.rejoined = true;
             // Clusters see no difference yet, but this wakes the tasks that verify its certificates.

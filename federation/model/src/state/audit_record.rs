@@ -85,6 +85,11 @@ impl PendingRecord {
                 ),
                 None => Self::None,
             },
+            Command::AssignTrustDomain { cluster, trust_domain, by, .. } => {
+                let (cluster, trust_domain) = (cluster.clone(), trust_domain.clone());
+                let change = Change::TrustDomainAssigned { cluster, trust_domain };
+                Self::IfAccepted(Actor::Operator(by.clone()), change)
+            }
             Command::Revoke { trust_domain, what, lifted, by } => {
                 let is_revoked =
                     state.revoked.get(trust_domain).is_some_and(|revoked| revoked.contains(what));

@@ -1,5 +1,6 @@
 //! Tests of single commands. Sequences of commands are tested in `tests/it`.
 
+mod assigned_domains;
 mod audit;
 mod drains;
 mod exports;

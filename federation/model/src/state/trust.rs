@@ -198,6 +198,7 @@ impl State {
             return Err(Rejection::UnknownCluster { cluster: cluster.clone() });
         };
         self.sessions.remove(cluster);
+        self.assigned_domains.remove(cluster);
         self.drains.remove(cluster);
         self.gateway_drains.remove(cluster);
         self.failover_inputs.remove(cluster);

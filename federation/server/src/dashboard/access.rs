@@ -3,12 +3,13 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use axum::extract::{Request, State};
+use axum::extract::{ConnectInfo, Request, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 
 use super::state::DashboardState;
+use crate::https::HttpsClient;
 
 /// The session cookie. Browsers accept the prefix `__Host-` only from the same host over HTTPS.
 pub(super) const SESSION_COOKIE: &str = "__Host-isthmus-dashboard";
@@ -90,10 +91,13 @@ pub(super) async fn check_session(
     };
     let operator = match &credential {
         Credential::Loopback => None,
-        Credential::Session(session) => match state.operator(session) {
-            None => return unauthorized(),
-            operator => operator.and_then(|name| HeaderValue::from_str(&name).ok()),
-        },
+        Credential::Session(session) => {
+            let Some(name) = state.operator(session) else { return unauthorized() };
+            if let Some(ConnectInfo(HttpsClient(authentication))) = request.extensions().get() {
+                authentication.confirm(&name);
+            }
+            HeaderValue::from_str(&name).ok()
+        }
     };
     request.extensions_mut().insert(credential);
     let mut response = next.run(request).await;

@@ -119,6 +119,6 @@ fn server_facts(context: &Context) -> ServerFacts {
         version: federation_kit::build_info::version().to_owned(),
         disk_full: context.node.disk_status().borrow().low,
         certificates: expiry::own_expiry(&context.trust),
-        refused_agents: context.refused_agents.recent(),
+        refused_agents: context.recently_refused_agents(),
     }
 }

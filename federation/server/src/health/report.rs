@@ -58,7 +58,7 @@ pub(crate) struct ServerFacts {
     pub(crate) disk_full: bool,
     /// Expiry of the clusterset CA and of this server's certificate: name, and seconds since 1970.
     pub(crate) certificates: Vec<(&'static str, i64)>,
-    /// Agents that this server refused recently, because their cluster belongs to another agent.
+    /// Agents that this server refused recently, because of their identity or their trust domain.
     pub(crate) refused_agents: BTreeSet<RefusedAgent>,
 }
 

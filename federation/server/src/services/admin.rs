@@ -13,7 +13,7 @@ use tonic::{Code, Request, Response, Status};
 
 use super::{
     Context, ResponseStream, audit, backup, dashboard, drain, membership, relationships, tokens, traffic,
-    trust,
+    trust, trust_domains,
 };
 use crate::trust::clusters_with_shared_ca;
 use crate::{authz, expiry};
@@ -61,11 +61,15 @@ impl Admin for AdminService {
             disconnected_millis: health.now.since(*since),
         };
         let shared_cas = self.0.node.read(|state, _| clusters_with_shared_ca(state));
-        let refused_agent = |RefusedAgent { cluster, instance, copied }: RefusedAgent| wire::RefusedAgent {
+        let refused_agent = |RefusedAgent { cluster, instance, copied, trust_domain }| wire::RefusedAgent {
             cluster,
             instance,
             copied,
+            trust_domain,
         };
+        // Two lists, because an earlier CLI advises to remove the cluster of each entry in `refused_agents`.
+        let agents = self.0.recently_refused_agents().into_iter().map(refused_agent);
+        let (refused_agents, refused_trust_domains) = agents.partition(|agent| agent.trust_domain.is_none());
         Ok(Response::new(wire::StatusResponse {
             clusterset: self.0.trust.clusterset().to_string(),
             server_id: self.0.node.id().0,
@@ -87,7 +91,8 @@ impl Admin for AdminService {
             expired,
             ending: expiry::expiring_certificates(&self.0.node, &self.0.trust),
             refused: refused.into_iter().map(|(reason, count)| (reason.to_owned(), count)).collect(),
-            refused_agents: self.0.refused_agents.recent().into_iter().map(refused_agent).collect(),
+            refused_agents,
+            refused_trust_domains,
             shared_cas: shared_cas.into_iter().map(|clusters| wire::SharedCa { clusters }).collect(),
             calls: health.call_problems.iter().map(Into::into).collect(),
             disconnected_agents: health.disconnected_agents.iter().map(disconnected).collect(),
@@ -155,7 +160,7 @@ impl Admin for AdminService {
         request: Request<wire::CreateTokenRequest>,
     ) -> Result<Response<wire::CreateTokenResponse>, Status> {
         let operator = self.operator(&request)?;
-        let wire::CreateTokenRequest { cluster, ttl_seconds } = request.into_inner();
+        let wire::CreateTokenRequest { cluster, ttl_seconds, trust_domain } = request.into_inner();
         let cluster: ClusterId =
             cluster.parse().map_err(|error| self.0.refuse_invalid("bad_cluster", &error))?;
         let ttl = match ttl_seconds {
@@ -170,9 +175,14 @@ impl Admin for AdminService {
         let token = JoinTokenText::generate(cluster.clone(), self.0.trust.ca_sha256());
         let expires = self.0.node.now().plus(u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX));
         let by = Some(Operator::from_certificate(&operator));
-        let command =
-            Command::CreateToken { hash: token.secret_hash(), cluster: cluster.clone(), expires, by };
-        self.0.commit(command).await?;
+        let hash = token.secret_hash();
+        let mut commands = vec![Command::CreateToken { hash, cluster: cluster.clone(), expires, by }];
+        if !trust_domain.is_empty() {
+            let assignment =
+                trust_domains::assignment(&self.0, &operator, cluster.clone(), &trust_domain, Some(hash));
+            commands.push(assignment.await?);
+        }
+        self.0.commit_all(commands).await?;
         tracing::info!(operator, %cluster, seconds = ttl.as_secs(), "join token created");
         let token = token.to_string();
         Ok(Response::new(wire::CreateTokenResponse { token, expires_unix_millis: expires.0 }))
@@ -192,6 +202,14 @@ impl Admin for AdminService {
     ) -> Result<Response<wire::RevokeTokenResponse>, Status> {
         let operator = self.operator(&request)?;
         tokens::revoke(&self.0, &operator, &request.get_ref().id).await
+    }
+
+    async fn assign_trust_domain(
+        &self,
+        request: Request<wire::AssignTrustDomainRequest>,
+    ) -> Result<Response<wire::TrustChanged>, Status> {
+        let operator = self.operator(&request)?;
+        trust_domains::assign(&self.0, &operator, request.get_ref()).await
     }
 
     async fn rotations(

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use federation_api::federation as wire;
+use federation_kit::connection_limit::{ConnectionLimit, Source};
 use federation_model::{ClusterId, Command, Rejection, TokenHash};
 use federation_trust::csr::verify_csr;
 use federation_trust::join_token::secret_hash_of;
@@ -12,26 +13,45 @@ use super::Context;
 
 /// How long to wait for an unknown token: another server may have created it just now.
 const TOKEN_WAIT: Duration = Duration::from_millis(1_500);
+/// Maximum number of calls that wait for an unknown token.
+const MAX_WAITING: usize = 64;
+/// Maximum number of calls that redeem a known token.
+const MAX_REDEEMING: usize = 16;
+
+/// Limits the concurrent calls. The limits are separate, so that invented tokens never displace a known one.
+#[derive(Debug)]
+pub(super) struct JoinLimits {
+    waiting: ConnectionLimit<Option<Source>>,
+    /// By the cluster of the token.
+    redeeming: ConnectionLimit<ClusterId>,
+}
+
+impl Default for JoinLimits {
+    fn default() -> Self {
+        Self { waiting: ConnectionLimit::new(MAX_WAITING), redeeming: ConnectionLimit::new(MAX_REDEEMING) }
+    }
+}
 
 /// Checks the token before it proposes anything, so that unauthenticated callers cannot fill the log.
 pub(super) async fn join(
     context: &Context,
+    source: Option<Source>,
     request: wire::JoinRequest,
 ) -> Result<wire::JoinResponse, Status> {
-    let _permit = context
-        .joins
-        .try_acquire()
-        .map_err(|_| context.refuse(Code::ResourceExhausted, "busy", "too many joins at the same time"))?;
     let cluster: ClusterId =
         request.cluster.parse().map_err(|error| context.refuse_invalid("bad_cluster", &error))?;
-    let csr = verify_csr(&request.csr).map_err(|error| context.refuse_invalid("bad_csr", &error))?;
     let hash =
         secret_hash_of(&request.token_secret).map_err(|error| context.refuse_invalid("bad_token", &error))?;
-    if !token_exists(context, hash).await {
-        return Err(context.refuse_rejected(&Rejection::UnknownToken));
-    }
-
-    context.commit(Command::RedeemToken { hash, cluster: cluster.clone(), key: csr.key_hash() }).await?;
+    let owner = match cluster_of(context, hash) {
+        Some(owner) => owner,
+        None => within(context, &context.joins.waiting, source, wait_for_token(context, hash)).await?,
+    };
+    let redeem = async {
+        let csr = verify_csr(&request.csr).map_err(|error| context.refuse_invalid("bad_csr", &error))?;
+        context.commit(Command::RedeemToken { hash, cluster: cluster.clone(), key: csr.key_hash() }).await?;
+        Ok(csr)
+    };
+    let csr = within(context, &context.joins.redeeming, owner, redeem).await?;
     let chain = context.issue_agent_certificate(&cluster, &csr)?;
     tracing::info!(%cluster, "agent joined");
     Ok(wire::JoinResponse {
@@ -42,10 +62,30 @@ pub(super) async fn join(
     })
 }
 
-async fn token_exists(context: &Context, hash: TokenHash) -> bool {
+/// Runs `work` in the share of `owner`. A caller can repeat a join that was displaced.
+async fn within<O: Ord + Clone, T>(
+    context: &Context,
+    limit: &ConnectionLimit<O>,
+    owner: O,
+    work: impl Future<Output = Result<T, Status>>,
+) -> Result<T, Status> {
+    let busy = || context.refuse(Code::ResourceExhausted, "busy", "too many joins at the same time");
+    let slot = limit.admit(owner).ok_or_else(busy)?;
+    let _working = slot.activity().begin();
+    tokio::select! {
+        result = work => result,
+        () = slot.evicted() => Err(busy()),
+    }
+}
+
+fn cluster_of(context: &Context, hash: TokenHash) -> Option<ClusterId> {
+    context.node.read(|state, _| state.token(&hash).map(|token| token.cluster.clone()))
+}
+
+/// Returns the cluster of the token.
+async fn wait_for_token(context: &Context, hash: TokenHash) -> Result<ClusterId, Status> {
     let mut applied = context.node.applied();
-    let exists = applied.wait_for(|_| context.node.read(|state, _| state.token(&hash).is_some()));
-    tokio::time::timeout(TOKEN_WAIT + context.node.stall_time(), exists)
-        .await
-        .is_ok_and(|exists| exists.is_ok())
+    let exists = applied.wait_for(|_| cluster_of(context, hash).is_some());
+    drop(tokio::time::timeout(TOKEN_WAIT + context.node.stall_time(), exists).await);
+    cluster_of(context, hash).ok_or_else(|| context.refuse_rejected(&Rejection::UnknownToken))
 }

@@ -284,6 +284,10 @@ impl Publish {
             let (stream, hello, registration) = (self.stream, self.hello_count, registration.clone());
             let instance = registration.instance.clone();
             context.check_owner(cluster, &instance)?;
+            if let Err((reason, message)) = context.check_trust_domain(&registration) {
+                self.respond_refused(item, Refusal { reason, message, exceeded: None });
+                return Ok(());
+            }
             let command = Command::OpenSession { session, stream, registration_seq: hello, registration };
             context.metrics.commands.inc();
             let committed = context.node.propose(vec![command]).await;

@@ -23,6 +23,7 @@ fn describe(token: &JoinToken) -> wire::JoinToken {
         cluster: token.cluster.to_string(),
         expires_unix_millis: token.expires.0,
         used: token.used_by.is_some(),
+        trust_domain: token.trust_domain.as_ref().map(ToString::to_string).unwrap_or_default(),
     }
 }
 
@@ -51,7 +52,7 @@ pub(super) async fn revoke(
             return Err(context.refuse(Code::NotFound, "unknown_token", message));
         }
     };
-    context.check_all_upgraded().await?;
+    context.check_all_upgraded(1).await?;
     let by = Operator::from_certificate(operator);
     context.commit(Command::RevokeToken { hash: token.hash, by }).await?;
     tracing::info!(operator, cluster = %token.cluster, "join token revoked");

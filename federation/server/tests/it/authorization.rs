@@ -52,6 +52,7 @@ const CALLS: &[(&str, Allowed, EmptyMessageResult)] = &[
     ("isthmus.federation.v1.Admin/CreateToken", Allowed::Admins, Some((INVALID, "bad_cluster"))),
     ("isthmus.federation.v1.Admin/ListTokens", Allowed::Admins, None),
     ("isthmus.federation.v1.Admin/RevokeToken", Allowed::Admins, Some((Code::NotFound, "unknown_token"))),
+    ("isthmus.federation.v1.Admin/AssignTrustDomain", Allowed::Admins, Some((INVALID, "bad_cluster"))),
     ("isthmus.federation.v1.Admin/Rotations", Allowed::Admins, None),
     ("isthmus.federation.v1.Admin/Rotate", Allowed::Admins, Some((INVALID, "bad_cluster"))),
     ("isthmus.federation.v1.Admin/AbortRotation", Allowed::Admins, Some((INVALID, "bad_cluster"))),

@@ -10,6 +10,7 @@ mod membership;
 mod partner;
 mod publish;
 mod request_counts;
+mod trust_domains;
 mod watch;
 
 use federation_api::federation as wire;
@@ -138,7 +139,11 @@ async fn operators_can_read_status_members_and_catalog() {
         federation.admin(follower).catalog(request).await.unwrap().into_inner().items.len()
     };
     assert_eq!((catalog("").await, catalog("east").await, catalog("west").await), (3, 3, 1));
-    let too_long = wire::CreateTokenRequest { cluster: "east".to_owned(), ttl_seconds: 8 * 24 * 3_600 };
+    let too_long = wire::CreateTokenRequest {
+        cluster: "east".to_owned(),
+        ttl_seconds: 8 * 24 * 3_600,
+        ..Default::default()
+    };
     assert_eq!(reason(&admin.create_token(too_long).await.unwrap_err()), "bad_ttl");
     let status = admin.status(wire::StatusRequest {}).await.unwrap().into_inner();
     assert_eq!(status.refused.get("bad_ttl"), Some(&1));

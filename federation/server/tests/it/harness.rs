@@ -199,7 +199,8 @@ impl Federation {
     }
 
     pub(crate) async fn token(&self, cluster: &str) -> JoinTokenText {
-        let request = wire::CreateTokenRequest { cluster: cluster.to_owned(), ttl_seconds: 60 };
+        let request =
+            wire::CreateTokenRequest { cluster: cluster.to_owned(), ttl_seconds: 60, ..Default::default() };
         let created = self.admin(self.follower().await).create_token(request).await.unwrap().into_inner();
         created.token.parse().unwrap()
     }

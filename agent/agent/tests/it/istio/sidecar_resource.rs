@@ -131,6 +131,33 @@ async fn trust_domain_aliases_extend_principals_but_not_to_gateways() {
 }
 
 #[tokio::test]
+async fn trust_domain_alias_admits_certificates_only_if_a_cluster_has_that_domain() {
+    let mut sidecar = sidecar().await;
+    let (application, inbound) = (sidecar.start_pod("application").await, (sidecar.pod, 15_006).into());
+    sidecar
+        .cluster
+        .extend([yaml(INGRESS, &[&application]), service("own", "None", ("http", 80), &[inbound])].concat());
+    let exported = port("demo/own", 80);
+    sidecar.gateways.exports.insert(exported.clone(), crate::access::exported_route());
+    let aliases = serde_json::from_value(json!(["old.lab"])).unwrap();
+    sidecar.translator = Translator::new(MeshSettings { aliases, ..istio() });
+    let policy = "AuthorizationPolicy own: {rules: [{from: [{source: {namespaces: [demo]}}]}]}";
+    let old = crate::support::Ca::new("old");
+    for owner in ["none", "federated", "cluster"] {
+        let (trust, domain) = (std::sync::Arc::make_mut(&mut sidecar.gateways.trust), old.0.domain());
+        if owner == "federated" {
+            trust.bundles.insert(domain.clone(), old.bundle());
+        } else if owner == "cluster" {
+            trust.cluster_domains.insert(domain.clone(), "north".parse().unwrap());
+        }
+        apply(&mut sidecar, &yaml(policy, &[])).await;
+        let client = Some((&old, "spiffe://old.lab/ns/demo/sa/web"));
+        let response = peers::mtls_get(inbound, &exported.sni(), client, bundles([&sidecar.east])).await;
+        assert_eq!(response.is_ok_and(|(status, _)| status == 200), owner == "cluster", "{owner}");
+    }
+}
+
+#[tokio::test]
 async fn reset_behind_a_sidecar_is_retried_only_on_request() {
     let mut sidecar = sidecar().await;
     let application = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();

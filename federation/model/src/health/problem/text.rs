@@ -64,12 +64,17 @@ impl fmt::Display for Problem {
                 "clusters {} use the same CA key, so each can issue certificates for the others; give each its own CA",
                 clusters.join(", ")
             ),
-            Self::AgentRefused(RefusedAgent { cluster, instance, copied: true }) => write!(
+            Self::AgentRefused(RefusedAgent { cluster, trust_domain: Some(domain), .. }) => write!(
+                f,
+                "no operator has assigned the trust domain {domain} to cluster {cluster}, so the servers reject its \
+                 changes; restore the agent's trust domain, or allow the new one: isthmus trust assign {cluster} {domain}"
+            ),
+            Self::AgentRefused(RefusedAgent { cluster, instance, copied: true, .. }) => write!(
                 f,
                 "two agents with the identity {instance} run for cluster {cluster}, and overwrite each other's exports; stop \
                  the copy, and remove its data directory and its Secret isthmus-agent"
             ),
-            Self::AgentRefused(RefusedAgent { cluster, instance, copied: false }) => write!(
+            Self::AgentRefused(RefusedAgent { cluster, instance, copied: false, .. }) => write!(
                 f,
                 "agent {instance} was rejected: cluster {cluster} belongs to another agent; to replace that agent: isthmus \
                  clusters remove {cluster}"

@@ -15,6 +15,7 @@ use federation_model::{
 
 use super::versions::Versions;
 use crate::limits::LimitExceeded;
+use crate::services::trust_domains::may_own;
 
 /// The open session of a publish stream.
 #[derive(Debug, Clone)]
@@ -142,19 +143,6 @@ pub(super) fn hello(cluster: &ClusterId, clusterset: &TrustDomain, hello: wire::
     }
 }
 
-/// Whether `cluster` may own trust domain `domain`. Below the clusterset's domain the last label must be the cluster's
-/// name. Any other domain belongs to the first cluster that registers it; the replicas check that.
-fn may_own(cluster: &ClusterId, clusterset: &TrustDomain, domain: &TrustDomain) -> bool {
-    if domain == clusterset {
-        return false;
-    }
-    let below = domain.as_str().strip_suffix(clusterset.as_str()).and_then(|rest| rest.strip_suffix('.'));
-    match below {
-        None => true,
-        Some(below) => below.rsplit('.').next() == Some(cluster.as_str()),
-    }
-}
-
 pub(super) fn put(session: &Session, put: wire::Export) -> Action {
     match own_export(session, put) {
         Ok((item, put)) => Action::of(item, Export::try_from(put).map(|export| session.put_export(export))),
@@ -209,24 +197,6 @@ pub(super) fn bundle(session: &Session, bundle: wire::Bundle) -> Action {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn cluster_owns_its_subdomain_or_an_external_domain() {
-        let cases = [
-            ("east.lab", true),
-            ("mesh.east.lab", true),
-            ("west.lab", false),
-            ("east.west.lab", false),
-            ("lab", false),
-            ("corp.example", true),
-            ("eastlab", true),
-            ("northeast.lab", false),
-        ];
-        let (east, lab) = ("east".parse().unwrap(), "lab".parse().unwrap());
-        for (domain, allowed) in cases {
-            assert_eq!(may_own(&east, &lab, &domain.parse().unwrap()), allowed, "{domain}");
-        }
-    }
 
     #[test]
     fn export_for_another_cluster_is_refused() {

@@ -160,7 +160,8 @@ async fn second_agent_is_refused_also_after_the_first_has_stopped() {
     assert_eq!(reason(&refusal), "held_by_another");
     assert!(refusal.message().contains("isthmus clusters remove east"), "{refusal}");
     let status = federation.admin(1).status(wire::StatusRequest {}).await.unwrap().into_inner();
-    let refused = wire::RefusedAgent { cluster: "east".to_owned(), instance: instance('2'), copied: false };
+    let refused =
+        wire::RefusedAgent { cluster: "east".to_owned(), instance: instance('2'), ..Default::default() };
     assert_eq!(status.refused_agents, [refused]);
     // The first agent can return.
     let mut first = Publisher::open(federation.agent(2, "east")).await.unwrap();
@@ -240,7 +241,12 @@ async fn two_agents_with_a_copied_identity_are_reported() {
         let status = federation.admin(leader).status(wire::StatusRequest {}).await.unwrap().into_inner();
         status.refused_agents.first().cloned()
     });
-    let copied = wire::RefusedAgent { cluster: "east".to_owned(), instance: instance('1'), copied: true };
+    let copied = wire::RefusedAgent {
+        cluster: "east".to_owned(),
+        instance: instance('1'),
+        copied: true,
+        trust_domain: None,
+    };
     assert_eq!(reported.await, Ok(copied));
     drop(streams);
     federation.stop().await;

@@ -85,7 +85,8 @@ fn commands() -> Vec<Command> {
         RevokeToken { hash, by: by() },
         RaiseCommandSet { to: 2 },
         PutFederatedBundle { bundle: values::bundle() },
-        RecordOperation { by: by(), operation: Operation::BackupSaved },
+        RecordOperation { by: by(), operation: Operation::BackupSaved };
+        added: AssignTrustDomain
     };
     let operations = samples! { Operation:
         BackupSaved,
