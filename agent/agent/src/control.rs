@@ -19,6 +19,7 @@ mod machines;
 pub mod nodes;
 pub mod probes;
 pub mod request_limits;
+mod review_queues;
 pub mod service;
 pub mod tls;
 mod tls_server;

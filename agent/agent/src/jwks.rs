@@ -22,7 +22,7 @@ pub use self::fetch::{FetchError, Fetcher};
 
 /// How often keys are fetched again. Issuers publish a new key before they use it.
 const REFRESH: Duration = Duration::from_secs(300);
-/// Maximum number of URLs. Others have no keys, so that their tokens are rejected.
+/// Maximum number of URLs. Each namespace has a fair share. Others have no keys, so that their tokens are rejected.
 const MAX_URLS: usize = 1_000;
 /// A set without keys.
 const NONE: &str = r#"{"keys":[]}"#;
@@ -34,6 +34,24 @@ pub type JwksByUrl = Arc<BTreeMap<String, Arc<str>>>;
 pub fn urls(source: &SourceState) -> BTreeSet<String> {
     let policies = source.objects.request_authentications.values();
     policies.flat_map(|policy| policy.urls()).collect()
+}
+
+/// At most [`MAX_URLS`] of the URLs that namespaces name. The namespaces take turns.
+fn select_urls(named: BTreeSet<(&str, String)>) -> BTreeSet<String> {
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut turns = BTreeSet::new();
+    for (namespace, url) in named {
+        let count = counts.entry(namespace).or_default();
+        *count += 1;
+        turns.insert((*count, url));
+    }
+    let mut selected = BTreeSet::new();
+    for (_, url) in turns {
+        if selected.len() < MAX_URLS {
+            selected.insert(url);
+        }
+    }
+    selected
 }
 
 /// Keeps `keys` up to date until the agent stops.
@@ -51,8 +69,12 @@ pub async fn follow(
         () = drain.wait() => return,
     }
     loop {
-        let wanted = urls(&source.borrow_and_update());
-        tasks.retain(|url, _| wanted.contains(url));
+        let state = Arc::clone(&source.borrow_and_update());
+        let policies = state.objects.request_authentications.iter();
+        let named = policies.flat_map(|(key, policy)| policy.urls().map(|url| (&*key.namespace, url)));
+        let (wanted, fetched) = (urls(&state), select_urls(named.collect()));
+        drop(state);
+        tasks.retain(|url, _| fetched.contains(url));
         keys.send_if_modified(|keys| {
             let is_unused = keys.keys().any(|url| !wanted.contains(url));
             if is_unused {
@@ -64,7 +86,7 @@ pub async fn follow(
             if tasks.contains_key(&url) {
                 continue;
             }
-            if tasks.len() < MAX_URLS {
+            if fetched.contains(&url) {
                 let task = follow_url(fetcher.clone(), url.clone(), keys.clone());
                 tasks.insert(url, AbortOnDropHandle::new(tokio::spawn(task)));
             } else {
@@ -115,4 +137,17 @@ fn publish(keys: &watch::Sender<JwksByUrl>, url: &str, fetched: Option<Arc<str>>
         }
         is_new
     });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn urls_of_one_namespace_do_not_displace_those_of_another() {
+        let many = (0..2 * MAX_URLS).map(|number| ("a", format!("https://a.example/{number}")));
+        let selected = select_urls(many.chain([("shop", "https://shop.example".to_owned())]).collect());
+        assert_eq!(selected.len(), MAX_URLS);
+        assert!(selected.contains("https://shop.example"));
+    }
 }

@@ -1,17 +1,17 @@
 //! Binds the sockets of the DNS server, and runs it.
 
-use std::net::{SocketAddr, UdpSocket};
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::num::NonZero;
 use std::sync::Arc;
 use std::time::Duration;
 use std::{io, iter, thread};
 
+use federation_kit::connection_limit::ConnectionLimit;
 use federation_kit::udp::DatagramSocket;
 use hickory_proto::op::ResponseCode;
 use prometheus_client::registry::Registry;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::TcpListener;
-use tokio::sync::Semaphore;
 
 use super::forward::Forwarder;
 use super::metrics::{DnsMetrics, Zone};
@@ -19,7 +19,7 @@ use super::table::SharedTable;
 use super::wire::{Question, Responder, Sections};
 use super::{tcp, threads};
 
-/// Maximum number of queries that wait for upstream servers. Further ones are answered with SERVFAIL.
+/// Maximum number of queries that wait for upstream servers. Each client address has a fair share. Further ones are answered with SERVFAIL.
 pub(super) const MAX_FORWARDS: usize = 1_024;
 /// Attempts to find a port that is free for both UDP and TCP, if the system chooses it.
 const PORT_ATTEMPTS: usize = 16;
@@ -76,7 +76,7 @@ pub struct DnsServer {
 pub(super) struct Shared {
     pub(super) responder: Responder,
     forwarder: Option<Forwarder>,
-    forwards: Semaphore,
+    forwards: ConnectionLimit<IpAddr>,
 }
 
 impl DnsServer {
@@ -101,7 +101,7 @@ impl DnsServer {
         let address = tcp.local_addr().map_err(DnsError::Socket)?;
         let metrics = DnsMetrics::register(registry);
         let responder = Responder { table, metrics, forwards: forwarder.is_some() };
-        let shared = Shared { responder, forwarder, forwards: Semaphore::new(MAX_FORWARDS) };
+        let shared = Shared { responder, forwarder, forwards: ConnectionLimit::new(MAX_FORWARDS) };
         Ok(Self { udp, tcp, address, shared: Arc::new(shared) })
     }
 
@@ -160,11 +160,16 @@ async fn bind_all(listen: SocketAddr) -> io::Result<(Vec<DnsSocket>, TcpListener
 
 impl Shared {
     /// Resolves a question at the upstream servers.
-    pub(super) async fn forward(&self, question: Question) -> Vec<u8> {
-        let (Some(forwarder), Ok(_permit)) = (&self.forwarder, self.forwards.try_acquire()) else {
+    pub(super) async fn forward(&self, question: Question, client: IpAddr) -> Vec<u8> {
+        let (Some(forwarder), Some(slot)) = (&self.forwarder, self.forwards.admit(client)) else {
             return self.overloaded(question);
         };
-        let (code, sections) = forwarder.resolve(question.query()).await;
+        let _waiting = slot.activity().begin();
+        let resolved = tokio::select! {
+            resolved = forwarder.resolve(question.query()) => Some(resolved),
+            () = slot.evicted() => None,
+        };
+        let Some((code, sections)) = resolved else { return self.overloaded(question) };
         self.responder.metrics.count_response(Zone::forwarded, code);
         question.response(code, sections, Zone::forwarded)
     }

@@ -1,13 +1,14 @@
 //! Serves DNS over TCP (RFC 7766).
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use federation_kit::connection_limit::{Activity, ConnectionLimit};
 use futures::stream::FuturesUnordered;
-use futures::{SinkExt, StreamExt};
+use futures::{FutureExt, SinkExt, StreamExt};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_util::codec::{Framed, LengthDelimitedCodec};
@@ -15,7 +16,7 @@ use tokio_util::codec::{Framed, LengthDelimitedCodec};
 use super::server::Shared;
 use super::wire::{Action, Transport};
 
-/// Maximum number of open connections. Further ones wait in the kernel's queue.
+/// Maximum number of open connections. A further one replaces an idle connection of the address with the most.
 const MAX_CONNECTIONS: usize = 256;
 /// Maximum number of queries of one connection that wait for upstream servers. Further ones are not read yet.
 const MAX_PIPELINED: usize = 32;
@@ -23,14 +24,21 @@ const MAX_PIPELINED: usize = 32;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) async fn serve(listener: &TcpListener, shared: &Arc<Shared>) {
-    let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+    let slots = ConnectionLimit::new(MAX_CONNECTIONS);
     let mut connections = JoinSet::new();
     loop {
         while connections.try_join_next().is_some() {}
-        let Ok(permit) = Arc::clone(&slots).acquire_owned().await else { return };
         match listener.accept().await {
-            Ok((stream, _)) => {
-                connections.spawn(serve_connection(stream, Arc::clone(shared), permit));
+            Ok((stream, client)) => {
+                let Some(slot) = slots.admit(client.ip()) else { continue };
+                let shared = Arc::clone(shared);
+                connections.spawn(async move {
+                    tokio::select! {
+                        biased;
+                        () = serve_connection(stream, client.ip(), &shared, slot.activity()) => {}
+                        () = slot.evicted() => {}
+                    }
+                });
             }
             // The client disconnected, or the process has no free file descriptors. The pause prevents a busy loop.
             Err(error) => {
@@ -42,7 +50,7 @@ pub(super) async fn serve(listener: &TcpListener, shared: &Arc<Shared>) {
 }
 
 /// Answers the queries of one connection. A query that is forwarded does not delay later ones.
-async fn serve_connection(stream: TcpStream, shared: Arc<Shared>, _permit: OwnedSemaphorePermit) {
+async fn serve_connection(stream: TcpStream, client: IpAddr, shared: &Shared, activity: &Activity) {
     let codec = LengthDelimitedCodec::builder().length_field_length(2).new_codec();
     let mut stream = Framed::new(stream, codec);
     let (mut forwarded, mut is_open) = (FuturesUnordered::new(), true);
@@ -58,7 +66,8 @@ async fn serve_connection(stream: TcpStream, shared: Arc<Shared>, _permit: Owned
                     Action::Drop => return,
                     Action::Reply(bytes) | Action::Answer(bytes, _) => bytes,
                     Action::Forward(question) => {
-                        forwarded.push(shared.forward(*question));
+                        let busy = activity.begin();
+                        forwarded.push(shared.forward(*question, client).inspect(|_| drop(busy)));
                         continue;
                     }
                 }

@@ -34,7 +34,7 @@ pub(super) async fn run(sockets: Vec<DnsSocket>, shared: &Arc<Shared>) -> io::Re
         tokio::select! {
             Some((socket, client, question)) = forwarded.recv() => {
                 let shared = Arc::clone(shared);
-                waiting.spawn(async move { send(&socket, client, &shared.forward(question).await) });
+                waiting.spawn(async move { send(&socket, client, &shared.forward(question, client.address.ip()).await) });
             }
             Some(_) = waiting.join_next() => {}
             Some(ended) = threads.join_next() => return ended?,

@@ -292,6 +292,21 @@ async fn slow_upstream_does_not_delay_other_queries_of_a_connection() {
 }
 
 #[tokio::test]
+async fn silent_connections_make_room_for_a_query() {
+    let server = start_with_table().await;
+    let query = question("echo.demo.svc.clusterset.local.", RecordType::A);
+    let mut silent = Vec::new();
+    for _ in 0..256 {
+        silent.push(TcpStream::connect(server.address).await.unwrap());
+        query_tcp(silent.last_mut().unwrap(), &query).await;
+    }
+    let mut stream = TcpStream::connect(server.address).await.unwrap();
+    assert_eq!(addresses(&query_tcp(&mut stream, &query).await), ["240.240.0.1"]);
+    assert_eq!(silent[0].read(&mut [0]).await.unwrap(), 0);
+    assert_eq!(addresses(&query_tcp(&mut silent[1], &query).await), ["240.240.0.1"]);
+}
+
+#[tokio::test]
 async fn bind_error_names_the_address_in_use() {
     let server = start_with_table().await;
     let options = DnsOptions::new(server.address, Vec::new());

@@ -1,13 +1,14 @@
 //! The ports on which this cluster's gateways listen for imports, on their own addresses: one for each imported
 //! port, the same on every gateway, and the same for TCP and UDP.
 //!
-//! A port stays the same as long as its import exists, because connections and the nodes' rules refer to it. The
+//! A port stays the same as long as its import exists and is within its fair share, because connections and the nodes' rules refer to it. The
 //! preferred port is a hash of the service port, so that most ports survive the loss of the saved file. At startup,
 //! ports are also recovered from the cluster's derived EndpointSlices. Only the leader assigns ports; other replicas follow these
 //! slices, so that no gateway has another port than the one that kube-proxy uses.
 
 mod range;
 mod saved;
+mod shares;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -15,6 +16,7 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use agent_data_plane::ServicePortId;
+use federation_model::FederationView;
 use sha2::{Digest, Sha256};
 
 use crate::content::SliceRole;
@@ -42,26 +44,23 @@ impl EgressPorts {
         Self { range, ports: Arc::default(), assigned: BTreeSet::new(), unassigned: BTreeSet::new() }
     }
 
-    /// Assigns a port to each of `wanted`, in their order, as long as the range has free ports. Existing assignments
-    /// stay, and those that are not in `wanted` are released. Returns whether an assignment changed.
-    pub fn assign(&mut self, wanted: impl IntoIterator<Item = ServicePortId>) -> bool {
-        let wanted: BTreeSet<ServicePortId> = wanted.into_iter().collect();
+    /// Assigns a port to each of `wanted`, and releases all others. If the range is too small, the exporting clusters in
+    /// `view` and their namespaces get fair shares. Returns whether an assignment changed.
+    pub fn assign(&mut self, wanted: impl IntoIterator<Item = ServicePortId>, view: &FederationView) -> bool {
+        let mut wanted: BTreeSet<ServicePortId> = wanted.into_iter().collect();
+        self.unassigned = shares::excess(&wanted, &self.ports, self.range.len(), view);
+        wanted.retain(|id| !self.unassigned.contains(id));
         let released = self.ports.keys().any(|id| !wanted.contains(id));
         if released {
             Arc::make_mut(&mut self.ports).retain(|id, _| wanted.contains(id));
             self.assigned = self.ports.values().copied().collect();
         }
         let before = self.ports.len();
-        self.unassigned.clear();
         for id in wanted {
-            if self.ports.contains_key(&id) {
-                continue;
-            }
-            match self.find_free(&id) {
-                Some(port) => self.insert(id, port),
-                None => {
-                    self.unassigned.insert(id);
-                }
+            if !self.ports.contains_key(&id)
+                && let Some(port) = self.find_free(&id)
+            {
+                self.insert(id, port);
             }
         }
         released || self.ports.len() != before

@@ -18,6 +18,7 @@ pub mod listen;
 mod machines;
 pub mod metrics;
 pub mod peers;
+pub mod permits;
 pub mod probe;
 pub mod proxy_header;
 pub mod proxy_state;

@@ -10,7 +10,6 @@ use east_west_gateway_route::{Decision, RefusalReason, decide};
 use federation_kit::drain::DrainWatcher;
 use futures::FutureExt;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
 pub mod hello;
@@ -22,6 +21,7 @@ pub use lingering_close::lingering_close;
 
 use self::ingress::Relayed;
 use crate::applied_config::AppliedConfig;
+use crate::permits::{Permit, Permits};
 use crate::proxy_header;
 use crate::proxy_state::ProxyState;
 use crate::tls::InboundConnection;
@@ -46,7 +46,7 @@ pub struct Accepted {
     /// The address of its client.
     pub client: SocketAddr,
     /// Its part of the connection limit.
-    pub permit: OwnedSemaphorePermit,
+    pub permit: Permit,
 }
 
 /// Accepts connections until the drain begins. Then the listener closes, and open connections continue.
@@ -75,12 +75,12 @@ pub async fn serve(
 
 /// Accepts the next connection within the connection limit. Connections above the limit are closed immediately, so that
 /// their clients can try another gateway.
-pub async fn accept(listener: &TcpListener, proxy: &ProxyState, permits: &Arc<Semaphore>) -> Accepted {
+pub async fn accept(listener: &TcpListener, proxy: &ProxyState, permits: &Permits) -> Accepted {
     loop {
         match listener.accept().await {
-            Ok((stream, client)) => match Arc::clone(permits).try_acquire_owned() {
-                Ok(permit) => return Accepted { stream, client, permit },
-                Err(_full) => proxy.metrics.connection_refused(RefusalReason::TooManyConnections),
+            Ok((stream, client)) => match permits.try_acquire(client.ip()) {
+                Some(permit) => return Accepted { stream, client, permit },
+                None => proxy.metrics.connection_refused(RefusalReason::TooManyConnections),
             },
             Err(error) => {
                 proxy.metrics.accept_failures.inc();
@@ -124,7 +124,7 @@ async fn ingress(
     protocol: InboundProtocol,
     stream: TcpStream,
     client: SocketAddr,
-    permit: &mut OwnedSemaphorePermit,
+    permit: &mut Permit,
 ) -> Result<Option<Box<Relayed>>, RefusalReason> {
     let Some(inbound) = read_hello(proxy, stream, client).await? else { return Ok(None) };
     let applied = proxy.current().ok_or(RefusalReason::NotReady)?;
@@ -180,7 +180,7 @@ async fn route(
     proxy: &Arc<ProxyState>,
     applied: Arc<AppliedConfig>,
     inbound: InboundConnection,
-    permit: &mut OwnedSemaphorePermit,
+    permit: &mut Permit,
 ) -> Result<Option<Box<Relayed>>, RefusalReason> {
     match decide(&applied.config, &inbound.hello, rand::random()) {
         Decision::Relay { target, endpoints } => {

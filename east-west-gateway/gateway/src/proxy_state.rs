@@ -29,6 +29,7 @@ use crate::config::Limits;
 use crate::machines::MachineAccess;
 use crate::metrics::Metrics;
 use crate::peers::Peers;
+use crate::permits::Permits;
 use crate::probe::PeerLinks;
 use crate::relay::RelayLimits;
 use crate::tls::Credentials;
@@ -71,13 +72,13 @@ pub struct ProxyState {
     /// One task for each connection. A panic is logged and affects only that connection.
     pub connections: Tasks,
     /// Limits ingress connections.
-    pub ingress_permits: Arc<Semaphore>,
+    pub ingress_permits: Permits,
     /// Replaces that limit for sessions of other gateways, so that their spares do not displace connections.
-    pub session_permits: Arc<Semaphore>,
+    pub session_permits: Permits,
     /// Limits egress connections. Separate, so that connections from other clusters cannot block local clients.
-    pub egress_permits: Arc<Semaphore>,
+    pub egress_permits: Permits,
     /// Limits sessions of datagrams. Separate, because programs such as DNS clients open many.
-    pub udp_permits: Arc<Semaphore>,
+    pub udp_permits: Permits,
     /// Limits for each service and each calling cluster.
     pub admission: Admission,
     /// Limits and timeouts from the configuration file.
@@ -95,9 +96,9 @@ pub struct ProxyState {
 impl ProxyState {
     /// Creates the state without a configuration. All connections are refused until one is applied.
     pub fn new(limits: Limits, metrics: Metrics) -> Self {
-        let max_connections = limits.max_connections.min(Semaphore::MAX_PERMITS);
+        let max_connections = limits.max_connections;
         metrics.set_connection_limit(max_connections);
-        let permits = || Arc::new(Semaphore::new(max_connections));
+        let permits = || Permits::new(max_connections);
         let pools = PoolContext {
             identity: SharedIdentity::empty(),
             bundles: SharedBundles::default(),
@@ -122,7 +123,7 @@ impl ProxyState {
             standard_metrics: None,
             connections: Tasks::new(),
             ingress_permits: permits(),
-            session_permits: Arc::new(Semaphore::new(UNCOUNTED_SESSIONS)),
+            session_permits: Permits::new(UNCOUNTED_SESSIONS),
             egress_permits: permits(),
             udp_permits: permits(),
             admission: Admission::new(&limits),

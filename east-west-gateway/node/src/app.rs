@@ -60,6 +60,7 @@ pub(crate) async fn start(settings: Config, process: &Process) -> Result<(), Fai
         rejected,
         traffic: TrafficRecorder::default(),
         connections: Tasks::new(),
+        budgets: Default::default(),
     });
     let (drain, page) = (process.drain.clone(), Arc::clone(&node));
     let (configured, is_configured) = watch::channel(false);

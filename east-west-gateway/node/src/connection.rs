@@ -25,7 +25,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::session::Sessions;
+use crate::session::{Budget, Sessions};
 use crate::state::{Access, Node, Pod};
 use crate::stream::{self, Client, Server};
 use crate::traffic;
@@ -42,6 +42,8 @@ pub(crate) struct PodProxy {
     /// For each pod, because NetworkPolicies differ.
     pub(crate) health: HealthTracker,
     pub(crate) sessions: Sessions,
+    /// For the sessions of its namespace, in both directions.
+    pub(crate) budget: Budget,
     /// For handshakes with other clusters.
     pub(crate) hedger: Hedger,
     pub(crate) ended: CancellationToken,

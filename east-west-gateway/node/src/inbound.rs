@@ -61,8 +61,10 @@ async fn serve_session(origin: &Arc<Origin>, mut client: TlsClient, permits: &Ar
         });
     };
     client.get_mut().1.set_buffer_limit(SEND_BUFFER);
-    if let Some(Err(error)) =
-        proxy.ended.run_until_cancelled(Box::pin(session::serve(client, permits, accept))).await
+    if let Some(Err(error)) = proxy
+        .ended
+        .run_until_cancelled(Box::pin(session::serve(client, permits, &proxy.budget, accept)))
+        .await
     {
         tracing::debug!(pod = proxy.pod.name, %source, %error, "session failed");
     }

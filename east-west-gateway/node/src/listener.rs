@@ -52,6 +52,7 @@ impl Listeners {
         let proxy = Arc::new(PodProxy {
             hedger: Default::default(),
             node: Arc::clone(node),
+            budget: node.budgets.for_pod(&pod.name),
             pod,
             network: Arc::clone(network),
             health,

@@ -2,6 +2,8 @@
 //!
 //! Each connection is a `CONNECT` stream. Its client and destination are those of the session, and the server authorizes it separately.
 
+mod budget;
+
 use std::collections::HashMap;
 use std::io;
 use std::net::SocketAddr;
@@ -20,6 +22,7 @@ use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, interval_at, sleep, timeout};
 use tokio_util::either::Either;
 
+pub(crate) use self::budget::{Budget, Budgets};
 use crate::connection::PodProxy;
 use crate::handshake::HANDSHAKE_TIMEOUT;
 use crate::outbound::STEP_TIMEOUT;
@@ -36,9 +39,6 @@ const ACCEPT_TIME: Duration = Duration::from_secs(30);
 /// Maximum number of connections of a session. Even if none is read, they do not use up its window.
 const MAX_CONNECTIONS: u32 = 1_000;
 
-/// How much a receiver buffers for one connection. Less costs CPU time for bulk data.
-const STREAM_WINDOW: u32 = 2 * 1024 * 1024;
-
 /// One read from a connection fits in one frame.
 const MAX_FRAME: u32 = 256 * 1024;
 
@@ -48,8 +48,8 @@ pub(crate) const SEND_BUFFER: Option<usize> = Some(512 * 1024);
 /// The address, the SNI, and whether the connections are HTTP: all that the server learns from a handshake.
 type Key = (SocketAddr, String, bool);
 
-/// The result of the first handshake, for which other connections wait. `None` after a failure, and for a sidecar.
-type Slot = OnceCell<Option<(SendRequest<Bytes>, VerifiedPeer)>>;
+/// The result of the first handshake, for which other connections wait, with the window of each. `None` after a failure, and for a sidecar.
+type Slot = OnceCell<Option<(SendRequest<Bytes>, VerifiedPeer, u32)>>;
 
 /// The sessions of one pod, with their numbers of connections.
 #[derive(Debug, Default, Clone)]
@@ -88,7 +88,8 @@ pub(crate) async fn connect<F: Future<Output = Result<(TlsServer, VerifiedPeer),
     let first = async {
         match handshake(Some(SESSION_ALPN)).await {
             Ok((server, peer)) if server.get_ref().1.alpn_protocol() == Some(SESSION_ALPN.as_bytes()) => {
-                Some((Box::pin(start(proxy, server)).await.ok()?, peer))
+                let window = proxy.budget.window();
+                Some((Box::pin(start(proxy, server, window)).await.ok()?, peer, window))
             }
             other => {
                 single = Some(other);
@@ -96,13 +97,14 @@ pub(crate) async fn connect<F: Future<Output = Result<(TlsServer, VerifiedPeer),
             }
         }
     };
-    if let Some((requests, peer)) = slot.get_or_init(|| first).await.clone()
+    if let Some((requests, peer, window)) = slot.get_or_init(|| first).await.clone()
         && target.expect.accepts(target.trust_domain, &peer.id)
         && proxy.node.bundles.load().still_trusts(&peer)
+        && let Some(memory) = proxy.budget.reserve(window)
         // A session can end without notice. A connection without a response has sent no data.
         && let Ok(Some(stream)) = timeout(STEP_TIMEOUT, open(requests, target.address)).await
     {
-        return Ok((Either::Right(stream), peer));
+        return Ok((Either::Right(stream.with_memory(memory)), peer));
     }
     let (server, peer) = match single {
         Some(result) => result?,
@@ -112,10 +114,14 @@ pub(crate) async fn connect<F: Future<Output = Result<(TlsServer, VerifiedPeer),
 }
 
 /// The session ends with its slot and its last connection.
-async fn start(proxy: &PodProxy, mut server: TlsServer) -> Result<SendRequest<Bytes>, h2::Error> {
+async fn start(
+    proxy: &PodProxy,
+    mut server: TlsServer,
+    window: u32,
+) -> Result<SendRequest<Bytes>, h2::Error> {
     server.get_mut().1.set_buffer_limit(SEND_BUFFER);
     let (requests, session) = client_options()
-        .initial_window_size(STREAM_WINDOW)
+        .initial_window_size(window)
         .max_frame_size(MAX_FRAME)
         .handshake(BatchedIo::new(server))
         .await?;
@@ -135,10 +141,12 @@ async fn open(requests: SendRequest<Bytes>, address: SocketAddr) -> Option<Tunne
 pub(crate) async fn serve(
     client: impl AsyncRead + AsyncWrite + Unpin,
     permits: &Arc<Semaphore>,
+    budget: &Budget,
     accept: impl Fn(TunnelStream, OwnedSemaphorePermit),
 ) -> io::Result<()> {
+    let window = budget.window();
     let handshake = server_options(MAX_CONNECTIONS)
-        .initial_window_size(STREAM_WINDOW)
+        .initial_window_size(window)
         .max_frame_size(MAX_FRAME)
         .max_header_list_size(1_024)
         .handshake(BatchedIo::new(client));
@@ -153,9 +161,10 @@ pub(crate) async fn serve(
                 };
                 if Instant::now() < end
                     && let Ok(permit) = Arc::clone(permits).try_acquire_owned()
+                    && let Some(memory) = budget.reserve(window)
                     && let Ok(to_client) = respond.send_response(Response::new(()), false)
                 {
-                    accept(TunnelStream::new(to_client, request.into_body()), permit);
+                    accept(TunnelStream::new(to_client, request.into_body()).with_memory(memory), permit);
                 } else {
                     respond.send_reset(Reason::REFUSED_STREAM);
                 }
@@ -196,9 +205,11 @@ mod tests {
     async fn server_refuses_excess_and_late_connections_and_ends_an_unused_session() {
         let ((near, far), (streams, mut accepted)) = (tokio::io::duplex(4_096), mpsc::unbounded_channel());
         let accept = move |stream, permit| streams.send((stream, permit)).unwrap();
-        let server = tokio::spawn(async { serve(far, &Arc::new(Semaphore::new(1)), accept).await });
+        let server = tokio::spawn(async {
+            serve(far, &Arc::new(Semaphore::new(1)), &Budgets::default().for_pod("a/b"), accept).await
+        });
         let (requests, session) =
-            client_options().initial_window_size(STREAM_WINDOW).handshake(near).await.unwrap();
+            client_options().initial_window_size(budget::LARGE_WINDOW).handshake(near).await.unwrap();
         tokio::spawn(session);
 
         let mut first = open(requests.clone(), ADDRESS).await.unwrap();
@@ -217,6 +228,23 @@ mod tests {
             1_000_000,
             "a slow reader gets all data"
         );
+    }
+
+    #[tokio::test]
+    async fn server_refuses_connections_whose_windows_exceed_the_budget() {
+        let ((near, far), (streams, mut accepted)) = (tokio::io::duplex(4_096), mpsc::unbounded_channel());
+        let accept = move |stream, _| streams.send(stream).unwrap();
+        let (permits, budget) = (Arc::new(Semaphore::new(20_000)), Budgets::default().for_pod("a/b"));
+        tokio::spawn(async move { serve(far, &permits, &budget, accept).await });
+        let (requests, session) = client_options().handshake(near).await.unwrap();
+        tokio::spawn(session);
+        let mut opened = Vec::new();
+        for _ in 0..200 {
+            opened.extend(open(requests.clone(), ADDRESS).await);
+        }
+        assert_eq!(opened.len(), 128);
+        drop(accepted.recv().await);
+        assert!(open(requests, ADDRESS).await.is_some());
     }
 
     #[tokio::test]

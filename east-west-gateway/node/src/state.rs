@@ -15,6 +15,7 @@ use tokio::sync::watch;
 
 use crate::config::Config;
 use crate::machine::Tunnels;
+use crate::session::Budgets;
 
 #[derive(Debug)]
 pub(crate) struct Node {
@@ -32,6 +33,7 @@ pub(crate) struct Node {
     /// Connections that a limit or a failed handshake has ended.
     pub(crate) rejected: Counter,
     pub(crate) connections: Tasks,
+    pub(crate) budgets: Budgets,
 }
 
 #[derive(Debug)]

@@ -236,7 +236,7 @@ impl Planner {
         if let Some(kubernetes) = &mut self.kubernetes {
             let imported: BTreeSet<_> =
                 desired.clusterset.imports.keys().chain(desired.clusterset.udp_imports.keys()).collect();
-            let ports = kubernetes.assign_ports(imported.iter().copied());
+            let ports = kubernetes.assign_ports(imported.iter().copied(), view);
             // The plan contains the assigned ports. They change only when a port is imported or no longer imported.
             if !self.plan_config.listen_ports.as_ref().is_some_and(|planned| Arc::ptr_eq(planned, &ports)) {
                 Arc::make_mut(&mut self.plan_config).listen_ports = Some(ports);

@@ -51,8 +51,9 @@ where
         Box::pin(async move {
             let peer = request.extensions().get::<TlsPeer>();
             let authentication = peer.map(|peer| peer.authentication.clone()).unwrap_or_default();
+            let source = peer.map(|peer| peer.address.ip());
             let verifying = authentication.begin();
-            match authorizer.authorize(request.headers()).await {
+            match authorizer.authorize(request.headers(), source).await {
                 Ok(call) => {
                     let account = call.workload();
                     authentication.confirm(account.namespace.as_str());

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,6 +19,7 @@ use tonic::Status;
 use tonic::codegen::http::HeaderMap;
 use tonic::codegen::http::header::AUTHORIZATION;
 
+use super::review_queues::ReviewQueues;
 use super::token_review::{MAX_TOKEN_BYTES, ReviewToken, TokenOwner, TokenReviewError};
 use crate::config::AccountName;
 
@@ -73,6 +75,8 @@ impl CallRefusal {
 #[derive(Clone)]
 pub struct CallAuthorizer {
     reviewer: Arc<dyn ReviewToken>,
+    /// `None` if the address of a request is not that of its client.
+    queues: Option<Arc<ReviewQueues>>,
     /// `None`: all service accounts.
     accounts: Option<Arc<BTreeSet<AccountName>>>,
     refused: Family<[(&'static str, &'static str); 1], Counter>,
@@ -102,7 +106,7 @@ impl CallAuthorizer {
             "East-west gateway requests over TLS that were denied because of their token, by reason",
             refused.clone(),
         );
-        Self { reviewer, accounts: Some(Arc::new(accounts)), refused }
+        Self { reviewer, queues: Some(Arc::default()), accounts: Some(Arc::new(accounts)), refused }
     }
 
     /// Gives access to all service accounts of the cluster. The metric is shared.
@@ -111,9 +115,9 @@ impl CallAuthorizer {
         Self { accounts: None, ..self.clone() }
     }
 
-    /// The same for other kinds of tokens.
+    /// The same for the tokens of machines, which all connect through the east-west gateways.
     pub(super) fn with_reviewer(&self, reviewer: Arc<dyn ReviewToken>) -> Self {
-        Self { reviewer, ..self.for_all_accounts() }
+        Self { reviewer, queues: None, ..self.for_all_accounts() }
     }
 
     /// The number of requests denied for `reason`.
@@ -122,9 +126,17 @@ impl CallAuthorizer {
     }
 
     /// Verifies the token in the headers of a request.
-    pub(super) async fn authorize(&self, headers: &HeaderMap) -> Result<AuthorizedCall, Status> {
+    pub(super) async fn authorize(
+        &self,
+        headers: &HeaderMap,
+        source: Option<IpAddr>,
+    ) -> Result<AuthorizedCall, Status> {
         let token = bearer_token(headers).ok_or_else(|| self.refuse(CallRefusal::NoToken))?;
-        let owner = self.verify(token).await.map_err(|reason| self.refuse(reason))?;
+        let verified = match self.queues.as_ref().zip(source) {
+            Some((queues, source)) => queues.run(source, self.verify(token)).await,
+            None => self.verify(token).await,
+        };
+        let owner = verified.map_err(|reason| self.refuse(reason))?;
         Ok(AuthorizedCall { authorizer: self.clone(), token: token.into(), owner })
     }
 

@@ -73,10 +73,11 @@ mod tests {
         let (changes, receiver) = watch::channel(None);
         let (trigger, drain) = channel();
         let task = tokio::spawn(save_changes(Arc::clone(&data), receiver, drain));
-        ports.assign(["demo/echo:80".parse().unwrap()]);
+        ports.assign(["demo/echo:80".parse().unwrap()], &Default::default());
         changes.send_replace(Some(ports.save()));
         eventually(LONG, async || load(&data, range)).await.unwrap();
-        ports.assign(["demo/echo:80".parse().unwrap(), "demo/echo:443".parse().unwrap()]);
+        ports
+            .assign(["demo/echo:80".parse().unwrap(), "demo/echo:443".parse().unwrap()], &Default::default());
         changes.send_replace(Some(ports.save()));
         trigger.drain(LONG).await;
         task.await.unwrap();

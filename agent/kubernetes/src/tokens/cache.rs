@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use federation_kit::fair_pool::{EntryId, FairPool};
 use futures::future::{BoxFuture, Shared};
 use tokio::time::Instant;
 
@@ -39,6 +40,7 @@ struct FinishedReview {
     refresh_at: Instant,
     expires: Instant,
     token_expires: Instant,
+    entry: EntryId,
 }
 
 /// A lookup in the cache.
@@ -57,6 +59,8 @@ pub(super) enum CachedReview {
 #[derive(Default)]
 pub(super) struct ReviewCache {
     finished: HashMap<Key, FinishedReview>,
+    /// The finished reviews by the namespace of their account. Invalid tokens have none.
+    owners: FairPool<Option<String>, Key>,
     pending: HashMap<Key, PendingReview>,
 }
 
@@ -74,7 +78,7 @@ impl ReviewCache {
             Some(FinishedReview { result: Ok(account), token_expires, .. }) if now < *token_expires => {
                 return CachedReview::Stale(account.clone());
             }
-            _ => drop(self.finished.remove(key)),
+            _ => self.remove(key),
         }
         CachedReview::None
     }
@@ -108,18 +112,36 @@ impl ReviewCache {
         }
         let Some(cache_for) = cache_for.filter(|duration| !duration.is_zero()) else { return };
         let now = Instant::now();
+        self.remove(&key);
         if self.finished.len() >= MAX_ENTRIES {
-            // Invalid tokens are evicted first, so that a client with many of them cannot evict valid ones.
-            let first =
-                self.finished.iter().min_by_key(|(_, review)| (review.result.is_ok(), review.expires));
-            if let Some(first) = first.map(|(key, _)| *key) {
-                self.finished.remove(&first);
-            }
+            let Some(victim) = self.select_victim(result.is_ok(), now) else { return };
+            self.remove(&victim);
         }
+        let entry = self.owners.insert(result.as_ref().ok().map(|account| account.namespace.clone()), key);
         let refresh_at = now + cache_for.checked_sub(REFRESH_AHEAD).unwrap_or(cache_for);
         let token_expires = now + remaining.min(MAX_STALE);
-        self.finished
-            .insert(key, FinishedReview { result, refresh_at, expires: now + cache_for, token_expires });
+        self.finished.insert(
+            key,
+            FinishedReview { result, refresh_at, expires: now + cache_for, token_expires, entry },
+        );
+    }
+
+    /// An expired review, an invalid token, or for a valid token the oldest one of the namespace with the most.
+    fn select_victim(&self, is_for_valid: bool, now: Instant) -> Option<Key> {
+        let oldest_of = |owner| self.owners.owned_by(owner).next().map(|(_, key)| *key);
+        let has_expired =
+            |key: &Key| self.finished.get(key).is_some_and(|old| now >= old.expires.max(old.token_expires));
+        let expired = self.owners.iter().next().map(|(_, key)| *key).filter(has_expired);
+        match expired.or_else(|| oldest_of(&None)) {
+            None if is_for_valid => oldest_of(self.owners.largest_owner()?),
+            found => found,
+        }
+    }
+
+    fn remove(&mut self, key: &Key) {
+        if let Some(review) = self.finished.remove(key) {
+            self.owners.remove(review.entry);
+        }
     }
 
     /// Keeps a stale result for a short time, so that not every request waits for an API server that is down.

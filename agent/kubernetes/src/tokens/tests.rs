@@ -124,3 +124,21 @@ async fn token_in_use_is_reviewed_in_the_background() {
     }
     assert_eq!(fake.calls().len(), 3);
 }
+
+#[tokio::test(start_paused = true)]
+async fn tokens_of_one_namespace_do_not_evict_those_of_another() {
+    let mut cache = ReviewCache::default();
+    let mut store = |token: &str, namespace: &str| {
+        let account = ServiceAccount { namespace: namespace.to_owned(), name: "web".to_owned(), pod: None };
+        // The victim of an eviction by age would be the token of `shop`.
+        let seconds = if namespace == "shop" { 30 } else { 60 };
+        let cache_for = Some(Duration::from_secs(seconds));
+        let outcome = ReviewOutcome { result: Ok(account), cache_for, remaining: Duration::ZERO };
+        drop(cache.insert_pending(key(token, AUDIENCE), std::future::pending().boxed().shared()));
+        cache.finish(key(token, AUDIENCE), outcome);
+    };
+    store("first", "shop");
+    (0..cache::MAX_ENTRIES).for_each(|index| store(&index.to_string(), "team"));
+    assert_eq!(cache.len(), (cache::MAX_ENTRIES, 0));
+    assert!(matches!(cache.find(&key("first", AUDIENCE)), CachedReview::Finished(Ok(_))));
+}

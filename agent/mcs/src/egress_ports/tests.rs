@@ -1,3 +1,4 @@
+use federation_model::{Item, ServicePort, testing};
 use proptest::prelude::*;
 
 use super::*;
@@ -31,9 +32,9 @@ fn port_range_is_parsed_and_checked() {
 #[test]
 fn port_stays_as_long_as_its_import() {
     let mut ports = EgressPorts::new(range("16000-16003"));
-    assert!(ports.assign(service_ports(3)));
+    assert!(ports.assign(service_ports(3), &FederationView::default()));
     let before = ports.ports();
-    assert!(!ports.assign(service_ports(3)));
+    assert!(!ports.assign(service_ports(3), &FederationView::default()));
     assert!(
         ports.is_complete_for(&service_ports(3).into_iter().collect::<BTreeSet<_>>())
             && !ports.is_complete_for(&service_ports(2))
@@ -41,7 +42,7 @@ fn port_stays_as_long_as_its_import() {
     assert!(Arc::ptr_eq(&before, &ports.ports()), "an unchanged assignment is not copied");
 
     let kept = service_ports(3).split_off(1);
-    assert!(ports.assign(kept.iter().cloned().chain([id("demo/new:80")])));
+    assert!(ports.assign(kept.iter().cloned().chain([id("demo/new:80")]), &FederationView::default()));
     for id in &kept {
         assert_eq!(ports.ports()[id], before[id]);
     }
@@ -51,9 +52,9 @@ fn port_stays_as_long_as_its_import() {
 #[test]
 fn most_ports_survive_loss_of_saved_file() {
     let mut one = EgressPorts::new(PortRange::default());
-    one.assign(service_ports(300));
+    one.assign(service_ports(300), &FederationView::default());
     let mut other = EgressPorts::new(PortRange::default());
-    other.assign(service_ports(300).split_off(100));
+    other.assign(service_ports(300).split_off(100), &FederationView::default());
     let (one, other) = (one.ports(), other.ports());
     let same = other.iter().filter(|(id, port)| one[*id] == **port).count();
     assert!(same > 190, "only {same} of 200 are the same");
@@ -63,7 +64,7 @@ fn most_ports_survive_loss_of_saved_file() {
 fn full_range_reports_unassigned_ports() {
     let mut ports = EgressPorts::new(range("16000-16001"));
     assert_eq!(ports.exhausted(), None);
-    ports.assign(service_ports(9));
+    ports.assign(service_ports(9), &FederationView::default());
     assert_eq!(ports.ports().len(), 2);
     assert_eq!(
         ports.exhausted().unwrap().to_string(),
@@ -72,7 +73,7 @@ fn full_range_reports_unassigned_ports() {
          enlarge the range"
     );
     let before = ports.ports();
-    ports.assign(before.keys().take(1).cloned().chain([id("demo/late:80")]));
+    ports.assign(before.keys().take(1).cloned().chain([id("demo/late:80")]), &FederationView::default());
     assert_eq!(ports.exhausted(), None, "a port was released");
     assert!(ports.ports().contains_key(&id("demo/late:80")));
 }
@@ -88,14 +89,14 @@ fn adopt_takes_free_ports_in_range_once() {
         (id("demo/a:80"), port(16_002)),
     ]);
     assert_eq!(*ports.ports(), BTreeMap::from([(id("demo/a:80"), port(16_001))]));
-    ports.assign([id("demo/a:80"), id("demo/b:80")]);
+    ports.assign([id("demo/a:80"), id("demo/b:80")], &FederationView::default());
     assert_eq!(ports.ports()[&id("demo/a:80")], port(16_001));
 }
 
 #[test]
 fn saved_ports_are_restored_and_newer_versions_rejected() {
     let mut ports = EgressPorts::new(range("16000-16009"));
-    ports.assign([id("demo/a:80"), id("demo/b:443")]);
+    ports.assign([id("demo/a:80"), id("demo/b:443")], &FederationView::default());
     let text = serde_json::to_string(&ports.save()).unwrap();
     assert!(text.starts_with("{\"version\":1,\"ports\":{\"demo/a:80\":160"), "{text}");
     let saved: SavedPorts = serde_json::from_str(&text).unwrap();
@@ -126,6 +127,43 @@ metadata: {name: demo}
     assert_eq!(ports_in_use(&ObservedObjects::default()), BTreeMap::new());
 }
 
+/// A view with an export of the ports 1 to `count` for each entry, and all imported ports.
+fn exported(exports: &[(&str, String, u16)]) -> (FederationView, BTreeSet<ServicePortId>) {
+    let (mut view, mut wanted) = (FederationView::default(), BTreeSet::new());
+    for (cluster, service, count) in exports {
+        let mut export = testing::export(cluster, service);
+        let numbers = (1..=*count).filter_map(NonZeroU16::new);
+        export.ports = numbers.map(|port| ServicePort { port, ..export.ports[0].clone() }).collect();
+        wanted.extend(export.ports.iter().map(|port| id(&format!("{service}:{}", port.port))));
+        view.upsert(Item::Export(export.into()));
+    }
+    (view, wanted)
+}
+
+#[test]
+fn large_exporter_leaves_ports_to_other_clusters_and_namespaces() {
+    let one_namespace: fn(usize) -> String = |number| format!("big/s{number}");
+    for service in [one_namespace, |number| format!("big{number}/s")] {
+        let mut ports = EgressPorts::new(range("16000-16099"));
+        let mut assign = |exports: &[(&str, String, u16)]| {
+            let (view, wanted) = exported(exports);
+            ports.assign(wanted.clone(), &view);
+            assert!(!ports.assign(wanted, &view), "the result is stable");
+            ports.ports()
+        };
+        let mut exports = vec![("east", "shop/old".to_owned(), 20)];
+        let first = assign(&exports);
+        exports.extend((0..40).map(|number| ("west", service(number), 128)));
+        exports.push(("west", "shop/old".to_owned(), 128));
+        assert_eq!(assign(&exports).len(), 100);
+        exports.extend([("east", "shop/new".to_owned(), 20), ("west", "team/new".to_owned(), 1)]);
+        let last = assign(&exports);
+        assert!(first.iter().all(|(id, port)| last.get(id) == Some(port)), "no port of east moves");
+        assert!((1..=20).all(|port| last.contains_key(&id(&format!("shop/new:{port}")))));
+        assert!(last.contains_key(&id("team/new:1")));
+    }
+}
+
 proptest! {
     #[test]
     fn imports_have_distinct_stable_ports(
@@ -136,7 +174,7 @@ proptest! {
         for wanted in rounds {
             let before = ports.ports();
             let wanted: BTreeSet<ServicePortId> = wanted.iter().map(|n| id(&format!("demo/s{n}:80"))).collect();
-            let changed = ports.assign(wanted.iter().cloned());
+            let changed = ports.assign(wanted.iter().cloned(), &FederationView::default());
             let now = ports.ports();
             prop_assert_eq!(changed, before != now);
             let distinct: BTreeSet<_> = now.values().collect();

@@ -149,10 +149,13 @@ pub(crate) fn input(federation: &Federation) -> Input {
     let (mut view, local) = views(federation);
     let all = view.exports.values().flat_map(|exporters| exporters.values());
     let mut ports = EgressPorts::new(PortRange::default());
-    ports.assign(all.flat_map(|export| {
-        let forwarded = export.ports.iter().filter(|port| port.protocol != Protocol::Sctp);
-        forwarded.map(|port| ServicePortId { service: export.service.clone(), port: port.port })
-    }));
+    ports.assign(
+        all.flat_map(|export| {
+            let forwarded = export.ports.iter().filter(|port| port.protocol != Protocol::Sctp);
+            forwarded.map(|port| ServicePortId { service: export.service.clone(), port: port.port })
+        }),
+        &Default::default(),
+    );
     if federation.unknown {
         view = FederationView::default();
     }

@@ -9,7 +9,7 @@ use h2::{RecvStream, SendStream};
 use http::{HeaderMap, HeaderName, HeaderValue};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::runtime::Handle;
-use tokio::sync::watch;
+use tokio::sync::{OwnedSemaphorePermit, watch};
 
 use super::Lease;
 
@@ -30,6 +30,7 @@ pub struct TunnelStream {
     /// The connection began in another session.
     is_continuation: bool,
     lease: Option<Lease>,
+    _memory: Option<OwnedSemaphorePermit>,
     /// Has a receiver for each [`Chunk`].
     unsent: watch::Sender<()>,
 }
@@ -56,6 +57,7 @@ impl TunnelStream {
             is_shut_down: false,
             is_continuation: false,
             lease: None,
+            _memory: None,
             unsent: watch::Sender::default(),
         }
     }
@@ -65,6 +67,13 @@ impl TunnelStream {
     pub fn with_lease(mut self, mut lease: Lease) -> Self {
         lease.attach(self.from.flow_control().clone());
         self.lease = Some(lease);
+        self
+    }
+
+    /// Holds the part of a memory budget that covers the receive window of the stream.
+    #[must_use]
+    pub fn with_memory(mut self, memory: OwnedSemaphorePermit) -> Self {
+        self._memory = Some(memory);
         self
     }
 

@@ -16,8 +16,8 @@ use federation_model::edge::TrafficProtocol;
 use federation_trust::verify::VerifiedPeer;
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
+use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::Instant;
 
 use super::link::Link;
@@ -26,6 +26,7 @@ use crate::egress::upstream::{connect_first, peer_of};
 use crate::listen::ACCEPT_PAUSE;
 use crate::listen::ingress::refusal;
 use crate::metrics::Direction;
+use crate::permits::Permit;
 use crate::proxy_state::ProxyState;
 use crate::tracker::{ConnectionKind, DatagramSession, TrackedConnection};
 use crate::transport::Transport;
@@ -97,7 +98,7 @@ impl Listener {
             self.sessions.retain(|_, session| !session.is_closed());
             self.sweep_at = MIN_SWEEP.max(self.sessions.len() * 2);
         }
-        let Ok(permit) = Arc::clone(&self.proxy.udp_permits).try_acquire_owned() else {
+        let Some(permit) = self.proxy.udp_permits.try_acquire(client.address.ip()) else {
             return self.proxy.metrics.connection_refused(RefusalReason::TooManyConnections);
         };
         let (session, received) = mpsc::channel(MAX_WAITING);
@@ -115,7 +116,7 @@ async fn run(
     port: ServicePortId,
     address: SocketAddr,
     client: Link,
-    _permit: OwnedSemaphorePermit,
+    _permit: Permit,
 ) {
     match connect(&proxy, &port, address).await {
         Ok((server, tracked)) => super::relay(&proxy, Direction::Egress, [client, server], tracked).await,

@@ -1,18 +1,17 @@
 //! Datagrams from other clusters.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 
 use east_west_gateway_data_path::tunnel::MovableStream;
 use east_west_gateway_route::health::TargetHealth;
 use east_west_gateway_route::{ClientKey, RefusalReason, authorize_datagrams};
 use federation_trust::verify::VerifiedPeer;
-use tokio::sync::OwnedSemaphorePermit;
 
 use super::link::Link;
 use crate::admission::Admitted;
 use crate::listen::ingress::{order, refusal};
 use crate::metrics::Direction;
+use crate::permits::Permit;
 use crate::proxy_state::ProxyState;
 use crate::tracker::{ConnectionKind, DatagramSession, TrackedConnection};
 use crate::tunnel::request::ConnectRequest;
@@ -23,7 +22,7 @@ pub(crate) struct Opened {
     endpoint: Link,
     tracked: TrackedConnection,
     _admitted: Admitted,
-    _permit: OwnedSemaphorePermit,
+    _permit: Permit,
 }
 
 impl Opened {
@@ -35,8 +34,8 @@ impl Opened {
         caller: &VerifiedPeer,
         client: SocketAddr,
     ) -> Result<Self, RefusalReason> {
-        let permit = Arc::clone(&proxy.udp_permits).try_acquire_owned();
-        let _permit = permit.map_err(|_full| RefusalReason::TooManyConnections)?;
+        let permit = proxy.udp_permits.try_acquire(caller.id.trust_domain());
+        let _permit = permit.ok_or(RefusalReason::TooManyConnections)?;
         let now = proxy.current().ok_or(RefusalReason::NotReady)?;
         let route = authorize_datagrams(&now.config, &request.target, &caller.id)?;
         let _admitted = proxy.admission.admit(&request.target, Some(route.cluster))?;

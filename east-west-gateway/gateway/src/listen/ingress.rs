@@ -16,12 +16,12 @@ use federation_trust::verify::VerifiedPeer;
 use futures::{FutureExt, TryFutureExt};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::sync::OwnedSemaphorePermit;
 
 use self::http_upstream::HttpUpstream;
 use crate::admission::Admitted;
 use crate::applied_config::AppliedConfig;
 use crate::metrics::{Direction, Mode};
+use crate::permits::Permit;
 use crate::probe::ping;
 use crate::proxy_state::ProxyState;
 use crate::tls::{self, ClientTlsStream, InboundConnection, RequestedAccess, preamble};
@@ -43,7 +43,7 @@ pub(super) struct Relayed {
     server: TcpStream,
     tracked: TrackedConnection,
     _admitted: Admitted,
-    permit: Option<OwnedSemaphorePermit>,
+    permit: Option<Permit>,
 }
 
 /// Connects to an endpoint. It first receives the ClientHello.
@@ -63,7 +63,7 @@ pub(super) async fn relay(
 
 impl Relayed {
     /// Adds its part of the connection limit.
-    pub(super) fn with_permit(mut self: Box<Self>, permit: OwnedSemaphorePermit) -> Box<Self> {
+    pub(super) fn with_permit(mut self: Box<Self>, permit: Permit) -> Box<Self> {
         self.permit = Some(permit);
         self
     }
@@ -154,12 +154,12 @@ pub(super) async fn serve_session(
     proxy: &Arc<ProxyState>,
     applied: Arc<AppliedConfig>,
     inbound: InboundConnection,
-    permit: &mut OwnedSemaphorePermit,
+    permit: &mut Permit,
 ) -> Result<(), RefusalReason> {
     let from = inbound.client;
     let (client, caller) = accept(proxy, applied, RequestedAccess::Session, inbound).await?;
     if caller.id.is_gateway()
-        && let Ok(session_permit) = Arc::clone(&proxy.session_permits).try_acquire_owned()
+        && let Some(session_permit) = proxy.session_permits.try_acquire(caller.id.trust_domain())
     {
         *permit = session_permit;
     }

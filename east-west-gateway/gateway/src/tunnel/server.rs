@@ -18,12 +18,12 @@ use h2::RecvStream;
 use h2::server::SendResponse;
 use http::{Request, Response, StatusCode};
 use tokio::net::TcpStream;
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
 use super::request::{ConnectRequest, MoveToken, status};
 use crate::datagrams;
 use crate::listen::ingress;
+use crate::permits::Permit;
 use crate::proxy_state::ProxyState;
 use crate::tls::ClientTlsStream;
 use crate::transport::Transport;
@@ -111,7 +111,7 @@ fn continue_connection(proxy: &ProxyState, caller: &VerifiedPeer, token: MoveTok
 
 /// What a stream is connected to.
 enum Server {
-    Connection(OwnedSemaphorePermit, ingress::Terminated, TcpStream),
+    Connection(Permit, ingress::Terminated, TcpStream),
     Datagrams(datagrams::ingress::Opened),
 }
 
@@ -123,8 +123,8 @@ async fn handle(proxy: Arc<ProxyState>, caller: VerifiedPeer, from: SocketAddr, 
         if request.transport == Transport::Udp {
             return datagrams::ingress::Opened::new(&proxy, &request, &caller, client).map(Server::Datagrams);
         }
-        let permit = Arc::clone(&proxy.ingress_permits).try_acquire_owned();
-        let permit = permit.map_err(|_full| RefusalReason::TooManyConnections)?;
+        let permit = proxy.ingress_permits.try_acquire(caller.id.trust_domain());
+        let permit = permit.ok_or(RefusalReason::TooManyConnections)?;
         let ConnectRequest { target, subset, .. } = request;
         let terminated = ingress::Terminated::register(&proxy, target, caller)?;
         let server = terminated.connect(&proxy, &subset, client, Some(ClientKey::of(client.ip()))).await?;

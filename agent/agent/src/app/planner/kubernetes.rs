@@ -127,9 +127,10 @@ impl KubernetesPlanner {
     pub(super) fn assign_ports<'a>(
         &mut self,
         imported: impl Iterator<Item = &'a ServicePortId> + Clone,
+        view: &FederationView,
     ) -> Arc<BTreeMap<ServicePortId, NonZeroU16>> {
         if !self.follows_ports && !self.ports.is_complete_for(imported.clone()) {
-            self.ports.assign(imported.cloned());
+            self.ports.assign(imported.cloned(), view);
         }
         let ports = self.ports.ports();
         let exhausted = self.ports.exhausted();

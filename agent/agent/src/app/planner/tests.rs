@@ -165,9 +165,9 @@ async fn first_plan_waits_for_endpoint_slices_without_saved_ports() {
     fixture.observed.send_replace(all_objects_listed());
     fixture.planner.restore_ports(&drain).await;
     let port = "demo/echo:80".parse().unwrap();
-    let ports = fixture.planner.assign_ports(std::iter::once(&port));
+    let ports = fixture.planner.assign_ports(std::iter::once(&port), &Default::default());
     assert!(ports.contains_key(&port));
-    let again = fixture.planner.assign_ports(std::iter::once(&port));
+    let again = fixture.planner.assign_ports(std::iter::once(&port), &Default::default());
     assert!(Arc::ptr_eq(&ports, &again), "assigned ports are stable");
 }
 
@@ -177,11 +177,11 @@ fn restored_ports_are_kept_and_saved_once() {
     let port: ServicePortId = "demo/echo:80".parse().unwrap();
     fixture.planner.ports.adopt([(port.clone(), NonZeroU16::new(16_870).unwrap())]);
     let mut saved = fixture.planner.outputs.save_ports.subscribe();
-    let ports = fixture.planner.assign_ports(std::iter::once(&port));
+    let ports = fixture.planner.assign_ports(std::iter::once(&port), &Default::default());
     assert_eq!(ports.get(&port).unwrap().get(), 16_870);
     assert!(saved.has_changed().unwrap());
     assert!(saved.borrow_and_update().is_some());
-    fixture.planner.assign_ports(std::iter::once(&port));
+    fixture.planner.assign_ports(std::iter::once(&port), &Default::default());
     assert!(!saved.has_changed().unwrap());
 }
 

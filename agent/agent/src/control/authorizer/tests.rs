@@ -27,7 +27,7 @@ async fn open_stream_ends_when_its_token_becomes_invalid() {
     let authorizer = CallAuthorizer::new(Arc::clone(&reviewer) as _, accounts, &mut Registry::default());
     let mut headers = HeaderMap::new();
     headers.insert(AUTHORIZATION, "Bearer secret".parse().unwrap());
-    let call = authorizer.authorize(&headers).await.unwrap();
+    let call = authorizer.authorize(&headers, None).await.unwrap();
     assert!(!format!("{call:?} {authorizer:?}").contains("secret"));
     let revoked = call.clone().revoked();
     tokio::pin!(revoked);
@@ -47,6 +47,37 @@ async fn open_stream_ends_when_its_token_becomes_invalid() {
         1,
         "expiry is routine"
     );
+}
+
+/// Reviews 16 tokens at a time, and never finishes an invented one.
+#[derive(Debug)]
+struct SlowReviewer(tokio::sync::Semaphore);
+
+impl ReviewToken for SlowReviewer {
+    fn review<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Result<TokenOwner, TokenReviewError>> {
+        Box::pin(async move {
+            let _permit = self.0.acquire().await;
+            if token == "invented" {
+                std::future::pending::<()>().await;
+            }
+            gateway_account().map(|account| TokenOwner { account, pod: None })
+        })
+    }
+}
+
+#[test]
+fn invented_tokens_of_one_source_do_not_delay_another() {
+    let reviewer = Arc::new(SlowReviewer(tokio::sync::Semaphore::new(16)));
+    let authorizer =
+        CallAuthorizer::new(reviewer, BTreeSet::new(), &mut Registry::default()).for_all_accounts();
+    let [invented, valid] = ["Bearer invented", "Bearer valid"]
+        .map(|value| HeaderMap::from_iter([(AUTHORIZATION, value.parse().unwrap())]));
+    let mut flood: Vec<_> =
+        (0..1_000).map(|_| authorizer.authorize(&invented, "2001:db8::1".parse().ok()).boxed()).collect();
+    assert!(flood.iter_mut().all(|request| request.now_or_never().is_none()));
+    assert!(authorizer.authorize(&valid, "2001:db8::2".parse().ok()).now_or_never().unwrap().is_ok());
+    drop(flood);
+    assert!(authorizer.queues.unwrap().is_empty());
 }
 
 #[test]

@@ -25,7 +25,7 @@ pub(crate) fn input(services: usize, port: u16) -> Input {
         view.vips.insert(service.clone(), VipRanges::DEFAULT.nth(u32::try_from(index).unwrap()).unwrap());
         view.exports.insert(service, Arc::new(BTreeMap::from([(export.cluster.clone(), Arc::new(export))])));
     }
-    egress.assign(ports);
+    egress.assign(ports, &Default::default());
     Input {
         plan: Arc::new(PlanConfig {
             cluster: "east".parse().unwrap(),

@@ -1,0 +1,74 @@
+//! Limits the data that the node proxy buffers for the sessions of one namespace.
+//!
+//! A sender can fill the window of each connection in a session. A connection for which the budget has no room gets its own TLS
+//! connection, whose unread data stays with the sender and in the kernel.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// The sum of the windows of one namespace.
+const BUDGET_BYTES: u32 = 512 * 1024 * 1024;
+/// The window of a connection while its namespace has few. Less costs CPU time for bulk data.
+pub(super) const LARGE_WINDOW: u32 = 2 * 1024 * 1024;
+/// The window of further connections, and the size of a permit.
+const SMALL_WINDOW: u32 = 256 * 1024;
+const PERMITS: usize = (BUDGET_BYTES / SMALL_WINDOW) as usize;
+
+/// The budgets of the namespaces that have pods or connections on the node.
+#[derive(Debug, Default)]
+pub(crate) struct Budgets(Mutex<HashMap<String, Weak<Semaphore>>>);
+
+/// The budget of one namespace. Clones share it.
+#[derive(Debug, Clone)]
+pub(crate) struct Budget(Arc<Semaphore>);
+
+impl Budgets {
+    /// The budget for the pod `namespace/name`.
+    pub(crate) fn for_pod(&self, pod: &str) -> Budget {
+        let namespace = pod.split_once('/').map_or(pod, |(namespace, _)| namespace);
+        let mut budgets = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        budgets.retain(|_, budget| budget.strong_count() > 0);
+        let present = budgets.get(namespace).and_then(Weak::upgrade);
+        let permits = present.unwrap_or_else(|| Arc::new(Semaphore::new(PERMITS)));
+        budgets.insert(namespace.to_owned(), Arc::downgrade(&permits));
+        Budget(permits)
+    }
+}
+
+impl Budget {
+    /// The window for the connections of a new session.
+    pub(super) fn window(&self) -> u32 {
+        if self.0.available_permits() > PERMITS * 3 / 4 { LARGE_WINDOW } else { SMALL_WINDOW }
+    }
+
+    /// Reserves the window of one connection. Large windows leave half of the budget, so that many connections still share sessions.
+    pub(super) fn reserve(&self, window: u32) -> Option<OwnedSemaphorePermit> {
+        if window > SMALL_WINDOW && self.0.available_permits() <= PERMITS / 2 {
+            return None;
+        }
+        Arc::clone(&self.0).try_acquire_many_owned(window / SMALL_WINDOW).ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pods_of_a_namespace_share_a_budget_that_no_other_namespace_uses() {
+        let budgets = Budgets::default();
+        let fill = |budget: &Budget| {
+            let window = budget.window();
+            (window, std::iter::from_fn(|| budget.reserve(window)).collect::<Vec<_>>())
+        };
+        let [large, small, none, other] = ["a/1", "a/2", "a/3", "b/1"].map(|pod| fill(&budgets.for_pod(pod)));
+        assert_eq!(
+            [&large, &small, &none, &other].map(|(window, permits)| (*window, permits.len())),
+            [(LARGE_WINDOW, 128), (SMALL_WINDOW, 1_024), (SMALL_WINDOW, 0), (LARGE_WINDOW, 128)]
+        );
+        drop((large, small));
+        assert_eq!(budgets.for_pod("a/1").window(), LARGE_WINDOW);
+    }
+}
