@@ -1,5 +1,6 @@
 //! Only an operator gives a cluster another trust domain than its default.
 
+use federation_api::federation::federation_client::FederationClient;
 use federation_api::federation::publish_response::Message as Response;
 
 use super::*;
@@ -74,10 +75,11 @@ async fn token_gives_its_trust_domain_to_one_membership() {
         let (cluster, trust_domain) = ("west".to_owned(), domain.to_owned());
         let request = wire::CreateTokenRequest { cluster, trust_domain, ttl_seconds: 0 };
         let token = federation.admin(server).create_token(request).await.unwrap().into_inner().token;
-        let request = join_request(&token.parse().unwrap(), "west", &PrivateKey::generate().unwrap());
-        federation.anonymous(server).join(request).await.unwrap();
-        // A server rejects certificates from the second of a removal.
-        let open = async || Publisher::open(federation.agent(server, "west")).await.ok();
+        let key = PrivateKey::generate().unwrap();
+        let request = join_request(&token.parse().unwrap(), "west", &key);
+        let answer = federation.anonymous(server).join(request).await.unwrap().into_inner();
+        let channel = federation.channel(server, Some(SharedIdentity::new(identity_from(&answer, &key))));
+        let open = async || Publisher::open(FederationClient::new(channel.clone())).await.ok();
         eventually(LONG, open).await.unwrap()
     };
     let mut west = join("corp.example").await;
