@@ -13,6 +13,7 @@ pub mod state_backup;
 pub mod unresponsive;
 
 use agent_api::replica::leader_client::LeaderClient;
+use agent_xds::rejection::RejectedResources;
 use agent_xds::{TrafficCollector, UsedClusters};
 use tokio::sync::watch;
 use tonic::transport::Channel;
@@ -33,4 +34,6 @@ pub struct DataPlane {
     pub traffic: TrafficCollector,
     /// The services that workloads use.
     pub used: UsedClusters,
+    /// The resources that Envoys reject.
+    pub rejected: RejectedResources,
 }

@@ -223,7 +223,7 @@ impl StatusPage {
         nodes
             .map(|(node, status)| {
                 json!({"node": node, "acked": status.acked, "rejected": status.rejected,
-                       "last_error": status.last_error, "synced": status.synced, "version": status.version,
+                       "last_error": status.rejection.or(status.last_error), "synced": status.synced, "version": status.version,
                        "connected_seconds": status.connected_at.map(|at| at.elapsed().as_secs())})
             })
             .collect()

@@ -154,6 +154,8 @@ pub enum Reason {
     UnknownProvider,
     /// An older Telemetry applies to the same workloads, so that this one is ignored.
     SameWorkloads,
+    /// An Envoy rejects what the agent generates from the resource.
+    RejectedByProxy,
     /// A ServiceEntry or an EndpointSlice names an address that has another owner.
     AddressInUse,
     /// The ServiceEntries, DestinationRules or routes of a namespace are too large together.
@@ -217,7 +219,7 @@ impl Reason {
     ];
 
     /// Every reason of a problem that [`Analyzer`](agent_translate::analysis::Analyzer) find.
-    pub const OF_ROUTES: [Self; 29] = [
+    pub const OF_ROUTES: [Self; 30] = [
         Self::NotRootNamespace,
         Self::UnknownService,
         Self::UnknownPort,
@@ -243,6 +245,7 @@ impl Reason {
         Self::OpenService,
         Self::UnknownProvider,
         Self::SameWorkloads,
+        Self::RejectedByProxy,
         Self::AddressInUse,
         Self::QuotaExceeded,
         Self::GatewayMoved,
@@ -296,6 +299,7 @@ impl Reason {
             Self::OpenService => "open_service",
             Self::UnknownProvider => "unknown_provider",
             Self::SameWorkloads => "same_workloads",
+            Self::RejectedByProxy => "rejected_by_proxy",
             Self::AddressInUse => "address_in_use",
             Self::QuotaExceeded => "quota_exceeded",
             Self::GatewayMoved => "gateway_moved",

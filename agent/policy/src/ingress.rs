@@ -8,7 +8,7 @@ use std::sync::Arc;
 use agent_data_plane::ServicePortId;
 use serde::{Deserialize, Serialize};
 
-use crate::{Destination, Domain, Hostname, PortRoutes};
+use crate::{Destination, Domain, Hostname, PortRoutes, Source};
 
 /// The port of the admin interface of sidecars and gateways, on their loopback address.
 pub const ENVOY_ADMIN_PORT: u16 = 15_000;
@@ -75,6 +75,8 @@ pub enum TlsHost {
     Mesh(Decrypted),
     /// TLS ends here.
     Terminate {
+        /// The Gateway or ListenerSet with these settings.
+        source: Source,
         /// The names of the certificates in [`Ingress::certificates`].
         certificates: Vec<String>,
         /// Whether clients need a certificate.

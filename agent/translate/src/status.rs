@@ -2,6 +2,7 @@
 
 pub mod conditions;
 mod entry;
+mod rejections;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
@@ -21,12 +22,15 @@ use crate::analysis::AnalysisFinding;
 use crate::cluster::RouteKey;
 use crate::ingress::Ingresses;
 
+pub use self::rejections::Rejections;
+
 /// What the status of routes depends on besides the route itself.
 #[derive(Debug)]
 pub struct RouteStatuses<'a> {
     catalog: &'a Catalog,
     ingresses: &'a Ingresses,
     left_out: &'a [AnalysisFinding],
+    rejections: Option<&'a Rejections>,
     /// The GRPCRoute for a port of a service, by the namespace of the route.
     grpc: BTreeMap<(&'a Arc<str>, &'a ServiceRef, NonZeroU16), &'a ObjectKey>,
 }
@@ -34,7 +38,7 @@ pub struct RouteStatuses<'a> {
 impl<'a> RouteStatuses<'a> {
     /// The statuses of the routes of a translation.
     pub fn new(Translation { ir, mesh, ingresses, left_out, .. }: &'a Translation) -> Self {
-        let mut statuses = Self { catalog: &ir.catalog, ingresses, left_out, grpc: BTreeMap::new() };
+        let mut statuses = Self { catalog: &ir.catalog, ingresses, left_out, rejections: None, grpc: BTreeMap::new() };
         let mut grpc = BTreeMap::new();
         let routes = mesh.routes.iter().filter(|((kind, _), _)| **kind == GrpcRoute::RESOURCE);
         for ((_, key), route) in routes.filter(|(_, route)| route.problem.is_none()) {
@@ -47,6 +51,12 @@ impl<'a> RouteStatuses<'a> {
         }
         statuses.grpc = grpc;
         statuses
+    }
+
+    /// Also reports the routes that Envoys reject.
+    #[must_use]
+    pub fn with_rejections(self, rejections: &'a Rejections) -> Self {
+        Self { rejections: Some(rejections), ..self }
     }
 
     /// The entries that this controller should have in `status.parents`. `existing` are the ones that it has: they keep the
@@ -71,7 +81,11 @@ impl<'a> RouteStatuses<'a> {
             let accepted = problem.map_or_else(|| accepted.clone(), Err);
             entry::entry(parent, GATEWAY_CONTROLLER, (&accepted, &refs), route.generation)
         });
-        let entries: Vec<Value> = of_services.chain(of_gateways).collect();
+        let with_rejection = |entry| match self.rejections {
+            Some(rejections) => rejections.add_to(entry, key, route.generation),
+            None => entry,
+        };
+        let entries: Vec<Value> = of_services.chain(of_gateways).map(with_rejection).collect();
         match with_times(entries.into(), &existing.into(), now) {
             Value::Array(entries) => entries,
             _ => Vec::new(),

@@ -28,6 +28,8 @@ use crate::upstream;
 use crate::upstream::external::SharedEndpoints;
 use crate::upstream::{ClientKind, Upstream};
 
+pub(crate) use self::ports::{BACKENDS_SUFFIX, listener_name};
+
 /// The beginning of the names of filter chains for mTLS with the identities of the mesh.
 pub(crate) const MESH_CHAIN: &str = "mesh_";
 
@@ -46,13 +48,7 @@ impl IngressBuilder {
         let snapshot =
             self.listeners.get((Arc::clone(&gateway.listeners), Clusters::new(gateway), ipv6), listeners);
         let mut snapshot = snapshot.as_ref().clone();
-        let routed =
-            gateway.backends.iter().filter(|((_, protocol), _)| *protocol != RouteProtocol::Udp).filter_map(
-                |(key, backend)| {
-                    let backend = backend.as_ref().ok()?;
-                    Some((clusters::name(key, &backend.id), Arc::clone(backend)))
-                },
-            );
+        let routed = backends(gateway).map(|(name, backend)| (name, Arc::clone(backend)));
         let authorizers = ir
             .authorizers
             .values()
@@ -70,6 +66,15 @@ impl IngressBuilder {
         snapshot.share(ResourceType::Endpoint, &Resources::shared(endpoints));
         snapshot
     }
+}
+
+/// The backends of all routes except those for UDP, each with the name of its cluster.
+pub(crate) fn backends(gateway: &IngressGateway) -> impl Iterator<Item = (String, &Arc<Backend>)> {
+    let routed = gateway.backends.iter().filter(|((_, protocol), _)| *protocol != RouteProtocol::Udp);
+    routed.filter_map(|(key, backend)| {
+        let backend = backend.as_ref().ok()?;
+        Some((clusters::name(key, &backend.id), backend))
+    })
 }
 
 /// All resources that do not depend on endpoints.

@@ -1,8 +1,9 @@
 //! The xDS server of the agent. It configures the Envoys of the cluster over ADS with clusters, endpoints, listeners,
-//! routes and secrets .
+//! routes and secrets.
 //!
 //! - It sends nothing before the first configuration, because an empty response deletes what an Envoy still serves.
 //! - It sends only changed resources, and never mixes the CA certificates of two trust domains.
+//! - What an Envoy rejects is left out for that Envoy, and all else applies ([`session::Containment`], [`rejection`]).
 //! - With many services, sidecars get the cluster of one when their workload connects to it ([`used_clusters`]), so their memory
 //!   does not depend on the number of services.
 //!
@@ -30,8 +31,8 @@ pub mod node;
 pub mod open_connections;
 mod outbound;
 mod plaintext;
+pub mod rejection;
 pub mod resource;
-
 mod security;
 pub mod server;
 pub mod session;

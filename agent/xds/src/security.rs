@@ -13,6 +13,7 @@ mod limits;
 mod log;
 pub(crate) mod logic;
 pub(crate) mod peers;
+mod rejected;
 mod rules;
 
 use std::cell::LazyCell;
@@ -45,6 +46,7 @@ use crate::resource::{Resource, ResourceSet, ResourceType, Resources, Snapshot};
 use crate::upstream;
 
 pub(crate) use self::log::{audit_log, plain_text_log, with_logs};
+pub(crate) use self::rejected::{deny_all, is_check, sources};
 
 /// The format of the identity of a client whose mTLS this Envoy terminates.
 pub(crate) const PEER: &str = "%DOWNSTREAM_PEER_URI_SAN%";
@@ -152,17 +154,6 @@ pub(crate) fn has_peer_filters(role: Role<'_>) -> bool {
         Role::Sidecar(_) | Role::Waypoint(..) => true,
         Role::Ingress(gateway) => gateway.is_some_and(|(_, gateway)| gateway.listeners.accepts_mesh_mtls()),
         Role::Standalone(_) => false,
-    }
-}
-
-/// Filters that deny all clients.
-pub(crate) fn deny_all(ir: &Ir, role: Role<'_>) -> Resources {
-    let policies = EffectivePolicies::deny_all("rejected policies", "Envoy rejected the policies");
-    match role {
-        Role::Waypoint(_, waypoint) => Resources::shared(
-            waypoint.pods.keys().flat_map(|uid| forwarded::filters(ir, &policies, uid)).collect(),
-        ),
-        _ => filters(ir, &policies),
     }
 }
 

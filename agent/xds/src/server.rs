@@ -5,11 +5,14 @@ pub(crate) mod credential;
 
 mod envoy;
 mod grpc;
+mod open_stream;
 mod requests;
 mod stream;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use federation_kit::connection_limit::ConnectionLimit;
+use federation_model::Namespace;
 use federation_trust::CertificateIssuer;
 use prometheus_client::registry::Registry;
 use tokio_util::sync::CancellationToken;
@@ -24,6 +27,9 @@ use crate::traffic::TrafficCollector;
 use crate::used_clusters::UsedClusters;
 
 pub use self::grpc::AdsService;
+
+/// Maximum number of streams. At the limit, a new stream ends one of the namespace with the most.
+const MAX_STREAMS: usize = 16_384;
 
 /// The aggregated discovery service (ADS), with both protocol variants.
 #[derive(Debug, Clone)]
@@ -41,6 +47,8 @@ pub struct XdsServer {
 
     connections: OpenConnections,
     used: UsedClusters,
+    /// The streams of each namespace. `None`: those of the local socket.
+    streams: ConnectionLimit<Option<Namespace>>,
 }
 
 impl XdsServer {
@@ -66,6 +74,7 @@ impl XdsServer {
 
             connections: OpenConnections::default(),
             used: UsedClusters::default(),
+            streams: ConnectionLimit::new(MAX_STREAMS),
         }
     }
 

@@ -4,18 +4,22 @@
 //! Both send the endpoints of a modified cluster again, even if they did not change: Envoy replaces the cluster, and
 //! the new one waits for its endpoints.
 
+mod containment;
 pub mod delta;
 mod held;
 pub mod sotw;
 mod subscription;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use agent_envoy_api::envoy::config::core::v3::Node;
 use agent_envoy_api::google::rpc::Status;
 
-use super::resource::{ResourceType, Snapshot};
+use crate::rejection::Rejection;
+use crate::resource::{ResourceType, Snapshot};
 
+pub use containment::Containment;
 pub use delta::Delta;
 pub use sotw::Sotw;
 
@@ -68,13 +72,17 @@ impl Acknowledgement {
     fn new(kind: ResourceType, version: String, error: Option<&Status>) -> Self {
         match error {
             None => Self::Ack { kind, version },
-            Some(status) => {
-                let end = status.message.floor_char_boundary(MAX_ERROR_BYTES);
-                Self::Nack { kind, error: status.message.get(..end).unwrap_or_default().to_owned() }
-            }
+            Some(status) => Self::Nack { kind, error: error_text(status).to_owned() },
         }
     }
 }
+
+fn error_text(status: &Status) -> &str {
+    status.message.get(..status.message.floor_char_boundary(MAX_ERROR_BYTES)).unwrap_or_default()
+}
+
+/// For a type without a subscription.
+static NO_NAMES: BTreeSet<String> = BTreeSet::new();
 
 /// One stream of one protocol variant.
 pub trait Session: Send + 'static {
@@ -103,9 +111,18 @@ pub trait Session: Send + 'static {
     /// Whether Envoy accepted all responses for the current snapshot.
     fn is_accepted(&self) -> bool;
 
-    /// Whether Envoy rejected its current filters (ECDS). A change of filters repeats those that are not acknowledged yet, so only the
-    /// reaction to the last response counts.
-    fn rejects_filters(&self) -> bool;
+    /// The current resources of a type that Envoy has not accepted. `None` until it has reacted to all responses.
+    fn rejected(&self, kind: ResourceType) -> Option<&BTreeSet<String>>;
+
+    /// What Envoy rejects. Only [`Containment`] says it.
+    fn rejections(&self) -> Vec<Rejection> {
+        Vec::new()
+    }
+
+    /// Whether [`Self::rejections`] is about to become more precise.
+    fn is_narrowing(&self) -> bool {
+        false
+    }
 
     /// Whether Envoy accepted its current listeners. `None` until it has reacted to all responses. Only the delta variant says it.
     fn accepts_listeners(&self) -> Option<bool> {

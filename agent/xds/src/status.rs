@@ -6,10 +6,11 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 
-use super::session::Acknowledgement;
+use crate::rejection::RejectedResources;
+use crate::session::Acknowledgement;
 
-/// Maximum number of connected Envoys.
-pub const MAX_NODES: usize = 16_384;
+/// Maximum number of connected proxies. The streams of Envoys have a lower limit, so they leave room for node proxies.
+pub const MAX_NODES: usize = 32_768;
 
 /// The status of one Envoy.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -22,8 +23,12 @@ pub struct NodeStatus {
     pub last_error: Option<String>,
     /// The errors of resource types whose last response was rejected.
     pub rejecting: BTreeMap<&'static str, String>,
+    /// One of the resources that it rejects or runs without, with the error.
+    pub rejection: Option<String>,
     /// The sequence ([`crate::ConfigSender::set`]) of the last configuration of which it accepted all resources.
     pub applied_sequence: u64,
+    /// The same for its trust bundles and its certificate.
+    pub trusted_sequence: u64,
     /// Whether it has accepted everything that was sent.
     pub synced: bool,
     /// Since when it has not.
@@ -32,6 +37,20 @@ pub struct NodeStatus {
     pub version: Option<String>,
     /// When it connected.
     pub connected_at: Option<Instant>,
+}
+
+impl NodeStatus {
+    /// Why it does not run with its whole configuration.
+    pub fn problem(&self) -> Option<&String> {
+        self.rejection.as_ref().or_else(|| self.rejecting.values().next())
+    }
+}
+
+/// The sequences of the configuration that a proxy has now accepted, completely and in its trust bundles.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Progress {
+    pub(crate) applied: Option<u64>,
+    pub(crate) trusted: Option<u64>,
 }
 
 /// The status of all connected Envoys, by node id.
@@ -52,6 +71,7 @@ struct Table {
     nodes: HashMap<String, Entry>,
     /// The number of streams so far; the last one's id.
     streams: u64,
+    rejected: RejectedResources,
 }
 
 impl Default for XdsStatus {
@@ -81,9 +101,19 @@ impl XdsStatus {
         (nodes.len(), nodes.values().filter(is_outdated).count())
     }
 
-    /// Whether all connected Envoys have accepted all resources of a configuration, or of a later one.
-    pub fn have_applied(&self, sequence: u64) -> bool {
-        self.0.borrow().nodes.values().all(|entry| entry.status.applied_sequence >= sequence)
+    /// The proxies that have not accepted the trust bundles and the certificate of a configuration, or of a later one.
+    pub fn lacking_trust(&self, sequence: u64) -> Vec<String> {
+        let nodes = &self.0.borrow().nodes;
+        nodes
+            .iter()
+            .filter(|(_, it)| it.status.trusted_sequence < sequence)
+            .map(|(node, _)| node.clone())
+            .collect()
+    }
+
+    /// The Kubernetes resources that Envoys reject.
+    pub fn rejected_resources(&self) -> RejectedResources {
+        self.0.borrow().rejected.clone()
     }
 
     /// Waits until `condition` holds, and returns the status that meets it.
@@ -130,45 +160,56 @@ fn copy_nodes(table: &Table) -> Nodes {
 impl StreamStatus {
     /// Records the report of a node proxy.
     pub fn report(&self, applied_sequence: Option<u64>, problem: Option<String>) {
-        self.record(None, applied_sequence);
-        self.table.0.send_modify(|table| {
-            if let Some(entry) = table.nodes.get_mut(&self.node).filter(|entry| entry.stream == self.stream) {
-                entry.status.rejecting = problem.iter().map(|problem| ("node", problem.clone())).collect();
-                entry.status.last_error = problem;
-            }
+        self.record(None, Progress { applied: applied_sequence, trusted: applied_sequence });
+        self.modify(|status| {
+            status.rejecting = problem.iter().map(|problem| ("node", problem.clone())).collect();
+            status.last_error = problem;
+            true
         });
     }
 
-    /// Records an ACK or NACK, and the sequence of the configuration that is now completely accepted.
-    pub(super) fn record(&self, acknowledgement: Option<Acknowledgement>, applied_sequence: Option<u64>) {
+    pub(crate) fn set_rejection(&self, rejection: Option<String>) {
+        self.modify(|status| {
+            status.rejection = rejection;
+            true
+        });
+    }
+
+    /// `change` returns whether watchers must know of it.
+    fn modify(&self, change: impl FnOnce(&mut NodeStatus) -> bool) {
         self.table.0.send_if_modified(|table| {
-            let Some(entry) = table.nodes.get_mut(&self.node).filter(|entry| entry.stream == self.stream)
-            else {
-                return false;
-            };
-            let before = (entry.status.applied_sequence, entry.status.synced);
-            entry.status.applied_sequence = applied_sequence.unwrap_or(before.0);
-            entry.status.synced = applied_sequence.is_some();
-            let since = entry.status.outdated_since;
-            entry.status.outdated_since = (!entry.status.synced).then(|| since.unwrap_or_else(Instant::now));
+            let entry = table.nodes.get_mut(&self.node).filter(|entry| entry.stream == self.stream);
+            entry.is_some_and(|entry| change(&mut entry.status))
+        });
+    }
+
+    /// Records an ACK or NACK, and what the proxy has now accepted.
+    pub(crate) fn record(&self, acknowledgement: Option<Acknowledgement>, progress: Progress) {
+        self.modify(|status| {
+            let before = (status.applied_sequence, status.synced);
+            status.applied_sequence = progress.applied.unwrap_or(before.0);
+            status.trusted_sequence = progress.trusted.unwrap_or(status.trusted_sequence);
+            status.synced = progress.applied.is_some();
+            let since = status.outdated_since;
+            status.outdated_since = (!status.synced).then(|| since.unwrap_or_else(Instant::now));
             match acknowledgement {
                 Some(Acknowledgement::Ack { kind, version }) => {
-                    entry.status.rejecting.remove(kind.short_name());
+                    status.rejecting.remove(kind.short_name());
                     // A corrected error must not hide one that remains.
-                    if let Some(error) = entry.status.rejecting.values().next() {
-                        entry.status.last_error = Some(error.clone());
+                    if let Some(error) = status.rejecting.values().next() {
+                        status.last_error = Some(error.clone());
                     }
-                    entry.status.acked.insert(kind.short_name(), version);
+                    status.acked.insert(kind.short_name(), version);
                     true
                 }
                 Some(Acknowledgement::Nack { kind, error }) => {
-                    entry.status.rejected += 1;
+                    status.rejected += 1;
                     let error = format!("{}: {error}", kind.short_name());
-                    entry.status.rejecting.insert(kind.short_name(), error.clone());
-                    entry.status.last_error = Some(error);
+                    status.rejecting.insert(kind.short_name(), error.clone());
+                    status.last_error = Some(error);
                     true
                 }
-                None => (entry.status.applied_sequence, entry.status.synced) != before,
+                None => (status.applied_sequence, status.synced) != before,
             }
         });
     }

@@ -25,6 +25,8 @@ use crate::security::forwarded;
 use crate::upstream;
 use crate::upstream::{ClientKind, Upstream};
 
+pub(crate) use self::routing::cluster_name;
+
 const LISTENER: &str = "waypoint";
 /// The beginning of the name of a pod's listener, and the name of its filter chain.
 pub(crate) const POD: &str = "waypoint_pod";

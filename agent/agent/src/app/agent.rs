@@ -182,14 +182,11 @@ impl Agent {
 
         let trust_rollout = TrustRolloutTracker::new();
         let (confirmed_trust, trusted) = watch::channel(Revision(0));
-        let confirm_rollouts = trust_rollout::confirm_rollouts(
-            trust_rollout.target(),
-            self.status.gateways.clone(),
-            self.status.xds.clone(),
-            confirmed_trust,
-            drain.clone(),
-        );
-        tasks.spawn("trust rollout", confirm_rollouts);
+        let (delaying, delaying_rotation) = watch::channel(Default::default());
+        let (gateways, proxies) = (self.status.gateways.clone(), self.status.xds.clone());
+        let watcher =
+            trust_rollout::RolloutWatcher { gateways, proxies, confirmed: confirmed_trust, delaying };
+        tasks.spawn("trust rollout", watcher.run(trust_rollout.target(), drain.clone()));
         let trust = self.ca_manager.trust();
         let replicas = self.replicas.zip(updates.as_ref());
         let replicas = replicas.map(|(tasks, updates)| {
@@ -246,6 +243,7 @@ impl Agent {
             failover_inputs: self.status.failover_inputs.clone(),
             gateways: self.status.gateways.clone(),
             xds: self.status.xds.clone(),
+            delaying_rotation,
             probes,
             traffic,
             pods_without_sidecar: self

@@ -225,9 +225,11 @@ impl KubernetesTasks {
     ) -> Result<(KubernetesPlanner, FederationUpdates), Failure> {
         let Self { api, data, mirror, sidecars, .. } = self;
         let (tasks, drain) = (&process.tasks, &process.drain);
-        if let Some(feeds) = self.gateway_api_status {
+        if let Some((feeds, ProblemFeeds { routes, .. })) = self.gateway_api_status.zip(self.problems.clone())
+        {
             let client = api.client();
-            let task = move |drain| gateway_api_status::run(client.clone(), feeds.clone(), drain);
+            let task =
+                move |drain| gateway_api_status::run(client.clone(), feeds.clone(), routes.clone(), drain);
             leadership.spawn_writer(process, "status of Gateways", task);
         }
         if let Some(feeds) = self.problems {

@@ -34,6 +34,8 @@ pub(super) struct Measuring {
     pub(super) failover_inputs: watch::Receiver<Arc<FailoverInputs>>,
     pub(super) gateways: Gateways,
     pub(super) xds: XdsStatus,
+    /// The gateways and proxies that delay a CA rotation.
+    pub(super) delaying_rotation: watch::Receiver<BTreeSet<String>>,
     pub(super) probes: Probes,
     pub(super) traffic: TrafficCollector,
     /// On Kubernetes only.
@@ -84,7 +86,7 @@ impl Measuring {
                 envoys: u32::try_from(nodes.len()).unwrap_or(u32::MAX),
                 failing_targets: self.traffic.failing_targets(),
                 traffic: TrafficReport { interval_ms, ..self.traffic.take() },
-                proxies: proxy_states(nodes),
+                proxies: proxy_states(nodes, &self.delaying_rotation.borrow()),
                 policy_problems: policy_problems(&self.problems),
                 pods_without_sidecar: missing.into_iter().flatten().take(MAX_PODS).collect(),
                 rules: ir.as_deref().map(diagnostics::reported).unwrap_or_default(),
@@ -121,13 +123,18 @@ fn connections(statuses: &BTreeMap<String, GatewayStatus>) -> BTreeMap<String, b
     statuses.iter().map(|(name, status)| (name.clone(), status.open_watches > 0)).collect()
 }
 
-fn proxy_states(nodes: Nodes) -> BTreeMap<String, ProxyState> {
+fn proxy_states(nodes: Nodes, delaying_rotation: &BTreeSet<String>) -> BTreeMap<String, ProxyState> {
     let state = |(name, status): (String, NodeStatus)| {
         let connected = status.connected_at.map_or(0, |at| at.elapsed().as_millis());
         let connected_ms = u64::try_from(connected).unwrap_or(u64::MAX);
-        (name, ProxyState { connected_ms, problem: status.rejecting.into_values().next() })
+        (name, ProxyState { connected_ms, problem: status.problem().cloned() })
     };
-    let mut all: Vec<_> = nodes.into_iter().map(state).collect();
+    let mut by_name: BTreeMap<_, _> = nodes.into_iter().map(state).collect();
+    for name in delaying_rotation {
+        let problem = "delays a CA rotation: it has not confirmed the new certificates; restart it";
+        by_name.entry(name.clone()).or_default().problem = Some(problem.to_owned());
+    }
+    let mut all = Vec::from_iter(by_name);
     all.sort_by_key(|(_, proxy)| proxy.problem.is_none());
     all.truncate(MAX_PROXIES);
     all.into_iter().collect()

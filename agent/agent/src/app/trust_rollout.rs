@@ -5,14 +5,16 @@
 
 mod cluster;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use agent_xds::XdsStatus;
+use federation_kit::channel::send_if_changed;
 use federation_kit::drain::DrainWatcher;
 use federation_model::rotation::Progress;
 use federation_model::{Bundle, CaId, FederationView, Revision, TrustDomain};
 use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
 
 pub(super) use self::cluster::ClusterConfirmation;
 use crate::ca::ClusterTrust;
@@ -21,7 +23,11 @@ use crate::control::{GatewayStatus, Gateways};
 /// How long the agent waits for a disconnected gateway or proxy. It may be restarting with an old configuration.
 /// Longer than the reconnect delay of both.
 const RECONNECT_TIME: Duration = Duration::from_secs(10);
-/// How often disconnected gateways are checked against [`RECONNECT_TIME`].
+/// How long a step waits for connected proxies. Any pod can open an xDS stream and confirm nothing.
+const PROXY_DEADLINE: Duration = Duration::from_secs(60);
+/// After this time, the gateways and proxies that delay a step are reported.
+const REPORT_TIME: Duration = Duration::from_secs(10);
+/// How often a delayed step is checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The condition for confirming a revision.
@@ -114,95 +120,74 @@ impl RolloutTarget {
     }
 }
 
-/// Sends the revision of each reached target to `confirmed`, until the drain.
-pub(super) async fn confirm_rollouts(
-    mut targets: watch::Receiver<Option<RolloutTarget>>,
-    gateways: Gateways,
-    proxies: XdsStatus,
-    confirmed: watch::Sender<Revision>,
-    drain: DrainWatcher,
-) {
-    let confirm = async {
-        // After a start, the agent does not know yet which gateways and proxies exist.
-        tokio::time::sleep(RECONNECT_TIME).await;
-        loop {
-            let target = *targets.borrow_and_update();
-            let Some(target) = target.filter(|target| target.ca_manager_ready) else {
-                if targets.changed().await.is_err() {
-                    return;
+/// Confirms each target when the gateways and proxies of this replica have reached it.
+#[derive(Debug)]
+pub(super) struct RolloutWatcher {
+    pub(super) gateways: Gateways,
+    pub(super) proxies: XdsStatus,
+    /// Receives the revision of each reached target.
+    pub(super) confirmed: watch::Sender<Revision>,
+    /// Receives the names of the gateways and proxies that delay the current step.
+    pub(super) delaying: watch::Sender<BTreeSet<String>>,
+}
+
+impl RolloutWatcher {
+    /// Runs until the drain.
+    pub(super) async fn run(self, mut targets: watch::Receiver<Option<RolloutTarget>>, drain: DrainWatcher) {
+        let confirm = async {
+            // After a start, the agent does not know yet which gateways and proxies exist.
+            sleep(RECONNECT_TIME).await;
+            loop {
+                let target = targets.borrow_and_update().filter(|target| target.ca_manager_ready);
+                let step = async {
+                    if let Some(target) = target {
+                        self.wait_for(target).await;
+                        self.confirmed.send_replace(target.revision);
+                    }
+                    send_if_changed(&self.delaying, BTreeSet::new());
+                    std::future::pending().await
+                };
+                tokio::select! {
+                    () = step => {}
+                    changed = targets.changed() => if changed.is_err() { return },
                 }
-                continue;
-            };
-            let reached = async {
-                gateways.wait_for(|all| all.values().all(|gateway| target.is_reached_by(gateway))).await;
-                while !proxies.have_applied(target.sequence) {
-                    tokio::time::sleep(CHECK_INTERVAL / 20).await;
-                }
-            };
-            // The end of `RECONNECT_TIME` causes no event, so the condition is checked periodically.
-            if tokio::time::timeout(CHECK_INTERVAL, reached).await.is_err() {
-                continue;
             }
-            confirmed.send_replace(target.revision);
-            if targets.changed().await.is_err() {
+        };
+        tokio::select! {
+            () = confirm => {}
+            () = drain.wait() => {}
+        }
+    }
+
+    /// Gateways have no deadline: an operator runs them, and they carry the traffic of all namespaces.
+    async fn wait_for(&self, target: RolloutTarget) {
+        let start = Instant::now();
+        loop {
+            let mut gateways = self.gateways.all();
+            gateways.retain(|_, gateway| !target.is_reached_by(gateway));
+            let proxies = self.proxies.lacking_trust(target.sequence);
+            if gateways.is_empty() && proxies.is_empty() {
                 return;
             }
+            let is_overdue = gateways.is_empty() && start.elapsed() >= PROXY_DEADLINE;
+            let names: BTreeSet<String> = gateways.into_keys().chain(proxies).collect();
+            let first = Vec::from_iter(names.iter().take(10).cloned()).join(", ");
+            if is_overdue {
+                return tracing::warn!(
+                    count = names.len(),
+                    first,
+                    "the CA rotation continues without some proxies"
+                );
+            }
+            if start.elapsed() >= REPORT_TIME && self.delaying.borrow().is_empty() {
+                tracing::warn!(count = names.len(), first, "gateways or proxies delay the CA rotation");
+            }
+            let is_late = start.elapsed() >= REPORT_TIME;
+            send_if_changed(&self.delaying, if is_late { names } else { BTreeSet::new() });
+            sleep(if is_late { CHECK_INTERVAL } else { CHECK_INTERVAL / 20 }).await;
         }
-    };
-    tokio::select! {
-        () = confirm => {}
-        () = drain.wait() => {}
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-    use std::time::SystemTime;
-
-    use federation_model::Item;
-    use federation_model::rotation::{RotationTarget, Step};
-    use federation_trust::{DomainCa, Lifetime};
-    use tokio::time::Instant;
-
-    use super::*;
-
-    fn view(revision: u64, step: Option<Step>) -> FederationView {
-        let mut view = FederationView { revision: Revision(revision), ..FederationView::default() };
-        let rotation = step.map(|step| Progress { step, target: RotationTarget::New });
-        view.upsert(Item::Bundle(Bundle {
-            rotation,
-            ..Bundle::new("west.lab".parse().unwrap(), vec![], 1, 1)
-        }));
-        view
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn rotation_step_waits_for_connected_gateways_only() {
-        let domain: TrustDomain = "east.lab".parse().unwrap();
-        let lifetime = Lifetime::starting_at(SystemTime::now(), Duration::from_secs(3_600));
-        let signing_ca = Arc::new(DomainCa::create(&domain, lifetime).unwrap());
-        let trust = ClusterTrust { bundle: Bundle::new(domain, vec![], 1, 1), signing_ca, rotation: None };
-        let mut tracker = TrustRolloutTracker::new();
-        let mut apply = |view: &FederationView, sequence| {
-            let bundles = is_rotation_in_progress(view).then(BTreeMap::new);
-            tracker.plan_applied(view, &trust, bundles, sequence);
-            *tracker.target().borrow()
-        };
-        assert_eq!(apply(&view(1, None), 1), None, "no rotation");
-        let first = apply(&view(2, Some(Step::Announced)), 2).unwrap();
-        assert_eq!(apply(&view(3, Some(Step::Announced)), 3), Some(first), "the trust did not change");
-        let second = apply(&view(4, Some(Step::Distributed)), 4).unwrap();
-        assert_eq!((second.revision, second.sequence), (Revision(4), 2), "the bundles did not change");
-
-        let ca = Some(trust.signing_ca.id());
-        let gateway = GatewayStatus { open_watches: 1, applied_sequence: 2, ca, ..GatewayStatus::default() };
-        assert!(second.is_reached_by(&gateway));
-        assert!(!second.is_reached_by(&GatewayStatus { applied_sequence: 1, ..gateway.clone() }));
-        assert!(!second.is_reached_by(&GatewayStatus { ca: None, ..gateway.clone() }));
-        let gone = GatewayStatus { open_watches: 0, disconnected_at: Some(Instant::now()), ..gateway };
-        assert!(!second.is_reached_by(&gone));
-        tokio::time::advance(RECONNECT_TIME + CHECK_INTERVAL).await;
-        assert!(second.is_reached_by(&gone));
-    }
-}
+mod tests;

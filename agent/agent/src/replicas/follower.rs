@@ -125,6 +125,7 @@ impl Follower {
     fn complete(&mut self, update: &mut FollowerUpdate) {
         update.name.clone_from(&self.name);
         update.gateways = connected(&self.plane.gateways.all());
+        update.rejected_resources = self.plane.rejected.all();
         update.trusted_revision = self.trusted.borrow_and_update().0;
     }
 }

@@ -5,6 +5,7 @@ use std::pin::Pin;
 use agent_api::replica::leader_server::{Leader, LeaderServer};
 use agent_api::replica::{ConnectedGateway, CountRequest, CountResponse, FollowerUpdate, Observations};
 use agent_kubernetes::lease::Role;
+use agent_xds::rejection::Reporter;
 use federation_kit::channel::wait_until;
 use federation_kit::drain::{DrainObserver, DrainWatcher};
 use federation_kit::grpc::TlsIncoming;
@@ -72,6 +73,7 @@ struct FollowerStream {
     exchange: Exchange,
     plane: DataPlane,
     registration: Registration,
+    rejected: Reporter,
     gateways: (Vec<ConnectedGateway>, Vec<GatewayWatch>),
     role: watch::Receiver<Role>,
     drain: DrainObserver,
@@ -99,6 +101,7 @@ impl FollowerStream {
                 .filter_map(|gateway| self.plane.gateways.open_remote_watch(gateway.clone()));
             self.gateways = (update.gateways.clone(), watches.collect());
         }
+        self.rejected.set(update.rejected_resources);
         self.registration.set_trusted(Revision(update.trusted_revision));
         match update.measurements.map(Measurements::try_from) {
             Some(Ok(mut measurements)) => {
@@ -130,6 +133,7 @@ impl Leader for LeaderService {
             exchange: Exchange::new(self.plane.clone(), first.name.clone()),
             plane: self.plane.clone(),
             registration: self.followers.register(first.name.clone()),
+            rejected: self.plane.rejected.reporter(),
             gateways: Default::default(),
             role: self.role.clone(),
             drain: self.drain.clone(),

@@ -9,6 +9,7 @@ mod diagnostics;
 mod difference;
 mod generated;
 mod incremental;
+mod mutated;
 mod outputs;
 mod render;
 

@@ -1,6 +1,7 @@
 //! Resources that were written for Istio, from YAML through real Envoys.
 
 mod client_tls;
+mod containment;
 mod envoy_filters;
 mod external;
 mod gateway_tls;

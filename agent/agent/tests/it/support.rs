@@ -1,5 +1,6 @@
 //! Test fixtures: CAs, data-plane configurations, and the local API of an agent.
 
+pub mod ads;
 pub mod agent;
 pub mod backend;
 pub mod certificates;

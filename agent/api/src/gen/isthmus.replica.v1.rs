@@ -16,6 +16,12 @@ pub struct FollowerUpdate {
     /// Its Envoys, and their calls since the last measurements. Absent if there are no new ones.
     #[prost(message, optional, tag = "5")]
     pub measurements: ::core::option::Option<::federation_api::federation::Measurements>,
+    /// The resources that its Envoys reject, such as "HTTPRoute shop/web", each with a message.
+    #[prost(btree_map = "string, string", tag = "6")]
+    pub rejected_resources: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ConnectedGateway {

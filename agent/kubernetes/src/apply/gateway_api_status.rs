@@ -12,11 +12,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_objects::RouteObject;
+use agent_objects::source_state::Problem;
 use agent_translate::Translation;
 use agent_translate::cluster::{MeshObjects, RouteKey};
 use agent_translate::ingress::Ingresses;
-use agent_translate::status::RouteStatuses;
 use agent_translate::status::conditions::with_times;
+use agent_translate::status::{Rejections, RouteStatuses};
 use federation_kit::backoff::Backoff;
 use federation_kit::drain::DrainWatcher;
 use futures::StreamExt;
@@ -64,18 +65,20 @@ struct Pause {
 pub async fn run(
     client: Client,
     mut translations: watch::Receiver<Option<Arc<Translation>>>,
+    mut problems: watch::Receiver<Arc<Vec<Problem>>>,
     drain: DrainWatcher,
 ) {
     let mut pauses = BTreeMap::new();
     let mut failing = false;
     loop {
         let translation = translations.borrow_and_update().clone();
+        let rejections = Rejections::new(&problems.borrow_and_update());
         let start = Instant::now();
         if let Some(translation) = translation {
             let Translation { mesh, ingresses, .. } = translation.as_ref();
-            let statuses = RouteStatuses::new(&translation);
+            let statuses = RouteStatuses::new(&translation).with_rejections(&rejections);
             let now = Time(k8s_openapi::jiff::Timestamp::now());
-            let targets = routes(mesh, &statuses, &now).chain(gateways(ingresses, &now));
+            let targets = routes(mesh, &statuses, &now).chain(gateways(ingresses, &rejections, &now));
             let targets = targets.chain(policies(ingresses, &now)).collect();
             let result = tokio::select! {
                 result = write_outdated(&client, targets, &mut pauses, start) => result,
@@ -98,6 +101,7 @@ pub async fn run(
         let retry_at = pauses.values().map(|pause: &Pause| pause.until).filter(|until| start < *until).min();
         tokio::select! {
             Ok(()) = translations.changed() => {}
+            Ok(()) = problems.changed() => {}
             () = tokio::time::sleep_until(retry_at.unwrap_or(start)), if retry_at.is_some() => {}
             () = drain.wait() => return,
         }
@@ -143,10 +147,15 @@ fn shared(status: &Value, list: &str, entries: impl Fn(&[Value]) -> Vec<Value>) 
 }
 
 /// The GatewayClasses, Gateways and ListenerSets of this controller.
-fn gateways<'a>(ingresses: &'a Ingresses, now: &'a Time) -> impl Iterator<Item = StatusTarget<'a>> {
+fn gateways<'a>(
+    ingresses: &'a Ingresses,
+    rejections: &'a Rejections,
+    now: &'a Time,
+) -> impl Iterator<Item = StatusTarget<'a>> {
     ingresses.statuses.iter().map(move |(key, planned)| {
         let update = move |status: &Value| {
-            let wanted = with_times(planned.status.clone(), status, now);
+            let wanted =
+                with_times(rejections.add_to(planned.status.clone(), key, planned.generation), status, now);
             let is_current = |(name, value): (&String, &Value)| status.get(name) == Some(value);
             let is_current = wanted.as_object().into_iter().flatten().all(is_current);
             (!is_current).then_some(wanted)

@@ -67,6 +67,14 @@ pub struct NamedRule {
     pub rule: AuthorizationRule,
 }
 
+impl NamedRule {
+    /// The `namespace/name` of its policy. `None` for a rule that the agent adds.
+    pub fn policy(&self) -> Option<String> {
+        let (namespace, rest) = self.id.strip_prefix("ns[")?.split_once("]-policy[")?;
+        Some(format!("{namespace}/{}", rest.split_once("]-rule[")?.0))
+    }
+}
+
 impl EffectivePolicies {
     /// Denies all clients in each stage, because Envoy can apply some stages of a response that it rejects.
     pub fn deny_all(id: &str, description: &str) -> Self {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use agent_objects::listener::ListenerTlsMode;
 use agent_objects::{Gateway, ObjectKey};
 use agent_policy::{
-    Certificate, Decrypted, Destination, Hostname, Ingress, Targets, TcpPort, TlsHost, TlsOptions,
+    Certificate, Decrypted, Destination, Hostname, Ingress, Source, Targets, TcpPort, TlsHost, TlsOptions,
 };
 
 use super::IngressPlanner;
@@ -81,6 +81,7 @@ impl<'a> IngressPlanner<'a> {
         let terminate = |then| match listener.is_mesh_mtls {
             true => TlsHost::Mesh(then),
             false => TlsHost::Terminate {
+                source: Source::new(listener.owner.0, listener.owner.1),
                 certificates: listener.certificates.iter().map(|(name, _)| name.clone()).collect(),
                 clients: listener.clients.clone(),
                 options: TlsOptions::default(),

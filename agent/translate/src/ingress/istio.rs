@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use agent_objects::source_state::{Reason, Severity};
 use agent_objects::{FieldPath, IstioGateway, Kind, LocalObjects, ObjectKey, ServerKind};
-use agent_policy::{Decrypted, Hostname, Ingress, TcpPort, TlsHost};
+use agent_policy::{Decrypted, Hostname, Ingress, Source, TcpPort, TlsHost};
 
 use self::bindings::Binding;
 use self::certificates::Certificates;
@@ -142,6 +142,7 @@ fn tls_hosts(
     let Some(tls) = tls else { return hosts.map(|host| (host.clone(), TlsHost::Mesh(then(host)))).collect() };
     let (names, clients) = certificates.of_server(bound.server, tls);
     let terminate = |host: &Hostname| TlsHost::Terminate {
+        source: Source::new("Gateway", bound.server.gateway),
         certificates: names.clone(),
         clients: clients.clone(),
         options: tls.options.clone(),

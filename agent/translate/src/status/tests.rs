@@ -177,3 +177,22 @@ fn route_loses_entries_for_former_parents() {
     let route = route::<HttpRoute>(&spec, &old).unwrap();
     assert_eq!(entries(&route, &route.status, NOON), Vec::<Value>::new());
 }
+
+#[test]
+fn route_that_an_envoy_rejects_gets_a_condition_and_stays_accepted() {
+    use agent_objects::source_state::{Problem, Reason, Severity, Subject};
+
+    let translation = translate(&Default::default(), mesh(), clusterset());
+    let subject = Subject::Object(HTTP, key("shop/a"));
+    let rejections =
+        Rejections::new(&[Problem::of_object(Severity::Error, Reason::RejectedByProxy, subject, "no")]);
+    let route = route::<HttpRoute>(&json!({ "parentRefs": [parent("web", json!(80))] }), &json!([])).unwrap();
+    let statuses = RouteStatuses::new(&translation).with_rejections(&rejections);
+    let conditions = |name| {
+        let entries = statuses.entries(&(HTTP, key(name)), &route, &[], &time("2026-01-01T00:00:00Z"));
+        let all = entries.iter().filter_map(|entry| entry.get("conditions")?.as_array()).flatten();
+        Vec::from_iter(all.filter_map(|condition| Some(condition.get("reason")?.as_str()?.to_owned())))
+    };
+    assert_eq!(conditions("shop/a"), ["Accepted", "ResolvedRefs", "RejectedByProxy"]);
+    assert_eq!(conditions("shop/b"), ["Accepted", "ResolvedRefs"]);
+}

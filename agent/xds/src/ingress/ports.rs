@@ -31,6 +31,14 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// ALPN protocols for HTTPS, the preferred one first.
 const HTTPS: [&str; 2] = ["h2", "http/1.1"];
 
+/// Ends the name of a filter that selects the backend of a connection.
+pub(crate) const BACKENDS_SUFFIX: &str = "/backends";
+
+/// The name of the listener for the port that clients connect to.
+pub(crate) fn listener_name(ingress: &Ingress, number: NonZeroU16) -> String {
+    format!("ingress_{}", ingress.target_ports.get(&number).unwrap_or(&number))
+}
+
 /// All ports of a Gateway.
 pub(super) struct Ports<'a> {
     ingress: &'a Ingress,
@@ -46,7 +54,7 @@ impl<'a> Ports<'a> {
         let mut ports = Self { ingress, clusters, listeners, routes, extensions };
         for (number, port) in &ingress.tcp {
             let target = *ingress.target_ports.get(number).unwrap_or(number);
-            let listener = ports.tcp_listener(format!("ingress_{target}"), *number, port);
+            let listener = ports.tcp_listener(listener_name(ingress, *number), *number, port);
             ports.listeners.push((target, listener));
         }
         ports
@@ -120,7 +128,7 @@ impl<'a> Ports<'a> {
                 };
                 ([peers::network_filters().into(), filters].concat(), Some(mesh_tls::sidecar()))
             }
-            TlsHost::Terminate { certificates, clients, options, then } => {
+            TlsHost::Terminate { certificates, clients, options, then, .. } => {
                 let exists = |name: &&String| self.ingress.certificates.contains_key(*name);
                 let certificates: Vec<&String> = certificates.iter().filter(exists).collect();
                 let clients = clients.as_ref();
@@ -181,7 +189,7 @@ impl<'a> Ports<'a> {
             (cluster.map_or(REFUSED, |cluster| &cluster.name), *weight)
         };
         let selection = filter_state::weighted_cluster(&targets.iter().map(backend).collect::<Vec<_>>());
-        let backends = format!("{name}/backends");
+        let backends = format!("{name}{BACKENDS_SUFFIX}");
         self.extensions.insert(backends.clone(), Resource::new(&extension(&backends, &selection)));
         let proxy = TcpProxy {
             stat_prefix: name.to_owned(),

@@ -16,9 +16,12 @@ use crate::common::messages::{ads, exact, file, inline};
 use crate::common::tls::socket;
 use crate::resource::{Resource, ResourceSet};
 
+/// The beginning of the names of the secrets with certificates of users.
+pub(crate) const CERTIFICATE_PREFIX: &str = "certificate/";
+
 /// The secret with a certificate.
-fn secret_name(certificate: &str) -> String {
-    format!("certificate/{certificate}")
+pub(crate) fn secret_name(certificate: &str) -> String {
+    format!("{CERTIFICATE_PREFIX}{certificate}")
 }
 
 /// SDS: the certificates of a Gateway.

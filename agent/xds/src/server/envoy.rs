@@ -1,6 +1,7 @@
 //! What the server adds to the encoded resources of one Envoy: its certificate, the clusters of its workload, and closed connections.
 
 use std::cell::LazyCell;
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -28,8 +29,8 @@ pub(super) struct Envoy {
     pub(super) connections: ConnectionMonitor,
     /// The version of the filters for its policies.
     filters: Version,
-    /// Whether Envoy rejected them. It would keep older rules, so it denies all clients until the policies change.
-    pub(super) is_fail_closed: bool,
+    /// Those that Envoy rejected. It would keep older rules, so it denies all clients until the policies change.
+    pub(super) rejected_filters: BTreeSet<String>,
 }
 
 impl Envoy {
@@ -47,8 +48,12 @@ impl Envoy {
             connections: server.connections.monitor(&node.id),
             state: server.encoder().connect(node),
             filters: Version::default(),
-            is_fail_closed: false,
+            rejected_filters: BTreeSet::new(),
         }
+    }
+
+    pub(super) fn is_fail_closed(&self) -> bool {
+        !self.rejected_filters.is_empty()
     }
 
     /// Returns whether a request changes the resources.
@@ -102,10 +107,11 @@ impl Envoy {
             }
         });
         if self.filters != filters.shared_version() {
-            (self.filters, self.is_fail_closed) = (filters.shared_version(), false);
+            (self.filters, self.rejected_filters) = (filters.shared_version(), BTreeSet::new());
         }
-        if self.is_fail_closed {
-            snapshot.share(ResourceType::Extension, &deny_all(ir, proxy.role));
+        if self.is_fail_closed() {
+            let replacement = deny_all(ir, proxy.role, &self.rejected_filters);
+            snapshot.resources_mut(ResourceType::Extension).offer(replacement);
         }
     }
 }

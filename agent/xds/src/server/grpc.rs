@@ -23,7 +23,7 @@ use tonic::server::NamedService;
 
 use super::XdsServer;
 use super::requests::Requests;
-use crate::session::{Delta, Session, Sotw};
+use crate::session::{Containment, Session, Sotw};
 
 /// Size from which a list of resources is shared, in bytes.
 const SHARED_BYTES: usize = 16 * 1024;
@@ -104,7 +104,7 @@ impl Service<Request<Body>> for AdsService {
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         ready(Ok(match request.uri().path().rsplit('/').next() {
-            Some("DeltaAggregatedResources") => self.stream::<Delta>(request),
+            Some("DeltaAggregatedResources") => self.stream::<Containment>(request),
             Some("StreamAggregatedResources") => self.stream::<Sotw>(request),
             _ => Status::unimplemented("unknown method").into_http(),
         }))

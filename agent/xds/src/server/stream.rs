@@ -3,9 +3,7 @@
 //! A stream does its work only when gRPC polls it for the next response. So it needs no task, and a slow Envoy delays
 //! no other one and gets the newest state when it continues to read.
 
-use std::collections::VecDeque;
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::OptionFuture;
 use futures::{FutureExt, Stream, StreamExt, stream};
@@ -13,15 +11,13 @@ use tonic::Status;
 
 use super::XdsServer;
 use super::account::ProxyAccount;
-use super::credential::Subject;
 use super::envoy::Envoy;
+use super::open_stream::OpenStream;
 use super::requests::Requests;
-use crate::MeshReceiver;
 use crate::config::PublishedIr;
 use crate::node::NodeInfo;
-use crate::resource::{ResourceType, Snapshot};
-use crate::session::{Acknowledgement, Outcome, Session};
-use crate::status::StreamStatus;
+use crate::resource::ResourceType;
+use crate::session::Session;
 
 /// Maximum wait of a new stream for its Secrets. Each has a shorter deadline, but a namespace can name new ones all the time.
 const SECRETS_TIMEOUT: Duration = Duration::from_secs(45);
@@ -40,20 +36,6 @@ enum StreamState<S: Session> {
     Open(Box<OpenStream<S>>),
     /// An error was sent. The stream ends.
     Failed,
-}
-
-struct OpenStream<S: Session> {
-    feed: MeshReceiver,
-    /// The version of the feed in the session, and the sequence number of its configuration.
-    version: u64,
-    sequence: u64,
-    envoy: Envoy,
-    snapshot: Arc<Snapshot>,
-    session: S,
-    status: StreamStatus,
-    queue: VecDeque<S::Response>,
-    /// The publication time of the oldest configuration change that Envoy has not completely accepted yet.
-    pending_since: Option<Instant>,
 }
 
 impl<S: Session> AdsStream<S> {
@@ -91,23 +73,23 @@ impl<S: Session> AdsStream<S> {
                     request = self.requests.next() => {
                         let request = request?;
                         if open.envoy.observe::<S>(&request) {
-                            self.server.update(open, false);
+                            open.update(&self.server, false);
                         }
                         let clusters = open.snapshot.resources(ResourceType::Cluster);
                         open.envoy.record_used(&self.server, clusters, S::requested_clusters(&request));
                         let outcome = open.session.on_request(request);
-                        self.server.handle_outcome(open, outcome);
+                        open.handle_outcome(&self.server, outcome);
                     }
                     changed = open.feed.changed() => {
                         changed.ok()?;
-                        self.server.update(open, false);
+                        open.update(&self.server, false);
                     }
-                    () = open.envoy.connections.reported() => self.server.update(open, false),
+                    () = open.envoy.connections.reported() => open.update(&self.server, false),
                     Some(Ok(())) = OptionFuture::from(open.envoy.used.as_mut().map(|(_, names)| names.changed())) => {
-                        self.server.update(open, false);
+                        open.update(&self.server, false);
                     }
                     Some(()) = OptionFuture::from(open.envoy.credential.renewal.as_mut()) => {
-                        self.server.update(open, true);
+                        open.update(&self.server, true);
                     }
                 }
                 Some(Ok(None))
@@ -128,8 +110,20 @@ impl XdsServer {
             Some(account) => account.revoked.clone().left_future(),
             None => std::future::pending().right_future(),
         };
+        let slot = self.streams.admit(account.as_ref().map(|account| account.namespace.clone()));
+        let busy = slot.as_ref().map(|slot| slot.activity().begin());
+        let evicted = async move {
+            let _busy = busy;
+            match slot {
+                Some(slot) => slot.evicted().await,
+                None => tracing::warn!("xDS stream rejected: its namespace has too many"),
+            }
+        };
         let stream = AdsStream { server: self.clone(), account, requests, state: StreamState::<S>::New };
-        stream::unfold(Box::new(stream), AdsStream::next).take_until(stopped).take_until(revoked)
+        stream::unfold(Box::new(stream), AdsStream::next)
+            .take_until(stopped)
+            .take_until(revoked)
+            .take_until(evicted)
     }
 
     /// Handles the first request of a stream. It waits for the first configuration.
@@ -167,88 +161,7 @@ impl XdsServer {
         }
         let current = feed.borrow_and_update().clone()?;
         tracing::info!(node = node.id, "Envoy connected");
-        let mut envoy = Envoy::new(self, &current.ir, node, account);
-        envoy.observe::<S>(&request);
-        let snapshot = Arc::new(envoy.snapshot(self, &current.ir));
-        envoy.record_used(self, snapshot.resources(ResourceType::Cluster), S::requested_clusters(&request));
-        let mut session = S::new(Arc::clone(&snapshot));
-        let outcome = session.on_request(request);
-        let (version, sequence, queue) = (current.version, current.sequence, VecDeque::new());
-        let mut open = OpenStream {
-            feed,
-            version,
-            sequence,
-            envoy,
-            snapshot,
-            session,
-            status,
-            queue,
-            pending_since: None,
-        };
-        self.handle_outcome(&mut open, outcome);
-        Some(Ok(open))
-    }
-
-    /// Queues responses, and records what Envoy acknowledged.
-    fn handle_outcome<S: Session>(&self, open: &mut OpenStream<S>, outcome: Outcome<S::Response>) {
-        open.queue.extend(outcome.responses);
-        if let Some(acknowledgement) = &outcome.acknowledgement {
-            self.metrics.count(acknowledgement);
-        }
-        if let Some(Acknowledgement::Nack { kind, error }) = &outcome.acknowledgement {
-            tracing::warn!(
-                node = open.envoy.state.node.id,
-                kind = kind.short_name(),
-                error,
-                "Envoy rejected xDS resources"
-            );
-        }
-        let for_listeners = outcome.acknowledgement.as_ref().filter(|it| it.kind() == ResourceType::Listener);
-        let has_new_listeners = for_listeners
-            .is_some_and(|it| open.envoy.state.acknowledge_listeners(it, open.session.accepts_listeners()));
-        let has_rejected_part = open.envoy.state.has_rejected_part();
-        let is_fail_closed = open.envoy.is_fail_closed;
-        let is_applied =
-            open.queue.is_empty() && open.session.is_accepted() && !is_fail_closed && !has_new_listeners;
-        if is_applied && let Some(since) = open.pending_since.take() {
-            self.metrics.record_applied(since.elapsed());
-        }
-        let applied_sequence = is_applied.then_some(open.sequence);
-        // The status keeps the error while Envoy runs with the replacement.
-        let is_for_replacement = match outcome.acknowledgement {
-            Some(Acknowledgement::Ack { kind: ResourceType::Extension, .. }) => is_fail_closed,
-            Some(Acknowledgement::Ack { kind: ResourceType::Listener, .. }) => has_rejected_part,
-            _ => false,
-        };
-        open.status.record(if is_for_replacement { None } else { outcome.acknowledgement }, applied_sequence);
-        if !is_fail_closed && open.session.rejects_filters() {
-            tracing::error!(
-                node = open.envoy.state.node.id,
-                "Envoy rejected its security policies, and denies all clients until they change"
-            );
-            open.envoy.is_fail_closed = true;
-            self.update(open, false);
-        } else if has_new_listeners {
-            self.update(open, false);
-        }
-    }
-
-    /// Updates the session to the current configuration. It also issues a new certificate if `renew` is set, or if the
-    /// CA or the subject changed.
-    fn update<S: Session>(&self, open: &mut OpenStream<S>, renew: bool) {
-        let Some(current) = open.feed.borrow_and_update().clone() else { return };
-        let subject = Subject::new(&current.ir, &open.envoy.state.node);
-        if renew || !open.envoy.credential.is_current(&*self.issuer, &subject) {
-            open.envoy.credential.renew(&*self.issuer, &open.envoy.state.node, subject);
-        }
-        open.snapshot = Arc::new(open.envoy.snapshot(self, &current.ir));
-        // A renewed certificate alone is no configuration change.
-        let is_new_config = std::mem::replace(&mut open.version, current.version) != current.version;
-        open.sequence = current.sequence;
-        let responses = open.session.on_snapshot(Arc::clone(&open.snapshot));
-        if is_new_config && !responses.is_empty() {
-            open.pending_since.get_or_insert(current.changed_at);
-        }
-        self.handle_outcome(open, Outcome { responses, acknowledgement: None });
+        let envoy = Envoy::new(self, &current.ir, node, account);
+        Some(Ok(OpenStream::new(self, feed, &current, envoy, status, request)))
     }
 }

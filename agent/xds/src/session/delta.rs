@@ -10,7 +10,8 @@ use agent_envoy_api::envoy::service::discovery::v3::{
 
 use super::held::HeldVersions;
 use super::subscription::Subscription;
-use super::{Acknowledgement, MAX_NAMES, Outcome, Session};
+use super::{Acknowledgement, MAX_NAMES, NO_NAMES, Outcome, Session};
+use crate::ingress::tls::CERTIFICATE_PREFIX;
 use crate::resource::{ResourceType, Snapshot};
 
 /// The order in which removals are sent: a resource is removed after those that refer to it.
@@ -82,23 +83,54 @@ impl Delta {
         }
     }
 
-    /// Sends the endpoints of replaced clusters, now or when Envoy subscribes to them.
-    fn resend_endpoints(&mut self, replaced: BTreeSet<String>) -> Option<DeltaDiscoveryResponse> {
-        let Some(endpoints) = self.types.get(&ResourceType::Endpoint) else {
-            self.replaced_clusters.extend(replaced);
-            return None;
-        };
-        let current = self.snapshot.resources(ResourceType::Endpoint);
-        let is_needed =
-            |name: &String| endpoints.subscription.contains(name, current) && current.get(name).is_some();
-        let names: BTreeSet<String> = replaced.into_iter().filter(is_needed).collect();
-        (!names.is_empty()).then(|| self.respond(ResourceType::Endpoint, names, BTreeSet::new()))
+    /// The same, but each certificate of an ingress gateway gets its own response: Envoy reports an invalid secret only once.
+    fn respond_separately(
+        &mut self,
+        kind: ResourceType,
+        mut names: BTreeSet<String>,
+        removed: BTreeSet<String>,
+    ) -> Vec<DeltaDiscoveryResponse> {
+        let is_separate =
+            |name: &String| kind == ResourceType::Secret && name.starts_with(CERTIFICATE_PREFIX);
+        let separate: Vec<String> = names.extract_if(.., is_separate).collect();
+        let mut responses = Vec::new();
+        if separate.is_empty() || !names.is_empty() || !removed.is_empty() {
+            responses.push(self.respond(kind, names, removed));
+        }
+        responses.extend(separate.into_iter().map(|name| self.respond(kind, [name].into(), BTreeSet::new())));
+        responses
     }
 
-    /// Whether Envoy accepted the current resources of a type. `None` until it has reacted to all responses.
-    fn accepts(&self, kind: ResourceType) -> Option<bool> {
-        let state = self.types.get(&kind).filter(|state| state.unacknowledged.is_empty())?;
-        Some(!state.subscription.has_rejected_resources())
+    /// Sends the endpoints of replaced clusters, now or when Envoy subscribes to them.
+    fn resend_endpoints(&mut self, replaced: BTreeSet<String>) -> Option<DeltaDiscoveryResponse> {
+        if !self.is_subscribed(ResourceType::Endpoint) {
+            self.replaced_clusters.extend(replaced);
+            return None;
+        }
+        self.resend(ResourceType::Endpoint, &Vec::from_iter(replaced))
+    }
+
+    pub(super) fn snapshot(&self) -> &Snapshot {
+        &self.snapshot
+    }
+
+    pub(super) fn is_subscribed(&self, kind: ResourceType) -> bool {
+        self.types.contains_key(&kind)
+    }
+
+    /// The resources of the response that a request reacts to.
+    pub(super) fn unacknowledged_names(&self, request: &DeltaDiscoveryRequest) -> Vec<String> {
+        let state = ResourceType::from_type_url(&request.type_url).and_then(|kind| self.types.get(&kind));
+        let sent = state.and_then(|state| state.unacknowledged.get(&request.response_nonce.parse().ok()?));
+        sent.map(|sent| sent.names.clone()).unwrap_or_default()
+    }
+
+    /// Sends the current versions of resources again, if they are still subscribed to.
+    pub(super) fn resend(&mut self, kind: ResourceType, names: &[String]) -> Option<DeltaDiscoveryResponse> {
+        let (subscription, current) = (&self.types.get(&kind)?.subscription, self.snapshot.resources(kind));
+        let is_needed = |name: &&String| subscription.contains(name, current) && current.get(name).is_some();
+        let names: BTreeSet<String> = names.iter().filter(is_needed).cloned().collect();
+        (!names.is_empty()).then(|| self.respond(kind, names, BTreeSet::new()))
     }
 
     fn acknowledge(
@@ -110,7 +142,10 @@ impl Delta {
         let TypeState { subscription, unacknowledged } = self.types.get_mut(&kind)?;
         let sent = unacknowledged.remove(&nonce)?;
         let accepted = request.error_detail.is_none();
-        subscription.record_acknowledgement(sent.names, accepted);
+        // A resource can be deleted while its response is in flight.
+        let mut names = sent.names;
+        names.retain(|name| accepted || self.snapshot.resources(kind).get(name).is_some());
+        subscription.record_acknowledgement(names, accepted);
         Some(Acknowledgement::new(kind, sent.version, request.error_detail.as_ref()))
     }
 }
@@ -210,7 +245,7 @@ impl Session for Delta {
         let is_awaited = subscription.wildcard && !had_wildcard && has_no_resources;
         let mut responses = Vec::new();
         if is_awaited || !names.is_empty() || !removed.is_empty() {
-            responses.push(self.respond(kind, names, removed));
+            responses = self.respond_separately(kind, names, removed);
         }
         responses.extend(self.resend_endpoints(replaced));
         Outcome { responses, acknowledgement }
@@ -242,7 +277,7 @@ impl Session for Delta {
             };
             let names = subscription.take_changes(previous.resources(kind), snapshot.resources(kind), resend);
             if !names.is_empty() {
-                responses.push(self.respond(kind, names, BTreeSet::new()));
+                responses.extend(self.respond_separately(kind, names, BTreeSet::new()));
             }
         }
         for kind in REMOVAL_ORDER.into_iter().filter(|kind| is_changed(*kind)) {
@@ -263,12 +298,13 @@ impl Session for Delta {
         self.types.values().all(is_accepted)
     }
 
-    fn rejects_filters(&self) -> bool {
-        self.accepts(ResourceType::Extension) == Some(false)
+    fn rejected(&self, kind: ResourceType) -> Option<&BTreeSet<String>> {
+        let Some(state) = self.types.get(&kind) else { return Some(&NO_NAMES) };
+        state.unacknowledged.is_empty().then_some(&state.subscription.rejected)
     }
 
     fn accepts_listeners(&self) -> Option<bool> {
-        self.accepts(ResourceType::Listener)
+        self.rejected(ResourceType::Listener).map(BTreeSet::is_empty)
     }
 }
 

@@ -10,7 +10,7 @@ use prost_types::Any;
 
 use super::held::HeldVersions;
 use super::subscription::Subscription;
-use super::{Acknowledgement, MAX_NAMES, Outcome, Session};
+use super::{Acknowledgement, MAX_NAMES, NO_NAMES, Outcome, Session};
 use crate::resource::{ResourceType, Snapshot};
 
 /// A `StreamAggregatedResources` stream.
@@ -200,11 +200,11 @@ impl Session for Sotw {
         self.types.values().all(is_accepted)
     }
 
-    fn rejects_filters(&self) -> bool {
+    fn rejected(&self, kind: ResourceType) -> Option<&BTreeSet<String>> {
+        let Some(state) = self.types.get(&kind) else { return Some(&NO_NAMES) };
         // Reactions to earlier responses are ignored.
-        self.types
-            .get(&ResourceType::Extension)
-            .is_some_and(|state| state.subscription.has_rejected_resources())
+        let is_answered = state.last_response.as_ref().is_none_or(|last| last.acknowledged);
+        is_answered.then_some(&state.subscription.rejected)
     }
 }
 

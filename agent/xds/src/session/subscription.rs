@@ -16,7 +16,7 @@ pub(super) struct Subscription {
     /// The versions that Envoy has once it has read all sent responses, by resource name.
     pub(super) held: HeldVersions,
     /// The resources of rejected responses. They are sent again with the next change of the type.
-    rejected: BTreeSet<String>,
+    pub(super) rejected: BTreeSet<String>,
 }
 
 impl Subscription {

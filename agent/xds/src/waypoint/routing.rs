@@ -102,6 +102,6 @@ fn of_namespace<'a>(ir: &'a Ir, namespace: &Namespace) -> impl Iterator<Item = &
 }
 
 /// It differs from the name for an authorizer, whose cluster has all endpoints.
-fn cluster_name(id: &BackendId) -> String {
+pub(crate) fn cluster_name(id: &BackendId) -> String {
     format!("{NAME}/{}", upstream::name(id))
 }

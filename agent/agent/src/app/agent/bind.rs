@@ -108,6 +108,7 @@ impl Agent {
             settings: mesh.settings.clone(),
             source: source_state.clone(),
             translations: mesh.translations.clone(),
+            rejected: local_api.xds_status().rejected_resources(),
             knows_pods: sidecars.is_some(),
             metrics: metrics.clone(),
             problems: route_problems,
@@ -142,6 +143,7 @@ impl Agent {
                     probes: local_api.probes(),
                     traffic: local_api.traffic(),
                     used: local_api.used_clusters(),
+                    rejected: local_api.xds_status().rejected_resources(),
                 };
                 let (data, leadership, trust, limits) =
                     (Arc::clone(&data), leadership.clone(), trust.clone(), limits.clone());

@@ -92,6 +92,10 @@ async fn envoy_that_rejects_a_policy_denies_all_clients() {
         server.wait_status(403).await;
         let nodes = server.mesh.agent.status.wait_for(|_| true).await;
         assert!(!nodes["shop"].synced && nodes["shop"].rejecting["ecds"].contains("RE2"), "{nodes:?}");
+        if protocol == XdsProtocol::Delta {
+            let rejected = server.mesh.agent.status.rejected_resources().all();
+            assert!(rejected["AuthorizationPolicy demo/deny"].contains("denies all clients"), "{rejected:?}");
+        }
 
         let (_, sequence) =
             server.mesh.translate(&deny(json!({"to": [{"operation": {"methods": ["POST"]}}]})));

@@ -1,159 +1,165 @@
-//! A real Envoy accepts the resources of each case, also of generated ones. It runs in a network namespace, where it can bind any port and reach no server.
+//! A real Envoy accepts the resources of each case, also of generated ones. It runs in a network namespace, where it can bind any port and
+//! reach no server.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
 
 use agent_envoy_api::envoy::config::cluster::v3::Cluster;
-use agent_envoy_api::envoy::service::discovery::v3::aggregated_discovery_service_server::{
-    AggregatedDiscoveryService, AggregatedDiscoveryServiceServer,
-};
-use agent_envoy_api::envoy::service::discovery::v3::{
-    DeltaDiscoveryRequest, DeltaDiscoveryResponse, DiscoveryRequest, DiscoveryResponse,
-};
+use agent_envoy_api::envoy::config::route::v3::{RouteConfiguration, VirtualHost};
 use agent_policy::Semantics;
-use agent_xds::bootstrap::XdsProtocol;
 use agent_xds::common::secret;
 use agent_xds::resource::{ByName, Resource, Resources};
-use agent_xds::session::{Acknowledgement, Delta, Session};
-use agent_xds::{NodeMeta, ResourceType, Snapshot};
-use federation_kit::grpc::LocalIncoming;
-use futures::StreamExt;
-use futures::stream::BoxStream;
+use agent_xds::session::{Acknowledgement, Containment, Delta, Session};
+use agent_xds::{ResourceType, Snapshot};
 use serde_json::Value;
-use tokio::sync::mpsc;
-use tokio_stream::wrappers::UnboundedReceiverStream;
-use tonic::transport::Server;
-use tonic::{Request, Response, Status, Streaming};
 
 use super::agent::Agent;
 use super::outputs::{encode_fresh, nodes};
-use super::{CASES, generated, resources};
+use super::{CASES, generated, mutated, resources};
+use crate::support::Ca;
+use crate::support::ads::AdsStream;
 use crate::support::certificates::WebCa;
-use crate::support::envoy::Envoy;
 use crate::support::network::in_network_namespace;
-use crate::support::{Ca, socket, within_deadline};
 
-/// Passes each xDS stream to the test. Unlike the agent, the test also sends the clusters that Envoy would request on demand.
-struct Streams(mpsc::UnboundedSender<Stream>);
-
-#[tonic::async_trait]
-impl AggregatedDiscoveryService for Streams {
-    type StreamAggregatedResourcesStream = BoxStream<'static, Result<DiscoveryResponse, Status>>;
-    type DeltaAggregatedResourcesStream = BoxStream<'static, Result<DeltaDiscoveryResponse, Status>>;
-
-    async fn stream_aggregated_resources(
-        &self,
-        _: Request<Streaming<DiscoveryRequest>>,
-    ) -> Result<Response<Self::StreamAggregatedResourcesStream>, Status> {
-        Err(Status::unimplemented("the test uses the delta variant"))
-    }
-
-    async fn delta_aggregated_resources(
-        &self,
-        request: Request<Streaming<DeltaDiscoveryRequest>>,
-    ) -> Result<Response<Self::DeltaAggregatedResourcesStream>, Status> {
-        let (responses, receiver) = mpsc::unbounded_channel();
-        let (requests, session) = (request.into_inner(), Delta::new(Arc::default()));
-        self.0.send(Stream { requests, responses, session, sent: BTreeSet::new() }).unwrap();
-        Ok(Response::new(UnboundedReceiverStream::new(receiver).map(Ok).boxed()))
-    }
-}
-
-struct Stream {
-    requests: Streaming<DeltaDiscoveryRequest>,
-    responses: mpsc::UnboundedSender<DeltaDiscoveryResponse>,
-    session: Delta,
-    /// The versions of all resources that Envoy has received.
-    sent: BTreeSet<String>,
-}
-
-impl Stream {
-    /// Returns when Envoy has accepted the snapshot, except for filters and secrets that nothing refers to.
-    async fn apply(&mut self, snapshot: &Snapshot, certificates: &ByName, case: &str) {
-        // Envoy subscribes to what a resource refers to after its ACK. Each changed marker waits for one more level of references.
-        for level in 0..3 {
-            let marker = Resource::new(&Cluster {
-                name: "marker".into(),
-                alt_stat_name: format!("{level}"),
-                ..Cluster::default()
-            });
-            let mut awaited = vec![marker.version.to_string()];
-            let listed = ResourceType::ALL.map(|kind| {
-                let mut all: ByName =
-                    snapshot.resources(kind).iter().map(|(name, it)| (name.clone(), it.clone())).collect();
-                match kind {
-                    ResourceType::Cluster => all.extend([("marker".to_owned(), marker.clone())]),
-                    ResourceType::Secret => all.extend(certificates.clone()),
-                    ResourceType::Extension | ResourceType::Endpoint => {}
-                    _ => awaited.extend(all.values().map(|resource| resource.version.to_string())),
-                }
-                (kind, Resources::shared(all.into()))
-            });
-            let responses = self.session.on_snapshot(Snapshot::new(listed).into());
-            self.send(responses);
-            while !self.session.is_accepted() || awaited.iter().any(|version| !self.sent.contains(version)) {
-                let outcome =
-                    self.session.on_request(within_deadline(self.requests.message()).await.unwrap().unwrap());
-                if let Some(Acknowledgement::Nack { error, .. }) = outcome.acknowledgement {
-                    panic!("{case}: {error}");
-                }
-                self.send(outcome.responses);
+/// Sends a snapshot, also the clusters that Envoy would request on demand. Returns Envoy's first error. Filters and secrets that nothing
+/// refers to are not sent.
+async fn apply(
+    stream: &mut AdsStream<Delta>,
+    snapshot: &Snapshot,
+    certificates: &ByName,
+) -> Result<(), String> {
+    // Envoy subscribes to what a resource refers to after its ACK. Each changed marker waits for one more level of references.
+    for level in 0..3 {
+        let marker = Resource::new(&Cluster {
+            name: "marker".into(),
+            alt_stat_name: format!("{level}"),
+            ..Cluster::default()
+        });
+        let mut awaited = vec![marker.version.to_string()];
+        let listed = ResourceType::ALL.map(|kind| {
+            let mut all: ByName =
+                snapshot.resources(kind).iter().map(|(name, it)| (name.clone(), it.clone())).collect();
+            match kind {
+                ResourceType::Cluster => all.extend([("marker".to_owned(), marker.clone())]),
+                ResourceType::Secret => all.extend(certificates.clone()),
+                ResourceType::Extension | ResourceType::Endpoint => {}
+                _ => awaited.extend(all.values().map(|resource| resource.version.to_string())),
+            }
+            (kind, Resources::shared(all.into()))
+        });
+        stream.set(Snapshot::new(listed));
+        while !stream.session.is_accepted() || awaited.iter().any(|version| !stream.sent.contains(version)) {
+            if let Some(Acknowledgement::Nack { error, .. }) = stream.step().await {
+                return Err(error);
             }
         }
     }
-
-    fn send(&mut self, responses: Vec<DeltaDiscoveryResponse>) {
-        for response in responses {
-            self.sent.extend(response.resources.iter().map(|resource| resource.version.clone()));
-            self.responses.send(response).unwrap();
-        }
-    }
+    Ok(())
 }
 
-/// Replaces the placeholders in Secrets.
-fn with_certificates(mut resources: Vec<Value>) -> Vec<Value> {
-    for secret in resources.iter_mut().filter(|resource| resource["kind"] == "Secret") {
-        let ca = WebCa::new();
-        let leaf = ca.issue("www.example.com");
-        secret["stringData"] =
-            serde_json::json!({"tls.crt": leaf.chain, "tls.key": leaf.key, "ca.crt": ca.pem()});
+/// Replaces the placeholders in Secrets and ConfigMaps.
+fn with_certificates(mut resources: Vec<Value>, ca: &WebCa) -> Vec<Value> {
+    for resource in &mut resources {
+        if resource["kind"] == "Secret" {
+            let leaf = ca.issue("www.example.com");
+            resource["stringData"] =
+                serde_json::json!({"tls.crt": leaf.chain, "tls.key": leaf.key, "ca.crt": ca.pem()});
+        } else if resource["kind"] == "ConfigMap" {
+            resource["data"]["ca.crt"] = ca.pem().into();
+        }
     }
     resources
 }
 
-#[test]
-fn envoy_accepts_the_resources_of_all_cases() {
-    in_network_namespace(async {
-        let (ca, dir) = (Ca::new("east"), tempfile::tempdir().unwrap());
+/// Sends each case to an Envoy of each kind, with both semantics.
+fn assert_accepted(cases: Vec<(String, Vec<Value>)>) {
+    in_network_namespace(async move {
+        let (ca, web_ca) = (Ca::new("east"), WebCa::new());
         let certificates = secret::certificates(&ca.identity("spiffe://east.lab/ns/demo/sa/web"));
         let certificates =
             certificates.iter().map(|secret| (secret.name.clone(), Resource::new(secret))).collect();
-        let (sender, mut streams) = mpsc::unbounded_channel();
-        let server = Server::builder().add_service(AggregatedDiscoveryServiceServer::new(Streams(sender)));
-        tokio::spawn(server.serve_with_incoming(LocalIncoming::bind(&socket(&dir)).await.unwrap()));
-
         let mut all = Vec::new();
-        let files = CASES.keys().map(|case| (case.clone(), with_certificates(resources(case))));
-        for (case, resources) in files.chain(generated::cases()) {
+        for (case, resources) in cases {
+            let resources = with_certificates(resources, &web_ca);
             for semantics in [Semantics::Isthmus, Semantics::Istio] {
                 let mut agent = Agent::new(&resources, semantics);
                 agent.authorities = ca.bundle().authorities;
-                all.push((format!("{case} with {semantics:?}"), agent.apply(&resources)));
+                all.push((case.clone(), semantics, agent.apply(&resources)));
             }
         }
+        let mut errors = BTreeMap::new();
         for (proxy, node) in nodes() {
-            let no_stats = |bootstrap: &mut Value| bootstrap["stats_sinks"] = Value::Array(Vec::new());
-            let envoy = Envoy::spawn(no_stats, &dir, proxy, XdsProtocol::Delta, NodeMeta::default()).await;
-            let (mut stream, mut accepted) =
-                (within_deadline(streams.recv()).await.unwrap(), BTreeSet::new());
-            for (case, results) in &all {
+            let (mut stream, mut seen) = (AdsStream::start(Snapshot::default()).await, BTreeSet::new());
+            for (case, semantics, results) in all.iter() {
                 let snapshot = encode_fresh(results, proxy, &node);
-                if accepted.insert(ResourceType::ALL.map(|kind| snapshot.resources(kind).version())) {
-                    stream.apply(&snapshot, &certificates, &format!("{proxy} in {case}")).await;
+                let is_new = seen.insert(ResourceType::ALL.map(|kind| snapshot.resources(kind).version()));
+                if is_new
+                    && !errors.contains_key(case)
+                    && let Err(error) = apply(&mut stream, &snapshot, &certificates).await
+                {
+                    errors.insert(case, format!("{proxy} with {semantics:?} in {case}: {error}"));
+                    stream.envoy.stop().await;
+                    stream = AdsStream::start(Snapshot::default()).await;
                 }
             }
-            envoy.assert_no_rejections().await;
-            envoy.stop().await;
+            if errors.is_empty() {
+                stream.envoy.assert_no_rejections().await;
+            }
+            stream.envoy.stop().await;
         }
+        assert!(errors.is_empty(), "{}", Vec::from_iter(errors.into_values()).join("\n\n"));
+    });
+}
+
+#[test]
+fn envoy_accepts_the_resources_of_all_cases() {
+    assert_accepted(
+        CASES.keys().map(|case| (case.clone(), resources(case))).chain(generated::cases()).collect(),
+    );
+}
+
+#[test]
+fn envoy_accepts_whatever_the_decoders_accept() {
+    assert_accepted(mutated::cases());
+}
+
+/// No route is at fault, so the session can leave nothing out.
+#[test]
+fn envoy_is_not_ready_while_it_rejects_its_route_configuration() {
+    in_network_namespace(async {
+        let resources = resources("ingress/base");
+        let results = Agent::new(&resources, Semantics::Isthmus).apply(&resources);
+        let (proxy, node) = nodes().into_iter().find(|(proxy, _)| *proxy == "ingress").unwrap();
+        let snapshot = encode_fresh(&results, proxy, &node);
+        let with_domains = |domains: &[&str]| {
+            let (name, _) = snapshot.resources(ResourceType::Route).iter().next().unwrap();
+            let domains = domains.iter().map(ToString::to_string).collect();
+            let virtual_hosts = vec![VirtualHost { name: "host".into(), domains, ..VirtualHost::default() }];
+            let routes = Resource::new(&RouteConfiguration {
+                name: name.clone(),
+                virtual_hosts,
+                ..Default::default()
+            });
+            let others = [ResourceType::Listener, ResourceType::Extension]
+                .map(|kind| (kind, snapshot.resources(kind).clone()));
+            Snapshot::new(
+                others
+                    .into_iter()
+                    .chain([(ResourceType::Route, Resources::shared([(name.clone(), routes)].into()))]),
+            )
+        };
+        let mut stream = AdsStream::<Containment>::start(with_domains(&["twice", "twice"])).await;
+        let mut answered = BTreeSet::new();
+        while !(answered.contains(&ResourceType::Route) && answered.contains(&ResourceType::Extension)) {
+            answered.extend(stream.step().await.map(|reaction| reaction.kind()));
+        }
+        assert_eq!(stream.session.rejections().len(), 1);
+        assert!(!stream.envoy.is_ready().await);
+
+        stream.set(with_domains(&["once"]));
+        while !stream.session.is_accepted() {
+            stream.step().await;
+        }
+        stream.envoy.wait_ready(1).await;
+        assert!(stream.envoy.is_ready().await);
     });
 }

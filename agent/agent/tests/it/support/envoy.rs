@@ -109,6 +109,22 @@ impl Envoy {
         let mut bootstrap: Value = render(&bootstrap).parse().unwrap();
         edit(&mut bootstrap);
         std::fs::write(file("json"), bootstrap.to_string()).unwrap();
+        Self::run(node, file("json")).await
+    }
+
+    /// Replaces it with a new Envoy with a changed bootstrap, as when its pod is replaced. It does not wait for the agent.
+    pub async fn restart(&mut self, edit: impl FnOnce(&mut Value)) {
+        self.child.kill().await.unwrap();
+        let path = self.log.with_extension("json");
+        let mut bootstrap: Value = std::fs::read_to_string(&path).unwrap().parse().unwrap();
+        edit(&mut bootstrap);
+        std::fs::write(&path, bootstrap.to_string()).unwrap();
+        std::fs::remove_file(path.with_extension("admin")).unwrap();
+        *self = Self::run(&self.node, path).await;
+    }
+
+    async fn run(node: &str, bootstrap: PathBuf) -> Self {
+        let file = |extension| bootstrap.with_extension(extension);
         let child = Command::new(binary())
             .arg("-c")
             .arg(file("json"))
@@ -133,6 +149,11 @@ impl Envoy {
             eventually(DEADLINE, async || std::fs::read_to_string(file("admin")).ok()?.trim().parse().ok());
         let admin = admin.await.expect("Envoy writes its admin address");
         Self { node: node.to_owned(), admin, log: file("log"), child }
+    }
+
+    /// Whether the readiness probe of its pod would succeed.
+    pub async fn is_ready(&self) -> bool {
+        http_get(self.admin, "admin", "/ready").await.unwrap().0 == 200
     }
 
     /// Returns when its ports are free.

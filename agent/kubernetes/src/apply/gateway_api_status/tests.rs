@@ -30,7 +30,7 @@ impl Harness {
         });
         let (mesh, routes) = watch::channel(Some(Arc::new(observe(&fake, &path))));
         let (trigger, watcher) = drain::channel();
-        tokio::spawn(run(fake.client(), routes, watcher));
+        tokio::spawn(run(fake.client(), routes, watch::channel(Arc::default()).1, watcher));
         let (server, watched) = (fake.clone(), path.clone());
         tokio::spawn(async move {
             let mut changes = server.observed();
