@@ -38,7 +38,8 @@ pub struct RouteStatuses<'a> {
 impl<'a> RouteStatuses<'a> {
     /// The statuses of the routes of a translation.
     pub fn new(Translation { ir, mesh, ingresses, left_out, .. }: &'a Translation) -> Self {
-        let mut statuses = Self { catalog: &ir.catalog, ingresses, left_out, rejections: None, grpc: BTreeMap::new() };
+        let mut statuses =
+            Self { catalog: &ir.catalog, ingresses, left_out, rejections: None, grpc: BTreeMap::new() };
         let mut grpc = BTreeMap::new();
         let routes = mesh.routes.iter().filter(|((kind, _), _)| **kind == GrpcRoute::RESOURCE);
         for ((_, key), route) in routes.filter(|(_, route)| route.problem.is_none()) {

@@ -75,6 +75,9 @@ impl TryFrom<Fields> for Tls {
             files: files.into(),
         };
         match fields.mode {
+            _ if sni.as_ref().is_some_and(|name| name.len() > 255) => {
+                Err("has an sni of more than 255 bytes")
+            }
             _ if server.credential.is_some() && *server.files != TlsFiles::default() => {
                 Err("has both credentialName and files")
             }

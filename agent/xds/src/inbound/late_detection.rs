@@ -2,7 +2,7 @@
 //!
 //! The inbound listener selects a chain for TCP after a pause of the client, and cannot look into mTLS. These chains connect to a second
 //! listener, which waits for the data of the client. The connection is already authorized and counted, so that listener only removes
-//! `x-forwarded-client-cert`, validates tokens and applies rate limits. Envoy cannot wait for both sides, so a server must not speak first.
+//! `x-forwarded-client-cert`, validates tokens and applies rate limits. Envoy cannot wait for both sides, so a server that speaks first waits for [`TIMEOUT`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -28,6 +28,9 @@ pub(crate) const NAME: &str = "late_detection";
 /// The rules of a pod hold back an early FIN only for this address. Envoy would discard the data before such a FIN.
 const ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(127, 0, 0, 6)), INBOUND_PORT);
 
+/// The longest pause of an HTTP client. Without a limit, the clients of a server that speaks first would hang.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
 /// The ports of a pod that use the second listener.
 pub(super) fn ports(pod: &Workload, protocols: &BTreeMap<u16, AppProtocol>) -> BTreeSet<u16> {
     let is_detected = |port: &u16| !protocols.contains_key(port) && !SERVER_FIRST.contains(port);
@@ -48,8 +51,8 @@ pub(super) fn listener() -> lds::Listener {
             listener_filter("proxy_protocol", &ProxyProtocol::default()),
             listener_filter("http_inspector", &HttpInspector {}),
         ],
-        // No timeout, so that no pause changes the result.
-        listener_filters_timeout: Some(duration(Duration::ZERO)),
+        listener_filters_timeout: Some(duration(TIMEOUT)),
+        continue_on_listener_filters_timeout: true,
         filter_chain_matcher: Some(by_protocol(&HTTP_DETECTED, matcher::chain(http), matcher::chain(tcp))),
         filter_chains: vec![
             chain(http, vec![filter("envoy.filters.network.http_connection_manager", &manager)]),

@@ -99,12 +99,14 @@ impl Containment {
         if self.startup.observe(&mut request, &self.wanted) {
             responses = self.apply();
         }
-        let names = self.delta.unacknowledged_names(&request);
+        let [names, removed] = self.delta.answered_names(&request);
         let outcome = self.delta.on_request(request);
         responses.extend(outcome.responses);
         match &outcome.acknowledgement {
-            Some(Acknowledgement::Nack { kind, error }) => {
-                responses.extend(self.narrow(*kind, &names, error))
+            Some(Acknowledgement::Nack { kind, error }) if !names.is_empty() => {
+                // Envoy has dropped the removals with the rest.
+                responses.extend(self.delta.remove_again(*kind, removed));
+                responses.extend(self.narrow(*kind, &names, error));
             }
             // Envoy accepts a repeated secret without reading it.
             Some(Acknowledgement::Ack { kind, .. })

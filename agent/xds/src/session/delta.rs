@@ -46,6 +46,7 @@ struct TypeState {
 struct SentResponse {
     version: String,
     names: Vec<String>,
+    removed: Vec<String>,
 }
 
 impl Delta {
@@ -72,7 +73,11 @@ impl Delta {
         }
         subscription.record_removed(&removed);
         let version = current.version().to_string();
-        let sent = SentResponse { version: version.clone(), names: names.into_iter().collect() };
+        let sent = SentResponse {
+            version: version.clone(),
+            names: names.into_iter().collect(),
+            removed: removed.iter().cloned().collect(),
+        };
         unacknowledged.insert(self.last_nonce, sent);
         DeltaDiscoveryResponse {
             system_version_info: version,
@@ -118,11 +123,21 @@ impl Delta {
         self.types.contains_key(&kind)
     }
 
-    /// The resources of the response that a request reacts to.
-    pub(super) fn unacknowledged_names(&self, request: &DeltaDiscoveryRequest) -> Vec<String> {
+    /// The sent and the removed resources of the response that a request reacts to.
+    pub(super) fn answered_names(&self, request: &DeltaDiscoveryRequest) -> [Vec<String>; 2] {
         let state = ResourceType::from_type_url(&request.type_url).and_then(|kind| self.types.get(&kind));
         let sent = state.and_then(|state| state.unacknowledged.get(&request.response_nonce.parse().ok()?));
-        sent.map(|sent| sent.names.clone()).unwrap_or_default()
+        sent.map(|sent| [sent.names.clone(), sent.removed.clone()]).unwrap_or_default()
+    }
+
+    /// Announces removals again, unless the resources exist again.
+    pub(super) fn remove_again(
+        &mut self,
+        kind: ResourceType,
+        mut names: Vec<String>,
+    ) -> Option<DeltaDiscoveryResponse> {
+        names.retain(|name| self.snapshot.resources(kind).get(name).is_none());
+        (!names.is_empty()).then(|| self.respond(kind, BTreeSet::new(), names.into_iter().collect()))
     }
 
     /// Sends the current versions of resources again, if they are still subscribed to.
@@ -276,8 +291,15 @@ impl Session for Delta {
                 _ => &BTreeSet::new(),
             };
             let names = subscription.take_changes(previous.resources(kind), snapshot.resources(kind), resend);
+            // A domain can move to another virtual host, and Envoy rejects two hosts with the same domain.
+            let removed = match kind {
+                ResourceType::VirtualHost if !names.is_empty() => {
+                    subscription.removed_since(previous.resources(kind), snapshot.resources(kind))
+                }
+                _ => BTreeSet::new(),
+            };
             if !names.is_empty() {
-                responses.extend(self.respond_separately(kind, names, BTreeSet::new()));
+                responses.extend(self.respond_separately(kind, names, removed));
             }
         }
         for kind in REMOVAL_ORDER.into_iter().filter(|kind| is_changed(*kind)) {

@@ -20,8 +20,9 @@ use crate::support::resources::{resource, service};
 use crate::support::sidecar::Sidecar;
 use crate::support::{bundles, within_deadline};
 
-/// The targets of the service ports 80 and 7000.
+/// The targets of the service ports 80, 80 and 7000.
 const WEB: u16 = 3_000;
+const WEB_GREETING: u16 = 3_001;
 const GREETING: u16 = 7_000;
 const REQUEST: &str =
     "GET / HTTP/1.1\r\nhost: web\r\nconnection: close\r\nx-forwarded-client-cert: forged\r\n\r\n";
@@ -54,14 +55,16 @@ async fn start() -> Sidecar {
         table ip test {{
           chain clients {{
             type nat hook output priority -101
-            meta priority != 0:6 ip daddr {pod} tcp dport {{ {WEB}, {GREETING} }} redirect to :{INBOUND}
+            meta priority != 0:6 ip daddr {pod} tcp dport {{ {WEB}, {WEB_GREETING}, {GREETING} }} redirect to :{INBOUND}
           }}
         }}\nEND",
         agent_inject::capture::rules(&PodOptions::default())
     ));
-    for (name, cluster_ip, port, target, greeting) in
-        [("web", "10.96.0.1", 80, WEB, ""), ("mail", "10.96.0.2", GREETING, GREETING, "hello")]
-    {
+    for (name, cluster_ip, port, target, greeting) in [
+        ("web", "10.96.0.1", 80, WEB, ""),
+        ("chat", "10.96.0.3", 80, WEB_GREETING, "hello"),
+        ("mail", "10.96.0.2", GREETING, GREETING, "hello"),
+    ] {
         start_application((pod, target).into(), greeting).await;
         sidecar.cluster.extend(service(name, cluster_ip, ("undeclared", port), &[(pod, target).into()]));
     }
@@ -127,8 +130,10 @@ fn sidecar_forwards_other_protocols_on_undeclared_ports() {
                 let response = send_slowly(&sidecar, is_mtls, &[message], closes).await;
                 assert!(response.ends_with(message), "{is_mtls} {message}: {response}");
             }
-            let mut stream = connect(&sidecar, GREETING, is_mtls).await;
-            assert_eq!(within_deadline(stream.read_u8()).await.unwrap(), b'h');
+            for port in [GREETING, WEB_GREETING] {
+                let mut stream = connect(&sidecar, port, is_mtls).await;
+                assert_eq!(within_deadline(stream.read_u8()).await.unwrap(), b'h');
+            }
         }
         // Returns only if Envoy closes the connection of a client that leaves without data.
         send_slowly(&sidecar, false, &[""], true).await;

@@ -131,7 +131,7 @@ pub(super) fn cases() -> Vec<(String, Vec<Value>)> {
 }
 
 fn seeds() -> Range<u64> {
-    let text = std::env::var("ISTHMUS_SEEDS").unwrap_or_else(|_| "0..1".to_owned());
+    let text = std::env::var("ISTHMUS_SEEDS").unwrap_or_else(|_| "0..3".to_owned());
     let (first, end) = text.split_once("..").expect("ISTHMUS_SEEDS is a range such as 0..50");
     first.parse().unwrap()..end.parse().unwrap()
 }

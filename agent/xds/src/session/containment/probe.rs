@@ -87,7 +87,7 @@ impl Search {
         let resource = WireResource {
             name: listener.name,
             version: version.to_string(),
-            resource: Some(body.as_ref().clone()),
+            resource: Some(body.to_any()),
             ..WireResource::default()
         };
         let type_url = ResourceType::Listener.type_url();

@@ -54,3 +54,18 @@ fn rejected_resources_do_not_block_the_others_of_their_response() {
     react(&mut session, removal);
     assert!(rejected(&session).is_empty() && session.is_accepted());
 }
+
+#[test]
+fn virtual_host_is_removed_with_the_response_that_replaces_it_and_again_after_a_rejection() {
+    let kind = ResourceType::VirtualHost;
+    let mut session = Containment::new(snapshot(&[(kind, "old=1")]));
+    let mut request = DeltaDiscoveryRequest { type_url: kind.type_url(), ..DeltaDiscoveryRequest::default() };
+    let first = session.on_request(request.clone()).responses;
+    react(&mut session, first);
+
+    let [change] = session.on_snapshot(snapshot(&[(kind, "new=bad")])).try_into().unwrap();
+    assert_eq!((change.resources.len(), change.removed_resources), (1, vec!["old".to_owned()]));
+    (request.response_nonce, request.error_detail) = (change.nonce, error_detail());
+    let [again] = session.on_request(request).responses.try_into().unwrap();
+    assert_eq!((again.resources.len(), again.removed_resources), (0, vec!["old".to_owned()]));
+}
