@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use agent_objects::{FailoverPolicyResource, ObjectKey, Table};
+use federation_model::failover_inputs::MAX_POLICIES;
 use federation_model::policy::{FailoverPolicy, Order, Scope};
-use federation_model::{Cluster, ClusterId, SharedMap};
+use federation_model::{Cluster, ClusterId, Namespace, SharedMap};
 
 /// Policies by namespace and name.
 pub type Policies = Table<FailoverPolicyResource>;
@@ -18,6 +19,23 @@ pub fn effective_policies(policies: &Policies) -> BTreeMap<Scope, FailoverPolicy
         }
     }
     by_scope
+}
+
+/// The policies that the agent reports to the servers, which reject a report with more than [`MAX_POLICIES`]. The namespaces take turns.
+pub fn reported(effective: &BTreeMap<Scope, FailoverPolicy>) -> BTreeMap<Scope, FailoverPolicy> {
+    let mut counts: BTreeMap<Option<&Namespace>, usize> = BTreeMap::new();
+    let mut turns = BTreeMap::new();
+    for (scope, policy) in effective {
+        let namespace = match scope {
+            Scope::All => None,
+            Scope::Namespace(namespace) => Some(namespace),
+            Scope::Service(service) => Some(&service.namespace),
+        };
+        let count = counts.entry(namespace).or_default();
+        *count += 1;
+        turns.insert((*count, scope), policy);
+    }
+    turns.into_iter().take(MAX_POLICIES).map(|((_, scope), policy)| (scope.clone(), policy.clone())).collect()
 }
 
 /// Warnings by policy: scopes that an earlier policy already covers, and clusters that have not joined.
@@ -67,6 +85,15 @@ mod tests {
     fn object(spec: Value) -> Arc<FailoverPolicyResource> {
         let object = json!({"metadata": {"namespace": "shop", "name": "policy"}, "spec": spec});
         Arc::new(decode(&Document::from_value(&object).unwrap()).unwrap())
+    }
+
+    #[test]
+    fn policies_of_one_namespace_do_not_displace_others_from_the_report() {
+        let many = (0..2 * MAX_POLICIES).map(|number| format!("a/s{number}"));
+        let scopes = many.chain(["*", "shop/web"].map(String::from));
+        let reported = reported(&scopes.map(|it| (it.parse().unwrap(), FailoverPolicy::default())).collect());
+        assert_eq!(reported.len(), MAX_POLICIES);
+        assert!(["*", "shop/web"].iter().all(|scope| reported.contains_key(&scope.parse().unwrap())));
     }
 
     #[test]

@@ -47,7 +47,9 @@ pub(super) struct PeerHealthTracker {
     clock: ClustersetClock,
     links: LinkDebouncer,
     policies: Policies,
-    inputs: watch::Sender<Arc<FailoverInputs>>,
+    inputs: Arc<FailoverInputs>,
+    /// The same with as many policies as the servers accept.
+    reported: watch::Sender<Arc<FailoverInputs>>,
     started: Instant,
     is_disconnected: bool,
 }
@@ -56,14 +58,15 @@ impl PeerHealthTracker {
     pub(super) fn new(
         probes: &Probes,
         clock: ClustersetClock,
-        inputs: watch::Sender<Arc<FailoverInputs>>,
+        reported: watch::Sender<Arc<FailoverInputs>>,
     ) -> Self {
         Self {
             reports: probes.subscribe(),
             clock,
             links: LinkDebouncer::default(),
             policies: Policies::default(),
-            inputs,
+            inputs: Arc::default(),
+            reported,
             started: Instant::now(),
             is_disconnected: false,
         }
@@ -78,19 +81,21 @@ impl PeerHealthTracker {
     pub(super) fn update(&mut self, policies: &Policies) -> FailoverContext {
         let now = self.clock.now();
         let measurements = best_measurements(&self.reports.borrow_and_update(), Instant::now());
-        let last = Arc::clone(&self.inputs.borrow());
+        let last = Arc::clone(&self.inputs);
         let links = self.links.update(&last.links, &measurements, Instant::now(), now);
         let same_policies = *policies == self.policies;
         if links != last.links || !same_policies {
             let effective =
                 if same_policies { last.policies.clone() } else { policy::effective_policies(policies) };
             self.policies.clone_from(policies);
-            self.inputs.send_replace(Arc::new(FailoverInputs { links, policies: effective }));
+            let reported = FailoverInputs { links: links.clone(), policies: policy::reported(&effective) };
+            self.reported.send_replace(reported.into());
+            self.inputs = Arc::new(FailoverInputs { links, policies: effective });
         }
         let unreachable = unreachable_gateways(&self.reports.borrow(), Instant::now());
         self.is_disconnected = self.disconnected_at() <= Instant::now();
         FailoverContext {
-            inputs: Arc::clone(&self.inputs.borrow()),
+            inputs: Arc::clone(&self.inputs),
             unreachable,
             is_disconnected: self.is_disconnected,
             now,

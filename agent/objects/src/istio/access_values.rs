@@ -48,9 +48,6 @@ impl TryFrom<String> for PathText {
     }
 }
 
-/// Envoy limits the size of the regular expression for all encodings of a path.
-const MAX_PATH_BYTES: usize = 2_048;
-
 /// A path of an AuthorizationPolicy. Istio reads each further `*` literally, although its author probably means a wildcard.
 #[derive(Deserialize)]
 #[serde(try_from = "String")]
@@ -64,9 +61,6 @@ impl TryFrom<String> for PolicyPath {
     type Error = String;
 
     fn try_from(path: String) -> Result<Self, String> {
-        if path.len() > MAX_PATH_BYTES {
-            return Err(format!("has more than {MAX_PATH_BYTES} bytes"));
-        }
         match PathText::try_from(path.clone()) {
             Ok(PathText(text)) => Ok(Self { text, doubt: None }),
             Err(error) if path.contains('{') || path.starts_with('*') => Err(error),

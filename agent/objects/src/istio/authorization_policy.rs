@@ -161,6 +161,24 @@ fn check_paths(rules: &[Rule], action: Action) -> Result<(), Finding> {
     Ok(())
 }
 
+/// Values become regular expressions and CEL expressions, whose size Envoy limits.
+fn check_lengths(value: &Value, field: &FieldPath) -> Result<(), Finding> {
+    const MAX_BYTES: usize = 2_048;
+    match value {
+        Value::String(text) if text.len() > MAX_BYTES => {
+            Err(Finding::new(field.clone(), format!("has more than {MAX_BYTES} bytes")))
+        }
+        Value::Array(items) => items
+            .iter()
+            .enumerate()
+            .try_for_each(|(index, item)| check_lengths(item, &field.clone().index(index))),
+        Value::Object(fields) => {
+            fields.iter().try_for_each(|(name, it)| check_lengths(it, &field.clone().key(name)))
+        }
+        _ => Ok(()),
+    }
+}
+
 impl Kind for AuthorizationPolicy {
     const RESOURCE: Resource = security_resource("AuthorizationPolicy", "AuthorizationPolicies");
 
@@ -168,6 +186,10 @@ impl Kind for AuthorizationPolicy {
         let Manifest::<Option<Spec>> { metadata, spec } = document.parse()?;
         let Spec { selector, target_ref, target_refs, provider, action, rules } = spec.unwrap_or_default();
         check_paths(&rules.0, action)?;
+        check_lengths(
+            &document.parse::<Manifest<Option<Value>>>()?.spec.unwrap_or_default(),
+            &FieldPath::of(&["spec"]),
+        )?;
         let namespace = document.key().namespace.to_string();
         let rule = |(index, Rule { from, to, when }): (usize, Rule)| {
             let field = |name: &str| FieldPath::of(&["spec", "rules"]).index(index).key(name);
@@ -294,6 +316,10 @@ mod tests {
                 "is not a port number",
             ),
             (json!({ "rules": [{ "to": [{ "operation": { "paths": ["/{a}"] } }] }] }), "another template"),
+            (
+                json!({ "rules": [{ "to": [{ "operation": { "paths": ["/".repeat(2_049)] } }] }] }),
+                "more than 2048",
+            ),
             (json!({ "action": "CUSTOM" }), "spec.provider: is missing"),
             (json!({ "provider": { "name": "opa" } }), "spec.provider: is only possible"),
             (

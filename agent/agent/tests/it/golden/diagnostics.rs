@@ -13,7 +13,7 @@ async fn translate(case: &str) -> Outputs {
 #[tokio::test]
 async fn explain_finds_external_and_udp_backends_of_an_ingress_gateway() {
     for (case, port, endpoint, resource) in [
-        ("istio_gateway/external", 80, "api.example.com:443", "istio-ingress cds api.example.com:80"),
+        ("istio_gateway/external", 80, "api.example.com:443", "istio-ingress cds api.example.com:80@demo"),
         ("ingress/udp", 53, "10.1.0.4:53", "ingress eds ingress_udp_53"),
     ] {
         let outputs = translate(case).await;

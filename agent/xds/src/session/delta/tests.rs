@@ -239,12 +239,11 @@ fn updates_are_sent_before_removals() {
             "lds +x=2",
             "ecds +x=2",
             "rds +x=2",
-            "vhds +x=2",
+            "vhds +x=2 -y",
             "sds +x=2", //
             "lds -y",
             "ecds -y",
             "rds -y",
-            "vhds -y",
             "cds -y",
             "eds -y",
             "sds -y",
