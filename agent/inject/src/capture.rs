@@ -30,7 +30,7 @@ const METADATA_SERVICE: &str = "169.254.169.254/32";
 /// redirected to the inbound listener. The priority tells it from Envoy's connections to the application.
 ///
 /// Envoy discards a connection with its data if the client's FIN arrives during protocol detection. So a FIN is dropped until Envoy
-/// has sent data, or for a second. The client retransmits it. The second detection has no timeout, so there that
+/// has sent data, or for a second. The client retransmits it. The second detection waits longer, so there that
 /// time begins again with each segment of data.
 pub fn rules(options: &PodOptions) -> String {
     let probes = format!("{FIRST_PORT}-{}", FIRST_PORT + MAX_PROBES - 1);
