@@ -9,7 +9,7 @@ use east_west_gateway_route::client_protocol::{ClientProtocol, MAX_LINE};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// Most request lines arrive in one read, and the application then receives nothing.
+/// A request line usually arrives in one read, and the application then receives nothing.
 const FIRST_READ_BYTES: usize = 2_048;
 
 /// All that was read from the client.

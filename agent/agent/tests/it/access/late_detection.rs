@@ -11,7 +11,7 @@ use federation_trust::tls::{ClientTls, ServerAuth, client_config};
 use serde_json::json;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::sleep;
+use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 use super::{INBOUND, SNI};
@@ -91,7 +91,8 @@ async fn connect(sidecar: &Sidecar, port: u16, is_mtls: bool) -> Box<dyn Stream>
 async fn send_slowly(sidecar: &Sidecar, is_mtls: bool, parts: &[&str], closes: bool) -> String {
     let (mut stream, mut response) = (connect(sidecar, WEB, is_mtls).await, Vec::new());
     for part in parts {
-        sleep(DETECTION_TIME * 3).await;
+        let early = timeout(DETECTION_TIME * 3, stream.read_u8()).await;
+        assert!(!matches!(early, Ok(Ok(_))), "nothing arrives during the pause");
         let _denied = stream.write_all(part.as_bytes()).await;
     }
     if closes {

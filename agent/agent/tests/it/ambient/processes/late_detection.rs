@@ -10,7 +10,7 @@ use federation_trust::authorize::AllowAll;
 use federation_trust::tls::{ClientAuth, ServerTls, server_config};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
-use tokio::time::sleep;
+use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
 use super::host::{Host, is_open};
@@ -66,13 +66,18 @@ async fn reaches_waypoint(mut stream: TcpStream) -> bool {
     response.starts_with(SIGNATURE)
 }
 
+/// The connection stays open and silent until the first detection has ended.
+async fn assert_silent(stream: &mut TcpStream) {
+    timeout(DETECTION_TIME * 3, stream.read_u8()).await.unwrap_err();
+}
+
 #[test]
 fn request_of_a_slow_client_reaches_the_waypoint() {
     isolated(async |mut mesh| {
         start_waypoint(&mut mesh).await;
         for (client, address) in [(&mesh.outsider, WEB), (&mesh.db, WEB), (&mesh.db, WEB_SERVICE)] {
-            let stream = connect(client, address).await;
-            sleep(DETECTION_TIME * 3).await;
+            let mut stream = connect(client, address).await;
+            assert_silent(&mut stream).await;
             assert!(reaches_waypoint(stream).await, "{address}");
         }
     });
@@ -86,7 +91,7 @@ fn other_protocols_reach_a_pod_with_a_waypoint() {
         let server = listen(&mesh.web, GREETING);
         for client in [&mesh.outsider, &mesh.db] {
             let mut stream = connect(client, WEB).await;
-            sleep(DETECTION_TIME * 3).await;
+            assert_silent(&mut stream).await;
             assert!(is_open(&mut stream).await && is_open(&mut stream).await);
 
             let mut stream = connect(client, GREETING).await;
