@@ -5,7 +5,7 @@
 //! `backends` resolves the destinations.
 
 pub(crate) mod admin_interface;
-mod attachment;
+pub(crate) mod attachment;
 pub mod backend_tls;
 pub(crate) mod backends;
 mod build;

@@ -10,7 +10,8 @@ use std::sync::Arc;
 
 use agent_ir::{Catalog, Origin, Unresolved};
 use agent_objects::{
-    GATEWAY_CONTROLLER, GrpcRoute, Kind, ObjectKey, ROUTE_CONTROLLER, RouteObject, UdpRoute,
+    GATEWAY_CONTROLLER, Gateway, GrpcRoute, Kind, ListenerSet, ObjectKey, ParentRef, ROUTE_CONTROLLER,
+    RouteObject, UdpRoute,
 };
 use agent_policy::{Destination, Domain, Parent, ServiceRef};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -21,6 +22,7 @@ use crate::Translation;
 use crate::analysis::AnalysisFinding;
 use crate::cluster::RouteKey;
 use crate::ingress::Ingresses;
+use crate::ingress::attachment::owner;
 
 pub use self::rejections::Rejections;
 
@@ -77,11 +79,17 @@ impl<'a> RouteStatuses<'a> {
             if route.backends.is_err() { resolved.clone() } else { refs.and_then(|()| resolved.clone()) };
         let accepted = by_gateways.map(|result| result.accepted.as_slice()).unwrap_or_default();
         let of_gateways = accepted.iter().filter(|(parent, _)| route.gateways.contains(parent));
-        let of_gateways = of_gateways.map(|(parent, accepted)| {
-            let problem = route.problem.as_ref().map(|problem| Cause::new("UnsupportedValue", problem));
-            let accepted = problem.map_or_else(|| accepted.clone(), Err);
-            entry::entry(parent, GATEWAY_CONTROLLER, (&accepted, &refs), route.generation)
-        });
+        let of_gateways = of_gateways.map(|(parent, accepted)| (parent, accepted.clone()));
+        let problem = self.problem(key, route);
+        // The plan has no route that was never valid, or that exceeds its quota.
+        let is_unplanned = problem.is_some() && by_gateways.is_none();
+        let unplanned = if is_unplanned { route.gateways.as_slice() } else { &[] };
+        let unplanned = unplanned.iter().filter(|parent| self.is_own(parent, &key.1));
+        let of_gateways =
+            of_gateways.chain(unplanned.map(|parent| (parent, Ok(())))).map(|(parent, accepted)| {
+                let accepted = problem.clone().map_or(accepted, Err);
+                entry::entry(parent, GATEWAY_CONTROLLER, (&accepted, &refs), route.generation)
+            });
         let with_rejection = |entry| match self.rejections {
             Some(rejections) => rejections.add_to(entry, key, route.generation),
             None => entry,
@@ -93,15 +101,24 @@ impl<'a> RouteStatuses<'a> {
         }
     }
 
+    /// Why no parent can accept the route.
+    fn problem(&self, (kind, key): &RouteKey, route: &RouteObject) -> Option<Cause> {
+        let over_quota = self.left_out.iter().find(|finding| finding.kind == *kind && finding.key == *key);
+        let message = route.problem.clone().or_else(|| Some(format!("the route {}", over_quota?.message)));
+        message.map(|message| Cause::new("UnsupportedValue", message))
+    }
+
+    /// Whether the parent of a route is a Gateway or a ListenerSet of this controller.
+    fn is_own(&self, parent: &ParentRef, route: &ObjectKey) -> bool {
+        let (kind, key) = owner(parent, &route.namespace);
+        let kind = if kind == "Gateway" { &Gateway::RESOURCE } else { &ListenerSet::RESOURCE };
+        self.ingresses.statuses.contains_key(&(kind, key))
+    }
+
     /// Whether sidecars follow the route for requests to `parent`.
     fn accept(&self, key: &RouteKey, route: &RouteObject, parent: Option<&Parent>) -> Result<(), Cause> {
-        if let Some(problem) = &route.problem {
-            return Err(Cause::new("UnsupportedValue", problem.clone()));
-        }
-        if let Some(finding) =
-            self.left_out.iter().find(|finding| *finding.kind == *key.0 && finding.key == key.1)
-        {
-            return Err(Cause::new("UnsupportedValue", format!("the route {}", finding.message)));
+        if let Some(problem) = self.problem(key, route) {
+            return Err(problem);
         }
         let Some(Parent { service, port }) = parent else { return Ok(()) };
         let ports = self.ports(service, *port);

@@ -143,7 +143,7 @@ fn common(listener: &Hostname, of_route: &[Hostname]) -> Vec<Hostname> {
 }
 
 /// The kind and key of a parent. `own` is the namespace of the object that names it.
-pub(super) fn owner<'p>(parent: &'p ParentRef, own: &Arc<str>) -> (&'p str, ObjectKey) {
+pub(crate) fn owner<'p>(parent: &'p ParentRef, own: &Arc<str>) -> (&'p str, ObjectKey) {
     let namespace = parent.namespace.as_ref().map_or_else(|| Arc::clone(own), |other| other.as_str().into());
     (parent.kind.as_deref().unwrap_or("Gateway"), ObjectKey { namespace, name: parent.name.as_str().into() })
 }

@@ -196,3 +196,21 @@ fn route_that_an_envoy_rejects_gets_a_condition_and_stays_accepted() {
     assert_eq!(conditions("shop/a"), ["Accepted", "ResolvedRefs", "RejectedByProxy"]);
     assert_eq!(conditions("shop/b"), ["Accepted", "ResolvedRefs"]);
 }
+
+#[test]
+fn route_that_was_never_valid_is_not_accepted_by_the_gateways_of_this_controller() {
+    let mut translation = translate(&Default::default(), mesh(), clusterset());
+    let planned = crate::ingress::PlannedStatus { status: json!({}), generation: 1, known: json!({}) };
+    Arc::make_mut(&mut translation.ingresses)
+        .statuses
+        .insert((&Gateway::RESOURCE, key("shop/edge")), planned);
+    let rule = json!({ "matches": [{ "path": { "type": "RegularExpression", "value": "/a{1001}" } }] });
+    let spec =
+        json!({ "parentRefs": [{ "name": "edge" }, { "name": "of-another-controller" }], "rules": [rule] });
+    let route = route::<HttpRoute>(&spec, &json!([])).unwrap();
+    let now = time("2026-01-01T00:00:00Z");
+    let entries = json!(RouteStatuses::new(&translation).entries(&(HTTP, key("shop/a")), &route, &[], &now));
+    assert_eq!(entries.pointer("/0/parentRef/name"), Some(&json!("edge")));
+    assert_eq!(entries.pointer("/0/conditions/0/reason"), Some(&json!("UnsupportedValue")));
+    assert_eq!(entries.get(1), None);
+}
