@@ -92,8 +92,10 @@ impl RuleEncoder<'_> {
             }
             Attribute::Method(methods) => {
                 // Some servers read `post` as `POST`.
-                let method = |name| {
-                    HeaderMatchSpecifier::StringMatch(StringMatcher { ignore_case: !grants, ..glob(name) })
+                let method = |name: &Glob| {
+                    // `*` becomes a regular expression, for which Envoy rejects this flag.
+                    let ignore_case = !grants && *name != Glob::Any;
+                    HeaderMatchSpecifier::StringMatch(StringMatcher { ignore_case, ..glob(name) })
                 };
                 header(":method", methods.iter().map(method).collect())
             }
