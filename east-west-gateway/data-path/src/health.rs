@@ -11,16 +11,41 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use agent_data_plane::ServicePortId;
+use agent_data_plane::{ServicePortId, Target, Via};
 use east_west_gateway_route::health::{FailedTarget, Failure, TargetHealth};
+use federation_model::ClusterId;
 use tokio::time::Instant;
 
 /// Maximum number of stored targets. A further one replaces the one that failed first.
 const MAX_TARGETS: usize = 4_096;
 
+/// An address, with the cluster that claims it. Any cluster can register any address, and must not get it ejected for the others.
+#[derive(Debug, Clone, Copy)]
+pub struct TargetAddress<'a> {
+    /// `None` for a local endpoint.
+    pub cluster: Option<&'a ClusterId>,
+    /// The address.
+    pub address: SocketAddr,
+}
+
+impl From<SocketAddr> for TargetAddress<'_> {
+    fn from(address: SocketAddr) -> Self {
+        Self { cluster: None, address }
+    }
+}
+
+impl<'a> From<&'a Target> for TargetAddress<'a> {
+    fn from(target: &'a Target) -> Self {
+        // Only local endpoints get plaintext.
+        let cluster = if target.via == Via::Plain { None } else { Some(&target.cluster) };
+        Self { cluster, address: target.address }
+    }
+}
+
 /// A target whose health is tracked.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct HealthKey {
+    cluster: Option<ClusterId>,
     /// Address of the target.
     pub address: SocketAddr,
     /// The only service port that fails there; `None` for all. A gateway may reach one service and not another.
@@ -28,9 +53,15 @@ pub struct HealthKey {
 }
 
 impl HealthKey {
+    /// The target for one service port, or for all.
+    pub fn new<'a>(port: Option<&ServicePortId>, target: impl Into<TargetAddress<'a>>) -> Self {
+        let TargetAddress { cluster, address } = target.into();
+        Self { cluster: cluster.cloned(), address, port: port.cloned() }
+    }
+
     /// The target for all service ports.
-    pub fn all_ports(address: SocketAddr) -> Self {
-        Self { address, port: None }
+    pub fn all_ports<'a>(target: impl Into<TargetAddress<'a>>) -> Self {
+        Self::new(None, target)
     }
 }
 
@@ -51,22 +82,26 @@ impl Default for HealthTracker {
 
 impl HealthTracker {
     /// Health of a target for a connection to `port`.
-    pub fn status(&self, port: Option<&ServicePortId>, address: SocketAddr) -> TargetHealth {
+    pub fn status<'a>(
+        &self,
+        port: Option<&ServicePortId>,
+        target: impl Into<TargetAddress<'a>>,
+    ) -> TargetHealth {
         if self.count.load(Ordering::Relaxed) == 0 {
             return TargetHealth::Healthy;
         }
         let (now, failed_targets) = (self.now(), self.lock());
         let status = |key| failed_targets.get(&key).map(|target: &FailedTarget| target.health(now));
-        keys(port, address).filter_map(status).max().unwrap_or(TargetHealth::Healthy)
+        keys(port, target.into()).filter_map(status).max().unwrap_or(TargetHealth::Healthy)
     }
 
     /// Whether a connection may use the target. After the back-off, one connection probes a failed target.
-    pub fn may_dial(&self, port: Option<&ServicePortId>, address: SocketAddr) -> bool {
+    pub fn may_dial<'a>(&self, port: Option<&ServicePortId>, target: impl Into<TargetAddress<'a>>) -> bool {
         if self.count.load(Ordering::Relaxed) == 0 {
             return true;
         }
         let (now, mut failed_targets) = (self.now(), self.lock());
-        keys(port, address).all(|key| match failed_targets.get_mut(&key) {
+        keys(port, target.into()).all(|key| match failed_targets.get_mut(&key) {
             None => true,
             Some(target) => match target.health(now) {
                 TargetHealth::Healthy | TargetHealth::LastResort => true,
@@ -106,12 +141,12 @@ impl HealthTracker {
     }
 
     /// Records a success of a connection to `port`, or of a probe (`None`), which does not cover services.
-    pub fn record_success(&self, port: Option<&ServicePortId>, address: SocketAddr) {
+    pub fn record_success<'a>(&self, port: Option<&ServicePortId>, target: impl Into<TargetAddress<'a>>) {
         if self.count.load(Ordering::Relaxed) == 0 {
             return;
         }
         let (now, mut failed_targets) = (self.now(), self.lock());
-        for key in keys(port, address) {
+        for key in keys(port, target.into()) {
             if let Some(target) = failed_targets.get_mut(&key) {
                 target.record_success(now);
                 if target.is_outdated(now) {
@@ -141,9 +176,9 @@ impl HealthTracker {
     }
 }
 
-fn keys(port: Option<&ServicePortId>, address: SocketAddr) -> impl Iterator<Item = HealthKey> {
-    let service = port.map(|port| HealthKey { address, port: Some(port.clone()) });
-    iter::once(HealthKey::all_ports(address)).chain(service)
+fn keys(port: Option<&ServicePortId>, target: TargetAddress<'_>) -> impl Iterator<Item = HealthKey> {
+    let service = port.map(|port| HealthKey::new(Some(port), target));
+    iter::once(HealthKey::all_ports(target)).chain(service)
 }
 
 #[cfg(test)]
@@ -161,7 +196,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn gateway_can_be_ejected_for_single_service() {
         let (health, west) = (HealthTracker::default(), at(1));
-        let service_key = HealthKey { address: west, port: Some(port(80)) };
+        let service_key = HealthKey::new(Some(&port(80)), west);
         assert!(health.record_failure(service_key.clone(), Failure::Refused));
         assert!(!health.record_failure(service_key, Failure::Refused), "already ejected");
         assert_eq!(health.status(Some(&port(80)), west), TargetHealth::LastResort);
@@ -182,6 +217,16 @@ mod tests {
         assert!(health.may_dial(Some(&port(81)), west), "the first connection probes the target");
         assert!(!health.may_dial(Some(&port(80)), west), "only one connection probes the target");
         assert_eq!(health.failing()[0].2, Duration::from_millis(3_500));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn false_address_of_one_cluster_is_not_ejected_for_its_owner() {
+        let (health, [liar, west]) =
+            (HealthTracker::default(), ["liar", "west"].map(|id| id.parse().unwrap()));
+        let of = |cluster| TargetAddress { cluster, address: at(1) };
+        health.record_failure(HealthKey::all_ports(of(Some(&liar))), Failure::Refused);
+        let statuses = [Some(&liar), Some(&west), None].map(|cluster| health.status(None, of(cluster)));
+        assert_eq!(statuses, [TargetHealth::LastResort, TargetHealth::Healthy, TargetHealth::Healthy]);
     }
 
     #[tokio::test(start_paused = true)]

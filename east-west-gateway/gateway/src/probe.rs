@@ -12,18 +12,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use east_west_gateway_data_path::health::TargetAddress;
 use federation_kit::drain::DrainWatcher;
 use federation_model::{ClusterId, TrustDomain};
-use futures::future::join_all;
-use tokio::sync::{Semaphore, watch};
+use futures::StreamExt;
+use futures::future::{AbortHandle, abortable};
+use futures::stream::FuturesUnordered;
+use tokio::sync::watch;
 
 use self::schedule::probe_periodically;
 use crate::proxy_state::ProxyState;
 
 pub use self::link::Link;
-
-/// Maximum number of concurrent probes. Each takes five round trips, or seconds if the gateway is unreachable.
-const MAX_CONCURRENT: usize = 64;
 
 /// A gateway of another cluster.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,6 +32,12 @@ pub struct RemoteGateway {
     pub cluster: ClusterId,
     /// Its address.
     pub address: SocketAddr,
+}
+
+impl<'a> From<&'a RemoteGateway> for TargetAddress<'a> {
+    fn from(peer: &'a RemoteGateway) -> Self {
+        Self { cluster: Some(&peer.cluster), address: peer.address }
+    }
 }
 
 /// Probe results for all remote gateways. Clones share them.
@@ -63,21 +69,34 @@ impl PeerLinks {
     }
 }
 
-/// Probes all gateways of other clusters periodically until the drain begins.
+/// Probes all gateways of other clusters periodically until the drain begins. A change of one gateway interrupts no other probe.
 pub async fn run(proxy: Arc<ProxyState>, drain: DrainWatcher) {
-    let mut current = proxy.subscribe();
+    let (proxy, mut current) = (&*proxy, proxy.subscribe());
+    let mut running: BTreeMap<(RemoteGateway, TrustDomain), AbortHandle> = BTreeMap::new();
+    let mut probes = FuturesUnordered::new();
     loop {
         current.mark_unchanged();
-        let peers = peers(&proxy);
-        remove_old_peers(&proxy, &peers);
-        let permits = Semaphore::new(MAX_CONCURRENT);
-        let all =
-            join_all(peers.iter().map(|(peer, domain)| probe_periodically(&proxy, peer, domain, &permits)));
-        let peers_changed =
-            async { while current.changed().await.is_ok() && self::peers(&proxy) == peers {} };
+        let peers = peers(proxy);
+        for (_, probe) in running.extract_if(.., |(peer, domain), _| peers.get(peer) != Some(domain)) {
+            probe.abort();
+        }
+        remove_old_peers(proxy, &peers);
+        for (peer, domain) in peers.clone() {
+            running.entry((peer.clone(), domain.clone())).or_insert_with(|| {
+                let (probe, handle) =
+                    abortable(async move { probe_periodically(proxy, &peer, &domain).await });
+                probes.push(probe);
+                handle
+            });
+        }
+        let peers_changed = async { while current.changed().await.is_ok() && self::peers(proxy) == peers {} };
+        let probing = async {
+            // Only aborted probes end.
+            while probes.next().await.is_some() {}
+            std::future::pending().await
+        };
         tokio::select! {
-            // The probes never end, but there may be none.
-            () = async { drop(all.await); std::future::pending().await } => {}
+            () = probing => {}
             () = peers_changed => {}
             () = drain.wait() => return,
         }

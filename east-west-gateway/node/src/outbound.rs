@@ -11,7 +11,7 @@ use agent_inject::ambient::rules::TO_PEER;
 use east_west_gateway_data_path::detect::detect_http;
 use east_west_gateway_data_path::dial::race::{DialOutcome, race};
 use east_west_gateway_data_path::dial::{DialError, FirstData, MtlsTarget, handshake_with_workload};
-use east_west_gateway_data_path::health::HealthKey;
+use east_west_gateway_data_path::health::{HealthKey, TargetAddress};
 use east_west_gateway_data_path::preamble;
 use east_west_gateway_data_path::prefixed::PrefixedIo;
 use east_west_gateway_route::health::{Failure, TargetHealth};
@@ -76,6 +76,11 @@ pub(crate) struct Dialer<'a> {
     pub(crate) key: Option<ClientKey>,
 }
 
+/// One of the addresses of a target.
+fn at(target: &Target, address: SocketAddr) -> TargetAddress<'_> {
+    TargetAddress { address, ..target.into() }
+}
+
 impl Dialer<'_> {
     /// Fails with the error of the first attempt, if there is a target.
     pub(crate) async fn connect(&self, port: u16) -> Result<Connected, Option<DialError>> {
@@ -91,7 +96,7 @@ impl Dialer<'_> {
             let best = |target: &Target| {
                 let untried = route.addresses(target).iter().filter(|address| !tried.contains(*address));
                 untried
-                    .map(|address| (health.status(port.as_ref(), *address), *address))
+                    .map(|address| (health.status(port.as_ref(), at(target, *address)), *address))
                     .min_by_key(|(health, _)| *health > TargetHealth::RetryDue)
             };
             let status =
@@ -100,12 +105,12 @@ impl Dialer<'_> {
                 pick::targets(&route.port, Choice::new(rand::random(), self.key), 1, status).pop()?;
             let (_, address) = best(target)?;
             tried.push(address);
-            (tried.len() <= MAX_ATTEMPTS && health.may_dial(port.as_ref(), address))
+            (tried.len() <= MAX_ATTEMPTS && health.may_dial(port.as_ref(), at(target, address)))
                 .then_some(((target, address), route.port.connect_timeout / 2))
         };
-        let record = |(_, address), outcome| {
+        let record = |(target, address), outcome| {
             let failure = match outcome {
-                DialOutcome::Connected => return health.record_success(port.as_ref(), address),
+                DialOutcome::Connected => return health.record_success(port.as_ref(), at(target, address)),
                 DialOutcome::Slow => Failure::Slow,
                 DialOutcome::Failed(error) => {
                     drop(first_error.set(error));
@@ -113,7 +118,7 @@ impl Dialer<'_> {
                     Failure::Refused
                 }
             };
-            health.record_failure(HealthKey { address, port: port.clone() }, failure);
+            health.record_failure(HealthKey::new(port.as_ref(), at(target, address)), failure);
         };
         let connected = race(next, |(target, address)| self.dial(target, address), record).await;
         connected.map(|(_, connected)| connected).ok_or_else(|| first_error.into_inner())

@@ -141,12 +141,12 @@ async fn connect(
         return Err(RefusalReason::NoEndpoint);
     }
     let key = if import.sticky { ClientKey::of(client.ip()) } else { ClientKey::of_port(client) };
-    let health = |target: &Target| proxy.health.status(None, target.address);
+    let health = |target: &Target| proxy.health.status(None, target);
     let mut order = pick::targets(import, Choice::Client(key), MAX_ATTEMPTS, health).into_iter();
     let dial = |target| open(proxy, target, client);
     while let Some((target, opened)) = connect_first(proxy, port, &mut order, dial).await {
         if let Via::Mtls { .. } = &target.via {
-            proxy.health.record_success(None, target.address);
+            proxy.health.record_success(None, target);
         }
         let Some((server, peer)) = opened else {
             proxy.traffic.attempt_failed(&port.service, &target.cluster);

@@ -63,7 +63,7 @@ async fn connect(
     if outbound.groups.is_empty() {
         return Err(RefusalReason::NoEndpoint);
     }
-    let health = |target: &Target| proxy.health.status(Some(port), target.address);
+    let health = |target: &Target| proxy.health.status(Some(port), target);
     let key = outbound.sticky.then(|| ClientKey::of(address.ip()));
     let choice = Choice::new(rand::random(), key);
     let mut order = pick::targets(outbound, choice, MAX_ATTEMPTS, health).into_iter();
@@ -74,7 +74,7 @@ async fn connect(
         && detect_http(client, &mut buffered).await.map_err(|_disconnected| RefusalReason::ClientClosed)?;
     let dial = |target| dial_target(proxy, target, address, is_http, key);
     while let Some((target, mut server)) = connect_first(proxy, port, &mut order, dial).await {
-        proxy.health.record_success(None, target.address);
+        proxy.health.record_success(None, target);
         let kind =
             ConnectionKind::Outbound { port: port.clone(), server: server.peer().cloned().map(Box::new) };
         let tracked = match proxy.tracker.register(kind) {
@@ -89,7 +89,7 @@ async fn connect(
         let mut tracked = tracked.with_peer(watched.flatten());
         match send_buffered(client, key, &mut server, &mut buffered, &mut tracked).await {
             ConnectReply::Connected => {
-                proxy.health.record_success(Some(port), target.address);
+                proxy.health.record_success(Some(port), target);
                 proxy.metrics.bytes(Direction::Egress).from_client.inc_by(buffered.len() as u64);
                 tracked.counted =
                     proxy.count(|| SeriesKey::new(Reporter::Source, &port.service, server.peer()));
@@ -106,8 +106,7 @@ async fn connect(
                 return Ok(ConnectedUpstream { server, tracked: tracked.with_traffic(traffic) });
             }
             ConnectReply::Unreachable => {
-                let service_key = HealthKey { address: target.address, port: Some(port.clone()) };
-                proxy.health.record_failure(service_key, Failure::Refused);
+                proxy.health.record_failure(HealthKey::new(Some(port), target), Failure::Refused);
                 proxy.traffic.attempt_failed(&port.service, &target.cluster);
             }
             ConnectReply::Refused => {

@@ -49,7 +49,7 @@ pub(crate) async fn connect_first<'a, U, F: Future<Output = Result<U, DialError>
     dial: impl Fn(&'a Target) -> F,
 ) -> Option<(&'a Target, U)> {
     let next = || {
-        let target = order.find(|target| proxy.health.may_dial(Some(port), target.address))?;
+        let target = order.find(|target| proxy.health.may_dial(Some(port), *target))?;
         let delay = match &target.via {
             Via::Plain => MIN_ATTEMPT_DELAY,
             Via::Mtls { .. } => path_to(proxy, target).timing().attempt_delay(),
@@ -68,8 +68,7 @@ pub(crate) async fn connect_first<'a, U, F: Future<Output = Result<U, DialError>
                 (DialError::Handshake(_) | DialError::HandshakeTimedOut(_), _)
                     if target.via.reaches_workload() =>
                 {
-                    let key = HealthKey { address: target.address, port: Some(port.clone()) };
-                    proxy.health.record_failure(key, Failure::Refused);
+                    proxy.health.record_failure(HealthKey::new(Some(port), target), Failure::Refused);
                 }
                 (_, Some(failure)) => record_failure(proxy, target, failure),
                 (_, None) => {}
@@ -95,7 +94,7 @@ pub(crate) fn peer_of(target: &Target) -> RemoteGateway {
 
 /// Records a failure of a target for all services.
 pub(super) fn record_failure(proxy: &ProxyState, target: &Target, failure: Failure) {
-    if proxy.health.record_failure(HealthKey::all_ports(target.address), failure) {
+    if proxy.health.record_failure(HealthKey::all_ports(target), failure) {
         tracing::info!(address = %target.address, cluster = %target.cluster, ?failure, "target ejected after failure");
         proxy.links.probe_now(target.address);
     }

@@ -12,8 +12,10 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, split};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-/// Maximum number of new connections, and of authenticated connections.
+/// Maximum number of new connections.
 const MAX_CONNECTIONS: usize = 1_024;
+/// Maximum number of authenticated connections. It is eight times the limit of an agent, because only the agent has a share for each namespace.
+const MAX_AUTHENTICATED: usize = 16_384;
 /// The age of an authenticated connection. Exceeds the agent's timeouts for TLS and authentication plus [`WRITE_TIMEOUT`].
 const AUTHENTICATED_AGE: Duration = Duration::from_secs(60);
 /// How long a machine may block a write. The agent's HTTP/2 pings time out sooner.
@@ -29,7 +31,7 @@ pub(super) struct AgentConnections {
 
 impl AgentConnections {
     pub(super) fn new() -> Self {
-        Self { new: ConnectionLimit::new(MAX_CONNECTIONS), authenticated: Semaphore::new(MAX_CONNECTIONS) }
+        Self { new: ConnectionLimit::new(MAX_CONNECTIONS), authenticated: Semaphore::new(MAX_AUTHENTICATED) }
     }
 
     /// `None` if there is no room. The future holds the slot of the connection, and completes when the connection must end.

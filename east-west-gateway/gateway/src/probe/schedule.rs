@@ -12,7 +12,6 @@ use federation_kit::exit::chain;
 use federation_model::TrustDomain;
 use futures::FutureExt;
 use futures::future::{Fuse, FusedFuture};
-use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
 use super::RemoteGateway;
@@ -26,12 +25,7 @@ const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 const CERTIFICATE_CHECK: Duration = Duration::from_millis(100);
 
 /// Probes one gateway periodically. The connection of a probe stays until that of the next one works, so lost SYNs cause no silence.
-pub(super) async fn probe_periodically(
-    proxy: &ProxyState,
-    peer: &RemoteGateway,
-    domain: &TrustDomain,
-    permits: &Semaphore,
-) {
+pub(super) async fn probe_periodically(proxy: &ProxyState, peer: &RemoteGateway, domain: &TrustDomain) {
     let interval = Duration::from_secs(proxy.limits.probe_seconds);
     let mut retry = Backoff::new(MIN_RETRY_DELAY, interval);
     let mut probe_requests = proxy.links.probe_requests.subscribe();
@@ -41,13 +35,8 @@ pub(super) async fn probe_periodically(
     loop {
         let path = proxy.peers.path(peer);
         probe_requests.mark_unchanged();
-        let probing = async {
-            // Cannot fail: the semaphore is never closed.
-            let _permit = permits.acquire().await;
-            probe(proxy, &path, peer, domain, failures).await
-        };
         let result = tokio::select! {
-            result = probing => result,
+            result = probe(proxy, &path, peer, domain, failures) => result,
             never = held.as_mut().then(|()| pending()) => never,
         };
         let pause = match result {
@@ -60,7 +49,7 @@ pub(super) async fn probe_periodically(
                 held.set(ping::hold(stream, Arc::clone(&path)).fuse());
                 failures = Some(0);
                 retry.reset();
-                proxy.health.record_success(None, peer.address);
+                proxy.health.record_success(None, peer);
                 record_link(proxy, peer, Ok(result));
                 // With jitter, so that many gateways do not probe one at the same time.
                 interval.mul_f64(rand::random_range(0.8..1.2))
@@ -69,7 +58,7 @@ pub(super) async fn probe_periodically(
                 let needs_confirmation = failures == Some(0) && matches!(error, PingError::TimedOut(_));
                 failures = failures.map(|count| count.saturating_add(1));
                 if let Some(how) = ping::failure(&error) {
-                    proxy.health.record_failure(HealthKey::all_ports(peer.address), how);
+                    proxy.health.record_failure(HealthKey::all_ports(peer), how);
                 }
                 record_link(proxy, peer, Err(error));
                 if needs_confirmation { Duration::ZERO } else { retry.next_delay() }
