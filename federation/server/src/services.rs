@@ -69,6 +69,8 @@ pub struct Context {
     pub streams: StreamLimiter,
     /// Limits the rate of changes of each cluster.
     pub rates: RateLimiter,
+    /// Limits the reports of each cluster. They renew its lease, so they must not wait for its exports.
+    pub report_rates: RateLimiter,
     /// Memory use of this server.
     pub memory: MemoryLimit,
     /// The last report of each agent.
@@ -118,6 +120,7 @@ impl Context {
             limits,
             streams,
             rates,
+            report_rates: RateLimiter::for_reports(),
             memory,
             reports,
             refused_agents: RefusedAgents::default(),

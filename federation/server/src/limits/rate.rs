@@ -1,6 +1,7 @@
 //! Rate limit per cluster: a token bucket each.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU32;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -65,6 +66,14 @@ impl RateLimiter {
         Self { limits, since: Instant::now(), buckets: Arc::default() }
     }
 
+    /// For reports, each of which is a Raft entry. An agent sends one every few seconds, and after changes.
+    #[must_use]
+    pub fn for_reports() -> Self {
+        let [changes_per_second, changes_burst] =
+            [20, 200].map(|count| NonZeroU32::new(count).unwrap_or(NonZeroU32::MIN));
+        Self::new(Limits { changes_per_second, changes_burst, ..Limits::default() })
+    }
+
     /// Takes a token of `cluster`.
     ///
     /// # Errors
@@ -99,7 +108,7 @@ mod tests {
 
     #[test]
     fn bucket_allows_burst_then_steady_rate() {
-        let number = |number| std::num::NonZeroU32::new(number).unwrap();
+        let number = |number| NonZeroU32::new(number).unwrap();
         let limits = Limits { changes_per_second: number(10), changes_burst: number(3), ..Limits::default() };
         let mut bucket = TokenBucket::new(&limits);
         let taken =
@@ -116,7 +125,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn clusters_have_separate_buckets() {
-        let limits = Limits { changes_burst: std::num::NonZeroU32::MIN, ..Limits::default() };
+        let limits = Limits { changes_burst: NonZeroU32::MIN, ..Limits::default() };
         let rates = RateLimiter::new(limits);
         let (east, west) = ("east".parse().unwrap(), "west".parse().unwrap());
         assert_eq!(rates.take(&east), Ok(()));

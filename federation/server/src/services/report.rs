@@ -79,6 +79,7 @@ impl Report {
             () = context.drain.wait() => return Err(stopping()),
         };
         let Some(request) = request else { return Ok(None) };
+        context.report_rates.wait(&self.cluster).await;
         let instance: InstanceId =
             request.instance.parse().map_err(|error| context.refuse_invalid("invalid", &error))?;
         if request.version.len() > MAX_VERSION_BYTES {
