@@ -12,9 +12,12 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::ServiceType;
-use crate::fields::Fields;
+use crate::fields::{Fields, parse_yaml};
 use crate::istio::Topology;
 use crate::resources::DefaultResources;
+
+/// Maximum number of keys in a ConfigMap with patches. Istio has five.
+const MAX_KEYS: usize = 16;
 
 /// Pods that Istio Gateways can select. They run while one does.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -77,9 +80,12 @@ impl Parameters {
     /// # Errors
     /// With the first field that is invalid or not supported.
     pub fn from_patches(data: &BTreeMap<String, String>) -> Result<Self, String> {
-        let patches = data.iter().map(|(key, text)| match serde_saphyr::from_str(text) {
-            Ok(patch) => Ok((key.clone(), patch)),
-            Err(_) => Err(format!("has invalid YAML in the key {key}")),
+        if data.len() > MAX_KEYS {
+            return Err(format!("has more than {MAX_KEYS} keys; only deployment and service are supported"));
+        }
+        let patches = data.iter().map(|(key, text)| match parse_yaml(text) {
+            Some(patch) => Ok((key.clone(), patch)),
+            None => Err(format!("has invalid YAML in the key {key}, or more than 1,000 values or 64 KiB")),
         });
         let mut fields = Fields(patches.collect::<Result<Map<String, Value>, _>>()?.into());
         let pod = "/deployment/spec/template/spec";

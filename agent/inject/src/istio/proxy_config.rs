@@ -5,7 +5,7 @@ use std::num::NonZeroU8;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::fields::Fields;
+use crate::fields::{Fields, parse_yaml};
 use crate::options::{Annotations, InvalidAnnotation, invalid};
 
 pub(super) const ANNOTATION: &str = "proxy.istio.io/config";
@@ -35,13 +35,15 @@ impl ProxyConfig {
     /// Reads the annotation.
     ///
     /// # Errors
-    /// If it is not YAML.
+    /// If it is not YAML, or far larger than a real one.
     pub fn from_annotations(annotations: &Annotations) -> Result<Self, InvalidAnnotation> {
         let Some(text) = annotations.get(ANNOTATION).filter(|text| !text.trim().is_empty()) else {
             return Ok(Self::default());
         };
-        let config = serde_saphyr::from_str::<Value>(text).ok().filter(Value::is_object);
-        config.map(Self::from).ok_or_else(|| invalid(ANNOTATION, text, "a YAML map"))
+        let config = parse_yaml(text).filter(Value::is_object);
+        config
+            .map(Self::from)
+            .ok_or_else(|| invalid(ANNOTATION, text, "a YAML map of at most 1,000 values and 64 KiB"))
     }
 }
 
