@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use self::cleanup::{delete_managed, delete_others};
+use self::cleanup::delete_managed;
 use super::FIELD_MANAGER;
 use super::outcome::{Outcome, classify};
 use super::target::Part;
@@ -58,6 +58,21 @@ struct Applied {
 /// Maintains the objects until the drain, and publishes the state of the Envoys. `cluster` changes with any object of the
 /// cluster.
 pub async fn run<T>(
+    client: Client,
+    classes: Vec<&'static str>,
+    desired: watch::Receiver<Option<Arc<GatewayObjects>>>,
+    cluster: watch::Receiver<T>,
+    states: watch::Sender<Arc<BTreeMap<ObjectKey, EnvoyState>>>,
+    drain: DrainWatcher,
+) {
+    // Any namespace can make the search slow, so no Gateway waits for it.
+    tokio::select! {
+        () = cleanup::run(client.clone(), desired.clone()) => {}
+        () = apply_all(client, classes, desired, cluster, states, drain) => {}
+    }
+}
+
+async fn apply_all<T>(
     client: Client,
     classes: Vec<&'static str>,
     mut desired: watch::Receiver<Option<Arc<GatewayObjects>>>,
@@ -111,9 +126,6 @@ pub async fn run<T>(
                                 "cannot create the GatewayClass, retrying; delete it if it belongs to a removed controller"
                             );
                         }
-                    }
-                    if let Err(message) = delete_others(&client, &wanted).await {
-                        tracing::warn!(message, "cannot delete the Envoys of former Gateways, retrying");
                     }
                 }
             };
