@@ -119,24 +119,22 @@ fn take(parameters: &mut Vec<(String, String)>, name: &str) -> Vec<String> {
 /// The HTTP routes of imported services, for the federation servers. Long lists and texts are cut.
 pub fn reported(ir: &Ir) -> BTreeMap<(ServiceId, NonZeroU16), Vec<RouteRule>> {
     let text = |text: &dyn Display| text.to_string().chars().take(MAX_TEXT).collect();
-    let mut room = MAX_RULES;
+    let routes = ir.for_client(Client::UNKNOWN).routes();
+    let ports =
+        ir.catalog.ports().filter(|(id, app, _)| id.domain == Domain::Clusterset && *app != AppProtocol::Tcp);
+    let rules = ports.filter_map(|(id, ..)| routes.get_key_value(&id)).flat_map(|(id, routes)| {
+        let rules = routes.rules.0.iter().take(MAX_RULES);
+        rules.map(move |rule| (&id.port.service.namespace, (&id.port, rule)))
+    });
     let mut reported = BTreeMap::new();
-    for (id, ..) in
-        ir.catalog.ports().filter(|(id, app, _)| id.domain == Domain::Clusterset && *app != AppProtocol::Tcp)
-    {
-        let Some(routes) = ir.for_client(Client::UNKNOWN).routes().get(&id) else { continue };
-        let rules: Vec<_> = routes.rules.0.iter().take(room).collect();
-        room -= rules.len();
+    for (id, rules) in crate::report_limits::rules(rules) {
         let rules = rules.into_iter().map(|rule| RouteRule {
             source: text(&rule.source),
             clients: text(&rule.clients),
             conditions: text(&rule.matching),
             action: text(&rule.action),
         });
-        let rules: Vec<_> = rules.collect();
-        if !rules.is_empty() {
-            reported.insert((id.port.service, id.port.port), rules);
-        }
+        reported.insert((id.service.clone(), id.port), rules.collect());
     }
     reported
 }

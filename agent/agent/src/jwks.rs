@@ -14,6 +14,7 @@ use agent_objects::source_state::SourceState;
 use federation_kit::backoff::Backoff;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::chain;
+use federation_model::turns::take_turns;
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
@@ -36,22 +37,39 @@ pub fn urls(source: &SourceState) -> BTreeSet<String> {
     policies.flat_map(|policy| policy.urls()).collect()
 }
 
+/// The URLs in the resources, with their namespaces.
+fn named_urls(source: &SourceState) -> BTreeSet<(&str, String)> {
+    let policies = source.objects.request_authentications.iter();
+    policies.flat_map(|(key, policy)| policy.urls().map(|url| (&*key.namespace, url))).collect()
+}
+
 /// At most [`MAX_URLS`] of the URLs that namespaces name. The namespaces take turns.
 fn select_urls(named: BTreeSet<(&str, String)>) -> BTreeSet<String> {
-    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
-    let mut turns = BTreeSet::new();
-    for (namespace, url) in named {
-        let count = counts.entry(namespace).or_default();
-        *count += 1;
-        turns.insert((*count, url));
-    }
     let mut selected = BTreeSet::new();
-    for (_, url) in turns {
+    for url in take_turns(named) {
         if selected.len() < MAX_URLS {
             selected.insert(url);
         }
     }
     selected
+}
+
+/// The URLs that the first translation still waits for. Without their keys, running proxies would reject valid tokens after a
+/// restart of the agent. Later URLs do not count, so that a namespace cannot extend the wait.
+#[derive(Debug, Default)]
+pub struct FirstJwks(Option<BTreeSet<String>>);
+
+impl FirstJwks {
+    /// Whether the first attempt for one of these URLs has not ended. `urls` returns the current ones.
+    pub fn is_missing(&mut self, urls: impl FnOnce() -> BTreeSet<String>, keys: &JwksByUrl) -> bool {
+        if self.0.as_ref().is_some_and(BTreeSet::is_empty) {
+            return false;
+        }
+        let current = urls();
+        let awaited = self.0.get_or_insert_with(|| current.clone());
+        awaited.retain(|url| current.contains(url) && !keys.contains_key(url));
+        !awaited.is_empty()
+    }
 }
 
 /// Keeps `keys` up to date until the agent stops.
@@ -70,9 +88,7 @@ pub async fn follow(
     }
     loop {
         let state = Arc::clone(&source.borrow_and_update());
-        let policies = state.objects.request_authentications.iter();
-        let named = policies.flat_map(|(key, policy)| policy.urls().map(|url| (&*key.namespace, url)));
-        let (wanted, fetched) = (urls(&state), select_urls(named.collect()));
+        let (wanted, fetched) = (urls(&state), select_urls(named_urls(&state)));
         drop(state);
         tasks.retain(|url, _| fetched.contains(url));
         keys.send_if_modified(|keys| {
@@ -142,6 +158,16 @@ fn publish(keys: &watch::Sender<JwksByUrl>, url: &str, fetched: Option<Arc<str>>
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn changing_url_does_not_delay_the_first_translation() {
+        let urls = |urls: [&str; 2]| urls.map(str::to_owned).into();
+        let keys: JwksByUrl = Arc::new([("shop".to_owned(), NONE.into())].into());
+        let mut first = FirstJwks::default();
+        assert!(first.is_missing(|| urls(["shop", "silent/1"]), &JwksByUrl::default()));
+        assert!(first.is_missing(|| urls(["shop", "silent/1"]), &keys));
+        assert!(!first.is_missing(|| urls(["shop", "silent/2"]), &keys));
+    }
 
     #[test]
     fn urls_of_one_namespace_do_not_displace_those_of_another() {

@@ -32,6 +32,7 @@ pub mod jwks;
 pub mod metrics;
 pub mod node_capture;
 pub mod replicas;
+mod report_limits;
 pub mod source;
 pub mod status;
 pub mod storage;

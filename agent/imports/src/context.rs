@@ -21,7 +21,7 @@ pub(crate) struct PlanContext {
     pub(crate) vip_view: VipView,
     pub(crate) clusters: SharedMap<ClusterId, Cluster>,
     pub(crate) inputs: Arc<FailoverInputs>,
-    pub(crate) unreachable: BTreeSet<SocketAddr>,
+    unreachable: crate::UnreachableGateways,
     is_disconnected: bool,
     /// Revoked identities of all trust domains.
     pub(crate) revoked: BTreeSet<SpiffeId>,
@@ -44,6 +44,11 @@ impl PlanContext {
             vip_view: config.vip_view.clone(),
             clusters: view.clusters.clone(),
         }
+    }
+
+    /// Whether the last probe of a gateway has failed.
+    pub(crate) fn is_unreachable(&self, cluster: &ClusterId, address: SocketAddr) -> bool {
+        self.unreachable.contains(&(cluster.clone(), address))
     }
 
     /// Whether changes in this cluster do not arrive at present.
@@ -75,8 +80,7 @@ impl PlanContext {
         }
         let changed = |id: &&ClusterId| {
             let mut gateways = self.clusters.get(id).into_iter().flat_map(|cluster| &cluster.gateways);
-            gateways
-                .any(|it| self.unreachable.contains(&it.address) != before.unreachable.contains(&it.address))
+            gateways.any(|it| self.is_unreachable(id, it.address) != before.is_unreachable(id, it.address))
                 || self.clusters.get(id) != before.clusters.get(id)
                 || self.inputs.links.get(id) != before.inputs.links.get(id)
         };

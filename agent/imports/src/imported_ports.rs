@@ -103,7 +103,10 @@ impl RankedPort<'_> {
             PortEndpoints { priorities, ..PortEndpoints::new(self.port.application_protocol(), Vec::new()) };
         if self.port.protocol == Protocol::Tcp {
             port.demote(|target| {
-                target.addresses().iter().all(|address| self.context.unreachable.contains(address))
+                target
+                    .addresses()
+                    .iter()
+                    .all(|address| self.context.is_unreachable(&target.cluster, *address))
             });
         }
         port.priorities

@@ -3,6 +3,7 @@
 //! This cluster's own exports are taken from the local view, which is newer than the federation's copy. An export is
 //! used only after the federation has accepted it: before that it has no VIP and no rank among the exporters.
 
+pub mod budget;
 mod context;
 mod dns;
 mod exported_ports;
@@ -65,13 +66,16 @@ pub struct PlanConfig {
     pub namespaces: Option<BTreeSet<Namespace>>,
 }
 
+/// Gateways by their cluster and address. Any cluster can register any address, so an address alone is ambiguous.
+pub type UnreachableGateways = BTreeSet<(ClusterId, SocketAddr)>;
+
 /// What failover depends on, besides the state of the other clusters.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct FailoverContext {
     /// Measured links and failover policies of this cluster.
     pub inputs: Arc<FailoverInputs>,
     /// Gateways whose last probe failed. They are tried last.
-    pub unreachable: BTreeSet<SocketAddr>,
+    pub unreachable: UnreachableGateways,
     /// Whether no server has confirmed the view for some seconds.
     pub is_disconnected: bool,
     /// The clusterset's time.

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use agent_objects::{FailoverPolicyResource, ObjectKey, Table};
 use federation_model::failover_inputs::MAX_POLICIES;
 use federation_model::policy::{FailoverPolicy, Order, Scope};
-use federation_model::{Cluster, ClusterId, Namespace, SharedMap};
+use federation_model::turns::take_turns;
+use federation_model::{Cluster, ClusterId, SharedMap};
 
 /// Policies by namespace and name.
 pub type Policies = Table<FailoverPolicyResource>;
@@ -23,19 +24,15 @@ pub fn effective_policies(policies: &Policies) -> BTreeMap<Scope, FailoverPolicy
 
 /// The policies that the agent reports to the servers, which reject a report with more than [`MAX_POLICIES`]. The namespaces take turns.
 pub fn reported(effective: &BTreeMap<Scope, FailoverPolicy>) -> BTreeMap<Scope, FailoverPolicy> {
-    let mut counts: BTreeMap<Option<&Namespace>, usize> = BTreeMap::new();
-    let mut turns = BTreeMap::new();
-    for (scope, policy) in effective {
+    let by_namespace = effective.iter().map(|(scope, policy)| {
         let namespace = match scope {
             Scope::All => None,
             Scope::Namespace(namespace) => Some(namespace),
             Scope::Service(service) => Some(&service.namespace),
         };
-        let count = counts.entry(namespace).or_default();
-        *count += 1;
-        turns.insert((*count, scope), policy);
-    }
-    turns.into_iter().take(MAX_POLICIES).map(|((_, scope), policy)| (scope.clone(), policy.clone())).collect()
+        (namespace, (scope.clone(), policy.clone()))
+    });
+    take_turns(by_namespace).take(MAX_POLICIES).collect()
 }
 
 /// Warnings by policy: scopes that an earlier policy already covers, and clusters that have not joined.

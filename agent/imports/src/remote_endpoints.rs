@@ -50,7 +50,7 @@ fn order(gateways: &[Endpoint], endpoint: EndpointId, context: &PlanContext) -> 
         -chance.ln() / f64::from(gateway.weight)
     };
     let ranked =
-        gateways.iter().map(|it| (context.unreachable.contains(&it.address), distance(it), it.address));
+        gateways.iter().map(|it| (context.is_unreachable(&it.cluster, it.address), distance(it), it.address));
     let mut ranked: Vec<_> = ranked.collect();
     ranked.sort_by(|a, b| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1)));
     ranked.into_iter().take(MAX_GATEWAYS).map(|(_, _, address)| address).collect()

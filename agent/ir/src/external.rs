@@ -144,7 +144,7 @@ impl<'a> ClientView<'a> {
         let restricts =
             outbound == OutboundTrafficPolicy::RegistryOnly || self.tables.sidecars.semantics.is_istio();
         let restriction = sidecar.filter(|sidecar| sidecar.hosts.is_some() && restricts);
-        let restriction = restriction.map(|sidecar| (sidecar.clone(), client.namespace.cloned()));
+        let restriction = restriction.map(|sidecar| (sidecar.only_hosts(), client.namespace.cloned()));
         let is_named = |own: &&Namespace| {
             let mut ports = self.tables.external.iter().filter(|port| port.rank(Some(own)).is_some());
             ports.any(|port| {

@@ -40,7 +40,7 @@ pub use external::{EgressScope, ExternalPort, StreamRoute, declarations, preferr
 pub use hashing::ClientHashing;
 pub use ingress::{GatewayMembers, IngressGateway, RouteProtocol};
 pub use locality::{ClusterLocality, LocalityOrder, Topology, TopologyHints};
-pub use policies::{Policies, WorkloadClass};
+pub use policies::{Policies, PolicySets, WorkloadClass};
 pub use proxy::{Proxy, Role};
 pub use routes::{RouteTable, Routes};
 pub use workload::{DataPlaneMode, Workload, Workloads};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use agent_policy::{EffectivePolicies, GatewayTarget, PolicyTarget, SecurityPolicies};
+use agent_policy::{EffectivePolicies, GatewayTarget, PolicySet, PolicyTarget, SecurityPolicies};
 use federation_model::Namespace;
 
 /// Workloads that no selector can tell apart.
@@ -25,28 +25,40 @@ impl WorkloadClass {
     }
 }
 
+/// The policies that apply to each class.
+pub type PolicySets = BTreeMap<WorkloadClass, Arc<PolicySet>>;
+
 /// All policies, and the effective ones of the known classes.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Policies {
     /// All policies.
     pub all: Arc<SecurityPolicies>,
-    effective: BTreeMap<WorkloadClass, Arc<EffectivePolicies>>,
+    sets: PolicySets,
+    effective: BTreeMap<Arc<PolicySet>, Arc<EffectivePolicies>>,
 }
 
 impl Policies {
-    /// Selects the policies of each class. If no policy has changed since `last`, only those of new classes.
-    pub fn new(all: Arc<SecurityPolicies>, classes: &BTreeSet<WorkloadClass>, last: Option<&Self>) -> Self {
-        let empty = Self { all, effective: BTreeMap::new() };
+    /// Lowers each set once. If no policy has changed since `last`, only the new sets.
+    pub fn new(all: Arc<SecurityPolicies>, sets: PolicySets, last: Option<&Self>) -> Self {
+        let empty = Self { all, ..Self::default() };
         let known = last.filter(|last| last.all == empty.all).unwrap_or(&empty);
-        Self {
-            all: Arc::clone(&known.all),
-            effective: classes.iter().map(|class| (class.clone(), known.get(class))).collect(),
-        }
+        let distinct: BTreeSet<_> = sets.values().collect();
+        let effective = distinct.into_iter().map(|set| (Arc::clone(set), known.lower(set))).collect();
+        Self { all: Arc::clone(&known.all), sets, effective }
     }
 
-    /// The policies of a class. That of a standalone Envoy is known only when it connects.
-    pub fn get(&self, class: &WorkloadClass) -> Arc<EffectivePolicies> {
+    /// Names the policies of a class. The class of a standalone Envoy is known only when it connects.
+    pub fn set(&self, class: &WorkloadClass) -> Arc<PolicySet> {
         let (namespace, target) = class.target();
-        self.effective.get(class).cloned().unwrap_or_else(|| self.all.effective(namespace, target).into())
+        self.sets.get(class).cloned().unwrap_or_else(|| self.all.policy_set(namespace, target).into())
+    }
+
+    /// The policies of a class.
+    pub fn get(&self, class: &WorkloadClass) -> Arc<EffectivePolicies> {
+        self.lower(&self.set(class))
+    }
+
+    fn lower(&self, set: &PolicySet) -> Arc<EffectivePolicies> {
+        self.effective.get(set).cloned().unwrap_or_else(|| self.all.lower(set).into())
     }
 }

@@ -13,6 +13,7 @@ mod glob;
 mod limits;
 mod path;
 mod policies;
+mod policy_set;
 mod tokens;
 
 use std::net::IpAddr;
@@ -37,6 +38,7 @@ pub use policies::{
     ByNamespace, GatewayTarget, PolicyTarget, SecurityPolicies, Selection, Selective, USE_WAYPOINT,
     gateway_labels, selects_gateways,
 };
+pub use policy_set::{PolicyKey, PolicySet, SelectedPolicies};
 pub use tokens::{ClaimHeader, RequestAuthentication, TokenHeader, TokenIssuer, TokenKeys};
 
 /// A policy for some workloads.

@@ -38,10 +38,10 @@ pub use access::{
     AMBIGUOUS_PATH, Attribute, Authorization, AuthorizationPolicy, AuthorizationRule, Authorizer,
     AuthorizerProtocol, ByNamespace, Call, ClaimHeader, ClientIdentity, Condition, Connection,
     ConnectionChecks, Decision, EffectivePolicies, ExportScopes, GatewayTarget, Glob, IpRange, LimitScope,
-    NamedRule, PolicyAction, PolicyStage, PolicyTarget, RateLimitPolicy, RequestAuthentication, RequestLimit,
-    RuleSet, SecurityPolicies, Selection, Selective, Sent, TokenHeader, TokenIssuer, TokenKeys,
-    TrustDomainAliases, USE_WAYPOINT, Verdict, any_reading, gateway_labels, glob_regex, path_condition,
-    selects_gateways,
+    NamedRule, PolicyAction, PolicyKey, PolicySet, PolicyStage, PolicyTarget, RateLimitPolicy,
+    RequestAuthentication, RequestLimit, RuleSet, SecurityPolicies, SelectedPolicies, Selection, Selective,
+    Sent, TokenHeader, TokenIssuer, TokenKeys, TrustDomainAliases, USE_WAYPOINT, Verdict, any_reading,
+    gateway_labels, glob_regex, path_condition, selects_gateways,
 };
 pub use action::{Action, HeaderChanges, PathRewrite, Redirect, RedirectPort};
 pub use client_tls::{ServerTls, TlsFiles, TlsMode};

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::{Client, ConnectionLimits, Hostname, RootNamespaces, Semantics, Source};
 
 /// What one resource says about the connections of sidecars.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Sidecar {
     /// Labels of the pods that it applies to. Empty: all pods of its scope.
     pub selector: BTreeMap<String, String>,
@@ -87,6 +87,12 @@ impl Sidecars {
 }
 
 impl Sidecar {
+    /// What [`Self::knows`] reads, so that resources with the same hosts are equal.
+    #[must_use]
+    pub fn only_hosts(&self) -> Self {
+        Self { hosts: self.hosts.clone(), excluded: self.excluded.clone(), ..Self::default() }
+    }
+
     /// Whether a host of this namespace is a known destination for a client.
     pub fn knows(&self, client: Client<'_>, namespace: &Namespace, host: &Hostname, port: u16) -> bool {
         let is_in = |allowed: &EgressNamespace| match allowed {

@@ -1,7 +1,7 @@
 //! Collects what user resources say about each service.
 
 mod admission;
-mod cost;
+pub(crate) mod cost;
 pub(crate) mod delegates;
 pub(crate) mod quota;
 pub(crate) mod scope;

@@ -1,16 +1,19 @@
 //! What the resources of a cluster say about access to workloads.
 
+mod quota;
 pub mod shared;
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use agent_ir::memo::Memo;
-use agent_ir::{Policies, WorkloadClass, Workloads};
+use agent_ir::memo::{Memo, MemoTable};
+use agent_ir::{Policies, Workloads};
 use agent_objects::{LocalObjects, Table};
 use agent_policy::{AuthorizationPolicy, ByNamespace, RootNamespaces, SecurityPolicies};
-use federation_model::TrustDomain;
+use federation_model::{Namespace, TrustDomain};
 
+use self::quota::{Admitted, Classes};
+use crate::analysis::AnalysisFinding;
 use crate::ingress::Ingresses;
 use crate::{Input, Translator};
 
@@ -40,7 +43,8 @@ pub(crate) fn by_namespace<T>(table: &Table<T>) -> ByNamespace<T> {
 #[derive(Debug, Default)]
 pub(crate) struct SecurityCache {
     resources: Memo<(LocalObjects, ByNamespace<AuthorizationPolicy>, TrustDomain), SecurityPolicies>,
-    effective: Memo<(Arc<SecurityPolicies>, BTreeSet<WorkloadClass>), Policies>,
+    admitted: MemoTable<Namespace, (Arc<SecurityPolicies>, Classes), Admitted>,
+    effective: Memo<(Arc<SecurityPolicies>, Vec<Arc<Admitted>>), Policies>,
 }
 
 impl Translator {
@@ -68,13 +72,13 @@ impl Translator {
         })
     }
 
-    /// Selects and lowers the policies of each class of workloads and ingress gateways.
+    /// Selects and lowers the policies of each class of workloads and ingress gateways. Also returns the policies over a quota.
     pub(crate) fn effective_policies(
         &mut self,
         input: Input<'_>,
         workloads: &Workloads,
         ingresses: &Ingresses,
-    ) -> Arc<Policies> {
+    ) -> (Arc<Policies>, Vec<AnalysisFinding>) {
         let all = self.security_policies(
             input.objects,
             input.shared_policies,
@@ -85,10 +89,32 @@ impl Translator {
         if let Some(last) = &last {
             all.wait_for_keys(&last.all);
         }
-        let pods = workloads.iter().filter(|pod| pod.mode.has_proxy()).map(|pod| pod.class());
-        let gateways = ingresses.gateways.iter().filter_map(crate::ingress::backends::class);
-        self.security.effective.get((all.into(), pods.chain(gateways).collect()), |(all, classes)| {
-            Policies::new(all.clone(), classes, last.as_deref())
-        })
+        let all = agent_ir::memo::reuse(last.as_ref().map(|last| &last.all), all);
+
+        let mut classes: BTreeMap<Namespace, Classes> = BTreeMap::new();
+        for pod in workloads.iter().filter(|pod| pod.mode.has_proxy() || pod.mode.is_ambient()) {
+            let of_namespace = classes.entry(pod.namespace.clone()).or_default();
+            *of_namespace.entry(pod.class()).or_default() += usize::from(pod.mode.is_ambient());
+        }
+        for class in ingresses.gateways.iter().filter_map(crate::ingress::backends::class) {
+            classes.entry(class.target().0.clone()).or_default().insert(class, 0);
+        }
+        // A JWKS can be much larger than its policy, and an Envoy can connect before its pod is known.
+        for namespace in all.tokens.keys().filter_map(|namespace| namespace.parse().ok()) {
+            classes.entry(namespace).or_default();
+        }
+        let known = last.as_deref().filter(|last| last.all == all);
+        let inputs = classes.into_iter().map(|(namespace, classes)| (namespace, (Arc::clone(&all), classes)));
+        let admitted = self
+            .security
+            .admitted
+            .update(inputs, |namespace, (all, classes)| quota::admit(all, namespace, classes, known));
+        let admitted: Vec<_> = admitted.into_iter().map(|(_, admitted)| Arc::clone(admitted)).collect();
+        let findings = admitted.iter().flat_map(|admitted| admitted.findings.clone()).collect();
+        let policies = self.security.effective.get((all, admitted), |(all, admitted)| {
+            let sets = admitted.iter().flat_map(|admitted| admitted.sets.clone()).collect();
+            Policies::new(Arc::clone(all), sets, last.as_deref())
+        });
+        (policies, findings)
     }
 }

@@ -151,7 +151,7 @@ impl Translator {
 
         let scoped = self.scoped_tables(&context, objects);
         let (mut references, planned) = self.gateways.plan(input, settings);
-        let policies = self.effective_policies(input, &workloads, &planned);
+        let (policies, over_quota) = self.effective_policies(input, &workloads, &planned);
         let ingresses = context.ingress_gateways(&planned, &scoped.external, &policies);
         let secrets = client_tls::used_secrets(&scoped.client_backends, ingresses.values());
         if settings.may_read_secrets() {
@@ -178,7 +178,7 @@ impl Translator {
             mesh: mesh.clone(),
             references,
             secret_errors: secrets.errors,
-            left_out: findings,
+            left_out: [findings, over_quota].concat(),
             providers: settings.telemetry.clone(),
         }
     }

@@ -6,4 +6,5 @@ pub mod listener;
 pub(crate) mod matcher;
 pub(crate) mod messages;
 pub mod secret;
+mod strict_der;
 pub mod tls;

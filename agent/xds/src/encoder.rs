@@ -41,6 +41,8 @@ pub struct EnvoyState {
     /// Its identity and settings.
     pub node: NodeInfo,
     destinations: PodDestinations,
+    /// Whether its inbound listener has had the chains for late detection.
+    pub(crate) has_late_chains: bool,
     pub(crate) telemetry: ProxyTelemetry,
     patches: ProxyPatches,
 }
@@ -52,6 +54,7 @@ impl Encoder {
         EnvoyState {
             node,
             destinations: PodDestinations::default(),
+            has_late_chains: false,
             telemetry,
             patches: ProxyPatches::default(),
         }
@@ -66,7 +69,7 @@ impl Encoder {
                 let topology = pod.map(|pod| pod.topology.as_slice()).unwrap_or_default();
                 let mut snapshot =
                     self.outbound.build(ir, proxy.view(), topology, ipv6, &mut envoy.destinations);
-                self.inbound.add(proxy.view(), pod, meta, ipv6, &mut snapshot);
+                self.inbound.add(proxy.view(), pod, meta, ipv6, &mut envoy.has_late_chains, &mut snapshot);
                 snapshot
             }
             // Without a Gateway, Envoy gets no listeners.

@@ -45,16 +45,17 @@ pub(crate) const LISTENER: &str = "inbound";
 /// The port to which connections are redirected.
 const INBOUND_PORT: u16 = 15_006;
 
-/// The ports that require mTLS, the declared protocols, the ports with [`late_detection`], those that lead to other addresses, and whether
+/// The ports that require mTLS, the declared protocols, the ports with [`late_detection`] if it has those chains, the ports that lead to other addresses, and whether
 /// the pod has IPv6.
-type ListenerInput = (PortSet, BTreeMap<u16, AppProtocol>, BTreeSet<u16>, BTreeMap<u16, SocketAddr>, bool);
+type ListenerInput =
+    (PortSet, BTreeMap<u16, AppProtocol>, Option<BTreeSet<u16>>, BTreeMap<u16, SocketAddr>, bool);
 
 /// The listener. Its filter chains depend only on what must close their connections: the first moment at which
-/// all ports require mTLS, and whether any port has late detection. [`peers`] and [`security`] have the rules.
+/// all ports require mTLS, and the first port with late detection. [`peers`] and [`security`] have the rules.
 fn listener((required, protocols, late, forwards, ipv6): &ListenerInput) -> lds::Listener {
     let refused =
         lds::FilterChain { name: REFUSED.to_owned(), filters: vec![refuse()], ..lds::FilterChain::default() };
-    let late_chains = if late.is_empty() { &[][..] } else { &Chain::LATE };
+    let late_chains = if late.is_none() { &[][..] } else { &Chain::LATE };
     let chains = Chain::USUAL
         .iter()
         .chain(late_chains)
@@ -72,7 +73,11 @@ fn listener((required, protocols, late, forwards, ipv6): &ListenerInput) -> lds:
         ],
         listener_filters_timeout: Some(duration(DETECTION_TIME)),
         continue_on_listener_filters_timeout: true,
-        filter_chain_matcher: Some(selection::matcher(required, protocols, late)),
+        filter_chain_matcher: Some(selection::matcher(
+            required,
+            protocols,
+            late.as_ref().unwrap_or(&BTreeSet::new()),
+        )),
         filter_chains,
         traffic_direction: TrafficDirection::Inbound.into(),
         access_log: vec![security::plain_text_log()],

@@ -34,8 +34,8 @@ use agent_envoy_api::envoy::extensions::filters::network::rbac::v3::Rbac as TcpF
 use agent_envoy_api::envoy::extensions::filters::network::set_filter_state::v3::Config as Gate;
 use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
 use agent_ir::memo::Cache;
-use agent_ir::{BackendId, Ir, Proxy, Role, WorkloadClass};
-use agent_policy::{EffectivePolicies, ExportScopes, SecurityPolicies};
+use agent_ir::{BackendId, Ir, Proxy, Role};
+use agent_policy::{EffectivePolicies, ExportScopes, PolicySet, SecurityPolicies};
 use prost::Name;
 
 use self::gate::{Stage, gate};
@@ -128,7 +128,7 @@ type Input = (Arc<SecurityPolicies>, Arc<BTreeMap<String, BackendId>>);
 #[derive(Debug, Default)]
 pub(crate) struct SecurityFilters {
     peers: Cache<Arc<Trust>, (Arc<ExportScopes>, PortSet), ResourceSet>,
-    policies: Cache<Input, Option<WorkloadClass>, Resources>,
+    policies: Cache<Input, Option<Arc<PolicySet>>, Resources>,
 }
 
 impl SecurityFilters {
@@ -142,7 +142,8 @@ impl SecurityFilters {
         // A waypoint has the policies of each of its pods instead.
         if !matches!(proxy.role, Role::Waypoint(..)) {
             let input = (Arc::clone(&ir.policies.all), Arc::clone(&ir.authorizers));
-            let filters = self.policies.get(input, proxy.class(), |_| filters(ir, &checks.policies));
+            let set = proxy.class().map(|class| ir.policies.set(&class));
+            let filters = self.policies.get(input, set, |_| filters(ir, &checks.policies));
             snapshot.share(ResourceType::Extension, &filters);
         }
     }

@@ -93,8 +93,8 @@ pub trait Session: Send + 'static {
 
     /// The clusters that a request subscribes to by name.
     fn requested_clusters(request: &Self::Request) -> &[String];
-    /// The versions of the listeners that Envoy has from an earlier stream. Only the delta variant says it.
-    fn held_listeners(_request: &Self::Request) -> Vec<&str> {
+    /// The names and versions of the listeners that Envoy has from an earlier stream. Only the delta variant says it.
+    fn held_listeners(_request: &Self::Request) -> Vec<(&str, &str)> {
         Vec::new()
     }
 

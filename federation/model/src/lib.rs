@@ -15,7 +15,7 @@
 //! | service graph | [`edge`] → [`graph`] |
 //! | health | [`measurements`] and [`traffic`] → [`health`], [`link_traffic`] |
 //! | texts for operators | [`reported_status`] |
-//! | collections | [`shared_map`], [`sorted_lookup`] |
+//! | collections | [`shared_map`], [`sorted_lookup`], [`turns`] |
 //! | sample values for tests | [`testing`] |
 //!
 //! Unit tests are beside each module. `tests/it` checks [`state::invariants`] after random sequences of commands.
@@ -61,6 +61,7 @@ pub mod testing;
 pub mod token;
 pub mod traffic;
 pub mod trust_domain;
+pub mod turns;
 pub mod view;
 pub mod vip;
 

@@ -84,7 +84,7 @@ pub struct RouteRule {
 pub struct ProxyState {
     /// For how long it has been connected, in milliseconds.
     pub connected_ms: u64,
-    /// Its error, if it rejects its present configuration. It continues to use the previous one.
+    /// What it rejects of its configuration, or that it delays a CA rotation.
     pub problem: Option<String>,
 }
 

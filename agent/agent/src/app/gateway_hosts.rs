@@ -90,8 +90,9 @@ pub(super) fn resolve_view(
     for cluster in view.clusters.values().filter(|cluster| !cluster.named_gateways.is_empty()) {
         // `unreachable` has only gateways of reachable clusters.
         let is_down = failover.inputs.links.get(&cluster.id).is_some_and(|link| !link.is_reachable());
-        let dialed =
-            cluster.resolve_gateways(answers, |address| is_down || failover.unreachable.contains(&address));
+        let dialed = cluster.resolve_gateways(answers, |address| {
+            is_down || failover.unreachable.contains(&(cluster.id.clone(), address))
+        });
         if dialed != *cluster {
             Arc::make_mut(&mut resolved).clusters.insert(cluster.id.clone(), dialed);
         }

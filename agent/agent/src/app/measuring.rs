@@ -9,7 +9,7 @@ use agent_xds::status::Nodes;
 use agent_xds::{MeshReceiver, NodeStatus, TrafficCollector, XdsStatus};
 use federation_kit::build_info;
 use federation_kit::drain::DrainWatcher;
-use federation_model::measurements::{GatewayState, MAX_PODS, MAX_PROXIES, Measurements, ProxyState};
+use federation_model::measurements::{GatewayState, Measurements, ProxyState};
 use federation_model::traffic::TrafficReport;
 use federation_model::{FailoverInputs, Link};
 use tokio::sync::mpsc::error::SendTimeoutError;
@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::replicas::Replicas;
 use crate::control::probes::{Probes, link_samples};
 use crate::control::{GatewayStatus, Gateways};
-use crate::diagnostics;
+use crate::{diagnostics, report_limits};
 
 /// Report interval without changes.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -70,7 +70,7 @@ impl Measuring {
                 std::mem::replace(&mut inputs, Arc::clone(&self.failover_inputs.borrow_and_update()));
             inputs.recovered(&earlier).for_each(|cluster| self.traffic.recovered(cluster));
             let nodes = self.xds.nodes();
-            let missing = self.pods_without_sidecar.as_ref().map(|pods| pods.borrow().clone());
+            let missing = self.pods_without_sidecar.as_ref().map(|pods| report_limits::pods(&pods.borrow()));
             let ir = self.ir.as_ref().and_then(|mesh| Some(mesh.borrow().clone()?.ir));
             let mut links = link_samples(&self.probes, Instant::now());
             for (cluster, sample) in &mut links {
@@ -88,7 +88,7 @@ impl Measuring {
                 traffic: TrafficReport { interval_ms, ..self.traffic.take() },
                 proxies: proxy_states(nodes, &self.delaying_rotation.borrow()),
                 policy_problems: policy_problems(&self.problems),
-                pods_without_sidecar: missing.into_iter().flatten().take(MAX_PODS).collect(),
+                pods_without_sidecar: missing.unwrap_or_default(),
                 rules: ir.as_deref().map(diagnostics::reported).unwrap_or_default(),
                 access: ir.as_deref().map(diagnostics::reported_access).unwrap_or_default(),
             };
@@ -109,13 +109,9 @@ impl Measuring {
 
 /// The security policies that are not enforced as written.
 fn policy_problems(feeds: &ProblemFeeds) -> Vec<String> {
-    const MAX_CHARACTERS: usize = 500;
     let (source, routes) = (feeds.source.borrow(), feeds.routes.borrow());
     let problems = source.problems.iter().chain(routes.iter()).filter(|problem| problem.concerns_security());
-    problems
-        .take(MAX_PODS)
-        .map(|problem| problem.to_string().chars().take(MAX_CHARACTERS).collect())
-        .collect()
+    report_limits::problems(problems)
 }
 
 /// Which gateways are connected.
@@ -134,10 +130,7 @@ fn proxy_states(nodes: Nodes, delaying_rotation: &BTreeSet<String>) -> BTreeMap<
         let problem = "delays a CA rotation: it has not confirmed the new certificates; restart it";
         by_name.entry(name.clone()).or_default().problem = Some(problem.to_owned());
     }
-    let mut all = Vec::from_iter(by_name);
-    all.sort_by_key(|(_, proxy)| proxy.problem.is_none());
-    all.truncate(MAX_PROXIES);
-    all.into_iter().collect()
+    report_limits::proxies(&by_name)
 }
 
 fn gateway_states(statuses: &BTreeMap<String, GatewayStatus>) -> BTreeMap<String, GatewayState> {

@@ -48,7 +48,10 @@ pub(super) fn start(
 ) -> Result<Option<(MeshPlanner, MeshChannels)>, Failure> {
     let Some(settings) = settings(config) else { return Ok(None) };
     let (keys, keys_seen) = watch::channel(jwks::saved::load(data));
-    tasks.spawn("saved JWKS", jwks::saved::save_changes(Arc::clone(data), keys.subscribe(), drain.clone()));
+    tasks.spawn(
+        "saved JWKS",
+        jwks::saved::save_changes(Arc::clone(data), source.clone(), keys.subscribe(), drain.clone()),
+    );
     tasks.spawn(
         "JWKS",
         jwks::follow(Fetcher::new().or_exit(Exit::Internal)?, source.clone(), keys, drain.clone()),

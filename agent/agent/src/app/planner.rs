@@ -8,7 +8,6 @@ mod local_view;
 mod mesh;
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -88,7 +87,7 @@ struct PlanInputs {
     trust: Arc<ClusterTrust>,
     failover: Arc<FailoverInputs>,
     hosts: Arc<HostAddresses>,
-    unreachable: BTreeSet<SocketAddr>,
+    unreachable: agent_imports::UnreachableGateways,
     is_disconnected: bool,
 }
 
@@ -112,6 +111,7 @@ impl Planner {
     pub(super) async fn run(mut self, ready: ReadinessGate, drain: DrainWatcher) {
         let mut ready = Some(ready);
         let mut planned: Option<PlanInputs> = None;
+        let mut budget = super::import_budget::ImportBudget::default();
         // When to re-plan without new input.
         let mut replan_at: Option<UnixMillis> = None;
         let (mut role, mut may_publish) =
@@ -126,6 +126,8 @@ impl Planner {
             let view = Arc::clone(&self.view.borrow_and_update());
             self.local_views.set_gateways_keep_connections(*self.keeps_connections.borrow_and_update());
             let local = self.local_views.get(&source, &view, self.mesh.as_mut(), self.peer_health.now());
+            // After the shared policies are read: they also apply if their export is left out.
+            let view = budget.admit(&view, &self.plan_config.cluster);
             let trust = self.apply_trust();
             let failover = self.peer_health.update(&source.objects.policies);
             if self.publish(&view, &local) | send_if_changed(&self.leadership.publishes, publishes) {

@@ -1,11 +1,11 @@
 //! Combines the measurements of the gateways: reachability and round-trip time of other clusters.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use agent_api::gateway as wire;
+use agent_imports::UnreachableGateways;
 use federation_model::ClusterId;
 use federation_model::failover_inputs::MAX_LINKS;
 use federation_model::ids::InvalidId;
@@ -49,7 +49,7 @@ pub struct ProbeReport {
     /// The traffic since the gateway started.
     counters: PeerCounters,
     /// Gateways whose last probe failed, in clusters that still count as reachable.
-    unreachable: BTreeSet<SocketAddr>,
+    unreachable: UnreachableGateways,
 }
 
 /// A report was rejected.
@@ -78,14 +78,16 @@ impl Probes {
             return Err(InvalidProbeReport::TooMany(clusters.len()));
         }
         let (mut totals, mut counters) = (BTreeMap::new(), PeerCounters::new());
+        let mut unreachable = UnreachableGateways::new();
         for probed in &clusters {
             let cluster: ClusterId = probed.cluster.parse()?;
             counters.insert(cluster.clone(), to_counters(probed));
+            if probed.answers {
+                let addresses = probed.unreachable.iter().filter_map(|address| address.parse().ok());
+                unreachable.extend(addresses.map(|address| (cluster.clone(), address)));
+            }
             totals.insert(cluster, [probed.probes, probed.lost]);
         }
-        let unreachable =
-            clusters.iter().filter(|probed| probed.answers).flat_map(|probed| &probed.unreachable);
-        let unreachable = unreachable.filter_map(|address| address.parse().ok()).collect();
         let (message, replica) = (clusters.clone(), replica.map(str::to_owned));
         let clusters = clusters
             .into_iter()
@@ -157,9 +159,9 @@ pub fn best_measurements(reports: &ProbeReports, now: Instant) -> BTreeMap<Clust
 }
 
 /// The east-west gateways of reachable clusters that a current report names as unreachable.
-pub fn unreachable_gateways(reports: &ProbeReports, now: Instant) -> BTreeSet<SocketAddr> {
+pub fn unreachable_gateways(reports: &ProbeReports, now: Instant) -> UnreachableGateways {
     let current = reports.values().filter(|report| report.is_current(now));
-    current.flat_map(|report| &report.unreachable).copied().collect()
+    current.flat_map(|report| &report.unreachable).cloned().collect()
 }
 
 /// The best measurements and the probes of all gateways, for the servers.
@@ -246,6 +248,15 @@ mod tests {
         assert_eq!(expiry(), Some(Instant::now() + REPORT_LIFETIME / 2));
         tokio::time::advance(REPORT_LIFETIME).await;
         assert_eq!(expiry(), None, "an expired report must not wake the planner again");
+    }
+
+    #[test]
+    fn unreachable_address_belongs_to_the_cluster_that_claims_it() {
+        let (probes, address) = (Probes::default(), "192.0.2.1:15443");
+        let liar = wire::ProbedCluster { unreachable: vec![address.to_owned()], ..probed("liar", true, 300) };
+        probes.record("a", vec![liar, probed("west", true, 300)], None).unwrap();
+        let unreachable = unreachable_gateways(&probes.subscribe().borrow(), Instant::now());
+        assert_eq!(unreachable, [("liar".parse().unwrap(), address.parse().unwrap())].into());
     }
 
     #[test]

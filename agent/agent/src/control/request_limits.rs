@@ -15,7 +15,7 @@ use agent_envoy_api::envoy::extensions::common::ratelimit::v3::RateLimitDescript
 use agent_envoy_api::envoy::service::ratelimit::v3::rate_limit_response::Code;
 use agent_envoy_api::envoy::service::ratelimit::v3::rate_limit_service_server::RateLimitService;
 use agent_envoy_api::envoy::service::ratelimit::v3::{RateLimitRequest, RateLimitResponse};
-use agent_policy::{LimitScope, RequestLimit, SecurityPolicies};
+use agent_policy::{LimitScope, RequestLimit, SecurityPolicies, selects_gateways};
 use agent_xds::{MeshReceiver, ProxyAccount};
 use federation_client::RequestCounts;
 use federation_kit::drain::DrainWatcher;
@@ -106,11 +106,11 @@ impl RequestLimits {
             };
             let id = value("header_match");
             // A policy that was just deleted limits nothing.
-            let Some(limit) = find(&mesh.ir.policies.all, id, caller) else { continue };
+            let Some((name, limit)) = find(&mesh.ir.policies.all, id, caller) else { continue };
             namespace = namespace.or_else(|| id.split('/').next());
             let is_shared = limit.scope == LimitScope::ClusterSet;
             let interval = u64::try_from(limit.interval.as_millis()).unwrap_or(u64::MAX);
-            let counter = Counter::new(id, value("client"), interval, now);
+            let counter = Counter::new(&name, value("client"), interval, now);
             let count = RequestCount { counter, requests: limit.requests.get().into() };
             limits.push(Limit { count: Some((&count).into()), is_shared, is_strict: limit.is_strict });
         }
@@ -151,16 +151,22 @@ impl RequestLimits {
     }
 }
 
-/// The limit with the id `namespace/policy/index`, if it can apply to pods in the namespace `caller`.
-fn find<'a>(policies: &'a SecurityPolicies, id: &str, caller: Option<&str>) -> Option<&'a RequestLimit> {
+/// The limit with the id `namespace/policy/index` and the name of its counters, if it can apply to pods in the namespace `caller`.
+fn find<'a>(
+    policies: &'a SecurityPolicies,
+    id: &str,
+    caller: Option<&str>,
+) -> Option<(String, &'a RequestLimit)> {
     let mut parts = id.splitn(3, '/');
     let (namespace, name, index) = (parts.next()?, parts.next()?, parts.next()?);
-    let is_relevant = policies.root.contains(namespace) || caller.is_none_or(|caller| caller == namespace);
-    if !is_relevant {
-        return None;
-    }
     let policy = policies.limits.get(namespace)?.get(name)?;
-    policy.limits.get(index.parse::<usize>().ok()?)
+    let counters = match caller.filter(|caller| *caller != namespace) {
+        Some(_) if !policies.root.contains(namespace) => return None,
+        // Any pod can claim to be a gateway, and must not use up the limits of the gateways in other namespaces.
+        Some(caller) if policy.selection.labels().is_none_or(selects_gateways) => format!("{id}/{caller}"),
+        _ => id.to_owned(),
+    };
+    Some((counters, policy.limits.get(index.parse::<usize>().ok()?)?))
 }
 
 #[tonic::async_trait]

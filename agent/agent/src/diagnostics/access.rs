@@ -10,9 +10,9 @@ use std::net::SocketAddr;
 use agent_data_plane::ServicePortId;
 use agent_ir::{Ir, PortEndpoints};
 use agent_policy::{
-    AuthorizationPolicy, Decision, Domain, PolicyAction, PolicyTarget, SecurityPolicies, Verdict,
+    AuthorizationPolicy, AuthorizationRule, Decision, Domain, PolicyAction, PolicyTarget, Verdict,
 };
-use federation_model::measurements::{MAX_RULES, RouteRule};
+use federation_model::measurements::RouteRule;
 use federation_model::{ServiceId, SpiffeId, TrustDomain};
 use federation_trust::infra::gateway_id;
 use serde_json::{Value, json};
@@ -108,57 +108,45 @@ pub(super) fn matrix(ir: &Ir, names: &[String]) -> Result<Value, String> {
 
 /// The authorization rules for the pods of exported services, for the federation servers. Long lists are cut.
 pub fn reported_access(ir: &Ir) -> BTreeMap<ServiceId, Vec<RouteRule>> {
-    let mut room = MAX_RULES;
-    let mut reported: BTreeMap<ServiceId, Vec<RouteRule>> = BTreeMap::new();
+    let all = &ir.policies.all;
     let exported: BTreeSet<&ServiceId> = ir.clusterset.exports.keys().map(|id| &id.service).collect();
-    let ports = ir.local_ports.iter().filter(|(id, _)| exported.contains(&id.service));
-    for (id, port) in ports {
-        let rules = reported.entry(id.service.clone()).or_default();
-        let targets = port.endpoints();
-        for pod in targets.filter_map(|target| ir.workloads.peer(target.address.ip())) {
-            for rule in rules_of(&ir.policies.all, &id.service, &pod.labels) {
-                if room > 0 && !rules.contains(&rule) {
-                    rules.push(rule);
-                    room -= 1;
+    let mut labels: BTreeMap<&ServiceId, BTreeSet<_>> = BTreeMap::new();
+    for (id, port) in ir.local_ports.iter().filter(|(id, _)| exported.contains(&id.service)) {
+        let pods = port.endpoints().filter_map(|target| ir.workloads.peer(target.address.ip()));
+        labels.entry(&id.service).or_default().extend(pods.map(|pod| &*pod.labels));
+    }
+    let mut rules = Vec::new();
+    for (service, labels) in labels {
+        let mut seen = BTreeSet::new();
+        for workload in labels.into_iter().map(|labels| PolicyTarget::Pod(Some(labels))) {
+            let local = all.select(&all.rules, &service.namespace, workload);
+            let shared = all.select_shared(&service.namespace, workload);
+            for (namespace, name, policy) in local.into_iter().chain(shared).flatten() {
+                if seen.insert((namespace, name)) {
+                    // A policy without rules has one line if it allows nothing.
+                    let is_empty = policy.rules.is_empty() && policy.action == PolicyAction::Allow;
+                    let lines = policy.rules.iter().map(Some).chain(is_empty.then_some(None));
+                    rules.extend(
+                        lines.map(|rule| (&service.namespace, (service, (namespace, name, policy, rule)))),
+                    );
                 }
             }
         }
     }
-    reported.retain(|_, rules| !rules.is_empty());
-    reported
+    let groups = crate::report_limits::rules(rules).into_iter();
+    groups.map(|(service, rules)| (service.clone(), rules.into_iter().map(describe).collect())).collect()
 }
 
-fn rules_of(
-    access: &SecurityPolicies,
-    service: &ServiceId,
-    labels: &BTreeMap<String, String>,
-) -> Vec<RouteRule> {
-    let workload = PolicyTarget::Pod(Some(labels));
-    let policies = [
-        access.select(&access.rules, &service.namespace, workload),
-        access.select_shared(&service.namespace, workload),
-    ];
-    let policies = policies.into_iter().flatten().flatten();
-    let of_policy = |(namespace, name, policy): (&str, &str, &AuthorizationPolicy)| {
-        let source = format!("AuthorizationPolicy {namespace}/{name}");
-        let dry_run = if policy.is_dry_run { " (dry run)" } else { "" };
-        let rule = |clients: &str, conditions: &str, action: String| RouteRule {
-            source: cut(&source),
-            clients: cut(clients),
-            conditions: cut(conditions),
-            action,
-        };
-        if policy.rules.is_empty() && policy.action == PolicyAction::Allow {
-            return vec![rule("no client", "no request", format!("allow{dry_run}"))];
-        }
-        let rules = policy.rules.iter();
-        rules
-            .map(|one| {
-                rule(&one.describe_clients(), &one.describe_requests(), format!("{}{dry_run}", policy.action))
-            })
-            .collect()
-    };
-    policies.flat_map(of_policy).collect()
+fn describe(
+    (namespace, name, policy, rule): (&str, &str, &AuthorizationPolicy, Option<&AuthorizationRule>),
+) -> RouteRule {
+    let dry_run = if policy.is_dry_run { " (dry run)" } else { "" };
+    RouteRule {
+        source: cut(&format!("AuthorizationPolicy {namespace}/{name}")),
+        clients: rule.map_or_else(|| "no client".to_owned(), |rule| cut(&rule.describe_clients())),
+        conditions: rule.map_or_else(|| "no request".to_owned(), |rule| cut(&rule.describe_requests())),
+        action: format!("{}{dry_run}", policy.action),
+    }
 }
 
 fn cut(text: &str) -> String {

@@ -1,14 +1,15 @@
 //! Saves the keys, so that tokens are still accepted if the agent restarts while their issuer cannot be reached.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use agent_objects::source_state::SourceState;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::chain;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-use super::{JwksByUrl, NONE};
+use super::{JwksByUrl, NONE, named_urls};
 use crate::storage::DataDir;
 use crate::storage::data_dir::{MAX_FILE_BYTES, read_json, save_json};
 
@@ -35,31 +36,85 @@ pub fn load(data: &DataDir) -> JwksByUrl {
 }
 
 /// Saves each change until the agent stops.
-pub async fn save_changes(data: Arc<DataDir>, mut keys: watch::Receiver<JwksByUrl>, drain: DrainWatcher) {
+pub async fn save_changes(
+    data: Arc<DataDir>,
+    source: watch::Receiver<Arc<SourceState>>,
+    mut keys: watch::Receiver<JwksByUrl>,
+    drain: DrainWatcher,
+) {
     loop {
         tokio::select! {
             Ok(()) = keys.changed() => {}
             () = drain.wait() => return,
         }
-        let mut keys = keys.borrow_and_update().as_ref().clone();
-        let mut size = 0;
-        // A larger file could not be read.
-        keys.retain(|url, keys| {
-            size += 2 * (url.len() + keys.len()) as u64;
-            **keys != *NONE && size < MAX_FILE_BYTES
-        });
+        let state = Arc::clone(&source.borrow());
+        let keys = fitting(&keys.borrow_and_update(), &named_urls(&state));
         save_json(data.file(FILE), Saved { version: VERSION, keys }, "JWKS").await;
     }
 }
 
+/// The keys that fit into a file that can be read again. The namespaces with the most bytes lose theirs.
+fn fitting(keys: &JwksByUrl, named: &BTreeSet<(&str, String)>) -> BTreeMap<String, Arc<str>> {
+    // Escaping in JSON can double the text.
+    let size = |url: &str, keys: &str| 2 * (url.len() + keys.len()) as u64;
+    let mut totals: BTreeMap<&str, u64> = BTreeMap::new();
+    let mut by_total = BTreeSet::new();
+    for (namespace, url) in named {
+        if let Some(keys) = keys.get(url).filter(|keys| ***keys != *NONE) {
+            let total = totals.entry(namespace).or_default();
+            *total += size(url, keys);
+            by_total.insert((*total, url, keys));
+        }
+    }
+    let (mut fitting, mut used) = (BTreeMap::new(), 0);
+    for (_, url, keys) in by_total {
+        if !fitting.contains_key(url) && used + size(url, keys) < MAX_FILE_BYTES {
+            used += size(url, keys);
+            fitting.insert(url.clone(), Arc::clone(keys));
+        }
+    }
+    fitting
+}
+
 #[cfg(test)]
 mod tests {
+    use agent_objects::{Document, Kind, LocalObjects};
+    use agent_policy::RequestAuthentication;
     use federation_kit::drain::channel;
     use federation_kit::testing::eventually;
+    use serde_json::json;
 
     use super::*;
 
     const LONG: std::time::Duration = std::time::Duration::from_secs(30);
+
+    /// One RequestAuthentication with a URL for each host.
+    fn source(hosts: &[&str]) -> Arc<SourceState> {
+        let rules = Vec::from_iter(
+            hosts.iter().map(|host| json!({"issuer": host, "jwksUri": format!("http://{host}")})),
+        );
+        let policy = json!({
+            "apiVersion": "security.istio.io/v1", "kind": "RequestAuthentication",
+            "metadata": {"namespace": "shop", "name": "tokens"}, "spec": {"jwtRules": rules},
+        });
+        let document = Document::from_value(&policy).unwrap();
+        let mut objects = LocalObjects::default();
+        let policy = RequestAuthentication::decode(&document).unwrap();
+        objects.request_authentications.insert(document.key().clone(), policy.into());
+        SourceState { objects, ..SourceState::default() }.into()
+    }
+
+    #[test]
+    fn keys_of_one_namespace_do_not_displace_those_of_another() {
+        for (count, bytes) in [(2, 260_000), (1_000, 600)] {
+            let of_team = (0..count).map(|number| ("a", format!("http://a/{number}"), bytes));
+            let all: Vec<_> = of_team.chain([("shop", "https://shop".to_owned(), 5_000)]).collect();
+            let keys = all.iter().map(|(_, url, bytes)| (url.clone(), " ".repeat(*bytes).into())).collect();
+            let named = all.into_iter().map(|(namespace, url, _)| (namespace, url)).collect();
+            let saved = fitting(&Arc::new(keys), &named);
+            assert!(saved.contains_key("https://shop") && saved.len() <= count);
+        }
+    }
 
     #[tokio::test]
     async fn keys_survive_a_restart() {
@@ -69,16 +124,17 @@ mod tests {
         assert!(load(&data).is_empty());
         let (keys, changes) = watch::channel(JwksByUrl::default());
         let (trigger, drain) = channel();
-        let task = tokio::spawn(save_changes(Arc::clone(&data), changes, drain));
+        let source = watch::channel(source(&["a", "unreachable", "large"])).1;
+        let task = tokio::spawn(save_changes(Arc::clone(&data), source, changes, drain));
         let key = |text: &str| Arc::<str>::from(text);
         let known = [
             ("a", key(r#"{"keys":[{}]}"#)),
             ("unreachable", key(NONE)),
             ("large", key(&" ".repeat(1 << 20))),
         ];
-        keys.send_replace(Arc::new(known.map(|(url, keys)| (url.to_owned(), keys)).into()));
+        keys.send_replace(Arc::new(known.map(|(url, keys)| (format!("http://{url}"), keys)).into()));
         let loaded = eventually(LONG, async || Some(load(&data)).filter(|keys| !keys.is_empty())).await;
-        assert_eq!(loaded.unwrap().keys().collect::<Vec<_>>(), ["a"]);
+        assert_eq!(loaded.unwrap().keys().collect::<Vec<_>>(), ["http://a"]);
         trigger.drain(LONG).await;
         task.await.unwrap();
         std::fs::write(data.file(FILE), "{").unwrap();

@@ -5,8 +5,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use federation_model::Revision;
-use federation_model::measurements::{AgentReplica, MAX_AGENTS, MAX_PROXIES, Measurements};
+use federation_model::measurements::{AgentReplica, MAX_AGENTS, Measurements};
 use tokio::time::Instant;
+
+use crate::report_limits;
 
 /// The time within which the proxies of a failed replica connect to another one. Their pings fail after 15 s.
 pub const FAILOVER_TIME: Duration = Duration::from_secs(20);
@@ -63,17 +65,17 @@ impl Followers {
             envoys: of.envoys,
         };
         merged.agents.insert(leader.to_owned(), replica(merged, true));
-        let mut proxies: Vec<_> = std::mem::take(&mut merged.proxies).into_iter().collect();
         for Follower { name, measurements, .. } in self.lock().streams.values().rev() {
             // A replica that has connected again can still have its last stream.
             if merged.agents.len() < MAX_AGENTS && !merged.agents.contains_key(name) {
                 merged.agents.insert(name.clone(), replica(measurements, false));
                 merged.envoys = merged.envoys.saturating_add(measurements.envoys);
-                proxies.extend(measurements.proxies.clone());
+                for (pod, proxy) in &measurements.proxies {
+                    merged.proxies.entry(pod.clone()).or_insert_with(|| proxy.clone());
+                }
             }
         }
-        proxies.sort_by_key(|(_, proxy)| proxy.problem.is_none());
-        merged.proxies = proxies.into_iter().take(MAX_PROXIES).collect();
+        merged.proxies = report_limits::proxies(&merged.proxies);
     }
 
     fn lock(&self) -> MutexGuard<'_, Table> {

@@ -31,6 +31,8 @@ struct Http {
     matches: Matches<HttpMatch>,
     rule: HttpRule,
     delegate: Option<ObjectKey>,
+    #[serde(skip)]
+    is_removed: bool,
 }
 
 impl Rules {
@@ -50,7 +52,7 @@ impl Rules {
                 field: field.clone().index(index).join(finding.field),
                 ..finding
             })?;
-            Ok(Http { matches, rule, delegate })
+            Ok(Http { matches, rule, delegate, is_removed: false })
         };
         let http: Vec<Http> = http.into_iter().enumerate().map(convert).collect::<Result<_, Finding>>()?;
         if http.iter().map(|one| one.matches.len()).sum::<usize>() > MAX_MATCHES {
@@ -75,10 +77,18 @@ impl Rules {
         })
     }
 
+    pub(super) fn remove_delegate(&mut self, delegate: &ObjectKey) {
+        // The other rules keep their positions.
+        for rule in self.http.iter_mut().filter(|rule| rule.delegate.as_ref() == Some(delegate)) {
+            rule.is_removed = true;
+        }
+    }
+
     /// What a resource says at a place. `routes` has its other properties.
     pub(super) fn at(&self, place: &GatewayRef, mut routes: HttpRoutes) -> VirtualService {
         let (mut positions, mut delegations) = (Vec::new(), Vec::new());
-        for (position, Http { matches, rule, delegate }) in self.http.iter().enumerate() {
+        let rules = self.http.iter().enumerate().filter(|(_, rule)| !rule.is_removed);
+        for (position, Http { matches, rule, delegate, .. }) in rules {
             let Some(matches) = matches.at(place) else { continue };
             let rule = HttpRule { matches, ..rule.clone() };
             if let Some(to) = delegate.clone() {

@@ -142,6 +142,14 @@ impl VirtualService {
         })
     }
 
+    /// Removes the rules that delegate to a resource, for sidecars and for gateways.
+    pub fn remove_delegate(&mut self, delegate: &ObjectKey) {
+        self.delegations.retain(|delegation| delegation.to != *delegate);
+        if let Some(for_gateways) = &mut self.for_gateways {
+            for_gateways.rules.remove_delegate(delegate);
+        }
+    }
+
     /// Whether others can delegate to it.
     pub fn is_delegate(&self) -> bool {
         self.routes.parents.is_empty() && self.for_gateways.as_ref().is_none_or(|own| own.hosts.is_empty())

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use federation_model::Namespace;
 use serde::{Deserialize, Serialize};
 
+use super::policy_set::{Named, find};
 use super::{
-    AuthorizationPolicy, AuthorizationRule, Authorizer, PolicyAction, PolicyTarget, RateLimitPolicy,
-    RequestAuthentication, SecurityPolicies,
+    AuthorizationPolicy, AuthorizationRule, Authorizer, PolicyAction, PolicySet, PolicyTarget,
+    RateLimitPolicy, RequestAuthentication, SecurityPolicies, SelectedPolicies,
 };
 
 /// What a proxy enforces for one class of workloads.
@@ -93,22 +94,30 @@ impl EffectivePolicies {
     }
 }
 
-/// A policy with its namespace and name.
-type Named<'a, T> = (&'a str, &'a str, &'a T);
-
 impl SecurityPolicies {
     /// The policies of a workload. They deny everything if its labels are unknown and a selector needs them.
     pub fn effective(&self, namespace: &Namespace, workload: PolicyTarget<'_>) -> EffectivePolicies {
-        self.lower(namespace, workload).unwrap_or_else(|| {
-            EffectivePolicies::deny_all("unknown workload", "the labels of the workload are not known")
-        })
+        self.lower(&self.policy_set(namespace, workload))
     }
 
-    fn lower(&self, namespace: &Namespace, workload: PolicyTarget<'_>) -> Option<EffectivePolicies> {
-        let local = self.select(&self.rules, namespace, workload)?;
-        let shared = self.select_shared(namespace, workload)?;
-        let authentications = owned(self.select(&self.tokens, namespace, workload)?);
-        let rate_limits = owned(self.select(&self.limits, namespace, workload)?);
+    /// The rules of a set that [`Self::policy_set`] has selected from these policies.
+    pub fn lower(&self, set: &PolicySet) -> EffectivePolicies {
+        match set {
+            PolicySet::Selected(selected) => self.lower_selected(selected),
+            PolicySet::UnknownLabels => {
+                EffectivePolicies::deny_all("unknown workload", "the labels of the workload are not known")
+            }
+            PolicySet::OverQuota => EffectivePolicies::deny_all(
+                "policies over quota",
+                "the policies of the workload exceed the quota of its namespace",
+            ),
+        }
+    }
+
+    fn lower_selected(&self, selected: &SelectedPolicies) -> EffectivePolicies {
+        let (local, shared) = (find(&self.rules, &selected.rules), find(&self.shared, &selected.shared));
+        let authentications = owned(find(&self.tokens, &selected.tokens));
+        let rate_limits = owned(find(&self.limits, &selected.limits));
         let enforced =
             || local.iter().chain(&shared).map(|(.., policy)| *policy).filter(|policy| policy.can_deny());
         // Envoy has one external authorizer.
@@ -116,8 +125,8 @@ impl SecurityPolicies {
             let PolicyAction::Custom(name) = &policy.action else { return None };
             Some((name.clone(), self.authorizers.get(name)?.clone()))
         });
-        Some(EffectivePolicies {
-            is_ingress: matches!(workload, PolicyTarget::Gateway(_)),
+        EffectivePolicies {
+            is_ingress: selected.is_ingress,
             http: Authorization::new([&local, &shared], true, authorizer.as_ref().map(|(name, _)| name)),
             tcp: Authorization::new([&local, &shared], false, None),
             denies_tunnels: enforced().any(AuthorizationPolicy::is_about_requests)
@@ -128,7 +137,7 @@ impl SecurityPolicies {
             authentications,
             jwks: Arc::clone(&self.jwks),
             rate_limits,
-        })
+        }
     }
 }
 

@@ -13,9 +13,11 @@ use super::IngressPlanner;
 use super::attachment::{Attached, GatewayRoute, Rules};
 use super::build::referrer;
 use super::listeners::PlannedListener;
+use crate::routing::cost;
+use crate::routing::quota::NAMESPACE_QUOTA;
 
-/// Resources with rules, by the host that they are for.
-type RoutesByHost = BTreeMap<Hostname, Vec<ServiceRoutes>>;
+/// Resources with rules, by the host that they are for. Each has its namespace, and the cost of a copy for a more specific host.
+type RoutesByHost<'a> = BTreeMap<Hostname, Vec<(&'a str, usize, ServiceRoutes)>>;
 
 impl<'a> IngressPlanner<'a> {
     /// The hosts of a listener. Those for which another one of the `listeners` on the port is more specific are left out, so that a
@@ -25,19 +27,31 @@ impl<'a> IngressPlanner<'a> {
         listener: &PlannedListener<'a>,
         listeners: &[&PlannedListener<'a>],
     ) -> HttpHosts {
-        let mut resources = RoutesByHost::new();
+        let (mut resources, mut oldest_first) = (RoutesByHost::new(), vec![&listener.hostname]);
         for Attached { route, hostnames } in &listener.routes {
             let Rules::Http(kind, rules) = &route.rules else { continue };
             let resource = self.permitted_routes(route, *kind, rules);
             for host in
                 hostnames.iter().filter(|host| is_own(listener, listeners, host)).collect::<BTreeSet<_>>()
             {
-                resources.entry(host.clone()).or_default().push(resource.clone());
+                // The owner of the listener decides which namespaces add hosts.
+                let is_free =
+                    !host.as_str().starts_with('*') || route.key.1.namespace == listener.owner.1.namespace;
+                let cost = if is_free { 0 } else { cost::routes::rules(rules) };
+                resources.entry(host.clone()).or_default().push((
+                    &route.key.1.namespace,
+                    cost,
+                    resource.clone(),
+                ));
+                oldest_first.push(host);
             }
         }
-        let hosts = resources.keys().chain([&listener.hostname]).cloned().collect::<BTreeSet<_>>();
-        let port = listener.listener.port;
-        hosts.into_iter().map(|host| (host.clone(), Arc::new(rules_of(&host, &resources, port)))).collect()
+        let (mut hosts, mut spent) = (HttpHosts::new(), BTreeMap::new());
+        for host in oldest_first {
+            let rules = || rules_of(host, &resources, listener.listener.port, &mut spent).into();
+            hosts.entry(host.clone()).or_insert_with(rules);
+        }
+        hosts
     }
 
     /// The rules without destinations that the route must not use.
@@ -82,12 +96,31 @@ fn only_grpc(rule: &mut HttpRule) {
 }
 
 /// The HTTP routes for `host`: first those of resources that name it, then those with wildcards, the longest first.
-fn rules_of(host: &Hostname, resources: &RoutesByHost, port: NonZeroU16) -> PortRoutes {
+///
+/// The quota of a namespace covers the copies of its wildcard routes for its own hosts. For the hosts of other namespaces, it can spend
+/// the same amount at each listener. Further hosts follow only their own routes, so that they cannot displace the wildcard route.
+fn rules_of<'a>(
+    host: &Hostname,
+    resources: &RoutesByHost<'a>,
+    port: NonZeroU16,
+    spent: &mut BTreeMap<&'a str, usize>,
+) -> PortRoutes {
+    let owners: BTreeSet<&str> =
+        resources.get(host).into_iter().flatten().map(|(namespace, ..)| *namespace).collect();
+    let mut fits = |namespace: &'a str, cost: usize| {
+        let spent = spent.entry(namespace).or_default();
+        if owners.contains(namespace) {
+            return true;
+        }
+        *spent = spent.saturating_add(cost);
+        *spent <= NAMESPACE_QUOTA
+    };
     let mut rules = Vec::new();
     for resources in host.covering().filter_map(|host| resources.get(&host)) {
         for kind in [RouteKind::Grpc, RouteKind::Http] {
-            let of_kind: Vec<_> =
-                resources.iter().filter(|resource| resource.kind == kind).cloned().collect();
+            let of_kind =
+                resources.iter().filter(|(namespace, cost, it)| it.kind == kind && fits(namespace, *cost));
+            let of_kind: Vec<_> = of_kind.map(|(.., resource)| resource.clone()).collect();
             rules.extend(PortRoutes::merge(&of_kind, port).0);
         }
     }

@@ -236,6 +236,40 @@ fn request_follows_only_rules_of_the_most_specific_listener() {
 }
 
 #[test]
+fn oldest_hosts_of_other_namespaces_get_the_wildcard_routes_that_fit() {
+    let header = json!({"type": "RequestHeaderModifier", "requestHeaderModifier": {"set": [{"name": "a", "value": "a".repeat(4_000)}]}});
+    let rule = json!({"matches": vec![json!({"path": {"value": "/"}}); 64], "filters": [header], "backendRefs": [{"name": "all", "port": 80}]});
+    let mut documents = vec![
+        gateway(&json!([listener(
+            "http",
+            80,
+            "HTTP",
+            &json!({"allowedRoutes": {"namespaces": {"from": "All"}}})
+        )])),
+        route("HTTPRoute", "all", &json!({"rules": [rule]})),
+    ];
+    documents[1]["metadata"]["namespace"] = "team".into();
+    let only_host =
+        |host: String| json!({"hostnames": [host], "rules": [{"matches": [{"path": {"value": "/own"}}]}]});
+    for number in 0..500 {
+        let mut foreign =
+            route("HTTPRoute", &format!("r{number:03}"), &only_host(format!("h{number}.example.com")));
+        foreign["metadata"]["namespace"] = "other".into();
+        documents.push(foreign);
+    }
+    documents.push(route("HTTPRoute", "own", &only_host("own.example.com".to_owned())));
+    documents.last_mut().unwrap()["metadata"]["namespace"] = "team".into();
+    let planned = planned(&documents);
+    let gateway = planned.gateways.values().next().unwrap();
+    let TcpPort::Http(hosts) = &gateway.ingress.tcp[&80.try_into().unwrap()] else { panic!("no HTTP port") };
+    let reaches_wildcard = |host| destination(hosts, host).is_some();
+    assert_eq!(
+        ["a.com", "own.example.com", "h0.example.com", "h499.example.com"].map(reaches_wildcard),
+        [true, true, true, false]
+    );
+}
+
+#[test]
 fn references_to_other_namespaces_need_a_grant() {
     let to_other =
         json!({ "rules": [{ "backendRefs": [{ "name": "db", "namespace": "other", "port": 80 }] }] });

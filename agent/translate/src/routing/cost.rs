@@ -1,13 +1,14 @@
 //! Estimates what a resource costs the agent where its lists multiply each other. One unit is about 100 bytes of memory.
 
-mod routes;
+pub(crate) mod routes;
 
 use std::collections::BTreeMap;
 
 use agent_ir::Imports;
 use agent_objects::{LocalObjects, ObjectKey};
 use agent_policy::{
-    DestinationRule, DestinationRules, Domain, Resolution, RuleHost, ServiceEntry, ServiceRef, TlsMode,
+    DestinationRule, DestinationRules, Domain, EgressHost, EgressNamespace, Resolution, RuleHost,
+    ServiceEntry, ServiceRef, Sidecar, TlsMode,
 };
 use federation_model::ServiceId;
 
@@ -22,6 +23,13 @@ const BACKEND: usize = 30;
 const MTLS_ENDPOINT: usize = 8;
 /// This many shared endpoints cost one unit for each cluster, because only a response has a copy of them.
 const SHARED_ENDPOINTS: usize = 4;
+
+/// The listeners of a Sidecar with a wildcard for all namespaces. The real size depends on other namespaces, so the cost is fixed.
+const WIDE_LISTENERS: usize = 4_000;
+/// The listeners of another Sidecar with hosts.
+const NARROW_LISTENERS: usize = 200;
+/// A host of a Sidecar, which the agent compares with each service.
+const EGRESS_HOST: usize = 20;
 
 /// The number of ports and of endpoints per port of each local and imported service.
 pub(super) type ServiceSizes = BTreeMap<(Domain, ServiceId), (usize, usize)>;
@@ -41,16 +49,16 @@ pub(super) fn service_sizes(mesh: &MeshObjects, imports: &Imports) -> ServiceSiz
     sizes
 }
 
-fn product<const N: usize>(factors: [usize; N]) -> usize {
+pub(crate) fn product<const N: usize>(factors: [usize; N]) -> usize {
     factors.into_iter().fold(1, usize::saturating_mul)
 }
 
-fn sum(costs: impl IntoIterator<Item = usize>) -> usize {
+pub(crate) fn sum(costs: impl IntoIterator<Item = usize>) -> usize {
     costs.into_iter().fold(0, usize::saturating_add)
 }
 
 /// One copy of a value, by the length of its JSON.
-fn size(json: serde_json::Result<Vec<u8>>) -> usize {
+pub(crate) fn size(json: serde_json::Result<Vec<u8>>) -> usize {
     json.map_or(0, |json| json.len().div_ceil(100))
 }
 
@@ -61,6 +69,15 @@ fn requires_mtls(rule: &DestinationRule) -> bool {
 /// Whether a DestinationRule adds backends to a ServiceEntry, or gives each host its own endpoints.
 pub(super) fn multiplies(rule: &DestinationRule) -> bool {
     !rule.subsets.is_empty() || requires_mtls(rule)
+}
+
+/// The listeners for the hosts of a Sidecar. Sidecars with the same hosts share them.
+pub(super) fn sidecar(sidecar: &Sidecar) -> usize {
+    let Some(hosts) = &sidecar.hosts else { return 0 };
+    let is_wide =
+        |host: &EgressHost| host.namespace == EgressNamespace::Any && host.host.as_str().starts_with('*');
+    let listeners = if hosts.iter().any(is_wide) { WIDE_LISTENERS } else { NARROW_LISTENERS };
+    listeners + EGRESS_HOST * (hosts.len() + sidecar.excluded.len())
 }
 
 /// An admitted ServiceEntry, or one that asks for admission.
@@ -102,7 +119,10 @@ impl EntrySize<'_> {
 }
 
 /// The services that multiply the DestinationRules and routes for them.
+#[derive(Clone)]
 pub(super) struct Targets<'a> {
+    /// Whether the Services and ServiceEntries of other namespaces count.
+    pub(super) counts_foreign: bool,
     objects: &'a LocalObjects,
     settings: &'a MeshSettings,
     services: &'a ServiceSizes,
@@ -130,19 +150,37 @@ impl<'a> Targets<'a> {
                 external.entry(name).or_default().push((size, hosts));
             }
         }
-        Self { objects, settings, services, external, gateway_hosts: GatewayHosts::new(objects) }
+        Self {
+            counts_foreign: false,
+            objects,
+            settings,
+            services,
+            external,
+            gateway_hosts: GatewayHosts::new(objects),
+        }
     }
 
-    fn services(&self, service: &ServiceRef) -> impl Iterator<Item = (usize, usize)> {
-        domains(service).filter_map(|domain| self.services.get(&(domain, service.id.clone())).copied())
+    /// Whether an object of `owner` counts for a resource in `namespace`.
+    fn counts(&self, owner: &str, namespace: &str) -> bool {
+        self.counts_foreign || owner == namespace
     }
 
-    /// The ServiceEntries for a name that a namespace gets. Others must not use up its quota.
+    fn services(&self, service: &ServiceRef, namespace: &str) -> Vec<(usize, usize)> {
+        if !self.counts(service.id.namespace.as_str(), namespace) {
+            return Vec::new();
+        }
+        domains(service)
+            .filter_map(|domain| self.services.get(&(domain, service.id.clone())).copied())
+            .collect()
+    }
+
+    /// The ServiceEntries for a name that a namespace gets.
     fn entries(&self, name: &str, namespace: &str) -> impl Iterator<Item = (EntrySize<'a>, usize)> {
         self.external.get(name).into_iter().flatten().copied().filter(
             move |(EntrySize { key, entry, .. }, _)| {
                 *key.namespace == *namespace
-                    || (!self.settings.is_local_entry(&key.namespace)
+                    || (self.counts_foreign
+                        && !self.settings.is_local_entry(&key.namespace)
                         && entry.clients.includes(Some(namespace)))
             },
         )
@@ -154,14 +192,16 @@ impl<'a> Targets<'a> {
         let copies = product([1 + rule.subsets.len(), exports.max(1)]);
         let policy = rule.policies().map(|policy| size(serde_json::to_vec(policy))).max().unwrap_or_default();
         let (name, services): (_, Vec<_>) = match &rule.host {
-            RuleHost::Service(service) => {
-                (service.external_id().map(|id| Domain::External.host(&id)), self.services(service).collect())
-            }
+            RuleHost::Service(service) => (
+                service.external_id().map(|id| Domain::External.host(&id)),
+                self.services(service, &key.namespace),
+            ),
             RuleHost::Wildcard(host) if copies == 1 => (Some(host.to_string()), Vec::new()),
             RuleHost::Wildcard(host) => {
                 let suffix = host.as_str().trim_start_matches('*');
-                let below =
-                    self.services.iter().filter(|((domain, id), _)| domain.host(id).ends_with(suffix));
+                let below = self.services.iter().filter(|((domain, id), _)| {
+                    self.counts(id.namespace.as_str(), &key.namespace) && domain.host(id).ends_with(suffix)
+                });
                 (Some(host.to_string()), below.map(|(_, size)| *size).collect())
             }
         };

@@ -1,29 +1,29 @@
 //! Limits the [cost](super::cost) of the resources of each namespace. Older resources come first, so a new one displaces none.
 
+mod charges;
 #[cfg(test)]
 mod tests;
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use agent_ir::Imports;
 use agent_ir::memo::Memo;
 use agent_objects::source_state::{Reason, Severity};
-use agent_objects::{
-    FieldPath, GrpcRoute, HttpRoute, Kind, LocalObjects, ObjectKey, Resource, VirtualService,
-};
-use agent_policy::{DestinationRule, RootNamespaces};
+use agent_objects::{FieldPath, Kind, LocalObjects, ObjectKey, Resource};
+use agent_policy::{RootNamespaces, Sidecar};
 
+use self::charges::{Remedy, over_quota};
 use super::admission::{Admitted, admit_entries};
-use super::cost::{ServiceSizes, Targets, service_sizes};
+use super::cost::{self, ServiceSizes, Targets, service_sizes};
 use super::routing_resources;
 use crate::MeshSettings;
 use crate::analysis::AnalysisFinding;
 use crate::cluster::MeshObjects;
 
-/// The limit of a namespace for its ServiceEntries, for its DestinationRules, and for its routes. Root namespaces have none.
-const NAMESPACE_QUOTA: usize = 1_000_000;
+/// The limit of a namespace for each group of kinds. Root namespaces have none.
+pub(crate) const NAMESPACE_QUOTA: usize = 1_000_000;
 
 /// What the namespaces have left of one quota.
 #[derive(Default)]
@@ -61,7 +61,7 @@ type CostInput = (LocalObjects, ServiceSizes, BTreeMap<ObjectKey, usize>);
 
 /// Decides which resources the translation uses.
 #[derive(Debug, Default)]
-pub(crate) struct Admission(Memo<CostInput, Vec<AnalysisFinding>>);
+pub(crate) struct Admission(Memo<CostInput, Vec<(AnalysisFinding, Remedy)>>);
 
 impl Admission {
     /// The objects without what their namespaces may not do, and what was removed.
@@ -81,57 +81,38 @@ impl Admission {
             gateways: objects.gateways.clone(),
             listener_sets: objects.listener_sets.clone(),
             istio_gateways: objects.istio_gateways.clone(),
+            udp_routes: objects.udp_routes.clone(),
             ..routing_resources(&objects)
         };
         let input = (resources, service_sizes(mesh, imports), endpoints);
         let rejected = self.0.get(input, |(objects, services, endpoints)| {
-            over_quota(objects, &Targets::new(objects, services, endpoints, settings), &settings.root)
+            let sidecars =
+                sidecars_over_quota(objects, &settings.root).into_iter().map(|it| (it, Remedy::Remove));
+            let targets = Targets::new(objects, services, endpoints, settings);
+            sidecars.chain(over_quota(objects, &targets, &settings.root)).collect()
         });
-        for AnalysisFinding { kind, key, .. } in rejected.iter() {
-            let objects = objects.to_mut();
-            if **kind == DestinationRule::RESOURCE {
-                objects.destination_rules.remove(key);
-            } else if **kind == VirtualService::RESOURCE {
-                objects.virtual_services.remove(key);
-            } else if **kind == HttpRoute::RESOURCE {
-                objects.http_routes.remove(key);
-            } else {
-                objects.grpc_routes.remove(key);
-            }
+        for (finding, remedy) in rejected.iter() {
+            remedy.apply(objects.to_mut(), finding.kind, &finding.key);
+            findings.push(finding.clone());
         }
-        findings.extend_from_slice(&rejected);
         (objects, findings)
     }
 }
 
-/// The DestinationRules and routes that do not fit.
-fn over_quota(objects: &LocalObjects, targets: &Targets<'_>, root: &RootNamespaces) -> Vec<AnalysisFinding> {
-    let rules = objects.destination_rules.iter().map(|(key, rule)| {
-        (&rule.created, key, &DestinationRule::RESOURCE, targets.destination_rule(key, rule))
-    });
-    let istio = objects.virtual_services.iter().map(|(key, service)| {
-        (&service.routes.created, key, &VirtualService::RESOURCE, targets.virtual_service(key, service))
-    });
-    let http = objects.http_routes.iter().map(|(key, it)| {
-        let cost = targets.route(key, &it.routes, [&it.gateways, &it.service_entries], &it.hostnames);
-        (&it.routes.created, key, &HttpRoute::RESOURCE, cost)
-    });
-    let grpc = objects.grpc_routes.iter().map(|(key, it)| {
-        let cost = targets.route(key, &it.routes, [&it.gateways, &it.service_entries], &it.hostnames);
-        (&it.routes.created, key, &GrpcRoute::RESOURCE, cost)
-    });
-    let groups: [(Vec<_>, _); 2] = [
-        (rules.collect(), "hosts × ports × subsets × exportTo"),
-        (istio.chain(http).chain(grpc).collect(), "hosts × ports × matches"),
-    ];
-    let mut findings = Vec::new();
-    for (mut resources, factors) in groups {
-        resources.retain(|(_, key, ..)| !root.contains(&key.namespace));
-        resources.sort_by_key(|(created, key, ..)| (*created, *key));
-        let mut quota = Quota::default();
-        findings.extend(
-            resources.into_iter().filter_map(|(_, key, kind, cost)| quota.charge((kind, key), cost, factors)),
-        );
+/// Only the first Sidecar of a namespace with a list of hosts pays for the list.
+fn sidecars_over_quota(objects: &LocalObjects, root: &RootNamespaces) -> Vec<AnalysisFinding> {
+    let mut sidecars: Vec<_> =
+        objects.sidecars.iter().filter(|(key, _)| !root.contains(&key.namespace)).collect();
+    sidecars.sort_by_key(|(key, sidecar)| (&sidecar.created, *key));
+    let (mut quota, mut paid, mut findings) = (Quota::default(), BTreeSet::new(), Vec::new());
+    for (key, sidecar) in sidecars {
+        let list = (&key.namespace, &sidecar.hosts, &sidecar.excluded);
+        if !paid.contains(&list) {
+            match quota.charge((&Sidecar::RESOURCE, key), cost::sidecar(sidecar), "hosts") {
+                Some(finding) => findings.push(finding),
+                None => drop(paid.insert(list)),
+            }
+        }
     }
     findings
 }

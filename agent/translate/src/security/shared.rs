@@ -131,6 +131,10 @@ fn decode(id: &ServiceId, name: &str, spec: &str, origin: &TrustDomain) -> Optio
     let object = json!({ "metadata": { "namespace": id.namespace, "name": name }, "spec": spec });
     let document = Document::from_value(&object).ok()?;
     let mut policy: AuthorizationPolicy = agent_objects::decode(&document).ok()?;
+    // No agent shares such a policy. It would send requests to an authorizer of this cluster.
+    if matches!(policy.action, PolicyAction::Custom(_)) {
+        return None;
+    }
     let allows = policy.action == PolicyAction::Allow;
     for rule in &mut policy.rules {
         let AuthorizationRule { from, to, when } = rule;

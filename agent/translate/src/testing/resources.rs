@@ -13,7 +13,7 @@ pub(crate) fn istio(kind: &str, key: &str, spec: Value) -> Value {
     resource
 }
 
-/// Decodes Gateways, routes, DestinationRules and ServiceEntries.
+/// Decodes the kinds that have a quota, and Gateways.
 pub(crate) fn objects(resources: &[Value]) -> LocalObjects {
     let (istio, others): (Vec<_>, Vec<_>) =
         resources.iter().partition(|it| it["apiVersion"] == "networking.istio.io/v1");
@@ -24,6 +24,10 @@ pub(crate) fn objects(resources: &[Value]) -> LocalObjects {
         istio_gateways: table(&istio),
         gateways: table(&others),
         http_routes: table(&others),
+        tls_routes: table(&others),
+        sidecars: table(&istio),
+        authorization_policies: table(&others),
+        request_authentications: table(&others),
         ..LocalObjects::default()
     }
 }

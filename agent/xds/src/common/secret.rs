@@ -67,7 +67,14 @@ fn validation_context(name: String, trust_domains: Vec<DomainBundle>) -> tls::Se
 /// would reject the whole secret for one invalid CA certificate. The agent reports those when it receives the bundle.
 fn domain_bundle(domain: &TrustDomain, bundle: &Bundle) -> Option<DomainBundle> {
     let with = |authorities| Bundle { authorities, ..bundle.clone() };
-    let is_valid = |ca: &&CaCertificate| BundleSet::from_bundles([&with(vec![(*ca).clone()])]).1.is_empty();
+    let is_valid = |ca: &&CaCertificate| {
+        let is_trusted = BundleSet::from_bundles([&with(vec![(*ca).clone()])]).1.is_empty();
+        if is_trusted && !super::strict_der::is_certificate(&ca.0) {
+            tracing::warn!(%domain, "Envoys do not trust a CA whose certificate is not valid DER; issue it again");
+            return false;
+        }
+        is_trusted
+    };
     let valid: Vec<CaCertificate> = bundle.authorities.iter().filter(is_valid).cloned().collect();
     (!valid.is_empty()).then(|| DomainBundle {
         name: domain.to_string(),

@@ -24,12 +24,15 @@ pub(crate) struct InboundBuilder(Cache<(), ListenerInput, ResourceSet>);
 
 impl InboundBuilder {
     /// Adds the listener of a pod, and the limits of its Sidecar resource. An unknown pod accepts only mTLS.
+    ///
+    /// `has_late_chains` stays true: removing the chains would close their connections, only because the pod has left a Service.
     pub(crate) fn add(
         &mut self,
         view: ClientView<'_>,
         pod: Option<&Arc<Workload>>,
         node: &NodeMeta,
         ipv6: bool,
+        has_late_chains: &mut bool,
         snapshot: &mut Snapshot,
     ) {
         let (mtls_required, mut protocols) = match pod {
@@ -50,11 +53,12 @@ impl InboundBuilder {
             }
         }
         let late = pod.map(|pod| late_detection::ports(pod, &protocols)).unwrap_or_default();
-        if !late.is_empty() {
+        *has_late_chains |= !late.is_empty();
+        if *has_late_chains {
             snapshot.add(ResourceType::Listener, LATE_LISTENER.clone());
             snapshot.add(ResourceType::Cluster, LATE_CLUSTER.clone());
         }
-        let key = (mtls_required, protocols, late, forwards, ipv6);
+        let key = (mtls_required, protocols, has_late_chains.then_some(late), forwards, ipv6);
         let listener =
             self.0.get((), key, |input| [(LISTENER.to_owned(), Resource::new(&listener(input)))].into());
         snapshot.add(ResourceType::Listener, ResourceSet::clone(&listener));

@@ -60,9 +60,13 @@ impl Envoy {
     pub(super) fn observe<S: Session>(&mut self, request: &S::Request) -> bool {
         let has_new_pods = self.state.request_clusters(S::requested_clusters(request));
         // Other filter chains would close the connections of the Envoy.
-        let held = S::held_listeners(request);
+        let (names, held): (Vec<_>, Vec<_>) = S::held_listeners(request).into_iter().unzip();
+        let gets_late_chains =
+            !self.state.has_late_chains && names.contains(&crate::inbound::late_detection::NAME);
+        self.state.has_late_chains |= gets_late_chains;
         self.connections.generations.restore(&held)
             | self.state.telemetry.history.restore(&held)
+            | gets_late_chains
             | has_new_pods
     }
 

@@ -10,6 +10,7 @@ mod parts;
 mod probe;
 mod startup;
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -34,6 +35,8 @@ pub struct Containment {
     /// The resources that Envoy rejects alone, with its errors.
     errors: BTreeMap<ResourceKey, String>,
     searches: BTreeMap<ResourceKey, Search>,
+    /// The resources that Envoy has rejected once more during their search.
+    rejected_again: BTreeSet<ResourceKey>,
     left_out: BTreeMap<ResourceKey, LeftOut>,
     /// The last reaction to listeners during a search in them. Telemetry and patches must not take the error for theirs.
     deferred: Option<Acknowledgement>,
@@ -72,10 +75,14 @@ impl Containment {
             }
             let sent = self.delta.snapshot().resources(kind).get(name);
             let parts = sent.map(|resource| parts::split(kind, resource)).unwrap_or_default();
-            if !parts.is_empty() && !self.searches.contains_key(&key) {
-                let (search, first) = Search::start(name, parts);
-                self.searches.insert(key, search);
-                probes.push(first);
+            match self.searches.entry(key) {
+                Entry::Occupied(running) => drop(self.rejected_again.insert(running.key().clone())),
+                Entry::Vacant(_) if parts.is_empty() => {}
+                Entry::Vacant(entry) => {
+                    let (search, first) = Search::start(name, parts);
+                    entry.insert(search);
+                    probes.push(first);
+                }
             }
         }
         probes
@@ -88,8 +95,13 @@ impl Containment {
             Progress::Continues(probes) => probes,
             Progress::Ended(invalid) => {
                 self.searches.remove(&key);
-                self.left_out.entry(key).or_default().extend(invalid);
-                self.apply()
+                self.left_out.entry(key.clone()).or_default().extend(invalid);
+                let mut responses = self.apply();
+                // The result can be outdated. Another rejection starts a search in the current version.
+                if self.rejected_again.remove(&key) && responses.is_empty() {
+                    responses.extend(self.delta.resend(key.0, &[key.1]));
+                }
+                responses
             }
         })
     }
@@ -140,10 +152,11 @@ impl Containment {
 
     /// Whether Envoy has its route configurations, and all other routes and listeners that it accepts.
     fn has_routes(&self) -> bool {
+        // Envoy requests no routes if only a left-out host refers to them.
+        let lacks_hosts = self.left_out.keys().any(|(kind, _)| *kind == ResourceType::Listener);
         let is_settled = |kind| {
-            let is_requested = self.delta.is_subscribed(kind);
-            (is_requested || self.wanted.resources(kind).iter().next().is_none())
-                && self.rejected(kind).is_some()
+            let is_needless = self.wanted.resources(kind).iter().next().is_none() || lacks_hosts;
+            (self.delta.is_subscribed(kind) || is_needless) && self.rejected(kind).is_some()
         };
         [ResourceType::Listener, ResourceType::Route, ResourceType::VirtualHost].into_iter().all(is_settled)
             && self.rejected(ResourceType::Route).is_some_and(BTreeSet::is_empty)
@@ -161,6 +174,7 @@ impl Session for Containment {
             wanted: snapshot,
             errors: BTreeMap::new(),
             searches: BTreeMap::new(),
+            rejected_again: BTreeSet::new(),
             left_out: BTreeMap::new(),
             deferred: None,
             startup: Startup::Unknown,
@@ -171,7 +185,7 @@ impl Session for Containment {
         Delta::requested_clusters(request)
     }
 
-    fn held_listeners(request: &Self::Request) -> Vec<&str> {
+    fn held_listeners(request: &Self::Request) -> Vec<(&str, &str)> {
         Delta::held_listeners(request)
     }
 

@@ -20,7 +20,7 @@ use tokio::sync::watch;
 
 use crate::app::ingress::{EnvoyStates, IngressInputs};
 use crate::app::mesh::MeshChannels;
-use crate::jwks::{self, JwksByUrl};
+use crate::jwks::{self, FirstJwks, JwksByUrl};
 
 /// What decides about the endpoints of Services.
 type EndpointInput = (Arc<MeshObjects>, SharedMap<ServiceId, Vip>, Table<ReferenceGrant>);
@@ -38,6 +38,7 @@ pub(in crate::app) struct MeshPlanner {
     watched: Option<watch::Receiver<Option<Arc<MeshObjects>>>>,
     shared_policies: ByNamespace<AuthorizationPolicy>,
     jwks: watch::Receiver<JwksByUrl>,
+    first_jwks: FirstJwks,
     contents: watch::Receiver<Arc<Contents>>,
     envoys: watch::Receiver<Arc<EnvoyStates>>,
     ir: MeshSender,
@@ -60,6 +61,7 @@ impl MeshPlanner {
             watched,
             shared_policies: ByNamespace::new(),
             jwks,
+            first_jwks: FirstJwks::default(),
             contents: ingress.contents.subscribe(),
             envoys: ingress.envoys.subscribe(),
             ir: MeshSender::default(),
@@ -169,10 +171,7 @@ impl MeshPlanner {
         let jwks = &Arc::clone(&self.jwks.borrow_and_update());
         let contents = &Arc::clone(&self.contents.borrow_and_update());
         let envoys = &Arc::clone(&self.envoys.borrow_and_update());
-        // Without the JWKS, running proxies would reject valid tokens after a restart of the agent.
-        let has_jwks = self.translations.borrow().is_some()
-            || jwks::urls(source).iter().all(|url| jwks.contains_key(url));
-        if !source.loaded || !has_jwks {
+        if !source.loaded || self.first_jwks.is_missing(|| jwks::urls(source), jwks) {
             return;
         }
         let Some(mesh) = &self.objects else { return };

@@ -1,6 +1,9 @@
+use std::num::NonZeroU32;
+
 use agent_api::replica::leader_client::LeaderClient;
 use agent_api::replica::leader_server::LeaderServer;
 use agent_kubernetes::lease::Role;
+use agent_policy::{RateLimitPolicy, Selection};
 use federation_kit::drain;
 use federation_model::request_counts::MAX_COUNTERS;
 use tonic::transport::Server;
@@ -63,5 +66,37 @@ async fn replicas_share_a_limit_while_one_of_them_leads() {
             is_allowed,
             "without a leader, a replica counts its own requests"
         );
+    }
+}
+
+#[test]
+fn pod_cannot_use_up_the_limits_of_another_namespace_or_of_a_shared_gateway() {
+    let limit = RequestLimit {
+        requests: NonZeroU32::MIN,
+        interval: Duration::from_secs(1),
+        is_per_client: true,
+        scope: LimitScope::Cluster,
+        is_strict: false,
+        methods: Vec::new(),
+        paths: Vec::new(),
+    };
+    let policy = |name: &str, selection| {
+        (name.into(), RateLimitPolicy { selection, limits: vec![limit.clone()] }.into())
+    };
+    let (pods, edge) = (Selection::Pods([].into()), Selection::Gateways(vec!["edge".to_owned()]));
+    let limits = [
+        ("root".into(), [policy("all", pods.clone()), policy("edge", edge)].into()),
+        ("shop".into(), [policy("all", pods)].into()),
+    ];
+    let policies =
+        SecurityPolicies { root: "root".parse().unwrap(), limits: limits.into(), ..Default::default() };
+    for (id, caller, expected) in [
+        ("shop/all/0", "shop", Some("shop/all/0")),
+        ("shop/all/0", "team", None),
+        ("root/all/0", "team", Some("root/all/0")),
+        ("root/edge/0", "root", Some("root/edge/0")),
+        ("root/edge/0", "team", Some("root/edge/0/team")),
+    ] {
+        assert_eq!(find(&policies, id, Some(caller)).map(|(name, _)| name).as_deref(), expected);
     }
 }

@@ -10,6 +10,7 @@ use agent_xds::common::secret;
 use agent_xds::resource::{ByName, Resource, Resources};
 use agent_xds::session::{Acknowledgement, Containment, Delta, Session};
 use agent_xds::{ResourceType, Snapshot};
+use federation_model::bundle::CaCertificate;
 use serde_json::Value;
 
 use super::agent::Agent;
@@ -122,6 +123,32 @@ fn envoy_accepts_the_resources_of_all_cases() {
 #[test]
 fn envoy_accepts_whatever_the_decoders_accept() {
     assert_accepted(mutated::cases());
+}
+
+/// Any member cluster can publish such CAs, and one secret has the CAs of all clusters.
+#[test]
+fn envoy_accepts_the_trust_bundle_whatever_a_cluster_publishes() {
+    in_network_namespace(async {
+        let (ca, resources) = (Ca::new("east"), resources("sidecar/canary"));
+        let valid = ca.bundle().authorities.remove(0);
+        let mut agent = Agent::new(&resources, Semantics::Isthmus);
+        agent.authorities = vec![valid.clone()];
+        for (position, byte) in valid.0.iter().enumerate() {
+            for other in [0, 0x1e, 0x80, 0xff, byte ^ 1, byte ^ 0x20] {
+                let mut der = valid.0.clone();
+                der[position] = other;
+                agent.authorities.push(CaCertificate(der));
+            }
+        }
+        let (proxy, node) = nodes().into_iter().find(|(proxy, _)| *proxy == "sidecar").unwrap();
+        let snapshot = encode_fresh(&agent.apply(&resources), proxy, &node);
+        let certificates = secret::certificates(&ca.identity("spiffe://east.lab/ns/demo/sa/web"));
+        let certificates = certificates.iter().map(|it| (it.name.clone(), Resource::new(it))).collect();
+        let mut stream = AdsStream::start(Snapshot::default()).await;
+        assert_eq!(apply(&mut stream, &snapshot, &certificates).await, Ok(()));
+        let bundle = snapshot.resources(ResourceType::Secret).get("ALL").unwrap();
+        assert!(stream.sent.contains(&bundle.version.to_string()) && bundle.body.value.len() > 100_000);
+    });
 }
 
 /// No route is at fault, so the session can leave nothing out.

@@ -141,3 +141,27 @@ fn change_affects_one_type_of_resource() {
         assert_eq!(Vec::from_iter(ResourceType::ALL.into_iter().filter(is_changed)), expected, "{case}");
     }
 }
+
+/// Envoy closes the connections of a removed filter chain.
+#[test]
+fn sidecar_keeps_its_listeners_when_its_pod_leaves_a_service() {
+    let mut resources = resources("sidecar/undeclared_protocol");
+    for service in resources.iter_mut().filter(|resource| resource["spec"]["clusterIP"] == "10.96.0.4") {
+        service["spec"]["ports"] = json!([{"port": 80}]);
+    }
+    let is_service = |resource: &Value| resource["kind"] == "Service";
+    let (_, node) = nodes().into_iter().find(|(proxy, _)| *proxy == "sidecar").unwrap();
+    let Pipeline(mut agent, mut encoder) = Pipeline::new(Semantics::Isthmus);
+    let mut envoy = encoder.connect(node);
+    let mut has_late_chains = |resources: &[Value]| {
+        let snapshot = encoder.encode(&agent.apply(resources).translation.ir, &mut envoy);
+        let listeners = snapshot.resources(ResourceType::Listener);
+        let inbound = String::from_utf8_lossy(&listeners.get("inbound").unwrap().body.value).into_owned();
+        [inbound.contains("mtls_late"), listeners.get("late_detection").is_some()]
+    };
+    let without_service: Vec<_> =
+        resources.iter().filter(|resource| !is_service(resource)).cloned().collect();
+    assert_eq!(has_late_chains(&without_service), [false; 2]);
+    assert_eq!(has_late_chains(&resources), [true; 2]);
+    assert_eq!(has_late_chains(&without_service), [true; 2]);
+}

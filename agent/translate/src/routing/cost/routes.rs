@@ -2,21 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use agent_objects::{LocalObjects, ObjectKey, ParentRef, VirtualService};
+use agent_objects::{LocalObjects, ObjectKey, ParentRef, StreamRoute, VirtualService};
 use agent_policy::{Clients, Domain, Hostname, HttpRoutes, HttpRule};
 
 use super::{BACKEND, Targets, product, size, sum};
 use crate::routing::delegates::delegates;
 use crate::routing::service_entries::entry_key;
 
-/// At most this many hosts of other namespaces count for a wildcard, so that they cannot use up the quota of its namespace.
-const MAX_FOREIGN_HOSTS: usize = 1_000;
-/// This many copies of a delegate in another namespace are free, for the same reason.
-const FREE_DELEGATE_COPIES: usize = 16;
-
-/// The number of hosts of routes, by their parent and a wildcard that covers them, and then by namespace.
-#[derive(Default)]
-pub(super) struct GatewayHosts<'a>(BTreeMap<(ObjectKey, Hostname), BTreeMap<&'a str, usize>>);
+/// The number of hosts of the routes of a namespace, by their parent and a wildcard that covers them.
+#[derive(Clone, Default)]
+pub(super) struct GatewayHosts<'a>(BTreeMap<(&'a str, ObjectKey, Hostname), usize>);
 
 impl<'a> GatewayHosts<'a> {
     pub(super) fn new(objects: &'a LocalObjects) -> Self {
@@ -31,18 +26,25 @@ impl<'a> GatewayHosts<'a> {
         let mut all = Self::default();
         for (parent, host, namespace) in hosts {
             for wildcard in host.covering().filter(|name| name != host) {
-                *all.0.entry((parent.clone(), wildcard)).or_default().entry(namespace).or_default() += 1;
+                *all.0.entry((namespace, parent.clone(), wildcard)).or_default() += 1;
             }
         }
         all
     }
 
-    /// The host itself, and the more specific ones that also follow its rules.
+    /// The host itself, and the more specific ones of the namespace. The Gateway limits the copies for hosts of other namespaces.
     fn copies(&self, parent: &ObjectKey, host: &Hostname, namespace: &str) -> usize {
-        let Some(below) = self.0.get(&(parent.clone(), host.clone())) else { return 1 };
-        let own = below.get(namespace).copied().unwrap_or_default();
-        1 + own + (below.values().sum::<usize>() - own).min(MAX_FOREIGN_HOSTS)
+        1 + self.0.get(&(namespace, parent.clone(), host.clone())).copied().unwrap_or_default()
     }
+}
+
+/// The cost of a VirtualService.
+#[derive(Debug, Default)]
+pub(in crate::routing) struct ServiceCost {
+    /// Its rules, and its delegates in the same namespace.
+    pub(in crate::routing) rules: usize,
+    /// Each delegate in another namespace.
+    pub(in crate::routing) delegates: BTreeMap<ObjectKey, usize>,
 }
 
 fn matches(rule: &HttpRule) -> usize {
@@ -55,7 +57,8 @@ fn rule(rule: &HttpRule, clients: &Clients) -> usize {
     sum([product([matches(rule), route]), size(serde_json::to_vec(&rule.matches))])
 }
 
-fn rules(routes: &HttpRoutes) -> usize {
+/// One copy of all rules.
+pub(crate) fn rules(routes: &HttpRoutes) -> usize {
     sum(routes.rules.iter().map(|one| rule(one, &routes.clients)))
 }
 
@@ -63,7 +66,10 @@ impl Targets<'_> {
     /// The ports of the services for which sidecars follow the routes.
     fn parent_ports(&self, key: &ObjectKey, routes: &HttpRoutes) -> usize {
         sum(routes.parents.iter().map(|parent| {
-            let local = self.services(&parent.service).map(|(ports, _)| parent.port.map_or(ports, |_| 1));
+            let local = self
+                .services(&parent.service, &key.namespace)
+                .into_iter()
+                .map(|(ports, _)| parent.port.map_or(ports, |_| 1));
             let name = parent.service.external_id().map(|id| Domain::External.host(&id)).unwrap_or_default();
             let external =
                 self.entries(&name, &key.namespace).map(|(size, hosts)| hosts * size.entry.ports.len());
@@ -71,29 +77,38 @@ impl Targets<'_> {
         }))
     }
 
-    pub(in crate::routing) fn virtual_service(&self, key: &ObjectKey, service: &VirtualService) -> usize {
-        let at_sidecars = self.copies_of(key, service, None, self.parent_ports(key, &service.routes));
+    pub(in crate::routing) fn virtual_service(
+        &self,
+        key: &ObjectKey,
+        service: &VirtualService,
+    ) -> ServiceCost {
+        let mut cost = ServiceCost::default();
+        self.add_copies(key, service, None, self.parent_ports(key, &service.routes), &mut cost);
         let bound =
             service.for_gateways.iter().flat_map(|own| own.names.iter().map(|name| (name, &own.hosts)));
-        let at_gateways = bound.filter_map(|(name, hosts)| {
-            let servers = &self.objects.istio_gateways.get(name)?.servers;
+        for (name, hosts) in bound {
+            let Some((gateway, service)) = self.objects.istio_gateways.get(name).zip(service.at(name)) else {
+                continue;
+            };
+            let servers = &gateway.servers;
             let ports = servers.iter().map(|server| server.port).collect::<BTreeSet<_>>().len();
             let of_servers = servers.iter().map(|server| server.hosts.len()).sum();
             let copies =
                 hosts.iter().map(|host| if host.as_str().starts_with('*') { of_servers } else { ports });
-            Some(self.copies_of(key, &service.at(name)?, Some(name), sum(copies)))
-        });
-        sum(at_gateways.chain([at_sidecars]))
+            self.add_copies(key, &service, Some(name), sum(copies), &mut cost);
+        }
+        cost
     }
 
-    /// The rules of a VirtualService and of its delegates, for sidecars or at a gateway.
-    fn copies_of(
+    /// Adds the rules of a VirtualService and of its delegates, for sidecars or at a gateway.
+    fn add_copies(
         &self,
         key: &ObjectKey,
         service: &VirtualService,
         gateway: Option<&ObjectKey>,
         copies: usize,
-    ) -> usize {
+        cost: &mut ServiceCost,
+    ) {
         let clients = &service.routes.clients;
         let tls = service
             .tls
@@ -102,15 +117,20 @@ impl Targets<'_> {
         let tcp = service.tcp.iter().map(|tcp| 3 + size(serde_json::to_vec(&(tcp, clients))));
         let own = sum(tls.chain(tcp).chain([BACKEND, rules(&service.routes)]));
         let usable = service.delegations.iter().zip(delegates(key, service, &self.objects.virtual_services));
-        let delegated = usable.filter_map(|(delegation, delegate)| {
-            let at_gateway = gateway.and_then(|gateway| delegate.as_ref().ok()?.at(gateway));
-            let routes = &at_gateway.as_ref().or_else(|| delegate.ok())?.routes;
+        cost.rules = sum([cost.rules, product([own, copies])]);
+        for (delegation, delegate) in usable {
+            let Ok(delegate) = delegate else { continue };
+            let at_gateway = gateway.and_then(|gateway| delegate.at(gateway));
+            let routes = &at_gateway.as_ref().unwrap_or(delegate).routes;
             let inherited = product([rule(&delegation.rule, clients), sum(routes.rules.iter().map(matches))]);
             let combined = sum([product([matches(&delegation.rule), rules(routes)]), inherited]);
-            let free = if delegation.to.namespace == key.namespace { 0 } else { FREE_DELEGATE_COPIES };
-            Some(product([combined, copies.saturating_sub(free)]))
-        });
-        sum(delegated.chain([product([own, copies])]))
+            let total = if delegation.to.namespace == key.namespace {
+                &mut cost.rules
+            } else {
+                cost.delegates.entry(delegation.to.clone()).or_default()
+            };
+            *total = sum([*total, product([combined, copies])]);
+        }
     }
 
     /// An HTTPRoute or a GRPCRoute, with its Gateways and ListenerSets, its ServiceEntries and its `hostnames`.
@@ -121,16 +141,30 @@ impl Targets<'_> {
         [gateways, entries]: [&[ParentRef]; 2],
         hostnames: &[Hostname],
     ) -> usize {
+        let at_gateways = gateways.iter().map(|parent| self.listener_hosts(key, parent, hostnames));
+        let copies = sum(at_gateways.chain([self.entry_ports(key, entries), self.parent_ports(key, routes)]));
+        product([sum([BACKEND, rules(routes)]), copies])
+    }
+
+    /// A TLSRoute, a TCPRoute or a UDPRoute. Each of its hosts has a filter chain with a copy of its backends.
+    pub(in crate::routing) fn stream_route(&self, key: &ObjectKey, route: &StreamRoute) -> usize {
+        let at_gateways =
+            route.parents.iter().map(|parent| self.listener_hosts(key, parent, &route.hostnames));
+        let at_sidecars =
+            product([self.entry_ports(key, &route.service_entries), route.hostnames.len().max(1)]);
+        product([BACKEND + size(serde_json::to_vec(&route.to)), sum(at_gateways.chain([at_sidecars]))])
+    }
+
+    /// The ports of all hosts of the ServiceEntries that are the parents of a route.
+    fn entry_ports(&self, key: &ObjectKey, entries: &[ParentRef]) -> usize {
         let of_entries = entries.iter().filter_map(|parent| {
             let parent = entry_key(key, parent);
             let entry = self.objects.service_entries.get(&parent)?;
-            let applies =
-                parent.namespace == key.namespace || !self.settings.is_local_entry(&parent.namespace);
+            let applies = parent.namespace == key.namespace
+                || (self.counts_foreign && !self.settings.is_local_entry(&parent.namespace));
             applies.then(|| entry.hosts.len() * entry.ports.len())
         });
-        let at_gateways = gateways.iter().map(|parent| self.listener_hosts(key, parent, hostnames));
-        let copies = sum(of_entries.chain(at_gateways).chain([self.parent_ports(key, routes)]));
-        product([sum([BACKEND, rules(routes)]), copies])
+        sum(of_entries)
     }
 
     /// The hosts of a route, at each listener that a parent reference selects.

@@ -1,3 +1,4 @@
+use agent_objects::TABLE_KINDS;
 use serde_json::{Value, json};
 
 use super::*;
@@ -23,26 +24,32 @@ fn rules(count: usize) -> Value {
     (0..count).map(rule).collect()
 }
 
+/// A resource of the Gateway API in the namespace `team`.
+fn object(kind: &str, name: &str, spec: Value) -> Value {
+    let resource = json!({"apiVersion": "gateway.networking.k8s.io/v1", "kind": kind, "metadata": {"namespace": "team", "name": name}});
+    with(resource, "spec", spec)
+}
+
 fn with(mut spec: Value, field: &str, value: Value) -> Value {
     spec[field] = value;
     spec
 }
 
-/// The resources that are ignored, with Istio's semantics or the default ones.
+/// The resources that are ignored or reduced, with Istio's semantics or the default ones.
 fn rejected(resources: &[Value], is_istio: bool) -> Vec<String> {
     let semantics = if is_istio { agent_policy::Semantics::Istio } else { agent_policy::Semantics::Isthmus };
     let settings = MeshSettings { root: "root".parse().unwrap(), semantics, ..MeshSettings::default() };
     let all = objects(resources);
     let (admitted, findings) =
         Admission::default().admit(&all, &MeshObjects::default(), &Imports::new(), &settings);
-    let count = |it: &LocalObjects| {
-        it.service_entries.len()
-            + it.destination_rules.len()
-            + it.virtual_services.len()
-            + it.http_routes.len()
+    let describe = |AnalysisFinding { kind, key, message, .. }: &AnalysisFinding| {
+        let table = TABLE_KINDS.iter().find(|table| table.kind.resource == **kind).unwrap();
+        let remains = (table.keys)(&admitted).contains(key);
+        assert_eq!(remains, message.starts_with("applies without"), "{message}");
+        format!("{} {key}{}", kind.kind, if remains { " in part" } else { "" })
     };
-    assert_eq!(count(&admitted) + findings.len(), count(&all));
-    findings.iter().map(|finding| format!("{} {}", finding.kind.kind, finding.key)).collect()
+    assert_eq!(findings.is_empty(), *admitted == all);
+    findings.iter().map(describe).collect()
 }
 
 #[test]
@@ -74,10 +81,10 @@ fn destination_rule_pays_for_its_subsets_and_exports() {
         istio("DestinationRule", key, with(json!({"host": "*.example.com"}), field, value))
     };
     for (rule, expected) in [
-        (rule("team/a", "subsets", subsets.clone()), &["DestinationRule team/a"][..]),
-        (rule("other/a", "subsets", subsets.clone()), &["DestinationRule other/a"]),
+        (rule("team/a", "subsets", subsets.clone()), &["DestinationRule team/a in part"][..]),
+        (rule("other/a", "subsets", subsets.clone()), &["DestinationRule other/a in part"]),
         (rule("root/a", "subsets", subsets), &["ServiceEntry team/a"]),
-        (rule("team/a", "exportTo", exports), &["DestinationRule team/a"]),
+        (rule("team/a", "exportTo", exports), &["DestinationRule team/a in part"]),
         (rule("team/a", "trafficPolicy", json!({"tls": {"mode": "SIMPLE"}})), &[]),
     ] {
         assert_eq!(rejected(&[entry("team/a", 100, 10, endpoints(10)), rule], true), expected);
@@ -110,7 +117,10 @@ fn virtual_service_pays_for_hosts_gateways_and_delegates() {
         ),
         (vec![service("team/a", 1, rules(1_000)), entry("other/a", 1, 100, json!({}))], &[]),
         (vec![at_gateway, gateway], &["VirtualService team/a"]),
-        (vec![service("team/a", 1_000, delegation.clone()), delegate.clone()], &["VirtualService team/a"]),
+        (
+            vec![service("team/a", 1_000, delegation.clone()), delegate.clone()],
+            &["VirtualService team/a in part"],
+        ),
         (vec![service("team/a", 16, delegation), delegate], &[]),
     ] {
         assert_eq!(rejected(&resources, false), expected);
@@ -119,7 +129,6 @@ fn virtual_service_pays_for_hosts_gateways_and_delegates() {
 
 #[test]
 fn http_route_pays_for_listeners_and_hostnames() {
-    let object = |kind, name, spec: Value| json!({"apiVersion": "gateway.networking.k8s.io/v1", "kind": kind, "metadata": {"namespace": "team", "name": name}, "spec": spec});
     let listeners: Value =
         (1..=64).map(|port| json!({"name": format!("l{port}"), "port": port, "protocol": "HTTP"})).collect();
     let gateway = object("Gateway", "edge", json!({"gatewayClassName": "isthmus", "listeners": listeners}));
@@ -133,4 +142,88 @@ fn http_route_pays_for_listeners_and_hostnames() {
     };
     assert_eq!(rejected(&[gateway.clone(), route(json!({"name": "edge"}))], false), ["HTTPRoute team/a"]);
     assert!(rejected(&[gateway, route(json!({"name": "edge", "sectionName": "l1"}))], false).is_empty());
+}
+
+#[test]
+fn tls_route_pays_for_the_hosts_of_its_service_entry() {
+    let parent = json!({"group": "networking.istio.io", "kind": "ServiceEntry", "name": "a"});
+    let rules = json!([{"backendRefs": [{"name": "web", "port": 443}]}]);
+    let route = |hosts| {
+        object(
+            "TLSRoute",
+            "a",
+            json!({"parentRefs": [parent], "hostnames": names(hosts, "s"), "rules": rules}),
+        )
+    };
+    let entry = entry("team/a", 1_000, 10, json!({}));
+    assert_eq!(rejected(&[entry.clone(), route(16)], false), ["TLSRoute team/a"]);
+    assert!(rejected(&[entry, route(1)], false).is_empty());
+}
+
+#[test]
+fn sidecars_pay_once_for_each_list_of_hosts() {
+    let sidecars = |namespace: &str, hosts: &dyn Fn(usize) -> Value| -> Vec<Value> {
+        let spec = |number| json!({"workloadSelector": {"labels": {"app": format!("a{number}")}}, "egress": [{"hosts": hosts(number)}]});
+        (0..300).map(|number| istio("Sidecar", &format!("{namespace}/s{number}"), spec(number))).collect()
+    };
+    let wide = |number| json!(["*/*", format!("./h{number}.example.com")]);
+    let narrow = |number| json!(["./*", "istio-system/*", format!("*/h{number}.example.com")]);
+    let resources =
+        [sidecars("team", &wide), sidecars("shop", &narrow), sidecars("demo", &|_| json!(["*/*"]))];
+    let rejected = rejected(&resources.concat(), true);
+    assert!(
+        rejected.len() == 53 && rejected.iter().all(|name| name.starts_with("Sidecar team/")),
+        "{rejected:?}"
+    );
+}
+
+#[test]
+fn hosts_of_other_namespaces_displace_no_route_at_a_gateway() {
+    let gateway = object(
+        "Gateway",
+        "edge",
+        json!({"gatewayClassName": "isthmus", "listeners": [{"name": "a", "port": 80, "protocol": "HTTP"}]}),
+    );
+    let spec = json!({"parentRefs": [{"name": "edge", "namespace": "team"}], "rules": [{"backendRefs": [{"name": "web", "port": 80}]}]});
+    let own = (0..100).map(|number| object("HTTPRoute", &format!("r{number}"), spec.clone()));
+    let foreign = (0..100).map(|number| {
+        let spec = with(spec.clone(), "hostnames", names(16, &format!("h{number}-")).into());
+        let mut route = object("HTTPRoute", &format!("r{number}"), spec);
+        route["metadata"]["namespace"] = "stranger".into();
+        route
+    });
+    assert!(rejected(&Vec::from_iter(own.chain(foreign).chain([gateway])), false).is_empty());
+}
+
+#[test]
+fn large_entry_of_another_namespace_removes_no_tls_settings() {
+    let tls = json!({"tls": {"mode": "SIMPLE"}});
+    let subsets = json!([{"name": "a", "labels": {"a": "b"}}, {"name": "b", "labels": {"a": "c"}}]);
+    let rule = |name, host| {
+        istio("DestinationRule", name, json!({"host": host, "trafficPolicy": tls, "subsets": subsets}))
+    };
+    let resources = [
+        entry("other/a", 1_000, 30, json!({})),
+        rule("shop/all", "*.example.com"),
+        rule("shop/one", "h1.example.com"),
+    ];
+    assert_eq!(rejected(&resources, true), ["DestinationRule shop/all in part"]);
+}
+
+#[test]
+fn large_delegate_displaces_no_other_delegate() {
+    let delegation = |namespace| json!({"delegate": {"name": "routes", "namespace": namespace}});
+    let http = json!([delegation("large"), delegation("small")]);
+    let parent = json!({"hosts": names(200, "h"), "gateways": ["mesh", "edge"], "http": http});
+    let all = objects(&[
+        istio("VirtualService", "platform/parent", parent),
+        istio("VirtualService", "large/routes", json!({"http": rules(1_000)})),
+        istio("VirtualService", "small/routes", json!({"http": rules(10)})),
+    ]);
+    let (admitted, _) =
+        Admission::default().admit(&all, &MeshObjects::default(), &Imports::new(), &MeshSettings::default());
+    let parent = &admitted.virtual_services[&ObjectKey::from("platform/parent".to_owned())];
+    for service in [parent.as_ref().clone(), parent.at(&"platform/edge".to_owned().into()).unwrap()] {
+        assert_eq!(Vec::from_iter(service.delegations.iter().map(|it| it.to.to_string())), ["small/routes"]);
+    }
 }

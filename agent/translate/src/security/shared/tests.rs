@@ -147,3 +147,10 @@ fn shared_policy_applies_only_to_the_endpoints_of_an_export() {
     assert_eq!(denied_pods("root", true), ["root/endpoint"]);
     assert!(denied_pods("shop", false).is_empty());
 }
+
+#[test]
+fn other_cluster_cannot_use_a_local_authorizer() {
+    let (id, origin) = ("shop/web".parse().unwrap(), "east.lab".parse().unwrap());
+    let spec = json!({"action": "CUSTOM", "provider": {"name": "login"}, "rules": [{}]});
+    assert_eq!(decode(&id, "custom", &spec.to_string(), &origin), None);
+}

@@ -2,7 +2,11 @@
 
 use std::collections::VecDeque;
 
+use agent_envoy_api::envoy::config::route::v3::{Route, VirtualHost};
+use agent_envoy_api::google::rpc::Status;
+
 use super::*;
+use crate::resource::{Resource, Resources};
 use crate::session::fixture::{error_detail, format_resource, snapshot};
 
 const KIND: ResourceType = ResourceType::Endpoint;
@@ -68,4 +72,42 @@ fn virtual_host_is_removed_with_the_response_that_replaces_it_and_again_after_a_
     (request.response_nonce, request.error_detail) = (change.nonce, error_detail());
     let [again] = session.on_request(request).responses.try_into().unwrap();
     assert_eq!((again.resources.len(), again.removed_resources), (0, vec!["old".to_owned()]));
+}
+
+#[test]
+fn route_that_changes_during_its_search_is_left_out_too() {
+    let kind = ResourceType::VirtualHost;
+    let with_route = |name: &str| {
+        let route = |name: &str| Route { name: name.to_owned(), ..Route::default() };
+        let host =
+            VirtualHost { routes: vec![route("HTTPRoute shop/web"), route(name)], ..VirtualHost::default() };
+        Arc::new(Snapshot::new([(
+            kind,
+            Resources::shared([("host".to_owned(), Resource::new(&host))].into()),
+        )]))
+    };
+    // Envoy rejects each probe. It names the nonce if nothing else is wrong.
+    let answer = |response: DeltaDiscoveryResponse| {
+        let bodies = response.resources.iter().filter_map(|resource| resource.resource.as_ref());
+        let is_bad = bodies.into_iter().any(|body| String::from_utf8_lossy(&body.value).contains("invalid"));
+        let is_probe = response.type_url != kind.type_url();
+        let message = if is_bad { "no".to_owned() } else { response.nonce.clone() };
+        DeltaDiscoveryRequest {
+            error_detail: (is_bad || is_probe).then(|| Status { message, ..Status::default() }),
+            type_url: response.type_url,
+            response_nonce: response.nonce,
+            ..DeltaDiscoveryRequest::default()
+        }
+    };
+    let mut session = Containment::new(with_route("HTTPRoute team/a, invalid 1"));
+    let request = DeltaDiscoveryRequest { type_url: kind.type_url(), ..DeltaDiscoveryRequest::default() };
+    let [first] = session.on_request(request).responses.try_into().unwrap();
+    let mut queue = VecDeque::from(session.on_request(answer(first)).responses);
+    queue.extend(session.on_snapshot(with_route("HTTPRoute team/a, invalid 2")));
+    while let Some(response) = queue.pop_front() {
+        queue.extend(session.on_request(answer(response)).responses);
+    }
+    let parts = Vec::from_iter(session.rejections().into_iter().map(|rejection| rejection.part));
+    assert_eq!(parts, [Some("HTTPRoute team/a".to_owned())]);
+    assert!(session.is_accepted());
 }
