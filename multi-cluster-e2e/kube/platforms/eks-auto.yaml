@@ -1,4 +1,4 @@
-# Written from awsdocs/amazon-eks-user-guide (automode/), and public listings of its CRDs: a new cluster has no node and no CoreDNS.
+# Written from awsdocs/amazon-eks-user-guide (automode/), and third-party listings of its CRDs: a new cluster has no node and no CoreDNS.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata: {name: nodeclasses.eks.amazonaws.com}

@@ -1,4 +1,4 @@
-# Written from argoproj/argo-cd#13054, and public listings of its CRDs: a new cluster has no node.
+# Written from GoogleContainerTools/kpt-config-sync (pkg/util/autopilot.go), and third-party listings of its CRDs: a new cluster has no node.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata: {name: allowlistedworkloads.auto.gke.io}

@@ -1,4 +1,4 @@
-# Written from https://cloud.google.com/kubernetes-engine/docs/how-to/cloud-dns, and public scripts that look for anetd: Dataplane V2 with Cloud DNS.
+# Written from https://cloud.google.com/kubernetes-engine/docs/how-to/cloud-dns and concepts/dataplane-v2: Dataplane V2 with Cloud DNS.
 apiVersion: v1
 kind: Node
 metadata: {name: gke-east-default-pool-5f1c-x2}

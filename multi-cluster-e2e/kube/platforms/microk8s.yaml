@@ -1,4 +1,4 @@
-# Written from public output of `kubectl describe nodes`, and the FelixConfiguration of projectcalico/calico, here with eBPF.
+# Written from canonical/microk8s (microk8s-resources/default-args/kubelet), and the FelixConfiguration of projectcalico/calico, here with eBPF.
 apiVersion: v1
 kind: Node
 metadata: {name: ubuntu, labels: {microk8s.io/cluster: "true"}}

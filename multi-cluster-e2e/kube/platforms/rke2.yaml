@@ -1,4 +1,4 @@
-# Written from https://docs.rke2.io/networking/networking_services: a provider id, no load balancer, and CoreDNS under another name.
+# Written from rancher/rke2-docs (networking_services.md): no load balancer by default. The name of the ConfigMap is from third-party scripts.
 apiVersion: v1
 kind: Node
 metadata: {name: n1}

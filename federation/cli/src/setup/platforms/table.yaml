@@ -74,7 +74,9 @@ platforms:
         feature: ambient
         cause: ambient mode runs without its CNI plugin on this platform
         next: replace running pods after their namespace has joined; see docs/guides/ambient.md
-    sources: ["awsdocs/amazon-eks-user-guide: automode/auto-configure-nlb.adoc"]
+    sources:
+      - "awsdocs/amazon-eks-user-guide: automode/auto-configure-nlb.adoc, automode/auto-networking.adoc"
+      - "Third-party listings, for the CRD"
 
   - name: gcp
     detect: [{kind: Node, fields: {/spec/providerID: "^gce:"}}]
@@ -84,7 +86,7 @@ platforms:
           networking.gke.io/load-balancer-type: Internal
           # Otherwise, clusters in other regions cannot connect.
           networking.gke.io/internal-load-balancer-allow-global-access: "true"
-    sources: ["https://cloud.google.com/kubernetes-engine/docs/how-to/internal-load-balancing"]
+    sources: ["kubernetes/cloud-provider-gcp: providers/gce/gce_annotations.go"]
 
   - name: gke
     base: gcp
@@ -116,7 +118,7 @@ platforms:
   - name: gke-autopilot
     base: gke
     detect: [{kind: CustomResourceDefinition, name: allowlistedworkloads.auto.gke.io}]
-    # The names of Autopilot's nodes start with gk3.
+    # Standard clusters have this CRD too. The names of Autopilot's nodes start with gk3; no first-party source confirms that.
     unless: [{kind: Node, fields: {/metadata/name: "^gke-"}}]
     values: {dns: {coredns: none}}
     notes:
@@ -126,7 +128,8 @@ platforms:
         next: omit sidecars.enabled and ambient.enabled, or use a Standard cluster
     sources:
       - https://cloud.google.com/kubernetes-engine/docs/concepts/autopilot-security
-      - https://github.com/argoproj/argo-cd/issues/13054
+      - "GoogleContainerTools/kpt-config-sync: pkg/util/autopilot.go"
+      - https://github.com/GoogleCloudPlatform/anthos-service-mesh-packages/pull/1366
 
   - name: azure
     detect: [{kind: Node, fields: {/spec/providerID: "^azure:"}}]
@@ -138,7 +141,7 @@ platforms:
     base: azure
     detect: [{kind: Node, fields: {/metadata/labels/kubernetes.azure.com~1cluster: "."}}]
     dnsBackend: coredns-custom
-    sources: ["MicrosoftDocs/azure-aks-docs: use-labels.md"]
+    sources: ["MicrosoftDocs/azure-aks-docs: use-labels.md, coredns-custom.md"]
 
   - name: aks-automatic
     base: aks
@@ -167,19 +170,24 @@ platforms:
     detect: [{kind: Cluster, fields: {/versions: '\+k3s'}}]
     values: {ambient: {cni: {confDir: /var/lib/rancher/k3s/agent/etc/cni/net.d, binDir: /var/lib/rancher/k3s/data/cni}}}
     dnsBackend: coredns-custom
-    sources: ["istio/istio: manifests/helm-profiles/platform-k3s.yaml"]
+    sources:
+      - "k3s-io/docs: docs/networking/multus-ipams.md"
+      - "https://github.com/k3s-io/k3s/issues/11369"
+      - "k3s-io/k3s: pkg/cloudprovider/servicelb.go"
 
   - name: k3d
     base: k3s
     detect: [{kind: Node, fields: {/metadata/name: "^k3d-", /status/nodeInfo/kubeletVersion: '\+k3s'}}]
     values: {ambient: {cni: {binDir: /bin}}}
-    sources: ["istio/istio: manifests/helm-profiles/platform-k3d.yaml"]
+    sources:
+      - "k3s-io/k3s: package/Dockerfile"
+      - "https://github.com/k3d-io/k3d/issues/1572"
 
   - name: rke2
     detect: [{kind: Cluster, fields: {/versions: '\+rke2'}}]
     values: {dns: {coredns: print}}
     dnsBackend: rke2
-    sources: ["https://docs.rke2.io/networking/networking_services"]
+    sources: ["rancher/rke2-docs: docs/networking/networking_services.md", "Third-party scripts, for the name of the ConfigMap"]
 
   - name: talos
     detect: [{kind: Node, fields: {/status/nodeInfo/osImage: "^Talos"}}]
@@ -189,7 +197,7 @@ platforms:
   - name: microk8s
     detect: [{kind: Node, fields: {/metadata/labels/microk8s.io~1cluster: "true"}}]
     values: {ambient: {cni: {confDir: /var/snap/microk8s/current/args/cni-network, binDir: /var/snap/microk8s/current/opt/cni/bin}}}
-    sources: ["istio/istio: manifests/helm-profiles/platform-microk8s.yaml"]
+    sources: ["canonical/microk8s: microk8s-resources/default-args/kubelet, containerd-template.toml"]
 
   - name: kubeadm
     detect: [{kind: ConfigMap, name: kubeadm-config}]
