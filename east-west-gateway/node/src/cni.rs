@@ -5,6 +5,7 @@
 
 mod binary;
 mod chain;
+mod containerd;
 mod json;
 #[cfg(test)]
 mod tests;
@@ -22,6 +23,7 @@ use nix::sys::statfs::{TMPFS_MAGIC, statfs};
 use serde::Deserialize;
 
 use self::chain::{CONF_DIR, COPY, PLUGIN, PODS};
+pub(crate) use self::containerd::Containerd;
 
 /// Time between two executions of the plugin, and between two attempts to keep a copy that Cilium renames.
 const RETEST: Duration = Duration::from_secs(10);
@@ -43,6 +45,7 @@ pub(crate) struct Plugin {
     cni: Cni,
     /// The root directory of the node. With volumes instead, a missing directory would keep the node proxy from starting.
     root: PathBuf,
+    containerd: Containerd,
     /// The last installation, and its result.
     installed: Option<(Instant, Result<(), String>)>,
     /// When Cilium had renamed the copy.
@@ -50,8 +53,8 @@ pub(crate) struct Plugin {
 }
 
 impl Plugin {
-    pub(crate) fn new(cni: Cni, root: PathBuf) -> Self {
-        Self { cni, root, installed: None, renamed_at: None }
+    pub(crate) fn new(cni: Cni, root: PathBuf, containerd: Containerd) -> Self {
+        Self { cni, root, containerd, installed: None, renamed_at: None }
     }
 
     /// Holds exactly these pods, and lets those that wait continue without connections.
@@ -59,6 +62,7 @@ impl Plugin {
     /// # Errors
     /// Why the plugin does not work, with the next step.
     pub(crate) fn hold(&mut self, uids: &BTreeSet<&str>, node: &Network) -> Result<(), String> {
+        self.containerd.refresh();
         let (root, pods) = (self.root.clone(), self.cni.bin_dir.join(PODS));
         let (result, waiting) = netns::in_root(&root, || {
             let waiting = uids.iter().filter_map(|uid| Some((uid, waiting_network(&pods.join(uid), uid)?)));
@@ -102,6 +106,7 @@ impl Plugin {
 
     /// Does all that must precede the copy, and returns its content as [`chain::with_plugin`] does.
     fn prepare(&mut self, uids: &BTreeSet<&str>) -> Result<Option<String>, String> {
+        self.containerd.directories.as_ref().map_or(Ok(()), |used| used.compare(&self.cni))?;
         self.install()?;
         self.list(uids).map_err(|error| self.bin_dir_error(error))?;
         let Cni { conf_dir, bin_dir } = &self.cni;

@@ -17,7 +17,7 @@ use federation_kit::readiness::ReadinessGate;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
-use crate::cni::Plugin;
+use crate::cni::{Containerd, Plugin};
 use crate::config::KubernetesConfig;
 use crate::ownership::Ownership;
 use crate::probes::ProbeKey;
@@ -70,7 +70,10 @@ impl Reconciler {
             ownership,
             lock_dir: settings.lock_dir.clone(),
             tested: None,
-            plugin: settings.cni.clone().map(|cni| Plugin::new(cni, "/proc/1/root".into())),
+            plugin: settings
+                .cni
+                .clone()
+                .map(|cni| Plugin::new(cni, "/proc/1/root".into(), Containerd::of_parent())),
             plugin_failure: None,
             sandboxes: BTreeMap::new(),
             probed: None,

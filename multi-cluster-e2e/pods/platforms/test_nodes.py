@@ -10,7 +10,22 @@ import pytest
 
 from support.ambient import MODE, SERVER, condition, reaches, strict, system
 from support.callers import LOCAL_AMBIENT, LOCAL_PLAIN
-from support.lab import AMBIENT, PLAIN, WORKER, Json, address, applied, docker, kubectl, pod_field, run, wait_for, wait_ready
+from support.cli import WEST, isthmus
+from support.lab import (
+    AMBIENT,
+    PLAIN,
+    WORKER,
+    Json,
+    address,
+    applied,
+    docker,
+    kubectl,
+    nodes,
+    pod_field,
+    run,
+    wait_for,
+    wait_ready,
+)
 from support.resources import container, deployment
 from workload import HTTP
 
@@ -114,6 +129,23 @@ def test_check_names_failed_self_tests_while_the_pods_keep_working() -> None:
     with without_nft("isthmus-node", "containers", "node"), without_nft("isthmus-capture", "initContainers", "self-test"):
         wait_for(lambda: check_reports("west-", "no pod can join ambient mode", "no pod with a sidecar can start"), True)
         assert reaches(LOCAL_AMBIENT, SERVER)
+    wait_for(check_reports, False)
+
+
+def test_unused_directory_with_all_plugins_stops_no_pod() -> None:
+    """k3d has such a directory."""
+    for node in nodes():
+        docker("exec", node, "cp", "-aT", "/opt/cni/bin", "/opt/unused")
+    isthmus("upgrade", WEST, "--set=ambient.cni.binDir=/opt/unused")
+    try:
+        on_worker("rm /opt/cni/bin/isthmus-wait")
+        with applied(deployment("joined", PLAIN, container())):
+            wait_ready(PLAIN, "joined")
+            join_while_running("joined")
+            wait_for(lambda: check_reports("set ambient.cni.binDir=/opt/cni/bin"), True)
+            assert not is_plugin_chained()
+    finally:
+        isthmus("upgrade", WEST, "--set=ambient.cni.binDir=/opt/cni/bin")
     wait_for(check_reports, False)
 
 

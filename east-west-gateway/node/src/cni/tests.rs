@@ -22,7 +22,7 @@ impl TestNode {
         // The directory for temporary files can be a tmpfs.
         let root = tempfile::tempdir_in(env!("OUT_DIR")).unwrap();
         let cni = Cni { conf_dir: "/conf".into(), bin_dir: "/bin".into() };
-        let node = Self { plugin: Plugin::new(cni, root.path().to_owned()), root };
+        let node = Self { plugin: Plugin::new(cni, root.path().to_owned(), Containerd::default()), root };
         for directory in ["conf", "data"] {
             fs::create_dir(node.path(directory)).unwrap();
         }
@@ -133,6 +133,22 @@ fn plugin_is_not_chained_where_it_could_stop_other_pods() {
 }
 
 #[test]
+fn plugin_is_not_chained_from_a_directory_that_containerd_does_not_use() {
+    let Some(_turn) = privileged() else { return };
+    let mut node = TestNode::new();
+    for (conf_dir, bin_dirs, next_step) in [
+        ("/conf/", vec!["/opt", "/data"], None),
+        ("/conf", vec!["/opt"], Some("containerd does not use /bin; set ambient.cni.binDir=/opt")),
+        ("/etc", vec!["/bin"], Some("containerd does not use /conf; set ambient.cni.confDir=/etc")),
+    ] {
+        let used = json!({"PluginConfDir": conf_dir, "PluginDirs": bin_dirs, "Prefix": "eth"});
+        node.plugin.containerd.directories = serde_json::from_value(used).unwrap();
+        assert_eq!(node.hold(&["a"]).err().as_deref(), next_step);
+        assert_eq!(node.copy().is_some(), next_step.is_none());
+    }
+}
+
+#[test]
 fn self_test_names_a_missing_directory() {
     let Some(_turn) = privileged() else { return };
     for (directory, cause) in [("data", "/bin does not exist"), ("conf", "/conf has no CNI configuration")] {
@@ -172,7 +188,7 @@ async fn mount(node: &mut TestNode, script: &str) -> Mounts {
     let directory = PathBuf::from(format!("/proc/{}", process.0.id()));
     let is_done = async || fs::read_to_string(directory.join("comm")).unwrap() == "tail\n";
     eventually(DEADLINE, is_done).await.unwrap();
-    node.plugin = Plugin::new(node.plugin.cni.clone(), directory.join("cwd"));
+    node.plugin = Plugin::new(node.plugin.cni.clone(), directory.join("cwd"), Containerd::default());
     process
 }
 
