@@ -47,6 +47,10 @@ pub struct ChartArgs {
     /// Chart values, separated by commas. Can be repeated.
     #[arg(long, value_name = "KEY=VALUE")]
     pub set: Vec<String>,
+    /// Which networks reach new load balancers. Default: what the values of their Services say; else a question on a terminal; else
+    /// internal.
+    #[arg(long, value_name = "EXPOSURE")]
+    pub load_balancer: Option<Exposure>,
     /// Maximum time to wait for each step.
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = parse_seconds)]
     pub timeout: u64,
@@ -85,10 +89,6 @@ pub struct NewClusterArgs {
     /// or of a node.
     #[arg(long, value_name = "HOST")]
     pub server_address: Option<String>,
-    /// Which networks reach new load balancers. Default: what the values of their Services say; else a question on a terminal; else
-    /// internal.
-    #[arg(long, value_name = "EXPOSURE")]
-    pub load_balancer: Option<Exposure>,
     /// The platform, which selects default values; several are separated by commas. Default: detected. See docs/guides/platforms.md.
     #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = PossibleValuesParser::new(platforms::names()))]
     pub platform: Vec<String>,

@@ -6,7 +6,9 @@ use clap::ValueEnum;
 use serde_json::{Value, json};
 
 use super::facts::Facts;
+use super::helm::{Release, with_defaults};
 use super::platforms::Platform;
+use super::{GATEWAY, SERVER, problem};
 use crate::failure::{Failure, Kind};
 use crate::json::{Fields, merged, of_kind};
 use crate::output::note;
@@ -21,18 +23,31 @@ pub enum Exposure {
 }
 
 /// The Service of the server or of the east-west gateways.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub(crate) struct Service<'a> {
-    pub(crate) name: &'a str,
-    pub(crate) facts: &'a Facts,
-    pub(crate) platform: &'a Platform,
+    name: &'a str,
+    facts: &'a Facts,
+    platform: &'a Platform,
     /// Its values in the release and on the command line.
-    pub(crate) own: &'a Value,
+    own: Value,
     /// Whether its release exists.
-    pub(crate) is_installed: bool,
+    is_installed: bool,
 }
 
-impl Service<'_> {
+impl<'a> Service<'a> {
+    /// `name` is [`SERVER`] or that of the gateways. `given` are the values of the command line.
+    pub(crate) fn new(
+        name: &'a str,
+        facts: &'a Facts,
+        platform: &'a Platform,
+        release: &Release,
+        given: &Value,
+    ) -> Self {
+        let pointer = if name == SERVER { "/server/service" } else { "/gateway/service" };
+        let own = merged([release.values.at(pointer), given.at(pointer)]);
+        Self { name, facts, platform, own, is_installed: release.version.is_some() }
+    }
+
     /// Other annotations would replace an existing load balancer and its address.
     fn is_settled(&self) -> bool {
         let kind = self.own.text("/type");
@@ -43,27 +58,41 @@ impl Service<'_> {
         !matches!(kind, "" | "LoadBalancer") || (self.is_installed && existing.any(is_kept))
     }
 
-    /// Whether its values say who reaches it. On a known cloud, most annotations are about something else.
-    fn is_configured(&self) -> bool {
+    /// Whether its values say who reaches its load balancer. On a known cloud, most annotations are about something else.
+    fn has_exposure(&self) -> bool {
         let mut annotations = self.own.at("/annotations").as_object().into_iter().flat_map(|map| map.keys());
-        let chooses = match self.platform.load_balancer() {
-            Some(known) => annotations.any(|key| {
+        let known = self.platform.load_balancer();
+        let is_about_exposure = |key: &String| {
+            known.as_ref().is_none_or(|known| {
                 ["/internal/annotations", "/public/annotations"]
                     .iter()
                     .any(|map| known.at(map).get(key).is_some())
-            }),
-            None => annotations.next().is_some() || !self.own.text("/type").is_empty(),
+            })
         };
-        chooses
+        annotations.any(is_about_exposure)
             || !self.own.text("/loadBalancerClass").is_empty()
             || !self.own.list("/loadBalancerSourceRanges").is_empty()
     }
 
+    /// Whether its values ask for a load balancer that the CLI cannot make internal.
+    fn has_unknown_balancer(&self) -> bool {
+        self.platform.load_balancer().is_none() && self.own.text("/type") == "LoadBalancer"
+    }
+
+    fn is_configured(&self) -> bool {
+        self.has_exposure() || self.has_unknown_balancer()
+    }
+
     /// Whether it could get a public load balancer, and its values do not say what it should get.
-    pub(crate) fn needs_choice(&self) -> bool {
+    fn needs_choice(&self) -> bool {
         let may_be_public = self.platform.load_balancer().is_some()
             || (self.facts.has_load_balancers && !self.facts.has_only_private_balancers);
         may_be_public && !self.is_settled() && !self.is_configured()
+    }
+
+    fn cannot_be_internal(&self) -> bool {
+        self.has_unknown_balancer()
+            && !(self.is_settled() || self.has_exposure() || self.facts.has_only_private_balancers)
     }
 
     /// The values below its own. The `answer` to a question does not apply to a Service whose values choose.
@@ -91,8 +120,47 @@ impl Service<'_> {
     }
 }
 
+/// The exposure of the `services` whose values do not choose: `--load-balancer`, or the answer to a question.
+pub(crate) fn choose(
+    services: &[Service<'_>],
+    chosen: Option<Exposure>,
+    context: &str,
+) -> Result<Exposure, Failure> {
+    match (chosen, services.iter().find(|service| service.cannot_be_internal())) {
+        (Some(Exposure::Internal), Some(Service { name, .. })) => Err(problem(
+            format!(
+                "{name} has the type LoadBalancer, and no setting is known that makes it internal in {context}"
+            ),
+            "add your provider's annotation to the values of the Service, or remove the type to use node ports",
+        )),
+        (Some(chosen), _) => Ok(chosen),
+        (None, _) if services.iter().any(Service::needs_choice) => ask(context),
+        (None, _) => Ok(Exposure::Internal),
+    }
+}
+
+/// The values for the Services that an upgrade of the `release` creates, or turns into load balancers.
+pub(crate) fn of_upgrade(
+    facts: &Facts,
+    platform: &Platform,
+    release: &Release,
+    given: &Value,
+    chosen: Option<Exposure>,
+    context: &str,
+) -> Result<Value, Failure> {
+    let all = with_defaults(&merged([&release.values, given]));
+    let (keys, services): (Vec<_>, Vec<_>) = [("server", SERVER), ("gateway", GATEWAY)]
+        .into_iter()
+        .map(|(key, name)| (key, Service::new(name, facts, platform, release, given)))
+        .filter(|(key, service)| all.is_true(&format!("/{key}/enabled")) && !service.is_settled())
+        .unzip();
+    let answer = choose(&services, chosen, context)?;
+    let values = services.iter().map(|service| json!({"service": service.values(chosen, answer)}));
+    Ok(Value::Object(keys.into_iter().map(str::to_owned).zip(values).collect()))
+}
+
 /// Asks on a terminal. A script gets the choice that exposes nothing.
-pub(crate) fn ask(context: &str) -> Result<Exposure, Failure> {
+fn ask(context: &str) -> Result<Exposure, Failure> {
     if !stdin().is_terminal() || !stderr().is_terminal() {
         note(format_args!(
             "warning: only private networks will reach Isthmus in {context}\n\

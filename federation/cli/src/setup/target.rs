@@ -105,38 +105,23 @@ impl<'a> TargetCluster<'a> {
             with_server,
             exposure,
         };
-        if arguments.load_balancer.is_none() && target.needs_exposure() {
-            target.exposure = balancers::ask(&target.cluster.context)?;
-        }
+        let has_gateways = target.all_values().is_true("/gateway/enabled");
+        let names = [with_server.then_some(SERVER), has_gateways.then_some(GATEWAY)];
+        let services: Vec<_> = names.into_iter().flatten().map(|name| target.service(name)).collect();
+        target.exposure =
+            balancers::choose(&services, arguments.chart.load_balancer, &target.cluster.context)?;
         Ok(target)
     }
 
-    fn needs_exposure(&self) -> bool {
-        (self.with_server && self.with_service(SERVER, |service| service.needs_choice()))
-            || (self.all_values().is_true("/gateway/enabled")
-                && self.with_service(GATEWAY, |service| service.needs_choice()))
-    }
-
-    fn with_service<T>(&self, name: &str, read: impl FnOnce(Service<'_>) -> T) -> T {
-        let (release, pointer) = if name == SERVER {
-            (&self.server, "/server/service")
-        } else {
-            (&self.agent, "/gateway/service")
-        };
-        let own = &merged([release.values.at(pointer), self.given.at(pointer)]);
-        read(Service {
-            name,
-            facts: &self.facts,
-            platform: &self.platform,
-            own,
-            is_installed: release.version.is_some(),
-        })
+    fn service(&self, name: &'static str) -> Service<'_> {
+        let release = if name == SERVER { &self.server } else { &self.agent };
+        Service::new(name, &self.facts, &self.platform, release, &self.given)
     }
 
     /// The values of a release: those that suit the cluster, those of the first cluster, its own, and the command line.
     fn values(&self, release: &Release) -> Value {
         let suggested = applicable(&merged([&self.facts.values(), &self.platform.values()]), release);
-        let service = |name| json!({"service": self.with_service(name, |service| service.values(self.arguments.load_balancer, self.exposure))});
+        let service = |name| json!({"service": self.service(name).values(self.arguments.chart.load_balancer, self.exposure)});
         let services = json!({"server": service(SERVER), "gateway": service(GATEWAY)});
         merged([&suggested, &services, &self.saved.values, &release.values, &self.given])
     }

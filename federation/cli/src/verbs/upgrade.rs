@@ -23,6 +23,7 @@ use crate::json::{Fields, merged, without};
 use crate::kubectl::Cluster;
 use crate::output::{Report, note, print};
 use crate::setup::admission::DryRun;
+use crate::setup::balancers::{self, Exposure};
 use crate::setup::checks::{Check, triage};
 use crate::setup::facts::{Facts, check_access};
 use crate::setup::helm::{Helm, Release, with_defaults};
@@ -60,6 +61,7 @@ struct Upgrade<'a> {
     helm: Helm,
     progress: Progress,
     skipped: Vec<Check>,
+    exposure: Option<Exposure>,
 }
 
 pub(super) async fn run(
@@ -79,6 +81,7 @@ pub(super) async fn run(
         helm: Helm::new().await?,
         progress: Progress::new(arguments.chart.timeout),
         skipped,
+        exposure: arguments.chart.load_balancer,
     };
     let given = upgrade.helm.given_values(&arguments.chart).await?;
     let (servers, agents) = upgrade.plan(&clusters, &given).await?;
@@ -143,18 +146,28 @@ impl Upgrade<'_> {
                     .into_iter()
                     .find_map(|release| versions::obstacle(&cluster.context, release, given)),
             );
-            let change = |release: Release, given: &Value| Change {
-                cluster,
-                values: merged([&release.values, given]),
-                release,
+            let change = |release: Release, given: &Value| {
+                let services = balancers::of_upgrade(
+                    &facts,
+                    &platform,
+                    &release,
+                    given,
+                    self.exposure,
+                    &cluster.context,
+                )?;
+                Ok::<_, Failure>(Change {
+                    cluster,
+                    values: merged([&services, &release.values, given]),
+                    release,
+                })
             };
             let local_server = local_server_values(&server.values);
             let is_combined = agent.name == server.name;
             if server.version.is_some() && !is_combined {
-                servers.push(change(server, &without(given, &AGENT_VALUES)));
+                servers.push(change(server, &without(given, &AGENT_VALUES))?);
             }
             if agent.version.is_some() {
-                let change = change(agent, &without(given, if is_combined { &[] } else { &["server"] }));
+                let change = change(agent, &without(given, if is_combined { &[] } else { &["server"] }))?;
                 let suggested = applicable(&merged([&facts.values(), &platform.values()]), &change.release);
                 let values = merged([&suggested, &local_server, &change.values]);
                 problems.extend(triage(

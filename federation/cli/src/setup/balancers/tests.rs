@@ -17,7 +17,7 @@ fn balanced(name: &str, address: &str) -> Value {
 /// Whether the CLI asks, and the values that it adds.
 fn decide(objects: &[Value], own: &Value, is_installed: bool, chosen: Option<Exposure>) -> (bool, Value) {
     let (facts, platform) = (&Facts::new(objects.to_vec()), &Platform::detect(objects, &[]));
-    let service = Service { name: "isthmus-server", facts, platform, own, is_installed };
+    let service = Service { name: "isthmus-server", facts, platform, own: own.clone(), is_installed };
     (service.needs_choice(), service.values(chosen, Exposure::Internal))
 }
 
@@ -74,4 +74,40 @@ fn existing_service_keeps_its_load_balancer_or_node_port() {
         let (asks, values) = decide(objects, own, true, None);
         assert!(asks && values.to_string().contains("aws-load-balancer-internal"), "{values}");
     }
+}
+
+#[test]
+fn internal_is_refused_for_a_load_balancer_of_an_unknown_cloud() {
+    let choose_with = |objects: &[Value], own: Value, chosen| {
+        let (facts, platform) = (&Facts::new(objects.to_vec()), &Platform::detect(objects, &[]));
+        let service = Service { name: "isthmus-gateway", facts, platform, own, is_installed: false };
+        choose(&[service], Some(chosen), "east").map_err(|failure| failure.to_string())
+    };
+    let (cloud, balancer) = ([node("hcloud://1")], json!({"type": "LoadBalancer"}));
+    let error = choose_with(&cloud, balancer.clone(), Exposure::Internal).unwrap_err();
+    assert!(error.contains("isthmus-gateway has the type LoadBalancer"), "{error}");
+    assert_eq!(choose_with(&cloud, balancer.clone(), Exposure::Public), Ok(Exposure::Public));
+    for (objects, own) in [
+        (&cloud[..], merged([&balancer, &json!({"annotations": {"lb-internal": "true"}})])),
+        (&[node(""), balanced("a", "10.0.0.9")], balancer.clone()),
+        (&[node("azure:///a")], balancer),
+    ] {
+        assert_eq!(choose_with(objects, own, Exposure::Internal), Ok(Exposure::Internal));
+    }
+}
+
+#[test]
+fn upgrade_makes_only_a_new_load_balancer_internal() {
+    let upgrade = |objects: &[Value], values: Value, given: Value| {
+        let (facts, platform) = (&Facts::new(objects.to_vec()), &Platform::detect(objects, &[]));
+        let mut release = Release::default();
+        (release.version, release.values) = (Some("0.2.0".into()), values);
+        of_upgrade(facts, platform, &release, &given, Some(Exposure::Internal), "east").unwrap()
+    };
+    let (azure, gateway) = (node("azure:///a"), |is_enabled| json!({"gateway": {"enabled": is_enabled}}));
+    let existing = [azure.clone(), balanced("isthmus-gateway", "198.51.100.7")];
+    assert_eq!(upgrade(&existing, gateway(true), Value::Null), json!({}));
+    assert_eq!(upgrade(&existing[..1], gateway(false), Value::Null), json!({}));
+    let values = upgrade(&[azure], gateway(false), gateway(true));
+    assert!(values.at("/gateway/service").to_string().contains("azure-load-balancer-internal"), "{values}");
 }

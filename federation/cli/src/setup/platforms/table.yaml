@@ -174,13 +174,6 @@ platforms:
       - "k3s-io/docs: docs/networking/multus-ipams.md"
       - "https://github.com/k3s-io/k3s/issues/11369"
       - "k3s-io/k3s: pkg/cloudprovider/servicelb.go"
-
-  - name: k3d
-    base: k3s
-    detect: [{kind: Node, fields: {/metadata/name: "^k3d-", /status/nodeInfo/kubeletVersion: '\+k3s'}}]
-    values: {ambient: {cni: {binDir: /bin}}}
-    sources:
-      - "k3s-io/k3s: package/Dockerfile"
       - "https://github.com/k3d-io/k3d/issues/1572"
 
   - name: rke2
