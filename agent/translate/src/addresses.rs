@@ -176,8 +176,11 @@ mod tests {
     #[test]
     fn namespace_uses_only_its_own_addresses_and_those_without_an_owner() {
         let web = MeshService { addresses: vec![parse("10.96.0.1")], ..MeshService::default() };
-        let mesh =
-            MeshObjects { services: [(parse("shop/web"), Arc::new(web))].into(), ..MeshObjects::default() };
+        let mesh = MeshObjects {
+            services: [(parse("shop/web"), Arc::new(web))].into(),
+            derived_services: [(parse("shop/api-clusterset"), vec![parse("10.96.0.2")])].into(),
+            ..MeshObjects::default()
+        };
         let imports = Imports::new();
         let owners = AddressOwners::new(&mesh, &imports);
         for (namespace, address, usage, expected) in [
@@ -190,6 +193,8 @@ mod tests {
             ("team", "web.shop.example.com", Destination, None),
             ("shop", "10.96.0.1", Endpoint(80), None),
             ("team", "10.96.0.1", Endpoint(80), Some(Conflict::Service)),
+            ("team", "10.96.0.2", Destination, Some(Conflict::Service)),
+            ("team", "10.96.0.2", Endpoint(80), Some(Conflict::Service)),
             ("team", "127.0.0.2", Endpoint(80), Some(Conflict::Client)),
             ("team", "0.0.0.0", Endpoint(80), Some(Conflict::Client)),
             ("team", "::ffff:127.0.0.1", Endpoint(80), Some(Conflict::Client)),

@@ -1,6 +1,8 @@
 """Faults that `isthmus install` must name with their next step. The clusters are empty, and stay so."""
 
 import json
+import pty
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -60,6 +62,16 @@ def test_dry_run_prints_the_manifests() -> None:
     manifests = isthmus(*INSTALL, "--shared-root", "--dry-run")
     assert all(part in manifests for part in ("kind: StatefulSet", "kind: CustomResourceDefinition", "isthmus-cluster-ca"))
     assert "PRIVATE KEY" not in manifests
+
+
+def test_terminal_is_asked_about_load_balancers() -> None:
+    keyboard, terminal = pty.openpty()
+    with open(keyboard, "r+b", buffering=0) as user, open(terminal, "r+b", buffering=0) as device:
+        user.write(b"public\n")
+        command = ("isthmus", *INSTALL, "--dry-run", "--platform=azure")
+        manifests = subprocess.check_output(command, stdin=device, stderr=device, env=ENVIRONMENT, text=True, timeout=120)
+        assert b"Type internal or public" in user.read(4096)
+    assert "type: LoadBalancer" in manifests and "load-balancer-internal" not in manifests
 
 
 def test_admission_policy_rejects_a_pod_before_the_installation() -> None:

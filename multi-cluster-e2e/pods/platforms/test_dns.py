@@ -6,8 +6,9 @@ from contextlib import contextmanager
 
 import pytest
 
-from support.cli import start
-from support.lab import kubectl, restart, wait_for
+from support.cli import problems
+from support.components import AGENT
+from support.lab import SYSTEM, kubectl, restart, wait_for
 
 pytestmark = pytest.mark.usefixtures("mesh")
 # Answers for the zone, so the agent must not add its own block.
@@ -31,16 +32,16 @@ def foreign_zone() -> Iterator[None]:
         set_corefile(corefile)
 
 
-def check() -> str:
-    """The report, whatever the exit code."""
-    output, errors = start("check", "--output=json").communicate(timeout=60)
-    assert output, errors
-    return output
+def test_printed_step_is_what_the_agent_adds() -> None:
+    command = ("isthmus-agent", "coredns", "print", f"--dns-service={SYSTEM}/isthmus-dns")
+    printed = kubectl("-n", SYSTEM, "exec", f"deployment/{AGENT}", "--", *command)
+    block = printed[printed.index("clusterset.local:53") : printed.rindex("}")]
+    assert block in kubectl("-n", "kube-system", "get", "configmap", "coredns", "-o", "jsonpath={.data.Corefile}")
 
 
 def test_check_reports_a_zone_that_is_not_forwarded() -> None:
-    assert "dns_not_forwarded" not in check()
+    assert "dns_not_forwarded" not in problems()
     with foreign_zone():
-        wait_for(lambda: "dns_not_forwarded" in check(), True, 90)
-        assert "already serves clusterset.local" in check()
-    wait_for(lambda: "dns_not_forwarded" in check(), False)
+        wait_for(lambda: "dns_not_forwarded" in problems(), True, 90)
+        assert "already serves clusterset.local" in problems()["dns_not_forwarded"]
+    wait_for(lambda: "dns_not_forwarded" in problems(), False)

@@ -9,18 +9,16 @@ from functools import partial
 import pytest
 
 from support import cli, load
-from support.callers import REMOTE, REMOTE_PLAIN
+from support.callers import LOCAL_PLAIN, REMOTE, REMOTE_PLAIN
+from support.cli import problems
 from support.components import AGENT
-from support.lab import MESHED, PLAIN, SYSTEM, Json, applied, host, kubectl, replace_pods, run, wait_for
-from support.resources import resource, server, wait_reachable
+from support.fake_cni import enforced
+from support.lab import MESHED, PLAIN, SYSTEM, Json, applied, host, kubectl, replace_pods, wait_for
+from support.resources import admitting, resource, server, wait_reachable
+from workload import HTTP
 
 pytestmark = pytest.mark.usefixtures("sidecar_pods")
 east = partial(kubectl, cluster="east")
-
-
-def problems() -> dict[str, str]:
-    found = json.loads(run("isthmus", "check", "--output=json", check=False).stdout)["problems"]
-    return {problem["problem"]: problem["text"] for problem in found}
 
 
 def restricted_endpoints() -> list[Json]:
@@ -59,16 +57,17 @@ def test_rejected_write_is_a_problem_until_it_succeeds() -> None:
 
 
 @contextmanager
-def installed_by_the_previous_release() -> Iterator[None]:
+def installed_by_the_previous_release(cluster: str) -> Iterator[None]:
     """Its agents did not record a default for the addresses of imports."""
+    system = partial(kubectl, "-n", SYSTEM, cluster=cluster)
 
     def store(text: str) -> None:
-        east("-n", SYSTEM, "patch", f"secret/{AGENT}", "--patch", json.dumps({"stringData": {"agent.json": text}}))
+        system("patch", f"secret/{AGENT}", "--patch", json.dumps({"stringData": {"agent.json": text}}))
 
-    current = base64.b64decode(east("-n", SYSTEM, "get", f"secret/{AGENT}", "-o", r"jsonpath={.data.agent\.json}")).decode()
+    current = base64.b64decode(system("get", f"secret/{AGENT}", "-o", r"jsonpath={.data.agent\.json}")).decode()
     store(json.dumps({key: value for key, value in json.loads(current).items() if key != "cluster_ips"}))
     try:
-        replace_pods(SYSTEM, AGENT, "east")
+        replace_pods(SYSTEM, AGENT, cluster)
         yield
     finally:
         store(current)
@@ -83,7 +82,7 @@ def test_existing_installation_keeps_its_vips_and_switches_without_a_failed_requ
     def resolved() -> str:
         return REMOTE_PLAIN.exec("getent", "ahostsv4", name).split()[0]
 
-    with installed_by_the_previous_release():
+    with installed_by_the_previous_release("east"):
         wait_for(lambda: resolved().startswith("247.240."), True)
         vip = resolved()
         wait_for(partial(REMOTE_PLAIN.call, "status", vip), 200)
@@ -96,3 +95,24 @@ def test_existing_installation_keeps_its_vips_and_switches_without_a_failed_requ
             wait_for(partial(of_service, "jsonpath={.spec.type}"), "ClusterIP")
     for results in (with_vips, with_cluster_ips):
         assert results.counts["request"] > 0 and not results.failures, results
+
+
+def test_network_policy_holds_for_a_client_that_keeps_using_the_vip() -> None:
+    def reaches(address: str) -> bool:
+        return isinstance(LOCAL_PLAIN.call("responder", address, "", "/", HTTP), str)
+
+    def resolved() -> str:
+        return LOCAL_PLAIN.exec("getent", "ahostsv4", host("kept", PLAIN, "clusterset")).split()[0]
+
+    try:
+        with installed_by_the_previous_release("west"), applied(*server("kept", PLAIN)):
+            wait_reachable("kept", PLAIN)
+            vip = resolved()
+            assert vip.startswith("247.240.")
+            with applied(admitting("kept", PLAIN, SYSTEM, PLAIN)), enforced(PLAIN, "west"):
+                wait_for(lambda: resolved() != vip and reaches(vip), True)
+            with applied(admitting("kept", PLAIN, SYSTEM)), enforced(PLAIN, "west"):
+                wait_for(partial(reaches, vip), False)
+                assert REMOTE_PLAIN.call("status", host("kept", PLAIN, "clusterset")) == 200
+    finally:
+        cli.isthmus("upgrade", cli.WEST, "--set=imports.addresses=clusterIP,imports.keepVips=false")

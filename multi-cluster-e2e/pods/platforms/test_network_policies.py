@@ -13,7 +13,7 @@ from support.callers import LOCAL, LOCAL_PLAIN, REMOTE, REMOTE_PLAIN, Caller
 from support.components import AGENT, GATEWAY
 from support.fake_cni import enforced
 from support.lab import MESHED, PLAIN, SYSTEM, Json, applied, apply, host, kubectl, wait_for
-from support.resources import resource, server, wait_reachable
+from support.resources import admitting, resource, server, wait_reachable
 from workload import HTTP
 
 pytestmark = pytest.mark.usefixtures("sidecar_pods")
@@ -33,12 +33,7 @@ def gateway_of(service: str, namespace: str) -> tuple[str, int]:
 
 def test_policy_holds_under_both_names_and_at_the_gateway() -> None:
     local, imported = host("guarded", PLAIN), host("guarded", PLAIN, "clusterset")
-
-    def admit(*namespaces: str) -> Json:
-        names = {"key": "kubernetes.io/metadata.name", "operator": "In", "values": namespaces}
-        rule = {"from": [{"namespaceSelector": {"matchExpressions": [names]}}]}
-        return resource("NetworkPolicy", "guarded", PLAIN, podSelector={"matchLabels": {"app": "guarded"}}, ingress=[rule])
-
+    admit = partial(admitting, "guarded", PLAIN)
     with applied(*server("guarded", PLAIN)):
         wait_reachable("guarded", PLAIN)
         address, port = gateway_of("guarded", PLAIN)
@@ -103,6 +98,12 @@ def test_printed_policies_are_enough_for_default_deny(caller: Caller) -> None:
             # A new connection of the sidecar to the agent must pass the filter, too.
             agent = kubectl("-n", SYSTEM, "get", f"service/{AGENT}", "-o", "jsonpath={.spec.clusterIP}", cluster="east")
             caller.in_sidecar_process(f"timeout 10 nsenter --net=ns/net --setuid=1337 bash -c ': >/dev/tcp/{agent}/15012'")
+
+
+def test_policies_precede_a_default_deny_only_with_all() -> None:
+    cli.fails("network-policies", PLAIN, cli.WEST, cause="has no default deny", next_step="--all")
+    names = {policy["metadata"]["name"] for policy in printed_policies(PLAIN, "west", "--all")}
+    assert {"isthmus-dns", "isthmus-imports", "isthmus-export-server"} <= names
 
 
 def test_policies_can_allow_a_single_import() -> None:

@@ -4,7 +4,7 @@ import json
 import subprocess
 from typing import Any
 
-from support.lab import ENVIRONMENT, STATE, kubectl
+from support.lab import ENVIRONMENT, STATE, kubectl, run
 
 EAST, WEST = "--context=kind-east", "--context=kind-west"
 # The objects of each cluster before the installation.
@@ -27,6 +27,12 @@ def isthmus(*arguments: str) -> str:
 
 def report(*arguments: str) -> Any:
     return json.loads(isthmus(*arguments, "--output=json"))
+
+
+def problems() -> dict[str, str]:
+    """The text of each problem in `isthmus check`."""
+    found = json.loads(run("isthmus", "check", "--output=json", check=False).stdout)["problems"]
+    return {problem["problem"]: problem["text"] for problem in found}
 
 
 def fails(*arguments: str, cause: str, next_step: str) -> None:

@@ -148,6 +148,13 @@ def client(caller: Caller) -> list[Json]:
     ]
 
 
+def admitting(app: str, namespace: str, *sources: str) -> Json:
+    """A NetworkPolicy that admits only the pods of these namespaces."""
+    names = {"key": "kubernetes.io/metadata.name", "operator": "In", "values": sources}
+    rule = {"from": [{"namespaceSelector": {"matchExpressions": [names]}}]}
+    return resource("NetworkPolicy", app, namespace, podSelector={"matchLabels": {"app": app}}, ingress=[rule])
+
+
 def waypoint(namespace: str = WAYPOINT) -> list[Json]:
     """The rule makes the waypoint route the requests of ambient clients to the local name."""
     listener = {"name": "mesh", "port": 15008, "protocol": "isthmus.dev/mesh"}

@@ -28,6 +28,9 @@ def test_uninstall_keeps_the_crds_and_objects_of_users() -> None:
     resources.tear_down(DEMO, "istio-system")
     kind.INSTALLED.write_text("")
     kubectl("-n", SYSTEM, "create", "configmap", "own")
+    # The CLI creates this namespace, and must remove it.
+    report("upgrade", EAST, "--set=nodeNamespace=isthmus-node")
+    assert "isthmus-node" in kubectl("-n", "isthmus-node", "get", "daemonsets", cluster="east")
     result = report("uninstall", WEST)
     assert (len(result["kept_crds"]), result["kept_objects"]) == (17, ["ConfigMap/own"])
     assert [cluster["id"] for cluster in report("clusters")["clusters"]] == ["east"]

@@ -145,4 +145,24 @@ mod tests {
         );
         assert_eq!(policies[2].at("/spec/ingress/0/ports"), &json!([{"protocol": "TCP", "port": "http"}]));
     }
+
+    #[test]
+    fn agents_in_the_host_network_are_allowed_by_their_port_alone() {
+        for has_host_agents in [false, true] {
+            let needs = Needs {
+                namespace: "shop",
+                system: "mesh",
+                objects: &[],
+                import_ports: Vec::new(),
+                remote_gateways: Some(Vec::new()),
+                has_host_agents,
+            };
+            let policies = needs.policies();
+            let rule = policies[2].at("/spec/egress/0");
+            assert_eq!(
+                (rule.at("/to").is_null(), rule.at("/ports/0")),
+                (has_host_agents, &tcp(CONTROL_PORT))
+            );
+        }
+    }
 }
