@@ -48,6 +48,17 @@ pub struct ServiceAccess {
     pub local_path: LocalPath,
     /// The IP family of these pods, if clients connect directly and their Service has only one.
     pub only_family: Option<IpFamily>,
+    /// Which addresses clients cannot use.
+    pub withheld: Option<Withheld>,
+}
+
+/// Addresses of an import that clients cannot use.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Withheld {
+    /// Its derived Service has no VIPs. With them, a direct Service takes a node port.
+    Vips,
+    /// DNS does not return its cluster IPs yet.
+    ClusterIps,
 }
 
 /// The path from local clients without a proxy to the local pods of an import.
@@ -62,14 +73,27 @@ pub enum LocalPath {
     Direct,
 }
 
+impl PodAccess {
+    /// Only VIPs and gateways. The proxies of an earlier release do not know cluster IPs, and its leader does not revert direct Services.
+    #[must_use]
+    pub fn for_earlier_release(self) -> Self {
+        let withheld = Some(Withheld::ClusterIps);
+        let services = self.services.into_iter().map(|(id, ServiceAccess { cluster_ips, .. })| {
+            (id, ServiceAccess { cluster_ips, withheld, ..ServiceAccess::default() })
+        });
+        Self { mode: AddressMode::Vip, services: services.collect() }
+    }
+}
+
 impl ServiceAccess {
     /// The addresses that clients get. Empty while a derived Service that they need does not exist.
     ///
     /// kube-proxy replaces the client's address in connections to a VIP. Session affinity and NetworkPolicies need that address.
     pub fn addresses(&self, mode: AddressMode, vips: Vec<IpAddr>, has_affinity: bool) -> Vec<IpAddr> {
         let needs_client_address = has_affinity || self.local_path != LocalPath::Gateway;
+        let has_cluster_ips = !self.cluster_ips.is_empty() && self.withheld != Some(Withheld::ClusterIps);
         match mode {
-            AddressMode::Vip if !needs_client_address || self.cluster_ips.is_empty() => vips,
+            AddressMode::Vip if !(needs_client_address && has_cluster_ips) => vips,
             AddressMode::Vip | AddressMode::ClusterIp { .. } => {
                 let of_pods =
                     self.cluster_ips.iter().find(|address| Some(IpFamily::of(**address)) == self.only_family);

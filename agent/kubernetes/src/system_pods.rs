@@ -22,6 +22,8 @@ use crate::changes::Changes;
 const SELECTOR: &str = "labelSelector=app.kubernetes.io%2Fname+in+%28isthmus-agent%2Cisthmus-gateway%29";
 /// The label of agents that take part in the election.
 const REPLICA_LABEL: &str = "isthmus.dev/replica";
+/// Its value for agents whose proxies know the cluster IPs of imports.
+const KNOWS_CLUSTER_IPS: &str = "2";
 
 /// What runs in a pod.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,6 +45,8 @@ pub struct SystemPod {
     pub component: Component,
     /// Whether Services send traffic to it.
     pub is_ready: bool,
+    /// Whether it is an agent of an earlier release that serves proxies, also while it terminates.
+    pub knows_only_vips: bool,
     /// Its port `http`, once it has an address.
     pub admin: Option<SocketAddr>,
 }
@@ -95,13 +99,16 @@ fn system_pod(Pod { metadata, spec, status }: Pod) -> Option<SystemPod> {
         _ if status.container_statuses.iter().flatten().any(|it| it.started == Some(false)) => return None,
         _ => Component::SoleAgent,
     };
-    let is_ready = metadata.deletion_timestamp.is_none()
-        && status.conditions.iter().flatten().any(|it| it.type_ == "Ready" && it.status == "True");
+    let is_serving = status.conditions.iter().flatten().any(|it| it.type_ == "Ready" && it.status == "True");
+    let is_ready = is_serving && metadata.deletion_timestamp.is_none();
+    let knows_only_vips = is_serving
+        && component != Component::Gateway
+        && labels.get(REPLICA_LABEL).is_none_or(|value| value != KNOWS_CLUSTER_IPS);
     let mut ports = spec?.containers.into_iter().flat_map(|container| container.ports).flatten();
     let port = ports.find(|port| port.name.as_deref() == Some("http"));
     let port = port.and_then(|port| u16::try_from(port.container_port).ok());
     let admin = status.pod_ip.and_then(|ip| Some(SocketAddr::new(ip.parse().ok()?, port?)));
-    Some(SystemPod { name: metadata.name?, component, is_ready, admin })
+    Some(SystemPod { name: metadata.name?, component, is_ready, knows_only_vips, admin })
 }
 
 /// Removes a pod from its Services, as the node controller does after its grace period. A running kubelet reverts this.
@@ -138,5 +145,20 @@ mod tests {
             system_pod(serde_json::from_value(pod).unwrap()).map(|pod| pod.component)
         };
         assert_eq!([true, false].map(component), [Some(Component::SoleAgent), None]);
+    }
+
+    #[test]
+    fn replica_of_an_earlier_release_counts_until_it_stops_serving() {
+        for (label, ready, expected) in
+            [("true", "True", true), ("true", "False", false), ("2", "True", false)]
+        {
+            let labels = json!({ "app.kubernetes.io/name": "isthmus-agent", REPLICA_LABEL: label });
+            let pod = json!({
+                "metadata": { "name": "a", "labels": labels, "deletionTimestamp": "2026-01-01T00:00:00Z" },
+                "spec": { "containers": [] },
+                "status": { "conditions": [{ "type": "Ready", "status": ready }] },
+            });
+            assert_eq!(system_pod(serde_json::from_value(pod).unwrap()).unwrap().knows_only_vips, expected);
+        }
     }
 }

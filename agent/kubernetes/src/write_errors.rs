@@ -5,9 +5,9 @@ use std::fmt::Display;
 
 use tokio::sync::watch;
 
-/// The last error of each task that is failing. Clones share them.
+/// The last errors of each task. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct WriteErrors(watch::Sender<BTreeMap<&'static str, String>>);
+pub struct WriteErrors(watch::Sender<BTreeMap<&'static str, Vec<String>>>);
 
 /// Reports for one task. Its error ends with the task, for example when the replica no longer leads.
 #[derive(Debug)]
@@ -24,17 +24,15 @@ impl WriteErrors {
 
     /// Each error, after the objects that it concerns.
     pub fn list(&self) -> Vec<String> {
-        self.0.borrow().iter().map(|(objects, error)| format!("{objects}: {error}")).collect()
+        self.0.borrow().values().flatten().cloned().collect()
     }
 }
 
 impl ErrorReporter {
-    /// Records the error of the last attempt, or its success.
-    pub fn set(&self, error: Option<impl Display>) {
-        self.errors.0.send_modify(|errors| match error {
-            Some(error) => drop(errors.insert(self.objects, error.to_string())),
-            None => drop(errors.remove(self.objects)),
-        });
+    /// Records the errors of the last attempt; none after a success.
+    pub fn set(&self, errors: impl IntoIterator<Item: Display>) {
+        let errors = errors.into_iter().map(|error| format!("{}: {error}", self.objects)).collect();
+        self.errors.0.send_modify(|all| drop(all.insert(self.objects, errors)));
     }
 }
 

@@ -35,8 +35,12 @@ pub struct Input {
 
 impl Input {
     pub(crate) fn access(&self, import: &ServiceId) -> &ServiceAccess {
-        static NONE: ServiceAccess =
-            ServiceAccess { cluster_ips: Vec::new(), local_path: LocalPath::Gateway, only_family: None };
+        static NONE: ServiceAccess = ServiceAccess {
+            cluster_ips: Vec::new(),
+            local_path: LocalPath::Gateway,
+            only_family: None,
+            withheld: None,
+        };
         self.plan.pod_access.services.get(import).unwrap_or(&NONE)
     }
 }

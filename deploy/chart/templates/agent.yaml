@@ -99,7 +99,8 @@ spec:
     metadata:
       labels:
         app.kubernetes.io/name: isthmus-agent
-        isthmus.dev/replica: "true"
+        {{- /* Replicas with another value do not know the cluster IPs of imports. */}}
+        isthmus.dev/replica: "2"
         {{- include "isthmus.labels" . | nindent 8 }}
         {{- include "isthmus.more" (list .Values.agent.podLabels 8) }}
       annotations:

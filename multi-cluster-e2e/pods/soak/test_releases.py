@@ -8,7 +8,7 @@ import pytest
 from support import kind, resources
 from support.cli import EAST, WEST, isthmus
 from support.components import AGENT, GATEWAY, helm, images, pods_of, wait_rolled_out
-from support.lab import DEPLOY, MESHED, STATE, SYSTEM, kubectl, node_address, replace_pods, run, wait_ready
+from support.lab import DEPLOY, MESHED, STATE, SYSTEM, apply, kubectl, node_address, replace_pods, run, wait_for, wait_ready
 from support.load import load, set_up
 
 CLUSTERS = ("east", "west")
@@ -24,6 +24,7 @@ def release(request: pytest.FixtureRequest, lab: kind.Lab) -> str:
     kind.load_build(lab.binaries, "next")
     resources.prepare_nodes()
     set_up()
+    apply(resources.admitting("west", MESHED, SYSTEM, MESHED))
     return str(request.param)
 
 
@@ -37,6 +38,10 @@ def roll_back(cluster: str) -> None:
     kubectl("-n", SYSTEM, "wait", "--for=delete", "--timeout=60s", *old, cluster=cluster)
     rollout("resume", f"deployment/{GATEWAY}")
     wait_rolled_out(cluster)
+
+
+def direct_services() -> int:
+    return len(kubectl("get", "services", "--all-namespaces", "-l", "isthmus.dev/direct", "-o", "name").split())
 
 
 def upgrade() -> str:
@@ -53,17 +58,20 @@ def test_requests_continue_during_the_upgrade(release: str) -> None:
         assert f"kind-west: {MESHED}/client" in upgrade()
     assert "routes" in kubectl("explain", "virtualservices.spec.hosts")
     assert images() == {"isthmus:next"}
+    wait_for(direct_services, 1)
     assert not results.failed("lookup")
     assert len(results.failed("request")) <= RELEASES[release] * results.counts["request"]
 
 
-def test_all_paths_work_after_a_rollback() -> None:
+def test_all_paths_work_after_a_rollback(release: str) -> None:
     with load():
         for cluster in CLUSTERS:
             roll_back(cluster)
     with load() as results:
         time.sleep(10)
     assert not results.failures
+    # The agent of db25686 starts only after its successors have ended.
+    assert release == "db25686" or not direct_services()
 
 
 def test_new_sidecars_work_after_a_second_upgrade() -> None:

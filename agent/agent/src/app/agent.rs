@@ -223,6 +223,9 @@ impl Agent {
             gateway_hosts,
             lists_endpoints,
             keeps_connections,
+            has_earlier_replica: replicas
+                .as_ref()
+                .map_or_else(|| watch::channel(false).1, |it| it.has_earlier_release.clone()),
             leadership: self.leadership.clone(),
             publication,
             local: self.local,

@@ -64,6 +64,8 @@ pub(super) struct Planner {
     pub(super) lists_endpoints: watch::Receiver<bool>,
     /// Whether all gateways keep the idle HTTP/1.1 connections of Envoys.
     pub(super) keeps_connections: watch::Receiver<bool>,
+    /// Whether a replica of an earlier release serves proxies.
+    pub(super) has_earlier_replica: watch::Receiver<bool>,
     pub(super) leadership: Leadership,
     /// To the federation.
     pub(super) publication: watch::Sender<Arc<Publication>>,
@@ -185,6 +187,7 @@ impl Planner {
                 Ok(()) = self.gateway_hosts.changed() => {}
                 Ok(()) = self.lists_endpoints.changed() => {}
                 Ok(()) = self.keeps_connections.changed() => {}
+                Ok(()) = self.has_earlier_replica.changed() => {}
                 Ok(()) = kubernetes::changed(self.kubernetes.as_mut()) => {}
                 () = drain.wait() => return,
             }
@@ -197,7 +200,11 @@ impl Planner {
             return false;
         };
         let (objects, config) = (&source.objects, &mut self.plan_config);
-        let pod_access = kubernetes.pod_access.update(source, local, &config.vip_view, Instant::now().into());
+        let mut pod_access =
+            kubernetes.pod_access.update(source, local, &config.vip_view, Instant::now().into());
+        if *self.has_earlier_replica.borrow_and_update() {
+            pod_access = pod_access.for_earlier_release();
+        }
         if config.namespaces.as_ref() == Some(&objects.namespaces) && config.pod_access == pod_access {
             return false;
         }

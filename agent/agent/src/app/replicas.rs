@@ -73,6 +73,8 @@ pub(super) struct Replicas {
     pods: watch::Receiver<Option<Vec<SystemPod>>>,
     followers: Followers,
     to_leader: watch::Sender<Measurements>,
+    /// Whether another replica is of a release whose proxies do not know the cluster IPs of imports.
+    pub(super) has_earlier_release: watch::Receiver<bool>,
 }
 
 impl Replicas {
@@ -156,7 +158,10 @@ impl ReplicaTasks {
         let prober =
             unresponsive::run(client.clone(), (namespace.clone(), name.clone()), pods.clone(), drain.clone());
         tasks.spawn_fallible("unresponsive pods", prober);
-        let state = ReplicaState { data, is_eligible: watch::Sender::new(false), bundles: self.bundles };
+        let (earlier_release, has_earlier_release) = watch::channel(false);
+        let is_eligible = watch::Sender::new(false);
+        let state =
+            ReplicaState { name: name.clone(), data, is_eligible, earlier_release, bundles: self.bundles };
         let election = Election {
             client,
             namespace,
@@ -185,14 +190,16 @@ impl ReplicaTasks {
         tasks.spawn_fallible("leader service", service.run(self.incoming, drain.clone()));
         let follower = Follower { name: name.clone(), tls: self.tls, plane, trusted, measurements, link };
         tasks.spawn("follower", follower.run(role.clone(), drain.clone()));
-        Replicas { name, role, pods, followers, to_leader }
+        Replicas { name, role, pods, followers, to_leader, has_earlier_release }
     }
 }
 
 /// What follows from the role, the pods and the CAs.
 struct ReplicaState {
+    name: String,
     data: Arc<DataDir>,
     is_eligible: watch::Sender<bool>,
+    earlier_release: watch::Sender<bool>,
     bundles: SharedBundles,
 }
 
@@ -210,6 +217,7 @@ impl ReplicaState {
                 Ok(()) = role.changed() => self.record_role(&role.borrow_and_update()),
                 Ok(()) = pods.changed() => {
                     let sole = pods.borrow_and_update().iter().flatten().find(|pod| pod.component == Component::SoleAgent).map(|pod| pod.name.clone());
+                    self.compare_releases(pods.borrow().as_deref().unwrap_or_default());
                     send_if_changed(&self.is_eligible, sole.is_none());
                     if sole.is_some() && sole != reported {
                         tracing::info!(pod = sole, "no replica leads while an agent of an earlier release runs");
@@ -219,6 +227,15 @@ impl ReplicaState {
                 Ok(()) = trust.changed() => self.bundles.set(BundleSet::from_bundles([&trust.borrow_and_update().bundle]).0),
                 () = drain.wait() => return,
             }
+        }
+    }
+
+    /// If its own pod looks like one of an earlier release, the chart is older than the image, and the pods show nothing.
+    fn compare_releases(&self, pods: &[SystemPod]) {
+        let earlier: Vec<_> = pods.iter().filter(|pod| pod.knows_only_vips).map(|pod| &pod.name).collect();
+        let has_earlier = !earlier.is_empty() && !earlier.contains(&&self.name);
+        if send_if_changed(&self.earlier_release, has_earlier) && has_earlier {
+            tracing::info!(pods = ?earlier, "imports use only VIPs and gateways while an agent of an earlier release runs");
         }
     }
 

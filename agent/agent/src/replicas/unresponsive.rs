@@ -93,6 +93,7 @@ mod tests {
     #[test]
     fn pod_is_removed_only_if_it_has_responded_and_another_one_does() {
         let pod = |name: &str, component| SystemPod {
+            knows_only_vips: false,
             name: name.to_owned(),
             component,
             is_ready: true,

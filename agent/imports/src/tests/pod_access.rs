@@ -32,7 +32,12 @@ fn plan_with(spec: &str, local: &str, mode: AddressMode, access: ServiceAccess) 
 }
 
 fn access(local_path: LocalPath) -> ServiceAccess {
-    ServiceAccess { cluster_ips: vec![CLUSTER_IP.parse().unwrap()], local_path, only_family: None }
+    ServiceAccess {
+        cluster_ips: vec![CLUSTER_IP.parse().unwrap()],
+        local_path,
+        only_family: None,
+        withheld: None,
+    }
 }
 
 fn texts(addresses: &[IpAddr]) -> Vec<String> {
@@ -62,7 +67,12 @@ fn name_resolves_to_the_cluster_ip_if_the_mode_or_the_service_needs_it() {
 fn clients_of_isolated_pods_get_no_address_of_another_family() {
     let [v4, v6] = [CLUSTER_IP, "fd00::9"].map(|address| address.parse().unwrap());
     let addresses = |only_family| {
-        let access = ServiceAccess { cluster_ips: vec![v4, v6], local_path: LocalPath::Direct, only_family };
+        let access = ServiceAccess {
+            cluster_ips: vec![v4, v6],
+            local_path: LocalPath::Direct,
+            only_family,
+            withheld: None,
+        };
         access.addresses(CLUSTER_IPS, Vec::new(), false)
     };
     assert_eq!((addresses(None), addresses(Some(IpFamily::IPv6))), (vec![v4, v6], vec![v6]));
@@ -112,4 +122,15 @@ fn headless_import_lists_the_endpoints_of_its_dns_records() {
         Vec::from_iter(endpoints.iter().map(|endpoint| endpoint.hostname.as_deref())),
         [Some("echo-0-west")]
     );
+}
+
+#[test]
+fn names_resolve_to_vips_beside_an_earlier_release() {
+    let (id, vips) = ("demo/echo".parse().unwrap(), vec!["247.240.0.1".parse().unwrap()]);
+    let services = [(id, access(LocalPath::Direct))].into();
+    let earlier =
+        PodAccess { mode: AddressMode::ClusterIp { keep_vips: false }, services }.for_earlier_release();
+    let echo = earlier.services.values().next().unwrap();
+    assert_eq!(echo.addresses(earlier.mode, vips.clone(), true), vips);
+    assert_eq!((echo.local_path, echo.cluster_ips.len()), (LocalPath::Gateway, 1));
 }

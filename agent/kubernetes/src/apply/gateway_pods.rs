@@ -122,7 +122,7 @@ async fn apply_all<T>(
                     next.insert(key.clone(), state);
                 }
                 send_if_changed(&states, Arc::new(next));
-                errors.set(applied.values().find_map(|applied| applied.error.as_ref()));
+                errors.set(applied.values().filter_map(|applied| applied.error.as_ref()));
                 if search_at <= Instant::now() {
                     search_at = Instant::now() + INTERVAL;
                     for class in &classes {

@@ -1,6 +1,6 @@
 //! Derived Services: they give an import an address that the kube-proxy of every node forwards.
 
-use agent_imports::pod_access::{AddressMode, LocalPath};
+use agent_imports::pod_access::{AddressMode, LocalPath, Withheld};
 use federation_model::export::{Protocol, SessionAffinity};
 use federation_model::{ExportKind, ServiceId, ServicePort};
 
@@ -41,13 +41,15 @@ pub(super) fn derived(
     }
     let existing = observed.derived.get(&name).and_then(|existing| existing.content.as_ref());
     let had_vips = existing.is_some_and(|existing| existing.kind == DerivedKind::LoadBalancer);
-    let (kind, vips) = match mode {
-        AddressMode::ClusterIp { keep_vips } if !(keep_vips && had_vips) => {
-            (DerivedKind::ClusterIp, Vec::new())
-        }
-        AddressMode::ClusterIp { .. } | AddressMode::Vip => (DerivedKind::LoadBalancer, vips),
+    let access = input.access(service.id);
+    let has_vips = match mode {
+        _ if access.withheld == Some(Withheld::Vips) => false,
+        AddressMode::ClusterIp { keep_vips } => keep_vips && had_vips,
+        AddressMode::Vip => true,
     };
-    let is_direct = input.access(service.id).local_path != LocalPath::Gateway;
+    let (kind, vips) =
+        if has_vips { (DerivedKind::LoadBalancer, vips) } else { (DerivedKind::ClusterIp, Vec::new()) };
+    let is_direct = access.local_path != LocalPath::Gateway;
     let session_affinity = service.import.session_affinity;
     Some((name, DerivedContent { kind, ports, is_direct, session_affinity, vips, ..headless }))
 }

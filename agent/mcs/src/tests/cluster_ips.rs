@@ -3,7 +3,7 @@
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
-use agent_imports::pod_access::{AddressMode, DirectEndpoint, LocalPath, ServiceAccess};
+use agent_imports::pod_access::{AddressMode, DirectEndpoint, LocalPath, ServiceAccess, Withheld};
 use federation_model::export::Protocol;
 use serde_json::{Value, json};
 
@@ -26,8 +26,12 @@ fn cluster(export: &str, mode: AddressMode) -> (Input, Store) {
 }
 
 fn assign_cluster_ip(input: &mut Input, local_path: LocalPath) {
-    let access =
-        ServiceAccess { cluster_ips: vec!["10.96.0.9".parse().unwrap()], local_path, only_family: None };
+    let access = ServiceAccess {
+        cluster_ips: vec!["10.96.0.9".parse().unwrap()],
+        local_path,
+        only_family: None,
+        withheld: None,
+    };
     Arc::make_mut(&mut input.plan).pod_access.services.insert("demo/echo".parse().unwrap(), access);
 }
 
@@ -77,6 +81,18 @@ fn existing_import_keeps_its_service_and_loses_its_vip_only_on_request() {
         );
         assert_eq!(field(&store, "ServiceImport demo/echo", "/spec/ips"), json!(["10.96.0.9"]));
         assert!(store.get(READABLE).is_none());
+    }
+}
+
+#[test]
+fn isolated_import_over_the_limit_takes_no_node_port() {
+    let (mut input, mut store) = cluster("age: 1", AddressMode::Vip);
+    assign_cluster_ip(&mut input, LocalPath::Direct);
+    for (withheld, expected) in [(None, "LoadBalancer"), (Some(Withheld::Vips), "ClusterIP")] {
+        Arc::make_mut(&mut input.plan).pod_access.services.values_mut().for_each(|it| it.withheld = withheld);
+        store.reconcile(&input);
+        assert_eq!(field(&store, HASHED, "/spec/type"), expected);
+        assert_eq!(field(&store, HASHED, "/spec/externalTrafficPolicy") == "Local", withheld.is_none());
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use agent_exports::LocalView;
 use agent_imports::VipView;
-use agent_imports::pod_access::{AddressMode, LocalPath, PodAccess, ServiceAccess};
+use agent_imports::pod_access::{AddressMode, LocalPath, PodAccess, ServiceAccess, Withheld};
 use agent_mcs::names::READABLE_SUFFIX;
 use agent_objects::source_state::{Problem, Reason, SourceState};
 use agent_objects::{Kind, LocalObjects, NetworkPolicy, ObjectKey};
@@ -14,6 +14,10 @@ use tokio::time::Instant;
 
 /// How long kube-proxy may need to apply a changed EndpointSlice.
 const KUBE_PROXY_SYNC: Duration = Duration::from_secs(5);
+/// How many isolated imports keep their VIPs, in a namespace and in all. Each takes one of 2,768 node ports, which no quota counts.
+const MAX_VIPS: (usize, usize) = (100, 500);
+/// In a namespace with more NetworkPolicies, each export counts as isolated. This limits the work for each plan.
+const MAX_POLICIES: usize = 100;
 
 #[derive(Debug)]
 pub(in crate::app) struct PodAccessTracker {
@@ -60,6 +64,7 @@ impl PodAccessTracker {
             );
         }
         let is_always_direct = self.is_always_direct || source.problems.iter().any(hides_policies);
+        let (mut vips_by_namespace, mut all_vips) = (BTreeMap::new(), 0);
         // A pod of a headless Service can have an export of its own.
         for (id, own) in &local.exports {
             let spec = objects.services.get(&own.source).and_then(|service| service.spec.as_ref());
@@ -71,6 +76,12 @@ impl PodAccessTracker {
             let (access, is_changing) =
                 (services.entry(id.clone()).or_default(), self.forwarded_until.contains_key(id));
             access.local_path = if is_changing { LocalPath::BecomingDirect } else { LocalPath::Direct };
+            let vips = vips_by_namespace.entry(&id.namespace).or_insert(0);
+            if *vips < MAX_VIPS.0 && all_vips < MAX_VIPS.1 {
+                (*vips, all_vips) = (*vips + 1, all_vips + 1);
+            } else {
+                access.withheld = Some(Withheld::Vips);
+            }
             let families = spec.and_then(|spec| spec.ip_families.as_deref()).unwrap_or_default();
             access.only_family =
                 [IpFamily::IPv4, IpFamily::IPv6].into_iter().find(|family| families == [family.as_str()]);
@@ -98,7 +109,9 @@ fn has_network_policy(
     let first = ObjectKey { namespace: id.namespace.as_str().into(), name: "".into() };
     let in_namespace =
         objects.network_policies.range(&first..).take_while(|(key, _)| key.namespace == first.namespace);
-    in_namespace.map(|(_, policy)| policy).any(|policy| policy.may_isolate(selector.unwrap_or(&none)))
+    in_namespace
+        .enumerate()
+        .any(|(index, (_, policy))| index == MAX_POLICIES || policy.may_isolate(selector.unwrap_or(&none)))
 }
 
 #[cfg(test)]
@@ -146,6 +159,24 @@ mod tests {
         ));
         let tracker = &mut PodAccessTracker::new(AddressMode::Vip, false);
         assert_eq!(path(tracker, &source, Instant::now()), LocalPath::Direct);
+    }
+
+    #[test]
+    fn isolated_imports_of_one_namespace_cannot_take_all_node_ports() {
+        let mut local = LocalView::default();
+        for (namespace, number) in
+            (0..6).flat_map(|namespace| (0..150).map(move |number| (namespace, number)))
+        {
+            let own = LocalExport::new(testing::export("east", &format!("n{namespace}/s{number}")));
+            local.exports.insert(own.export.service.clone(), own.into());
+        }
+        let tracker = &mut PodAccessTracker::new(AddressMode::Vip, true);
+        let access = tracker.update(&SourceState::default(), &local, &VipView::unmapped(), Instant::now());
+        let with_vips = |namespace: &str| {
+            let all = access.services.iter().filter(|(id, _)| id.namespace.as_str() == namespace);
+            all.filter(|(_, access)| access.withheld.is_none()).count()
+        };
+        assert_eq!(["n0", "n4", "n5"].map(with_vips), [100, 100, 0]);
     }
 
     #[test]
