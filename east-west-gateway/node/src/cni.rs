@@ -91,13 +91,17 @@ impl Plugin {
         let written = match &config {
             // The plugin stays, because the runtime calls it when pods end.
             _ if uids.is_empty() || is_paused => chain::remove(conf_dir),
-            Ok(Some(config)) => chain::write(conf_dir, config),
-            Ok(None) => Ok(()),
+            Ok(Some(config)) if !self.containerd.is_pending() => chain::write(conf_dir, config),
+            // An existing copy stays.
+            Ok(_) => Ok(()),
             Err(_) => chain::remove(conf_dir),
         };
         config?
             .ok_or_else(|| format!("{} has no CNI configuration; {CHECK_DIRECTORIES}", conf_dir.display()))?;
         written.map_err(|error| format!("cannot write to {}: {error}; {DISABLE}", conf_dir.display()))?;
+        if self.containerd.is_pending() {
+            return Err("containerd does not answer; read its log on the node".to_owned());
+        }
         if is_exclusive {
             return Err(format!("Cilium renames {COPY}; set cni.exclusive=false in Cilium, or {DISABLE}"));
         }

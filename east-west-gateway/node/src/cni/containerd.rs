@@ -4,15 +4,17 @@
 
 use std::collections::HashMap;
 use std::fs;
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use federation_kit::grpc::connect_unix;
+use federation_kit::netns;
 use http::uri::PathAndQuery;
 use serde::Deserialize;
 use tokio::runtime::Handle;
-use tonic::Request;
 use tonic::client::Grpc;
+use tonic::{Code, Request, Status};
 use tonic_prost::ProstCodec;
 
 use super::{Cni, RETEST};
@@ -24,7 +26,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Debug, Default)]
 pub(crate) struct Containerd {
     /// `None` for another runtime.
-    socket: Option<PathBuf>,
+    pub(super) socket: Option<PathBuf>,
     asked_at: Option<Instant>,
     /// The last answer, which outlasts a restart of containerd.
     pub(super) directories: Option<Directories>,
@@ -55,11 +57,22 @@ impl Containerd {
     /// The parent of a container's first process is the shim, whose arguments name the socket.
     pub(crate) fn of_parent() -> Self {
         let parent = PathBuf::from(format!("/proc/{}", std::os::unix::process::parent_id()));
-        let command = fs::read_to_string(parent.join("cmdline")).unwrap_or_default();
-        Self {
-            socket: socket_of_shim(&command).map(|path| parent.join("root").join(path)),
-            ..Self::default()
-        }
+        let (command, root) =
+            (fs::read_to_string(parent.join("cmdline")).unwrap_or_default(), parent.join("root"));
+        let socket = socket_of_shim(&command).and_then(|path| {
+            // containerd has just started this process, so only a security module rejects the connection.
+            let path =
+                netns::in_root(&root, || UnixStream::connect(path).and_then(|_| fs::canonicalize(path)));
+            let path = path
+                .inspect_err(|error| tracing::warn!(%error, "cannot ask containerd for its CNI directories"));
+            Some(root.join(path.ok()?.strip_prefix("/").ok()?))
+        });
+        Self { socket, ..Self::default() }
+    }
+
+    /// Whether its first answer is missing.
+    pub(super) fn is_pending(&self) -> bool {
+        self.socket.is_some() && self.directories.is_none()
     }
 
     /// Blocks the thread, which must belong to the tokio runtime.
@@ -69,12 +82,12 @@ impl Containerd {
             return;
         }
         self.asked_at = Some(Instant::now());
-        let answer = Handle::current().block_on(async { tokio::time::timeout(TIMEOUT, ask(socket)).await });
-        match answer.ok().flatten() {
-            Some(directories) => self.directories = Some(directories),
-            None => {
-                tracing::debug!(socket = %socket.display(), "containerd did not name its CNI directories")
-            }
+        match Handle::current().block_on(async { tokio::time::timeout(TIMEOUT, ask(socket)).await }) {
+            Ok(Ok(Some(directories))) => self.directories = Some(directories),
+            Ok(Ok(None)) => self.socket = None,
+            // The containerd of Docker does not serve the kubelet.
+            Ok(Err(status)) if status.code() == Code::Unimplemented => self.socket = None,
+            failure => tracing::debug!(?failure, "containerd does not answer, retrying"),
         }
     }
 }
@@ -98,18 +111,17 @@ impl Directories {
     }
 }
 
-/// The path is relative to the root directory.
 fn socket_of_shim(command: &str) -> Option<&str> {
     let mut arguments = command.split('\0');
     arguments.next().filter(|program| program.contains("containerd-shim"))?;
-    arguments.skip_while(|argument| *argument != "-address").nth(1)?.strip_prefix('/')
+    arguments.skip_while(|argument| *argument != "-address").nth(1)
 }
 
-async fn ask(socket: &Path) -> Option<Directories> {
+async fn ask(socket: &Path) -> Result<Option<Directories>, Status> {
     let mut client = Grpc::new(connect_unix(socket));
-    client.ready().await.ok()?;
+    client.ready().await.map_err(|error| Status::from_error(error.into()))?;
     let method = PathAndQuery::from_static("/runtime.v1.RuntimeService/Status");
     let codec = ProstCodec::<StatusRequest, StatusResponse>::default();
-    let status = client.unary(Request::new(StatusRequest { verbose: true }), method, codec).await.ok()?;
-    serde_json::from_str(status.get_ref().info.get("cniconfig")?).ok()
+    let status = client.unary(Request::new(StatusRequest { verbose: true }), method, codec).await?;
+    Ok(status.get_ref().info.get("cniconfig").and_then(|config| serde_json::from_str(config).ok()))
 }

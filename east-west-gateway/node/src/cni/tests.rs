@@ -149,6 +149,20 @@ fn plugin_is_not_chained_from_a_directory_that_containerd_does_not_use() {
 }
 
 #[test]
+fn copy_is_neither_written_nor_removed_before_containerd_has_answered() {
+    let Some(_turn) = privileged() else { return };
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let _entered = runtime.enter();
+    for has_copy in [false, true] {
+        let mut node = TestNode::new();
+        node.hold(if has_copy { &["a"] } else { &[] }).unwrap();
+        node.plugin.containerd.socket = Some(node.path("missing.sock"));
+        assert!(node.hold(&["a"]).unwrap_err().starts_with("containerd does not answer"));
+        assert_eq!(node.copy().is_some(), has_copy);
+    }
+}
+
+#[test]
 fn self_test_names_a_missing_directory() {
     let Some(_turn) = privileged() else { return };
     for (directory, cause) in [("data", "/bin does not exist"), ("conf", "/conf has no CNI configuration")] {
