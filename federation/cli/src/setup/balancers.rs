@@ -58,20 +58,35 @@ impl<'a> Service<'a> {
         !matches!(kind, "" | "LoadBalancer") || (self.is_installed && existing.any(is_kept))
     }
 
-    /// Whether its values say who reaches its load balancer. On a known cloud, most annotations are about something else.
+    fn annotations(&self) -> impl Iterator<Item = (&String, &Value)> {
+        self.own.at("/annotations").as_object().into_iter().flatten()
+    }
+
+    /// Whether its values say who reaches its load balancer. Most annotations are about something else.
     fn has_exposure(&self) -> bool {
-        let mut annotations = self.own.at("/annotations").as_object().into_iter().flat_map(|map| map.keys());
         let known = self.platform.load_balancer();
-        let is_about_exposure = |key: &String| {
-            known.as_ref().is_none_or(|known| {
-                ["/internal/annotations", "/public/annotations"]
-                    .iter()
-                    .any(|map| known.at(map).get(key).is_some())
-            })
+        let is_about_exposure = |(key, value): (&String, &Value)| match &known {
+            Some(known) => ["/internal/annotations", "/public/annotations"]
+                .iter()
+                .any(|map| known.at(map).get(key).is_some()),
+            None => ["internal", "intranet", "public"]
+                .iter()
+                .any(|word| format!("{key}{value}").to_lowercase().contains(word)),
         };
-        annotations.any(is_about_exposure)
+        self.annotations().any(is_about_exposure)
             || !self.own.text("/loadBalancerClass").is_empty()
             || !self.own.list("/loadBalancerSourceRanges").is_empty()
+    }
+
+    /// Whether it has one of the annotations for an internal load balancer. The controller of the cluster may read another one.
+    fn asks_for_internal(&self) -> bool {
+        let known = self.platform.load_balancer().unwrap_or_default();
+        self.annotations().any(|(key, value)| known.at("/internal/annotations").get(key) == Some(value))
+    }
+
+    /// The first load balancer of a cluster shows only in the operator's settings.
+    fn has_balancers(&self) -> bool {
+        self.facts.has_load_balancers || self.own.to_string().to_lowercase().contains("balancer")
     }
 
     /// Whether its values ask for a load balancer that the CLI cannot make internal.
@@ -86,7 +101,7 @@ impl<'a> Service<'a> {
     /// Whether it could get a public load balancer, and its values do not say what it should get.
     fn needs_choice(&self) -> bool {
         let may_be_public = self.platform.load_balancer().is_some()
-            || (self.facts.has_load_balancers && !self.facts.has_only_private_balancers);
+            || (self.has_balancers() && !self.facts.has_only_private_balancers);
         may_be_public && !self.is_settled() && !self.is_configured()
     }
 
@@ -100,7 +115,8 @@ impl<'a> Service<'a> {
         if self.is_settled() {
             return json!({});
         }
-        let exposure = chosen.or_else(|| (!self.is_configured()).then_some(answer));
+        let own = self.asks_for_internal().then_some(Exposure::Internal);
+        let exposure = own.or(chosen).or_else(|| (!self.is_configured()).then_some(answer));
         let balancer = json!({"type": "LoadBalancer"});
         if let Some(known) = self.platform.load_balancer() {
             let by_exposure = match exposure {
@@ -113,8 +129,7 @@ impl<'a> Service<'a> {
         let is_balanced = match exposure {
             Some(Exposure::Internal) => self.facts.has_only_private_balancers,
             Some(Exposure::Public) => true,
-            // The first load balancer of a cluster shows only in the operator's settings.
-            None => self.facts.has_load_balancers || self.own.to_string().to_lowercase().contains("balancer"),
+            None => self.has_balancers(),
         };
         if is_balanced { balancer } else { json!({"type": "NodePort"}) }
     }

@@ -4,10 +4,11 @@ use futures::future::try_join_all;
 use serde_json::Value;
 
 use super::agent::NODE_NAMESPACE_LABEL;
-use super::{AGENT, SERVER};
+use super::{AGENT, SERVER, abbreviate};
 use crate::failure::Failure;
 use crate::json::Fields;
 use crate::kubectl::Cluster;
+use crate::output::note;
 
 const OF_AGENT: &str = "--selector=app.kubernetes.io/managed-by=isthmus";
 const OF_CLI: &str = "--selector=app.kubernetes.io/part-of=isthmus";
@@ -35,12 +36,22 @@ pub(crate) async fn remove(cluster: &Cluster) -> Result<(), Failure> {
         &["namespaces", "--selector=isthmus.dev/probe-expires"],
         &["persistentvolumeclaims", &of_server],
     ];
-    try_join_all(deletions.map(|arguments| cluster.delete(arguments))).await?;
+    try_join_all(deletions.map(|arguments| cluster.delete(arguments))).await.map(drop)
+}
+
+/// Deletes the namespaces that the CLI has created for DaemonSets, if they are empty.
+pub(crate) async fn remove_node_namespaces(cluster: &Cluster) -> Result<(), Failure> {
     let of_nodes = format!("--selector={NODE_NAMESPACE_LABEL}={}", cluster.namespace);
     for namespace in cluster.get(&["namespaces", &of_nodes]).await? {
-        let of_nodes = cluster.in_namespace(namespace.name());
+        let (name, of_nodes) = (namespace.name(), cluster.in_namespace(namespace.name()));
         of_nodes.delete(&["secrets", OF_CLI]).await?;
-        remove_namespace(&of_nodes).await?;
+        let kept = remove_namespace(&of_nodes).await?;
+        if !kept.is_empty() {
+            note(format_args!(
+                "warning: the namespace {name} remains and allows privileged pods, because it has other objects: {}",
+                abbreviate(&kept)
+            ));
+        }
     }
     Ok(())
 }
@@ -63,11 +74,13 @@ pub(crate) async fn remove_namespace(cluster: &Cluster) -> Result<Vec<String>, F
     Ok(kept)
 }
 
-/// Kubernetes creates some objects in each namespace, and removes those with an owner.
+/// Kubernetes and OpenShift create some objects in each namespace, and remove those with an owner.
 fn belongs_to_user(object: &Value) -> bool {
     let is_automatic = matches!(
         (object.text("/kind"), object.name()),
-        ("ServiceAccount", "default") | ("ConfigMap", "kube-root-ca.crt")
+        ("ServiceAccount", "default" | "builder" | "deployer")
+            | ("ConfigMap", "kube-root-ca.crt" | "openshift-service-ca.crt")
+            | ("RoleBinding", "system:deployers" | "system:image-builders" | "system:image-pullers")
     );
     !is_automatic
         && object.list("/metadata/ownerReferences").is_empty()

@@ -99,6 +99,7 @@ pub(super) async fn run(
     if !saved.clusters.is_empty() {
         home.update(|saved| forget(saved, &uid)).await?;
     }
+    leftovers::remove_node_namespaces(cluster).await?;
     Ok(Uninstalled {
         context: cluster.context.clone(),
         kept_crds,

@@ -111,3 +111,22 @@ fn upgrade_makes_only_a_new_load_balancer_internal() {
     let values = upgrade(&[azure], gateway(false), gateway(true));
     assert!(values.at("/gateway/service").to_string().contains("azure-load-balancer-internal"), "{values}");
 }
+
+#[test]
+fn annotation_makes_no_load_balancer_public_by_accident() {
+    let annotated = |key: &str, value: &str| json!({"annotations": {key: value}});
+    let scheme = annotated("service.beta.kubernetes.io/aws-load-balancer-scheme", "internal");
+    let (asks, values) = decide(&[node("aws:///a")], &scheme, false, None);
+    assert!(!asks && values.to_string().contains("aws-load-balancer-internal"), "{values}");
+    let regional = annotated("networking.gke.io/internal-load-balancer-allow-global-access", "false");
+    let (asks, values) = decide(&[node("gce://a")], &regional, false, None);
+    assert!(asks && values.to_string().contains("Internal"), "{values}");
+    let cloud = [node("hcloud://1"), balanced("a", "198.51.100.7")];
+    for (own, expected) in [
+        (annotated("cost-center", "a"), (true, "NodePort")),
+        (annotated("network", "INTERNAL"), (false, "LoadBalancer")),
+    ] {
+        let (asks, values) = decide(&cloud, &own, false, None);
+        assert_eq!((asks, values.text("/type")), expected);
+    }
+}

@@ -81,11 +81,9 @@ platforms:
   - name: gcp
     detect: [{kind: Node, fields: {/spec/providerID: "^gce:"}}]
     loadBalancer:
-      internal:
-        annotations:
-          networking.gke.io/load-balancer-type: Internal
-          # Otherwise, clusters in other regions cannot connect.
-          networking.gke.io/internal-load-balancer-allow-global-access: "true"
+      # Otherwise, clusters in other regions cannot connect to an internal load balancer. A public one ignores it.
+      service: {annotations: {networking.gke.io/internal-load-balancer-allow-global-access: "true"}}
+      internal: {annotations: {networking.gke.io/load-balancer-type: Internal}}
     sources: ["kubernetes/cloud-provider-gcp: providers/gce/gce_annotations.go"]
 
   - name: gke
