@@ -25,6 +25,7 @@ use self::endpoints::Usable;
 use crate::local::{InvalidExport, LocalEndpoint, LocalExport, LocalView};
 
 pub use builder::LocalViewBuilder;
+pub use pod_exports::is_name_of_pod;
 
 /// Maximum size of a service's exported labels, keys and values together, in bytes. The same limit holds for
 /// annotations.

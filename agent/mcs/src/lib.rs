@@ -11,6 +11,7 @@
 //!
 //! Tests: tables beside each module; golden files and invariants in `tests/`, with a fake API server in memory.
 
+mod absent_pods;
 pub mod action;
 pub mod catalog;
 pub mod content;
@@ -26,6 +27,7 @@ pub mod observed;
 pub mod parse;
 pub mod render;
 
+pub use absent_pods::AbsentPods;
 pub use action::{Action, Object};
 pub use catalog::{CatalogBuilder, ClustersetCatalog, Freshness};
 pub use desired::{DesiredObjects, desired_objects};

@@ -68,3 +68,9 @@ fn service_name(headless: &Export, hostname: &PortName) -> Option<ServiceName> {
     let hash = stable_hash(&[headless.cluster.as_str(), headless.service.name.as_str(), hostname.as_str()]);
     format!("pod-{:.MAX_HOSTNAME$}-{:012x}", hostname.as_str(), hash >> 16).parse().ok()
 }
+
+/// Whether the name has the form of a single pod's service.
+pub fn is_name_of_pod(name: &ServiceName) -> bool {
+    let hash = name.as_str().strip_prefix("pod-").and_then(|rest| Some(rest.rsplit_once('-')?.1));
+    hash.is_some_and(|hash| hash.len() == 12 && hash.bytes().all(|digit| digit.is_ascii_hexdigit()))
+}

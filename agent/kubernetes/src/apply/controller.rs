@@ -7,7 +7,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use agent_mcs::observed::Capabilities;
-use agent_mcs::{Action, Input, Object, ObservedObjects, desired_objects, diff, unmanaged_objects};
+use agent_mcs::{
+    AbsentPods, Action, Input, Object, ObservedObjects, desired_objects, diff, unmanaged_objects,
+};
 use federation_kit::channel::{send_if_changed, wait_until};
 use federation_kit::drain::DrainWatcher;
 use futures::FutureExt;
@@ -46,6 +48,7 @@ pub struct Controller {
     /// Whether this replica writes.
     is_leader: watch::Receiver<bool>,
     cache: ObservedCache,
+    absent_pods: AbsentPods,
     queue: WorkQueue,
     writes: JoinSet<FinishedWrite>,
     events: EventQueue,
@@ -87,6 +90,7 @@ impl Controller {
             input,
             is_leader: watch::channel(true).1,
             cache,
+            absent_pods: AbsentPods::default(),
             queue: WorkQueue::default(),
             writes: JoinSet::new(),
             metrics,
@@ -198,7 +202,8 @@ impl Controller {
         for (object, message) in rejected {
             desired.mark_rejected(object, message);
         }
-        let actions = diff(&desired, observed);
+        let mut actions = diff(&desired, observed);
+        self.absent_pods.postpone_deletions(&mut actions, &desired, observed, start.into());
         self.events.set_unmanaged(unmanaged_objects(&desired, observed), observed);
         self.queue.replace(actions, start);
         (self.stale, self.input_changed) = (false, false);
@@ -259,10 +264,19 @@ impl Controller {
             self.cache.expire(now);
             self.stale = true;
         }
+        self.stale |= self.next_deletion().is_some_and(|at| at <= now);
+    }
+
+    /// `None` if a reconcile is due anyway.
+    fn next_deletion(&self) -> Option<Instant> {
+        if self.stale { None } else { self.absent_pods.next_deletion().map(Instant::from) }
     }
 
     fn deadline(&self) -> Option<Instant> {
-        [self.queue.deadline(), self.cache.deadline(), self.next_reconcile()].into_iter().flatten().min()
+        [self.queue.deadline(), self.cache.deadline(), self.next_deletion(), self.next_reconcile()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Updates `/status` and the metrics.

@@ -2,6 +2,7 @@
 
 use std::num::NonZeroU16;
 use std::sync::Arc;
+use std::time::Instant;
 
 use agent_imports::pod_access::{AddressMode, DirectEndpoint, LocalPath, ServiceAccess, Withheld};
 use federation_model::export::Protocol;
@@ -9,8 +10,9 @@ use serde_json::{Value, json};
 
 use super::fixture::setup;
 use super::store::Store;
+use crate::absent_pods::KEEP;
 use crate::egress_ports::ports_in_use;
-use crate::{Freshness, Input};
+use crate::{AbsentPods, Action, Freshness, Input, Object, desired_objects, diff};
 
 const READABLE: &str = "Service demo/echo-clusterset";
 const HASHED: &str = "Service demo/isthmus-2soqq2mch7";
@@ -94,6 +96,38 @@ fn isolated_import_over_the_limit_takes_no_node_port() {
         assert_eq!(field(&store, HASHED, "/spec/type"), expected);
         assert_eq!(field(&store, HASHED, "/spec/externalTrafficPolicy") == "Local", withheld.is_none());
     }
+}
+
+#[test]
+fn service_of_an_absent_pod_remains_for_an_hour_without_endpoints() {
+    let with = |exports: &[&str]| {
+        let exports: Vec<_> = exports
+            .iter()
+            .map(|it| format!("{{cluster: west, ports: ['a:80/TCP'], service: {it}}}"))
+            .collect();
+        setup(&format!(
+            "kind: Federation\nexports: [{}]\n---\nkind: Namespace\nmetadata: {{name: demo}}",
+            exports.join(", ")
+        ))
+    };
+    let headless = "demo/db, headless: true";
+    let (input, mut store) = with(&[headless, "demo/pod-db-1-0123456789ab"]);
+    store.reconcile(&input);
+    let (mut absent, observed, start) = (AbsentPods::default(), store.observe(), Instant::now());
+    let mut deletes_service = |exports: &[&str], now| {
+        let desired = desired_objects(&with(exports).0, &observed);
+        let mut actions = diff(&desired, &observed);
+        absent.postpone_deletions(&mut actions, &desired, &observed, now);
+        let objects: Vec<Object> = actions.iter().map(Action::object).collect();
+        assert!(objects.iter().any(|object| matches!(object, Object::Slice(_))));
+        let deletes = objects.iter().any(|object| matches!(object, Object::Derived(_)));
+        assert_eq!(objects.iter().any(|object| matches!(object, Object::Import(_))), deletes);
+        (deletes, absent.next_deletion())
+    };
+    assert_eq!(deletes_service(&[], start), (true, None));
+    assert_eq!(deletes_service(&[headless], start), (false, Some(start + KEEP)));
+    assert_eq!(deletes_service(&[headless], start + KEEP / 2), (false, Some(start + KEEP)));
+    assert_eq!(deletes_service(&[headless], start + KEEP), (true, None));
 }
 
 #[test]
