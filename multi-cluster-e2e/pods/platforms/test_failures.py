@@ -30,12 +30,12 @@ def test_missing_permission_to_read() -> None:
     with patched(f"clusterrole/{AGENT}", {"rules": fewer}, {"rules": rules}):
         # An open watch is not authorized again.
         replace_pods(SYSTEM, AGENT)
-        wait_for(lambda: "NetworkPolic" in problems().get("watches_failing", ""), True)
+        wait_for(lambda: "networkpolicies" in problems().get("watches_failing", ""), True)
     wait_for(lambda: "watches_failing" in problems(), False)
 
 
 def test_load_balancer_without_an_address() -> None:
     with patched(f"service/{GATEWAY}", {"spec": {"type": "LoadBalancer"}}, {"spec": {"type": "NodePort"}}):
-        wait_for(lambda: GATEWAY in problems().get("exports_unavailable", ""), True)
+        wait_for(lambda: "no address from its load balancer" in problems().get("exports_unavailable", ""), True)
     wait_for(lambda: "exports_unavailable" in problems(), False)
     wait_reachable("server", PLAIN)

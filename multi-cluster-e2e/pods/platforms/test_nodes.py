@@ -135,7 +135,7 @@ def test_check_names_failed_self_tests_while_the_pods_keep_working() -> None:
 def test_unused_directory_with_all_plugins_stops_no_pod() -> None:
     """k3d has such a directory."""
     for node in nodes():
-        docker("exec", node, "cp", "-aT", "/opt/cni/bin", "/opt/unused")
+        docker("exec", node, "cp", "-rLT", "/opt/cni/bin", "/opt/unused")
     isthmus("upgrade", WEST, "--set=ambient.cni.binDir=/opt/unused")
     try:
         on_worker("rm /opt/cni/bin/isthmus-wait")
