@@ -86,14 +86,16 @@ impl PodAccess {
 }
 
 impl ServiceAccess {
-    /// The addresses that clients get. Empty while a derived Service that they need does not exist.
-    ///
-    /// kube-proxy replaces the client's address in connections to a VIP. Session affinity and NetworkPolicies need that address.
+    /// Session affinity and NetworkPolicies need the client's address, which kube-proxy replaces in connections to a VIP.
+    pub fn needs_client_address(&self, has_affinity: bool) -> bool {
+        has_affinity || self.local_path != LocalPath::Gateway
+    }
+
+    /// The addresses that clients get. Without a derived Service: the VIPs in a cluster that uses them, and otherwise none.
     pub fn addresses(&self, mode: AddressMode, vips: Vec<IpAddr>, has_affinity: bool) -> Vec<IpAddr> {
-        let needs_client_address = has_affinity || self.local_path != LocalPath::Gateway;
         let has_cluster_ips = !self.cluster_ips.is_empty() && self.withheld != Some(Withheld::ClusterIps);
         match mode {
-            AddressMode::Vip if !(needs_client_address && has_cluster_ips) => vips,
+            AddressMode::Vip if !(self.needs_client_address(has_affinity) && has_cluster_ips) => vips,
             AddressMode::Vip | AddressMode::ClusterIp { .. } => {
                 let of_pods =
                     self.cluster_ips.iter().find(|address| Some(IpFamily::of(**address)) == self.only_family);

@@ -66,7 +66,12 @@ fn addresses(service: &ImportedService<'_>, input: &Input) -> Vec<IpAddr> {
         return vips;
     }
     let (mode, has_affinity) = (input.plan.pod_access.mode, import.session_affinity.is_client_ip());
-    in_families(&input.access(service.id).addresses(mode, vips, has_affinity), input)
+    let access = input.access(service.id);
+    // Readers of a ServiceImport expect its first addresses to stay.
+    if access.cluster_ips.is_empty() && access.needs_client_address(has_affinity) {
+        return Vec::new();
+    }
+    in_families(&access.addresses(mode, vips, has_affinity), input)
 }
 
 pub(super) fn vips(service: &ImportedService<'_>, input: &Input) -> Vec<IpAddr> {

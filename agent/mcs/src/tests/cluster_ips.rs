@@ -55,6 +55,17 @@ fn new_import_gets_a_readable_name_and_is_ready_with_its_cluster_ip() {
 }
 
 #[test]
+fn import_with_session_affinity_never_lists_its_vip() {
+    let (mut input, mut store) = cluster("affinity: 60", AddressMode::Vip);
+    Arc::make_mut(&mut input.plan).pod_access.services.clear();
+    store.reconcile(&input);
+    assert_eq!(field(&store, "ServiceImport demo/echo", "/spec/ips/0"), Value::Null);
+    assign_cluster_ip(&mut input, LocalPath::Gateway);
+    store.reconcile(&input);
+    assert_eq!(field(&store, "ServiceImport demo/echo", "/spec/ips"), json!(["10.96.0.9"]));
+}
+
+#[test]
 fn service_of_a_user_keeps_the_readable_name() {
     let (input, mut store) = cluster("age: 1", AddressMode::ClusterIp { keep_vips: true });
     store.put(

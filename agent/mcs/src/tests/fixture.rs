@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use agent_data_plane::ServicePortId;
 use agent_exports::local::{InvalidExport, LocalExport, LocalView};
+use agent_imports::pod_access::{PodAccess, ServiceAccess};
 use agent_imports::{PlanConfig, VipView};
 use federation_model::export::{InternalTrafficPolicy, Protocol, SessionAffinity};
 use federation_model::{
@@ -163,6 +164,11 @@ pub(crate) fn input(federation: &Federation) -> Input {
         [] => vec![IpFamily::IPv4],
         given => given.to_vec(),
     };
+    // Imports with session affinity list the address that Kubernetes assigns.
+    let assigned =
+        ServiceAccess { cluster_ips: vec!["10.96.0.9".parse().unwrap()], ..ServiceAccess::default() };
+    let sticky = federation.exports.iter().filter(|export| export.affinity.is_some());
+    let services = sticky.map(|export| (export.service.clone(), assigned.clone())).collect();
     Input {
         plan: Arc::new(PlanConfig {
             trust_domain: "east.example".parse().unwrap(),
@@ -171,7 +177,7 @@ pub(crate) fn input(federation: &Federation) -> Input {
             vip_view: VipView::unmapped(),
             listen_ports: None,
             namespaces: None,
-            pod_access: Default::default(),
+            pod_access: PodAccess { services, ..PodAccess::default() },
         }),
         clusterset: "example".parse().unwrap(),
         families,
