@@ -4,7 +4,7 @@
 //! ServiceImport remain for some time, without endpoints. A new leader starts that time again.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use agent_exports::is_name_of_pod;
 use federation_model::{ExportKind, ServiceId};
@@ -14,11 +14,11 @@ use crate::{Action, DesiredObjects, Object, ObservedObjects};
 /// Enough to replace a failed node, and to move a volume.
 pub(crate) const KEEP: Duration = Duration::from_secs(3600);
 
-/// The imports of pods that are no longer exported.
+/// The imports of pods that are no longer exported. Times count from any fixed start.
 #[derive(Debug, Default)]
 pub struct AbsentPods {
-    kept_until: BTreeMap<ServiceId, Instant>,
-    next_deletion: Option<Instant>,
+    kept_until: BTreeMap<ServiceId, Duration>,
+    next_deletion: Option<Duration>,
 }
 
 impl AbsentPods {
@@ -28,7 +28,7 @@ impl AbsentPods {
         actions: &mut Vec<Action>,
         desired: &DesiredObjects,
         observed: &ObservedObjects,
-        now: Instant,
+        now: Duration,
     ) {
         let headless =
             desired.imports.iter().filter(|(_, import)| import.content.kind == ExportKind::Headless);
@@ -49,7 +49,7 @@ impl AbsentPods {
     }
 
     /// When the next postponed deletion is due.
-    pub fn next_deletion(&self) -> Option<Instant> {
+    pub fn next_deletion(&self) -> Option<Duration> {
         self.next_deletion
     }
 }

@@ -49,6 +49,8 @@ pub struct Controller {
     is_leader: watch::Receiver<bool>,
     cache: ObservedCache,
     absent_pods: AbsentPods,
+    /// The start of the times in `absent_pods`.
+    created_at: Instant,
     queue: WorkQueue,
     writes: JoinSet<FinishedWrite>,
     events: EventQueue,
@@ -91,6 +93,7 @@ impl Controller {
             is_leader: watch::channel(true).1,
             cache,
             absent_pods: AbsentPods::default(),
+            created_at: Instant::now(),
             queue: WorkQueue::default(),
             writes: JoinSet::new(),
             metrics,
@@ -203,7 +206,7 @@ impl Controller {
             desired.mark_rejected(object, message);
         }
         let mut actions = diff(&desired, observed);
-        self.absent_pods.postpone_deletions(&mut actions, &desired, observed, start.into());
+        self.absent_pods.postpone_deletions(&mut actions, &desired, observed, start - self.created_at);
         self.events.set_unmanaged(unmanaged_objects(&desired, observed), observed);
         self.queue.replace(actions, start);
         (self.stale, self.input_changed) = (false, false);
@@ -269,7 +272,7 @@ impl Controller {
 
     /// `None` if a reconcile is due anyway.
     fn next_deletion(&self) -> Option<Instant> {
-        if self.stale { None } else { self.absent_pods.next_deletion().map(Instant::from) }
+        if self.stale { None } else { self.absent_pods.next_deletion().map(|time| self.created_at + time) }
     }
 
     fn deadline(&self) -> Option<Instant> {

@@ -2,7 +2,7 @@
 
 use std::num::NonZeroU16;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::Duration;
 
 use agent_imports::pod_access::{AddressMode, DirectEndpoint, LocalPath, ServiceAccess, Withheld};
 use federation_model::export::Protocol;
@@ -124,7 +124,7 @@ fn service_of_an_absent_pod_remains_for_an_hour_without_endpoints() {
     let headless = "demo/db, headless: true";
     let (input, mut store) = with(&[headless, "demo/pod-db-1-0123456789ab"]);
     store.reconcile(&input);
-    let (mut absent, observed, start) = (AbsentPods::default(), store.observe(), Instant::now());
+    let (mut absent, observed, start) = (AbsentPods::default(), store.observe(), Duration::from_secs(7));
     let mut deletes_service = |exports: &[&str], now| {
         let desired = desired_objects(&with(exports).0, &observed);
         let mut actions = diff(&desired, &observed);
