@@ -74,13 +74,11 @@ pub(crate) async fn remove_namespace(cluster: &Cluster) -> Result<Vec<String>, F
     Ok(kept)
 }
 
-/// Kubernetes and OpenShift create some objects in each namespace, and remove those with an owner.
+/// Kubernetes creates some objects in each namespace, and removes those with an owner.
 fn belongs_to_user(object: &Value) -> bool {
     let is_automatic = matches!(
         (object.text("/kind"), object.name()),
-        ("ServiceAccount", "default" | "builder" | "deployer")
-            | ("ConfigMap", "kube-root-ca.crt" | "openshift-service-ca.crt")
-            | ("RoleBinding", "system:deployers" | "system:image-builders" | "system:image-pullers")
+        ("ServiceAccount", "default") | ("ConfigMap", "kube-root-ca.crt")
     );
     !is_automatic
         && object.list("/metadata/ownerReferences").is_empty()
