@@ -24,6 +24,10 @@ def release(request: pytest.FixtureRequest, lab: kind.Lab) -> str:
     kind.load_build(lab.binaries, "next")
     resources.prepare_nodes()
     set_up()
+    if request.param == "db25686":
+        # Its gateways terminate mTLS also for a sidecar, so STRICT denies their clients.
+        for cluster in CLUSTERS:
+            kubectl("-n", MESHED, "delete", "peerauthentication/load", cluster=cluster)
     apply(resources.admitting("west", MESHED, SYSTEM, MESHED))
     return str(request.param)
 

@@ -1,36 +1,39 @@
 //! Finds the pods whose sidecar differs from the one that a new pod would get.
 
-use agent_inject::{SETTINGS_FILE, SIDECAR_LABEL, VERSION_ANNOTATION};
+use agent_inject::{SIDECAR_LABEL, VERSION_ANNOTATION};
 use serde_json::Value;
 
 use crate::failure::Failure;
 use crate::json::Fields;
 use crate::kubectl::Cluster;
+use crate::setup::AGENT;
 use crate::verbs::version::VERSION;
 
 /// The running pods with an old sidecar, as `context: namespace/name`.
 pub(super) async fn outdated(cluster: &Cluster) -> Result<Vec<String>, Failure> {
     let selection =
         ["pods", "--all-namespaces", "--selector", SIDECAR_LABEL, "--field-selector=status.phase=Running"];
-    let (pods, mut published) =
-        tokio::try_join!(cluster.get(&selection), cluster.get(&["configmap", "isthmus-ca"]))?;
-    let published = published.pop().unwrap_or_default();
-    let settings: Value =
-        serde_json::from_str(published.text(&format!("/data/{SETTINGS_FILE}"))).unwrap_or_default();
+    // Helm has written this ConfigMap. The settings that the agent publishes change only when a new replica leads.
+    let (pods, mut config) = tokio::try_join!(cluster.get(&selection), cluster.get(&["configmap", AGENT]))?;
+    let images = images(config.pop().unwrap_or_default().text("/data/agent.toml"));
     Ok(pods
         .iter()
-        .filter(|pod| is_outdated(pod, &settings))
+        .filter(|pod| is_outdated(pod, &images))
         .map(|pod| format!("{}: {}", cluster.context, pod.key()))
         .collect())
 }
 
-fn is_outdated(pod: &Value, settings: &Value) -> bool {
-    let has_image = |image: &str| {
-        image.is_empty() || pod.list("/spec/initContainers").iter().any(|it| it.text("/image") == image)
-    };
-    pod.annotation(VERSION_ANNOTATION) != VERSION
-        || !has_image(settings.text("/proxy_image"))
-        || !has_image(settings.text("/capture_image"))
+/// The images of the containers that the agent adds. The chart writes them as JSON strings.
+fn images(agent_toml: &str) -> Vec<String> {
+    let settings = agent_toml.lines().filter_map(|line| line.split_once(" = "));
+    let images = settings.filter(|(key, _)| ["proxy_image", "capture_image"].contains(key));
+    images.filter_map(|(_, image)| serde_json::from_str(image).ok()).collect()
+}
+
+fn is_outdated(pod: &Value, images: &[String]) -> bool {
+    let has_image =
+        |image: &String| pod.list("/spec/initContainers").iter().any(|it| it.text("/image") == image);
+    pod.annotation(VERSION_ANNOTATION) != VERSION || !images.iter().all(has_image)
 }
 
 #[cfg(test)]
@@ -43,7 +46,7 @@ mod tests {
     fn sidecar_of_another_release_or_image_is_outdated() {
         let is_old = |version: Option<&str>, image: &str| {
             let pod = json!({"metadata": {"annotations": {VERSION_ANNOTATION: version}}, "spec": {"initContainers": [{"image": image}]}});
-            is_outdated(&pod, &json!({"proxy_image": "envoy:2", "capture_image": null}))
+            is_outdated(&pod, &images("[sidecars]\nproxy_image = \"envoy:2\"\nipv6 = false\n"))
         };
         assert_eq!(
             [is_old(Some(VERSION), "envoy:2"), is_old(Some(VERSION), "envoy:1"), is_old(None, "envoy:2")],
