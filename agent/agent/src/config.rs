@@ -3,6 +3,7 @@
 //! Reading order: [`Config`] → [`kubernetes`] → [`environment`] (variables of the pod) → `raw` (parsing).
 
 mod authorizers;
+mod connectivity;
 pub mod environment;
 pub mod imports;
 mod kubernetes;
@@ -30,6 +31,7 @@ use federation_model::{ClusterId, Gateway, IpFamily, NamedGateway, NetworkId, Re
 use crate::ca::CaSource;
 use crate::ca::workload_files::FileWorkload;
 
+pub use connectivity::ConnectivityConfig;
 pub use environment::Environment;
 pub use kubernetes::{AccountName, ControlConfig, KubernetesConfig};
 pub use replicas::ReplicaConfig;
@@ -76,6 +78,8 @@ pub struct Config {
     pub gateways: Vec<Gateway>,
     /// The same, for gateways with a host name.
     pub named_gateways: Vec<NamedGateway>,
+    /// NAT, relays, private addresses and HTTP proxies.
+    pub connectivity: ConnectivityConfig,
     /// The IP families of this cluster's pods, the preferred one first; never empty.
     pub families: Vec<IpFamily>,
     /// Maps the VIPs of the federation to local addresses.

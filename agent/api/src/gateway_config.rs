@@ -5,8 +5,9 @@ mod clients;
 mod egress;
 mod ingress;
 pub mod patch;
+mod paths;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use agent_data_plane::{EgressListener, ExportedPort, GatewayConfig, ServicePortId, Trust};
@@ -32,6 +33,7 @@ impl TryFrom<wire::GatewayConfig> for GatewayConfig {
                 )?,
             },
             peers: field::map("peers", from.peers, usize::MAX, peer)?,
+            paths: paths::from_wire(from.paths.unwrap_or_default()).map_err(|error| error.under("paths"))?,
             ingress: field::map("ingress", from.ingress, usize::MAX, ingress_route)?,
             egress: field::map("egress", from.egress, usize::MAX, egress_listener)?,
             udp_ingress: field::map("udp_ingress", from.udp_ingress, usize::MAX, ingress_route)?,
@@ -53,14 +55,8 @@ impl From<&GatewayConfig> for wire::GatewayConfig {
             egress: from.egress.iter().map(Into::into).collect(),
             udp_ingress: from.udp_ingress.iter().map(Into::into).collect(),
             udp_egress: from.udp_egress.iter().map(Into::into).collect(),
-            peers: from
-                .peers
-                .iter()
-                .map(|(cluster, gateways)| wire::PeerCluster {
-                    cluster: cluster.to_string(),
-                    gateways: gateways.iter().map(ToString::to_string).collect(),
-                })
-                .collect(),
+            peers: peers_to_wire(&from.peers),
+            paths: paths::to_wire(&from.paths),
             cluster_domains: from
                 .trust
                 .cluster_domains
@@ -113,6 +109,14 @@ fn peer(from: wire::PeerCluster) -> Result<(ClusterId, BTreeSet<SocketAddr>), Co
     let gateways =
         field::list("gateways", from.gateways, MAX_GATEWAYS, |text| field::socket_address("", &text))?;
     Ok((field::parse("cluster", &from.cluster)?, gateways))
+}
+
+fn peers_to_wire(peers: &BTreeMap<ClusterId, BTreeSet<SocketAddr>>) -> Vec<wire::PeerCluster> {
+    let peer = |(cluster, gateways): (&ClusterId, &BTreeSet<SocketAddr>)| wire::PeerCluster {
+        cluster: cluster.to_string(),
+        gateways: gateways.iter().map(ToString::to_string).collect(),
+    };
+    peers.iter().map(peer).collect()
 }
 
 fn cluster_domain(from: wire::ClusterDomain) -> Result<(TrustDomain, ClusterId), ConvertError> {

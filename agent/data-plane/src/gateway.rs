@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::client_rules::ClientRules;
 use crate::endpoint_selector::TraitsByAddress;
-use crate::{Admission, Denial, EgressListener, ServicePortId, Trust};
+use crate::{Admission, Denial, EgressListener, GatewayPaths, ServicePortId, Trust};
 
 /// The configuration of a gateway.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,9 +19,12 @@ pub struct GatewayConfig {
     /// The local cluster, and the trust domains of all clusters.
     #[serde(flatten)]
     pub trust: Trust,
-    /// Gateways of other clusters, for health checks.
+    /// The addresses at which the gateway reaches other clusters, for health checks.
     #[serde(default)]
     pub peers: BTreeMap<ClusterId, BTreeSet<SocketAddr>>,
+    /// Reverse sessions, relays and the HTTP proxy.
+    #[serde(default)]
+    pub paths: GatewayPaths,
     /// Services that other clusters may call.
     pub ingress: BTreeMap<ServicePortId, ExportedPort>,
     /// Imported services that local clients may call.

@@ -1,12 +1,14 @@
 //! What an agent and its proxies share. Pure. The federation servers do not use it.
 //!
 //! Reading order: [`ServicePortId`] → [`Trust`] → [`GatewayConfig`] with [`client_rules`] and [`endpoint_selector`] → [`Target`] →
-//! [`sidecars`] → [`workload_info`] → [`machine`].
+//! [`GatewayPaths`] with [`ClusterTag`] → [`sidecars`] → [`workload_info`] → [`machine`].
 
 pub mod client_rules;
+mod cluster_tag;
 pub mod endpoint_selector;
 mod gateway;
 pub mod machine;
+mod paths;
 mod protocol;
 pub mod proxy_timing;
 mod service_port;
@@ -16,7 +18,9 @@ pub mod testing;
 mod trust;
 pub mod workload_info;
 
+pub use cluster_tag::ClusterTag;
 pub use gateway::{ExportedPort, GatewayConfig};
+pub use paths::{GatewayPaths, ReverseCluster};
 pub use protocol::{DETECTION_TIME, HTTP_ALPN, HTTP_DETECTION, HTTP_POOL_ALPN, UNREACHED_HEADER};
 pub use service_port::{InvalidServicePortId, SNI_PREFIX, ServicePortId, sni};
 pub use target::{DEFAULT_CONNECT_TIMEOUT, EgressListener, ExpectedPeer, Target, TargetGroup, Via};

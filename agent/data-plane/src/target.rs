@@ -13,6 +13,8 @@ use federation_model::spiffe_id::SpiffeId;
 use federation_model::trust_domain::TrustDomain;
 use serde::{Deserialize, Serialize};
 
+use crate::ClusterTag;
+
 /// A port of an imported service that local clients may call.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EgressListener {
@@ -112,6 +114,14 @@ impl Via {
         let ids: BTreeSet<_> = ids.into_iter().collect();
         let Some(trust_domain) = ids.first().map(|id| id.trust_domain().clone()) else { return Self::Plain };
         Self::Mtls { sni: crate::sni(port, "", host), trust_domain, expect: ExpectedPeer::OneOf(ids) }
+    }
+
+    /// The cluster that the server name asks a gateway to forward to.
+    pub fn cluster_tag(&self) -> Option<ClusterTag> {
+        match self {
+            Self::Plain => None,
+            Self::Mtls { sni, .. } => ClusterTag::in_server_name(sni),
+        }
     }
 
     /// Whether the proxy of a workload can terminate mTLS, and not only a gateway.

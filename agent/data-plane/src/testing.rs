@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 
 use federation_model::testing::parse;
 
-use crate::{GatewayConfig, Trust};
+use crate::{GatewayConfig, GatewayPaths, Trust};
 
 /// The configuration of a gateway in the trust domain `<cluster>.lab`, without services and trust domains.
 pub fn gateway_config(cluster: &str) -> GatewayConfig {
     GatewayConfig {
         trust: Trust::new(parse(cluster), parse(&format!("{cluster}.lab"))),
         peers: BTreeMap::new(),
+        paths: GatewayPaths::default(),
         ingress: BTreeMap::new(),
         egress: BTreeMap::new(),
         udp_ingress: BTreeMap::new(),

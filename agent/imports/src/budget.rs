@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use federation_model::cluster::MAX_GATEWAYS;
 use federation_model::{ClusterId, Export, FederationView, MtlsMode, Namespace, ServiceId};
 
+use crate::paths::MAX_RELAY_ADDRESSES;
+
 /// The budget of each cluster, in bytes of the agent's memory. Its share of a gateway's configuration then fits into one message.
 const BUDGET: usize = 384 * 1024 * 1024;
 /// An imported port with its backend and its Envoy cluster.
@@ -19,7 +21,10 @@ pub fn over_budget(view: &FederationView, own: &ClusterId) -> BTreeSet<(ClusterI
     let mut by_cluster: BTreeMap<&ClusterId, Vec<(&Export, usize)>> = BTreeMap::new();
     for export in view.exports.values().flat_map(|exporters| exporters.values()) {
         if let Some(cluster) = view.clusters.get(&export.cluster).filter(|cluster| cluster.id != *own) {
-            let gateways = cluster.gateways.len().min(MAX_GATEWAYS);
+            let direct = cluster.gateways.len().max(cluster.private_gateways().len());
+            // The local gateways, and those of the relays.
+            let forwarding = usize::from(cluster.has_no_inbound()) + cluster.named_relays().count();
+            let gateways = (direct + forwarding * MAX_RELAY_ADDRESSES).min(MAX_GATEWAYS);
             by_cluster.entry(&export.cluster).or_default().push((export, cost(export, gateways)));
         }
     }

@@ -1,6 +1,6 @@
 //! What the plans of all services depend on.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -11,6 +11,7 @@ use federation_model::{
 };
 
 use super::{FailoverContext, PlanConfig};
+use crate::paths::{self, AddressesByPath, Weights};
 use crate::pod_access::AddressMode;
 use crate::vip_view::VipView;
 
@@ -22,6 +23,9 @@ pub(crate) struct PlanContext {
     pub(crate) vip_view: VipView,
     pub(crate) address_mode: AddressMode,
     pub(crate) clusters: SharedMap<ClusterId, Cluster>,
+    pub(crate) addresses: BTreeMap<ClusterId, AddressesByPath>,
+    /// The local gateways, if Envoys and node proxies reach other clusters only through them.
+    pub(crate) outbound_gateways: Option<Weights>,
     pub(crate) inputs: Arc<FailoverInputs>,
     unreachable: crate::UnreachableGateways,
     is_disconnected: bool,
@@ -46,6 +50,12 @@ impl PlanContext {
             vip_view: config.vip_view.clone(),
             address_mode: config.pod_access.mode,
             clusters: view.clusters.clone(),
+            addresses: paths::addresses(&view.clusters, &config.cluster, &config.paths),
+            outbound_gateways: config
+                .paths
+                .uses_http_proxy
+                .then(|| config.paths.weights())
+                .filter(|all| !all.is_empty()),
         }
     }
 
@@ -60,7 +70,7 @@ impl PlanContext {
             || self.clusters.get(cluster).is_none_or(|it| matches!(it.lease, Lease::Expired { .. }))
     }
 
-    /// The clusters whose record or link differs from `before`. Only services that they export need a new plan.
+    /// The clusters whose record, relays, addresses or link differs from `before`. Only services that they export need a new plan.
     /// `None` if every service does.
     pub(crate) fn changed_clusters(&self, before: &Self) -> Option<BTreeSet<ClusterId>> {
         let place =
@@ -69,6 +79,7 @@ impl PlanContext {
             && self.trust_domain == before.trust_domain
             && self.vip_view == before.vip_view
             && self.address_mode == before.address_mode
+            && self.outbound_gateways == before.outbound_gateways
             && self.is_disconnected == before.is_disconnected
             && self.revoked == before.revoked
             && self.inputs.policies == before.inputs.policies
@@ -77,15 +88,19 @@ impl PlanContext {
             return None;
         }
         if self.clusters == before.clusters
+            && self.addresses == before.addresses
             && self.inputs.links == before.inputs.links
             && self.unreachable == before.unreachable
         {
             return Some(BTreeSet::new());
         }
         let changed = |id: &&ClusterId| {
-            let mut gateways = self.clusters.get(id).into_iter().flat_map(|cluster| &cluster.gateways);
-            gateways.any(|it| self.is_unreachable(id, it.address) != before.is_unreachable(id, it.address))
-                || self.clusters.get(id) != before.clusters.get(id)
+            let by_path = || self.addresses.get(*id).into_iter().flatten();
+            let mut addresses = by_path().flat_map(|(_, weights)| weights.keys());
+            let mut records = by_path().filter_map(|(path, _)| path.relay()).chain([*id]);
+            addresses.any(|it| self.is_unreachable(id, *it) != before.is_unreachable(id, *it))
+                || records.any(|record| self.clusters.get(record) != before.clusters.get(record))
+                || self.addresses.get(*id) != before.addresses.get(*id)
                 || self.inputs.links.get(id) != before.inputs.links.get(id)
         };
         let all = [self, before].into_iter().flat_map(|it| it.clusters.keys().chain(it.inputs.links.keys()));

@@ -7,11 +7,12 @@ use agent_data_plane::{ServicePortId, proxy_timing};
 use agent_ir::{Endpoint, ImportedPort, PortEndpoints, Priority};
 use federation_model::export::Protocol;
 use federation_model::failover::{RankedExporter, Ranking};
-use federation_model::{ClusterId, ServicePort, Traffic, UnixMillis};
+use federation_model::{ServicePort, Traffic, UnixMillis};
 
 use super::context::PlanContext;
 use super::pod_access::LocalPath;
 use super::service::VisibleService;
+use super::targets::Client;
 use super::{remote_endpoints, targets};
 
 /// The values of `trafficDistribution` with which clients prefer their zone. A client has no endpoints of other clusters on its node.
@@ -49,13 +50,7 @@ impl RankedPort<'_> {
     /// A port without a usable exporter keeps its listener, without endpoints: connections are refused at once, and the listener
     /// does not come and go with the readiness of other clusters.
     pub(crate) fn import(&self) -> ImportedPort {
-        let Self { id, service, context, ranking, .. } = self;
-        let priorities = self.priorities(|cluster, gateways| {
-            match service.export_of(cluster).and_then(|export| export.endpoint_list.as_ref()) {
-                Some(list) => remote_endpoints::targets(list, id, &gateways, context),
-                None => gateways,
-            }
-        });
+        let Self { service, context, ranking, .. } = self;
         let is_impaired = |exporter: &&RankedExporter| {
             let traffic = context.clusters.get(&exporter.cluster).map(|cluster| cluster.traffic);
             exporter.reason.is_last_resort()
@@ -70,11 +65,11 @@ impl RankedPort<'_> {
             app: self.port.application_protocol(),
             connect_timeout: self.connect_timeout(),
             sticky: service.import.session_affinity.is_client_ip(),
-            priorities,
+            priorities: self.priorities(Client::WorkloadProxy),
         };
         ImportedPort {
             port,
-            by_gateway: self.priorities(|_, gateways| gateways),
+            by_gateway: self.priorities(Client::Gateway),
             is_direct: service.access.local_path == LocalPath::Direct,
             has_failover_policy: ranking.policy.is_some(),
             prefers_zone: service
@@ -93,17 +88,25 @@ impl RankedPort<'_> {
 
     /// The first group holds all exporters with a share of the traffic. One group follows for each tier of the others, to
     /// be tried if no target before it can be reached. Exporters that are drained, not allowed, or without ready
-    /// endpoints or a known gateway have no targets. `remote` returns the targets of another cluster, given its gateways.
-    fn priorities(&self, remote: impl Fn(&ClusterId, Vec<Endpoint>) -> Vec<Endpoint>) -> Arc<Vec<Priority>> {
+    /// endpoints or a known gateway have no targets. The paths that are not in use follow, each in a group of its own.
+    fn priorities(&self, client: Client) -> Arc<Vec<Priority>> {
         let (sharing, others): (Vec<_>, Vec<_>) = self.ranking.exporters.iter().partition(|it| it.share > 0);
-        let priorities = std::iter::once(sharing.as_slice()).chain(others.chunk_by(|a, b| a.tier == b.tier));
-        let priorities = priorities.map(|exporters| {
-            let mut targets: Vec<Endpoint> =
-                exporters.iter().filter_map(|it| self.targets(it, &remote)).flatten().collect();
-            targets::reduce_weights(&mut targets);
-            Priority { endpoints: targets }
-        });
-        let priorities = Arc::new(priorities.filter(|group| !group.endpoints.is_empty()).collect());
+        let (mut groups, mut standby) = (Vec::new(), Vec::new());
+        for exporters in std::iter::once(sharing.as_slice()).chain(others.chunk_by(|a, b| a.tier == b.tier)) {
+            let mut group = Vec::new();
+            for exporter in exporters {
+                let mut by_path = self.targets(exporter, client).into_iter().flatten();
+                group.extend(by_path.next().into_iter().flatten());
+                standby.extend(by_path);
+            }
+            groups.push(group);
+        }
+        let priorities =
+            groups.into_iter().chain(standby).filter(|group| !group.is_empty()).map(|mut endpoints| {
+                targets::reduce_weights(&mut endpoints);
+                Priority { endpoints }
+            });
+        let priorities = Arc::new(priorities.collect());
         let mut port =
             PortEndpoints { priorities, ..PortEndpoints::new(self.port.application_protocol(), Vec::new()) };
         if self.port.protocol == Protocol::Tcp {
@@ -117,19 +120,26 @@ impl RankedPort<'_> {
         port.priorities
     }
 
-    fn targets(
-        &self,
-        RankedExporter { cluster, share, reason, .. }: &RankedExporter,
-        remote: impl Fn(&ClusterId, Vec<Endpoint>) -> Vec<Endpoint>,
-    ) -> Option<Vec<Endpoint>> {
-        let Self { service, port, context, .. } = self;
+    /// The targets for each path to an exporter, the one in use first.
+    fn targets(&self, exporter: &RankedExporter, client: Client) -> Option<Vec<Vec<Endpoint>>> {
+        let Self { id, service, port, context, .. } = self;
+        let RankedExporter { cluster, share, reason, paths, .. } = exporter;
         let ready = reason.ready_endpoints()?;
-        let targets = if cluster == &context.cluster {
-            targets::local(service.own?, port, context)
+        let by_path = if cluster == &context.cluster {
+            vec![targets::local(service.own?, port, context)]
         } else {
-            let (export, exporter) = service.export_of(cluster).zip(context.clusters.get(cluster))?;
-            remote(cluster, targets::remote(export, port, exporter, &context.revoked))
+            let export = service.export_of(cluster)?;
+            let gateways = targets::remote(export, port, paths, client, context);
+            match (client, &export.endpoint_list) {
+                (Client::Gateway, _) => gateways,
+                (Client::WorkloadProxy, Some(list)) => {
+                    vec![remote_endpoints::targets(list, id, &gateways, context)]
+                }
+                // Locality settings would merge the groups of all paths.
+                (Client::WorkloadProxy, None) => gateways.into_iter().take(1).collect(),
+            }
         };
-        Some(targets::distribute_weight(if *share > 0 { *share } else { ready }, targets))
+        let weight = if *share > 0 { *share } else { ready };
+        Some(by_path.into_iter().map(|targets| targets::distribute_weight(weight, targets)).collect())
     }
 }

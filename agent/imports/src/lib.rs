@@ -8,6 +8,7 @@ mod context;
 mod dns;
 mod exported_ports;
 mod imported_ports;
+mod paths;
 mod planner;
 pub mod pod_access;
 pub mod policy;
@@ -27,13 +28,13 @@ use agent_data_plane::ServicePortId;
 use agent_exports::local::LocalView;
 use agent_ir::dns::DnsTable;
 use agent_ir::{ClusterLocality, Clusterset};
-use federation_model::cluster::MAX_GATEWAYS;
 use federation_model::{
     Bundle, Cluster, ClusterId, FailoverInputs, FederationView, Namespace, TrustDomain, UnixMillis,
 };
 
 use self::pod_access::{DirectEndpoints, PodAccess};
 pub use self::services::{ImportedService, imports};
+pub use paths::LocalPaths;
 pub use planner::ImportPlanner;
 pub use vip_view::VipView;
 
@@ -70,6 +71,8 @@ pub struct PlanConfig {
     pub namespaces: Option<BTreeSet<Namespace>>,
     /// How pods without a proxy reach imports. The default is for clusters without derived Services.
     pub pod_access: PodAccess,
+    /// Its internal addresses, and whether it uses an HTTP proxy.
+    pub paths: LocalPaths,
 }
 
 /// Gateways by their cluster and address. Any cluster can register any address, so an address alone is ambiguous.
@@ -111,16 +114,6 @@ fn localities(view: &FederationView) -> BTreeMap<ClusterId, ClusterLocality> {
         (id.clone(), ClusterLocality { network: network.clone(), region: region.clone(), zone: zone.clone() })
     };
     view.clusters.values().map(locality).collect()
-}
-
-/// The gateways of the other clusters.
-fn peers(view: &FederationView, config: &PlanConfig) -> BTreeMap<ClusterId, BTreeSet<SocketAddr>> {
-    let others = view.clusters.values().filter(|cluster| cluster.id != config.cluster);
-    let gateways = |cluster: &Cluster| {
-        let gateways = cluster.gateways.iter().take(MAX_GATEWAYS);
-        (cluster.id.clone(), gateways.map(|gateway| gateway.address).collect())
-    };
-    others.map(gateways).collect()
 }
 
 /// The bundles of the clusters' trust domains and of federated domains. Other CAs are not trusted in the data plane.

@@ -13,7 +13,7 @@ use federation_model::{ClusterId, FederationView, Namespace, ServiceId, UnixMill
 use super::context::PlanContext;
 use super::service::ServiceInputs;
 use super::service_plan::ServicePlan;
-use super::{FailoverContext, PlanConfig, bundles, cluster_domains, localities, peers};
+use super::{FailoverContext, PlanConfig, bundles, cluster_domains, localities, paths};
 use crate::DesiredState;
 
 /// Computes successive plans. Each equals the result of [`plan`](super::plan()) with the same arguments.
@@ -63,7 +63,9 @@ impl ImportPlanner {
         failover: &FailoverContext,
     ) -> DesiredState {
         let inputs = ServiceInputs::all(view, local, &config.pod_access);
-        let dns_changed = self.update(view, inputs, PlanContext::new(view, config, failover), failover.now);
+        let context = PlanContext::new(view, config, failover);
+        let (gateways, paths) = paths::for_gateways(view, &config.cluster, &context.addresses, &config.paths);
+        let dns_changed = self.update(view, inputs, context, failover.now);
         if dns_changed || self.namespaces != config.namespaces {
             self.namespaces.clone_from(&config.namespaces);
             self.update_dns();
@@ -78,7 +80,8 @@ impl ImportPlanner {
         };
         let clusterset = Clusterset {
             trust: Arc::clone(self.trust.insert(agent_ir::memo::reuse(self.trust.as_ref(), trust))),
-            gateways: peers(view, config),
+            gateways,
+            paths,
             localities: localities(view).into(),
             exports: plans().flat_map(|plan| plan.exports.iter().cloned()).collect(),
             udp_exports: plans().flat_map(|plan| plan.udp_exports.iter().cloned()).collect(),

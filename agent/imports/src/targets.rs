@@ -2,13 +2,23 @@
 
 use std::collections::BTreeSet;
 
-use agent_data_plane::{ExpectedPeer, ServicePortId, Via};
+use agent_data_plane::{ClusterTag, ExpectedPeer, ServicePortId, Via};
 use agent_exports::local::{LocalEndpoint, LocalExport};
 use agent_ir::Endpoint;
 use federation_model::export::Protocol;
-use federation_model::{Cluster, Export, MtlsMode, ServicePort, SpiffeId, TrustDomain};
+use federation_model::{Export, MtlsMode, Path, ServicePort, SpiffeId, TrustDomain};
 
 use super::context::PlanContext;
+use super::paths::Weights;
+
+/// The proxy that targets are for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Client {
+    /// An east-west gateway.
+    Gateway,
+    /// An Envoy or a node proxy.
+    WorkloadProxy,
+}
 
 /// Factor for a cluster's weight, so that even the smallest can be split between its targets.
 const SCALE: u64 = 1_000;
@@ -28,7 +38,7 @@ pub(crate) fn ready_backends<'a>(
 pub(crate) fn local(own: &LocalExport, port: &ServicePort, context: &PlanContext) -> Vec<Endpoint> {
     let is_tcp = port.protocol == Protocol::Tcp;
     let for_all = (is_tcp && own.gateways_forward)
-        .then(|| mtls(&own.export, port, &context.trust_domain, &context.revoked));
+        .then(|| mtls(&own.export, port, "", &context.trust_domain, &context.revoked));
     let target = |backend: &LocalEndpoint| {
         let via = match (&for_all, own.sidecars.get(&backend.address)) {
             (Some(via), _) => via.clone()?,
@@ -49,18 +59,39 @@ pub(crate) fn local(own: &LocalExport, port: &ServicePort, context: &PlanContext
     targets
 }
 
-/// The gateways of another cluster, with their weights. None if all identities that they may have are revoked: Envoy
-/// cannot check that itself.
+/// The gateways that lead to another cluster, with their weights, for each of the `paths` that has any. None if all identities that
+/// the server may have are revoked: Envoy cannot check that itself.
 pub(crate) fn remote(
     export: &Export,
     port: &ServicePort,
-    cluster: &Cluster,
-    revoked: &BTreeSet<SpiffeId>,
-) -> Vec<Endpoint> {
-    let Some(via) = mtls(export, port, &cluster.trust_domain, revoked) else { return Vec::new() };
-    let target =
-        |(address, weight)| Endpoint { weight, ..Endpoint::new(address, cluster.id.clone(), via.clone()) };
-    cluster.gateway_weights().into_iter().map(target).collect()
+    paths: &[Path],
+    client: Client,
+    context: &PlanContext,
+) -> Vec<Vec<Endpoint>> {
+    let id = &export.cluster;
+    let Some((cluster, addresses)) = context.clusters.get(id).zip(context.addresses.get(id)) else {
+        return Vec::new();
+    };
+    // An earlier release rejects a server name with a tag.
+    let outbound_gateways = match (client, &cluster.connectivity) {
+        (Client::WorkloadProxy, Some(_)) if !paths.is_empty() => context.outbound_gateways.as_ref(),
+        _ => None,
+    };
+    let by_path = match outbound_gateways {
+        Some(gateways) => vec![(&Path::Reverse, gateways)],
+        None => paths.iter().filter_map(|path| Some((path, addresses.get(path)?))).collect(),
+    };
+    // Envoy has one server name for all addresses of an endpoint, so its direct path gets the tag too.
+    let tags_all = client == Client::WorkloadProxy && by_path.iter().any(|(path, _)| **path != Path::Direct);
+    let targets = |(path, weights): (&Path, &Weights)| {
+        let subset = ClusterTag::prepend((tags_all || *path != Path::Direct).then(|| ClusterTag::of(id)), "");
+        let via = mtls(export, port, &subset, &cluster.trust_domain, &context.revoked)?;
+        let undrained = weights.iter().filter(|(_, weight)| **weight > 0);
+        let target =
+            |(&address, &weight)| Endpoint { weight, ..Endpoint::new(address, id.clone(), via.clone()) };
+        Some(undrained.map(target).collect::<Vec<_>>())
+    };
+    by_path.into_iter().filter_map(targets).filter(|targets| !targets.is_empty()).collect()
 }
 
 /// Scales the weights of one cluster's targets so that together they have `weight` in their group.
@@ -90,6 +121,7 @@ fn gcd(a: u32, b: u32) -> u32 {
 fn mtls(
     export: &Export,
     port: &ServicePort,
+    subset: &str,
     domain: &TrustDomain,
     revoked: &BTreeSet<SpiffeId>,
 ) -> Option<Via> {
@@ -108,7 +140,7 @@ fn mtls(
         }
         MtlsMode::EndToEnd { identities } => valid(identities.clone())?,
     };
-    let sni = ServicePortId { service: export.service.clone(), port: port.port }.sni();
+    let sni = ServicePortId { service: export.service.clone(), port: port.port }.subset_sni(subset);
     Some(Via::Mtls { sni, trust_domain: domain.clone(), expect })
 }
 

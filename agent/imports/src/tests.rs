@@ -6,6 +6,7 @@ mod fixture;
 mod golden;
 mod invariants;
 mod namespaces;
+mod paths;
 mod pod_access;
 mod pod_vips;
 mod render;

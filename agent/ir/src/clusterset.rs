@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
-use agent_data_plane::{ExportedPort, ServicePortId, Trust};
+use agent_data_plane::{ExportedPort, GatewayPaths, ServicePortId, Trust};
 use agent_policy::{Domain, TrafficPolicy};
 use federation_model::ClusterId;
 
@@ -20,8 +20,10 @@ pub type Imports = BTreeMap<ServicePortId, Arc<ImportedPort>>;
 pub struct Clusterset {
     /// The local cluster, and the trust domains of all clusters.
     pub trust: Arc<Trust>,
-    /// The east-west gateways of the other clusters.
+    /// The addresses at which the east-west gateways reach the other clusters.
     pub gateways: BTreeMap<ClusterId, BTreeSet<SocketAddr>>,
+    /// The part of the local east-west gateways in reverse sessions, relays and HTTP proxies.
+    pub paths: GatewayPaths,
     /// Where the clusters are.
     pub localities: Arc<BTreeMap<ClusterId, ClusterLocality>>,
     /// The local TCP ports that other clusters may connect to.
@@ -59,6 +61,7 @@ impl Clusterset {
         Self {
             trust: trust.into(),
             gateways: BTreeMap::new(),
+            paths: GatewayPaths::default(),
             localities: Arc::default(),
             exports: BTreeMap::new(),
             udp_exports: BTreeMap::new(),

@@ -23,6 +23,7 @@ impl GatewayEncoder {
         GatewayConfig {
             trust: Trust::clone(&clusterset.trust),
             peers: clusterset.gateways.clone(),
+            paths: clusterset.paths.clone(),
             ingress: clusterset.exports.clone(),
             egress: listeners(&mut self.tcp, &clusterset.imports, clusterset),
             udp_ingress: clusterset.udp_exports.clone(),

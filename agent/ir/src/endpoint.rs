@@ -60,6 +60,16 @@ impl Endpoint {
         Self { address, weight: 1, cluster, via, zone: None, workload: None, remote: None }
     }
 
+    /// An address that no other endpoint has. A gateway that forwards has one address for several clusters, so it gets a placeholder.
+    pub fn unique_address(&self) -> SocketAddr {
+        match &self.via {
+            Via::Mtls { sni, .. } if self.remote.is_none() && self.via.cluster_tag().is_some() => {
+                remote::placeholder(sni, [&self.address])
+            }
+            _ => self.address,
+        }
+    }
+
     /// What a client connects to: its address, or the gateways of a listed endpoint.
     pub fn addresses(&self) -> &[SocketAddr] {
         match &self.remote {

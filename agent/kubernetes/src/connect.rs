@@ -17,6 +17,8 @@ pub use error::ApiServerError;
 const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 /// Timeout for a connection. The API server is in the same cluster, so a retry is better than a longer wait.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Stands for no proxy in a kubeconfig. Without a `proxy-url`, kube reads `HTTPS_PROXY`, which is meant for other clusters.
+const NO_PROXY_URL: &str = "http://direct.invalid/";
 
 /// Where to find the API server. By default, the local cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -97,9 +99,16 @@ async fn from_file(path: &Path, context: Option<String>) -> Result<Config, Conne
         KubeconfigError::Parse(_) => ConnectError::NotAKubeconfig { path: path.to_owned() },
         source => ConnectError::Kubeconfig { path: path.to_owned(), source },
     };
-    let kubeconfig = Kubeconfig::read_from(path).map_err(error)?;
+    let mut kubeconfig = Kubeconfig::read_from(path).map_err(error)?;
+    for cluster in kubeconfig.clusters.iter_mut().filter_map(|named| named.cluster.as_mut()) {
+        if cluster.proxy_url.as_deref().is_none_or(str::is_empty) {
+            cluster.proxy_url = Some(NO_PROXY_URL.to_owned());
+        }
+    }
     let options = KubeConfigOptions { context, ..KubeConfigOptions::default() };
-    Config::from_custom_kubeconfig(kubeconfig, &options).await.map_err(error)
+    let mut config = Config::from_custom_kubeconfig(kubeconfig, &options).await.map_err(error)?;
+    config.proxy_url.take_if(|url| *url == NO_PROXY_URL);
+    Ok(config)
 }
 
 /// Returns the version of the API server.

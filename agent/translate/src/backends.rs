@@ -8,7 +8,7 @@ pub(crate) mod headless;
 
 use std::sync::Arc;
 
-use agent_data_plane::{ServicePortId, Via};
+use agent_data_plane::{ClusterTag, ServicePortId, Via};
 use agent_ir::{
     Backend, BackendId, Backends, Endpoint, LocalityOrder, Origin, PortEndpoints, Priority, TopologyHints,
 };
@@ -212,7 +212,10 @@ impl Context<'_> {
                 endpoint.address = remote.placeholder();
             }
             (None, Via::Mtls { sni, .. }) if endpoint.cluster != self.clusterset.trust.cluster => {
-                *sni = id.subset_sni(&name.to_ascii_lowercase());
+                *sni = id.subset_sni(&ClusterTag::prepend(
+                    ClusterTag::in_server_name(sni),
+                    &name.to_ascii_lowercase(),
+                ));
             }
             (None, _) if subset.selects(&endpoint.workload.as_ref()?.labels) => {}
             _ => return None,

@@ -245,7 +245,14 @@ pub async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(
     let stream = timeout(limit, TlsConnector::from(config).connect(name, stream))
         .await
         .map_err(|_elapsed| DialError::HandshakeTimedOut(limit))?
-        .map_err(DialError::Handshake)?;
+        .map_err(|error| match authorizer.peer() {
+            // The error of rustls does not say which server has responded.
+            Some(peer) if !target.expect.accepts(target.trust_domain, &peer.id) => {
+                let cause = format!("the server has the unexpected identity {}", peer.id);
+                DialError::Handshake(io::Error::new(error.kind(), cause))
+            }
+            _ => DialError::Handshake(error),
+        })?;
     // A successful handshake has verified the server.
     let server = authorizer.peer().ok_or(DialError::Unverified)?;
     Ok((stream, server.clone()))

@@ -9,13 +9,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use east_west_gateway_route::timing::{RoundTrips, Timing};
-use tokio::time::{Instant, sleep};
+use federation_kit::http_proxy::HttpProxy;
+use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::client::TlsStream;
 
 pub use self::counters::TcpCounters;
 pub use self::socket::{LinkSocket, SocketActivity};
 use crate::dial::hedge::Hedger;
-use crate::dial::{DialError, FirstData, connect_tcp};
+use crate::dial::{DialError, FirstData, connect_tcp, set_socket_options};
 use crate::prefixed::PrefixedIo;
 
 /// An mTLS connection on a [`PeerPath`].
@@ -27,6 +29,7 @@ pub struct PeerPath {
     round_trips: Mutex<RoundTrips>,
     contact: LastEvent,
     counters: Option<Arc<TcpCounters>>,
+    http_proxy: Option<HttpProxy>,
     hedger: Hedger,
     pingers: Arc<()>,
 }
@@ -39,13 +42,18 @@ pub struct Pinger {
 
 impl PeerPath {
     /// A path whose connections count their traffic in `counters`.
-    pub fn new(counters: Arc<TcpCounters>) -> Self {
-        Self { counters: Some(counters), ..Self::default() }
+    pub fn new(counters: Arc<TcpCounters>, http_proxy: Option<HttpProxy>) -> Self {
+        Self { counters: Some(counters), http_proxy, ..Self::default() }
     }
 
     /// The path to a pod of the local cluster. A slow handshake there means a busy pod, so it is not repeated.
     pub fn local() -> Self {
         Self { hedger: Hedger::disabled(), ..Self::default() }
+    }
+
+    /// Whether its connections go through an HTTP proxy, which does not forward a half-close.
+    pub fn is_proxied(&self) -> bool {
+        self.http_proxy.is_some()
     }
 
     /// The current timeouts.
@@ -80,13 +88,24 @@ impl PeerPath {
         }
     }
 
+    /// Opens a TCP connection on which this side sends first, through the HTTP proxy of the path.
+    pub async fn connect_tcp(&self, address: SocketAddr, limit: Duration) -> Result<TcpStream, DialError> {
+        let Some(proxy) = &self.http_proxy else { return connect_tcp(address, FirstData::Ours, limit).await };
+        let host = address.ip().to_string();
+        // Boxed, so that direct connections do not pay for its size.
+        let connected = timeout(limit, Box::pin(proxy.connect(&host, address.port()))).await;
+        let stream = connected.map_err(|_elapsed| DialError::TimedOut(limit))?.map_err(DialError::Connect)?;
+        set_socket_options(&stream);
+        Ok(stream)
+    }
+
     /// Opens a TCP connection for a TLS handshake.
     pub async fn connect(
         self: &Arc<Self>,
         address: SocketAddr,
         limit: Duration,
     ) -> Result<PrefixedIo<LinkSocket>, DialError> {
-        let mut socket = LinkSocket::new(connect_tcp(address, FirstData::Ours, limit).await?);
+        let mut socket = LinkSocket::new(self.connect_tcp(address, limit).await?);
         socket.report_to(Arc::clone(self));
         if let Some(counters) = &self.counters {
             socket.count_in(Arc::clone(counters));

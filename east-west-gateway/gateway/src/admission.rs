@@ -1,5 +1,5 @@
-//! Limits for connections from other clusters, for each service port and for each calling cluster. So a single service or cluster cannot
-//! use up the gateway.
+//! Limits for connections from other clusters, for each service port, each calling cluster and each relayed cluster. So a single service
+//! or cluster cannot use up the gateway.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -17,6 +17,7 @@ use crate::config::Limits;
 pub struct Admission {
     services: Limit<ServicePortId>,
     clusters: Limit<ClusterId>,
+    relayed: Limit<ClusterId>,
 }
 
 /// An admitted connection. It counts until this is dropped.
@@ -32,6 +33,7 @@ impl Admission {
         Self {
             services: Limit::new(limits.service_connections, limits.service_connections_per_second),
             clusters: Limit::new(limits.cluster_connections, limits.cluster_connections_per_second),
+            relayed: Limit::new(Some(limits.relay_connections), Some(limits.relay_connections_per_second)),
         }
     }
 
@@ -54,6 +56,16 @@ impl Admission {
         };
         let _service = self.services.enter(service, now).map_err(|_full| RefusalReason::ServiceLimit)?;
         Ok(Admitted { _service, _cluster })
+    }
+
+    /// Admits a connection that this cluster relays to `cluster`.
+    ///
+    /// # Errors
+    /// If a limit is reached.
+    pub fn admit_relayed(&self, cluster: &ClusterId) -> Result<Admitted, RefusalReason> {
+        let _cluster =
+            self.relayed.enter(cluster, Instant::now()).map_err(|_full| RefusalReason::RelayLimit)?;
+        Ok(Admitted { _service: None, _cluster })
     }
 }
 

@@ -11,9 +11,10 @@ use federation_kit::admin::AdminServer;
 use federation_kit::build_info;
 use federation_kit::daemon::Process;
 use federation_kit::drain::DrainWatcher;
-use federation_kit::exit::{Exit, Failure, OrExit};
+use federation_kit::exit::{Exit, Failure, OrExit, chain};
 use federation_kit::expiry::ExpiryMetrics;
 use federation_kit::file_limit::raise_file_limit;
+use federation_kit::http_proxy::HttpProxy;
 use prometheus_client::registry::Registry;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -25,10 +26,10 @@ use crate::listen::InboundProtocol;
 use crate::listen::threads::Listeners;
 use crate::machines::MachineAccess;
 use crate::metrics::Metrics;
-use crate::probe;
 use crate::proxy_state::ProxyState;
 use crate::status::StatusPage;
 use crate::tracker::CloseReason;
+use crate::{probe, reverse};
 
 /// Longer than any drain. The deadline of the drain ends the wait.
 const NO_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3_600);
@@ -41,6 +42,7 @@ pub struct Gateway {
     proxy: Arc<ProxyState>,
     ingress: Listeners,
     hbone: Option<Listeners>,
+    internal: Option<Listeners>,
     admin: AdminServer,
     egress: Egress,
     source: ConfigSource,
@@ -54,6 +56,8 @@ pub struct Addresses {
     pub ingress: SocketAddr,
     /// HBONE, if it is enabled.
     pub hbone: Option<SocketAddr>,
+    /// The internal listener, if it is enabled.
+    pub internal: Option<SocketAddr>,
     /// The admin endpoint.
     pub admin: SocketAddr,
 }
@@ -63,14 +67,16 @@ impl Gateway {
     pub async fn bind(config: &Config, process: &Process) -> Result<Self, Failure> {
         let store = Store::open(&config.data_dir)?;
         let ingress = Listeners::bind(config.listen, InboundProtocol::Mesh)?;
-        let hbone = config
-            .hbone_listen
-            .map(|address| Listeners::bind(address, InboundProtocol::Hbone))
-            .transpose()?;
+        let bind = |address: Option<_>, protocol| {
+            address.map(|address| Listeners::bind(address, protocol)).transpose()
+        };
+        let hbone = bind(config.hbone_listen, InboundProtocol::Hbone)?;
+        let internal = bind(config.internal_listen, InboundProtocol::Internal)?;
         let admin = AdminServer::bind(config.http_listen, process.readiness.clone()).await?;
         let addresses = Addresses {
             ingress: ingress.address(),
             hbone: hbone.as_ref().map(Listeners::address),
+            internal: internal.as_ref().map(Listeners::address),
             admin: admin.local_addr(),
         };
         let mut registry = Registry::default();
@@ -78,6 +84,11 @@ impl Gateway {
         let mut proxy = ProxyState::new(config.limits, Metrics::new(&mut registry));
         proxy.machines = config.machine_agent.clone().map(MachineAccess::new);
         proxy.expects_proxy_header = config.proxy_protocol;
+        proxy.internal_port = addresses.internal.map(|address| address.port());
+        proxy.peers.http_proxy = HttpProxy::from_env().unwrap_or_else(|error| {
+            tracing::warn!(error = %chain(&error), "ignoring the HTTP proxy");
+            None
+        });
         proxy.standard_metrics =
             config.standard_metrics.then(|| StandardMetrics::register(&mut registry, "isthmus_gateway"));
         let proxy = Arc::new(proxy);
@@ -121,7 +132,7 @@ impl Gateway {
         };
         let config_text = toml::to_string(config).or_exit(Exit::Internal)?;
         let admin = admin.metrics(registry).config(config_text).json("/status", move || page.render());
-        Ok(Self { proxy, ingress, hbone, admin, egress, source, addresses })
+        Ok(Self { proxy, ingress, hbone, internal, admin, egress, source, addresses })
     }
 
     /// The addresses that the gateway listens on.
@@ -141,7 +152,7 @@ impl Gateway {
 
     /// Spawns all tasks, which end with the drain, and returns immediately.
     pub fn run(self, process: &Process) {
-        let Self { proxy, ingress, hbone, admin, egress, source, addresses } = self;
+        let Self { proxy, ingress, hbone, internal, admin, egress, source, addresses } = self;
         tracing::info!(ingress = %addresses.ingress, http = %addresses.admin, "gateway listening");
         let drain = || process.drain.clone();
         process.tasks.spawn("admin endpoint", admin.run(drain()));
@@ -149,9 +160,10 @@ impl Gateway {
         process.tasks.spawn("egress listeners", egress.run(drain()));
         process.tasks.spawn("unused memory", memory::return_unused(drain()));
         process.tasks.spawn("probes", probe::run(Arc::clone(&proxy), drain()));
+        process.tasks.spawn("reverse sessions", reverse::client::run(Arc::clone(&proxy), drain()));
         process.tasks.spawn("traffic rates", proxy.metrics.peer_traffic.clone().measure_rates(drain()));
         let (finished, (open, closed)) = (CancellationToken::new(), mpsc::channel(1));
-        for listeners in std::iter::once(ingress).chain(hbone) {
+        for listeners in std::iter::once(ingress).chain(hbone).chain(internal) {
             let serving = listeners.run(Arc::clone(&proxy), drain(), open.clone(), finished.clone());
             process.tasks.spawn_fallible("ingress listeners", serving);
         }

@@ -46,6 +46,10 @@ pub struct Config {
     /// `listen` for that.
     #[serde(default)]
     pub hbone_listen: Option<SocketAddr>,
+    /// Listen address for the proxies and the other gateways of this cluster, which need it for clusters behind NAT, for relaying and with
+    /// an HTTP proxy. Other clusters must not reach it.
+    #[serde(default)]
+    pub internal_listen: Option<SocketAddr>,
     /// Listen address of the admin endpoint: `/livez`, `/readyz`, `/metrics`, `/config` and `/status`.
     #[serde(default = "default_http_listen")]
     pub http_listen: SocketAddr,
@@ -85,7 +89,7 @@ impl Default for Egress {
 #[serde(deny_unknown_fields, default)]
 pub struct Limits {
     /// Maximum number of connections in each direction, including handshakes. Also the maximum number of
-    /// UDP sessions.
+    /// UDP sessions, and of the connections that a relay forwards.
     pub max_connections: usize,
     /// Maximum number of connections from other clusters to each service port; absent means unlimited.
     pub service_connections: Option<usize>,
@@ -95,6 +99,10 @@ pub struct Limits {
     pub cluster_connections: Option<usize>,
     /// Maximum number of new ones in a second.
     pub cluster_connections_per_second: Option<u32>,
+    /// Maximum number of connections that a relay forwards to each cluster.
+    pub relay_connections: usize,
+    /// Maximum number of new ones in a second.
+    pub relay_connections_per_second: u32,
     /// Maximum time for a client to send its ClientHello, in seconds.
     pub hello_seconds: u64,
     /// Maximum time for the rest of the TLS handshake, in seconds.
@@ -120,6 +128,8 @@ impl Default for Limits {
             service_connections_per_second: None,
             cluster_connections: None,
             cluster_connections_per_second: None,
+            relay_connections: 5_000,
+            relay_connections_per_second: 1_000,
             hello_seconds: 5,
             handshake_seconds: 10,
             dial_seconds: 3,
@@ -188,6 +198,8 @@ impl Config {
                 "limits.cluster_connections_per_second",
                 limits.cluster_connections_per_second.unwrap_or(1).into(),
             ),
+            ("limits.relay_connections", limits.relay_connections as u64),
+            ("limits.relay_connections_per_second", limits.relay_connections_per_second.into()),
             ("limits.hello_seconds", limits.hello_seconds),
             ("limits.handshake_seconds", limits.handshake_seconds),
             ("limits.dial_seconds", limits.dial_seconds),

@@ -176,6 +176,7 @@ impl ConfigSource {
             selects_endpoints: true,
             accepts_patches: true,
             keeps_connections,
+            knows_paths: true,
         };
         let mut stream = client.watch(request).await.map_err(SessionError::Watch)?.into_inner();
         let mut machines = Box::pin(crate::machines::follow(Arc::clone(&self.proxy), connection.channel));

@@ -4,7 +4,7 @@
 //! It keeps running with its last good configuration while the agent is unavailable.
 //!
 //! Start with [`app`]. An ingress connection passes through [`listen`], [`mod@tls`], `dial` of the data path and [`relay`], and
-//! [`tracker`] closes it if a later configuration forbids it. The tests in `tests/it/` run complete gateways in one
+//! [`tracker`] closes it if a later configuration forbids it. [`reverse`] serves clusters behind NAT, and relays. The tests in `tests/it/` run complete gateways in one
 //! process with a simulated agent.
 
 pub mod admission;
@@ -23,6 +23,7 @@ pub mod probe;
 pub mod proxy_header;
 pub mod proxy_state;
 pub mod relay;
+pub mod reverse;
 pub mod status;
 pub mod tls;
 pub mod tracker;

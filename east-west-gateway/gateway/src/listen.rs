@@ -1,17 +1,20 @@
 //! Accepts connections from other clusters, reads their ClientHello, and routes them by SNI.
 
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use agent_data_plane::machine::{AGENT_NAME, TUNNEL_NAME};
 use east_west_gateway_route::decide::offers_session;
+use east_west_gateway_route::forward::{Arrival, Destination, destination};
 use east_west_gateway_route::{Decision, RefusalReason, decide};
 use federation_kit::drain::DrainWatcher;
 use futures::FutureExt;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
 
+mod first_bytes;
 pub mod hello;
 pub(crate) mod ingress;
 pub mod lingering_close;
@@ -19,11 +22,12 @@ pub mod threads;
 
 pub use lingering_close::lingering_close;
 
+use self::first_bytes::Opening;
 use self::ingress::Relayed;
 use crate::applied_config::AppliedConfig;
 use crate::permits::{Permit, Permits};
-use crate::proxy_header;
 use crate::proxy_state::ProxyState;
+use crate::reverse::{self, forward};
 use crate::tls::InboundConnection;
 
 /// Pause after an error that does not concern a single client, such as too many open files.
@@ -36,6 +40,8 @@ pub enum InboundProtocol {
     Mesh,
     /// HBONE.
     Hbone,
+    /// TLS of local clients for other clusters, and what other replicas hand over.
+    Internal,
 }
 
 /// An accepted connection.
@@ -91,14 +97,17 @@ pub async fn accept(listener: &TcpListener, proxy: &ProxyState, permits: &Permit
     }
 }
 
-/// A relayed connection remains, so it should not need the memory of what came before. A future keeps its arguments until it ends, which is
-/// why this function is not `async`.
 fn handle(proxy: Arc<ProxyState>, protocol: InboundProtocol, accepted: Accepted) -> impl Future<Output = ()> {
-    let connecting = Box::pin(connect(Arc::clone(&proxy), protocol, accepted));
-    async move {
-        if let Some(mut relayed) = connecting.await {
-            relayed.run(&proxy).await;
-        }
+    run_relayed(Arc::clone(&proxy), Box::pin(connect(proxy, protocol, accepted)))
+}
+
+/// A relayed connection remains, so it should not need the memory of what came before. That is why `connecting` is in a box.
+pub(crate) async fn run_relayed(
+    proxy: Arc<ProxyState>,
+    connecting: Pin<Box<impl Future<Output = Option<Box<Relayed>>>>>,
+) {
+    if let Some(mut relayed) = connecting.await {
+        relayed.run(&proxy).await;
     }
 }
 
@@ -108,7 +117,18 @@ async fn connect(
     accepted: Accepted,
 ) -> Option<Box<Relayed>> {
     let Accepted { stream, client, mut permit } = accepted;
-    match ingress(&proxy, protocol, stream, client, &mut permit).await {
+    let result = ingress(&proxy, protocol, stream, client, &mut permit).await;
+    finish_connecting(&proxy, client, result, permit)
+}
+
+/// Counts a refusal, or gives a relayed connection its permit.
+pub(crate) fn finish_connecting(
+    proxy: &ProxyState,
+    client: SocketAddr,
+    result: Result<Option<Box<Relayed>>, RefusalReason>,
+    permit: Permit,
+) -> Option<Box<Relayed>> {
+    match result {
         Ok(relayed) => relayed.map(|relayed| relayed.with_permit(permit)),
         Err(reason) => {
             proxy.metrics.connection_refused(reason);
@@ -118,7 +138,7 @@ async fn connect(
     }
 }
 
-/// Handles a connection. If it must be relayed, it is only connected.
+/// Handles a connection. If it must be relayed, it is only connected. Rare steps are boxed, so that other connections do not pay for them.
 async fn ingress(
     proxy: &Arc<ProxyState>,
     protocol: InboundProtocol,
@@ -126,60 +146,47 @@ async fn ingress(
     client: SocketAddr,
     permit: &mut Permit,
 ) -> Result<Option<Box<Relayed>>, RefusalReason> {
-    let Some(inbound) = read_hello(proxy, stream, client).await? else { return Ok(None) };
+    let arrival = if protocol == InboundProtocol::Internal { Arrival::Internal } else { Arrival::Public };
+    let inbound = match first_bytes::read(proxy, arrival, stream, client).await? {
+        Opening::HealthCheck => return Ok(None),
+        Opening::Reverse(connection) => {
+            return Box::pin(reverse::accept::accept(proxy, arrival, connection, permit)).await;
+        }
+        Opening::Tls(inbound) => inbound,
+    };
     let applied = proxy.current().ok_or(RefusalReason::NotReady)?;
     if proxy.identity.get().is_none() {
         return Err(RefusalReason::NotReady);
     }
-    match (protocol, &proxy.machines, inbound.hello.server_name.as_deref()) {
-        (InboundProtocol::Mesh, Some(machines), Some(AGENT_NAME)) => {
-            machines.forward_to_agent(proxy, inbound).await.map(|()| None)
+    if protocol == InboundProtocol::Hbone {
+        return ingress::serve_session(proxy, applied, inbound, &proxy.draining, permit).await.map(|()| None);
+    }
+    match destination(&applied.config, &inbound.hello, arrival)? {
+        Destination::Local => {}
+        Destination::Reverse(cluster) => {
+            return Box::pin(forward::to_reverse_session(proxy, cluster, arrival, inbound, permit))
+                .await
+                .map(Some);
         }
-        (InboundProtocol::Mesh, Some(machines), Some(TUNNEL_NAME)) => {
-            machines.tunnel(proxy, applied, inbound).await.map(|()| None)
+        Destination::Outbound(tag) => {
+            return Box::pin(forward::to_target(proxy, &applied.config, tag, inbound, permit))
+                .await
+                .map(Some);
         }
-        (InboundProtocol::Mesh, ..) => route(proxy, applied, inbound, permit).await,
-        (InboundProtocol::Hbone, ..) => {
-            ingress::serve_session(proxy, applied, inbound, permit).await.map(|()| None)
-        }
+    }
+    match (&proxy.machines, inbound.hello.server_name.as_deref()) {
+        (Some(machines), Some(AGENT_NAME)) => machines.forward_to_agent(proxy, inbound).await.map(|()| None),
+        (Some(machines), Some(TUNNEL_NAME)) => machines.tunnel(proxy, applied, inbound).await.map(|()| None),
+        _ => route(proxy, applied, inbound, &proxy.draining, permit).await,
     }
 }
 
-/// Reads the ClientHello. A client that sent something else gets a TLS alert where possible. The result is `None` for a health check of
-/// a load balancer.
-async fn read_hello(
-    proxy: &ProxyState,
-    mut stream: TcpStream,
-    client: SocketAddr,
-) -> Result<Option<InboundConnection>, RefusalReason> {
-    let limit = Duration::from_secs(proxy.limits.hello_seconds);
-    let hello = async {
-        let client =
-            if proxy.expects_proxy_header { proxy_header::read(&mut stream).await? } else { Some(client) };
-        let Some(client) = client else { return Ok(None) };
-        hello::read(&mut stream).await.map(|(hello, bytes)| Some((client, hello, bytes)))
-    };
-    match timeout(limit, hello).await {
-        Ok(Ok(read)) => {
-            Ok(read.map(|(client, hello, bytes)| InboundConnection { stream, client, bytes, hello }))
-        }
-        Ok(Err(reason)) => {
-            match reason {
-                RefusalReason::MalformedHello | RefusalReason::LongHello => {
-                    lingering_close::send_alert(stream, &lingering_close::DECODE_ERROR).await;
-                }
-                _ => lingering_close(stream).await,
-            }
-            Err(reason)
-        }
-        Err(_elapsed) => Err(RefusalReason::SlowHello),
-    }
-}
-
-async fn route(
+/// Handles a connection to this cluster. If it is a session, it takes no new connections after `retired`.
+pub(crate) async fn route(
     proxy: &Arc<ProxyState>,
     applied: Arc<AppliedConfig>,
     inbound: InboundConnection,
+    retired: &CancellationToken,
     permit: &mut Permit,
 ) -> Result<Option<Box<Relayed>>, RefusalReason> {
     match decide(&applied.config, &inbound.hello, rand::random()) {
@@ -193,7 +200,7 @@ async fn route(
         }
         // In a session, the name matters only for each connection.
         Decision::Terminate { .. } | Decision::Refuse(_) if offers_session(&inbound.hello) => {
-            ingress::serve_session(proxy, applied, inbound, permit).await?;
+            ingress::serve_session(proxy, applied, inbound, retired, permit).await?;
         }
         Decision::Terminate { target, subset } => {
             ingress::terminate(proxy, Arc::clone(&applied), (target, subset), inbound).await?;

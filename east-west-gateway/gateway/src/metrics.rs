@@ -44,6 +44,8 @@ pub enum Mode {
     Originate,
     /// Forwards datagrams.
     Datagrams,
+    /// Forwards TLS to another cluster without decrypting it.
+    Forward,
 }
 
 impl Mode {
@@ -54,6 +56,7 @@ impl Mode {
             Self::Plain => "plain",
             Self::Originate => "originate",
             Self::Datagrams => "udp",
+            Self::Forward => "forward",
         }
     }
 }
@@ -102,6 +105,12 @@ struct ProbeLabels {
     outcome: &'static str,
 }
 
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct PeerFlowLabels {
+    peer: String,
+    flow: &'static str,
+}
+
 /// Outcomes of a probe.
 const OUTCOMES: [&str; 2] = ["answered", "failed"];
 
@@ -111,7 +120,7 @@ fn round_trips() -> Histogram {
 }
 
 /// Byte counters of one connection direction.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct Bytes {
     /// Received from clients.
     pub from_client: Counter,
@@ -128,6 +137,7 @@ pub struct Metrics {
     limit: Gauge,
     closed: Family<ReasonLabel, Counter>,
     bytes: Family<FlowLabels, Counter>,
+    forwarded_bytes: Family<PeerFlowLabels, Counter>,
     configurations: Family<OutcomeLabel, Counter>,
     /// Failed connection attempts to endpoints and targets. Another attempt may have succeeded.
     pub dial_failures: Counter,
@@ -156,6 +166,7 @@ impl Metrics {
             limit: Gauge::default(),
             closed: Family::default(),
             bytes: Family::default(),
+            forwarded_bytes: Family::default(),
             configurations: Family::default(),
             dial_failures: Counter::default(),
             datagrams_dropped: Counter::default(),
@@ -175,6 +186,8 @@ impl Metrics {
         gateway.register("connections_limit", limit, metrics.limit.clone());
         gateway.register("ended", "Closed connections, by reason", metrics.closed.clone());
         gateway.register("bytes", "Bytes transferred, without TLS overhead", metrics.bytes.clone());
+        let help = "Bytes of TLS forwarded to a cluster behind NAT, as its relay, or through an HTTP proxy";
+        gateway.register("forwarded_bytes", help, metrics.forwarded_bytes.clone());
         let configurations = metrics.configurations.clone();
         gateway.register("configurations", "Received configurations, by outcome", configurations);
         gateway.register(
@@ -247,6 +260,14 @@ impl Metrics {
     /// Returns the byte counters of a direction.
     pub fn bytes(&self, direction: Direction) -> Bytes {
         let flow = |flow| self.bytes.get_or_create_owned(&FlowLabels { direction: direction.label(), flow });
+        Bytes { from_client: flow("from_client"), to_client: flow("to_client") }
+    }
+
+    /// Returns the byte counters of the connections that are forwarded to `cluster`.
+    pub fn forwarded_bytes(&self, cluster: &ClusterId) -> Bytes {
+        let flow = |flow| {
+            self.forwarded_bytes.get_or_create_owned(&PeerFlowLabels { peer: cluster.to_string(), flow })
+        };
         Bytes { from_client: flow("from_client"), to_client: flow("to_client") }
     }
 

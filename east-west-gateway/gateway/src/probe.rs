@@ -25,8 +25,8 @@ use crate::proxy_state::ProxyState;
 
 pub use self::link::Link;
 
-/// A gateway of another cluster.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+/// An address that leads to the gateways of another cluster. That of a relay leads to several clusters.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RemoteGateway {
     /// Its cluster.
     pub cluster: ClusterId,
@@ -44,8 +44,8 @@ impl<'a> From<&'a RemoteGateway> for TargetAddress<'a> {
 #[derive(Debug, Clone, Default)]
 pub struct PeerLinks {
     all: Arc<watch::Sender<BTreeMap<RemoteGateway, Link>>>,
-    /// Address of the last gateway that a connection found unreachable.
-    probe_requests: watch::Sender<Option<SocketAddr>>,
+    /// The last gateway that a connection found unreachable.
+    probe_requests: watch::Sender<Option<RemoteGateway>>,
 }
 
 impl PeerLinks {
@@ -59,9 +59,14 @@ impl PeerLinks {
         self.all.subscribe()
     }
 
+    /// Whether a probe has ever met a gateway of the cluster at this address. A cluster can publish any address.
+    pub fn is_verified(&self, peer: &RemoteGateway) -> bool {
+        self.all.borrow().get(peer).is_some_and(|link| link.round_trip.is_some())
+    }
+
     /// Requests an immediate probe of a gateway, because a connection to it failed.
-    pub fn probe_now(&self, address: SocketAddr) {
-        self.probe_requests.send_replace(Some(address));
+    pub fn probe_now(&self, peer: RemoteGateway) {
+        self.probe_requests.send_replace(Some(peer));
     }
 
     fn with(&self, change: impl FnOnce(&mut BTreeMap<RemoteGateway, Link>)) {

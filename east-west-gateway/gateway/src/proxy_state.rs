@@ -32,6 +32,7 @@ use crate::peers::Peers;
 use crate::permits::Permits;
 use crate::probe::PeerLinks;
 use crate::relay::RelayLimits;
+use crate::reverse::{OutboundSessions, Registry, Replicas};
 use crate::tls::Credentials;
 use crate::tracker::ConnectionTracker;
 use crate::tracker::peer_activity::PeerActivities;
@@ -63,6 +64,12 @@ pub struct ProxyState {
     pub peers: Peers,
     /// Connections of other gateways that can move to another session.
     pub moves: Moves,
+    /// The reverse sessions of other clusters.
+    pub reverse_from: Registry,
+    /// The reverse sessions with other clusters.
+    pub reverse_to: OutboundSessions,
+    /// The other gateways of this cluster.
+    pub replicas: Replicas,
     /// The traffic of local clients.
     pub traffic: TrafficRecorder,
     /// Metrics.
@@ -77,6 +84,8 @@ pub struct ProxyState {
     pub session_permits: Permits,
     /// Limits egress connections. Separate, so that connections from other clusters cannot block local clients.
     pub egress_permits: Permits,
+    /// Limits the connections that a relay forwards, and those that are handed over. Separate, so that they cannot block the services of this one.
+    pub forward_permits: Permits,
     /// Limits sessions of datagrams. Separate, because programs such as DNS clients open many.
     pub udp_permits: Permits,
     /// Limits for each service and each calling cluster.
@@ -87,6 +96,8 @@ pub struct ProxyState {
     pub relay_limits: RelayLimits,
     /// Whether connections from other clusters start with a PROXY protocol header.
     pub expects_proxy_header: bool,
+    /// The port of the internal listener.
+    pub internal_port: Option<u16>,
     /// Set if the gateway serves virtual machines.
     pub(crate) machines: Option<MachineAccess>,
     /// Cancelled when the drain begins. Probes of other gateways then end.
@@ -118,6 +129,9 @@ impl ProxyState {
             links: PeerLinks::default(),
             peers: Peers::new(pools, metrics.peer_traffic.clone()),
             moves: Moves::default(),
+            reverse_from: Registry::default(),
+            reverse_to: OutboundSessions::default(),
+            replicas: Replicas::default(),
             traffic: TrafficRecorder::default(),
             metrics,
             standard_metrics: None,
@@ -125,6 +139,7 @@ impl ProxyState {
             ingress_permits: permits(),
             session_permits: Permits::new(UNCOUNTED_SESSIONS),
             egress_permits: permits(),
+            forward_permits: permits(),
             udp_permits: permits(),
             admission: Admission::new(&limits),
             relay_limits: RelayLimits {
@@ -133,6 +148,7 @@ impl ProxyState {
             },
             limits,
             expects_proxy_header: false,
+            internal_port: None,
             machines: None,
             draining: CancellationToken::new(),
         }
@@ -144,6 +160,7 @@ impl ProxyState {
         self.bundles.set(bundles);
         let closed = self.tracker.apply(Arc::clone(&applied), self.bundles.load());
         self.peers.retain(&applied.config);
+        self.replicas.update(&applied.config.paths.internal_addresses);
         tracing::info!(version = applied.version, closed, "configuration applied");
         self.current.send_replace(Some(applied));
     }

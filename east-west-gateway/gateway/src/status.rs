@@ -51,6 +51,7 @@ impl StatusPage {
             "egress": self.egress.borrow().listeners.iter().map(listener).collect::<Vec<_>>(),
             "avoided": self.proxy.health.failing().iter().map(avoided).collect::<Vec<_>>(),
             "links": self.proxy.links.all().iter().map(|(peer, it)| link(peer, it, self.proxy.peers.status(peer))).collect::<Vec<_>>(),
+            "reverse_sessions": { "to": self.proxy.reverse_to.counts(), "from": self.proxy.reverse_from.counts() },
             "traffic": self.proxy.metrics.peer_traffic.status(),
             "large_window_bytes": self.proxy.peers.context.windows.used_bytes(),
             "connections": {
@@ -101,6 +102,7 @@ fn link(peer: &RemoteGateway, link: &Link, sessions: PoolStatus) -> Value {
     json!({
         "cluster": peer.cluster,
         "address": peer.address.to_string(),
+        "relay": link.relay,
         "answers": link.is_reachable(),
         "for_seconds": link.since.map(|since| since.elapsed().as_secs()),
         "round_trip_ms": link.round_trip.map(|[smoothed, _]| millis(smoothed)),

@@ -91,10 +91,13 @@ impl Dialer<'_> {
             .zip(port.try_into().ok())
             .map(|((service, _), port)| ServicePortId { service, port });
         let (mut tried, first_error) = (Vec::new(), OnceLock::new());
-        // An east-west gateway tries other endpoints itself, so each address gets one attempt.
+        // An east-west gateway tries other endpoints itself, so each address gets one attempt for each cluster behind it.
         let next = || {
             let best = |target: &Target| {
-                let untried = route.addresses(target).iter().filter(|address| !tried.contains(*address));
+                let untried = route
+                    .addresses(target)
+                    .iter()
+                    .filter(|address| !tried.contains(&(&target.cluster, **address)));
                 untried
                     .map(|address| (health.status(port.as_ref(), at(target, *address)), *address))
                     .min_by_key(|(health, _)| *health > TargetHealth::RetryDue)
@@ -104,7 +107,7 @@ impl Dialer<'_> {
             let target =
                 pick::targets(&route.port, Choice::new(rand::random(), self.key), 1, status).pop()?;
             let (_, address) = best(target)?;
-            tried.push(address);
+            tried.push((&target.cluster, address));
             (tried.len() <= MAX_ATTEMPTS && health.may_dial(port.as_ref(), at(target, address)))
                 .then_some(((target, address), route.port.connect_timeout / 2))
         };

@@ -7,7 +7,7 @@
 
 use std::net::SocketAddr;
 
-use agent_data_plane::{Denial, ExportedPort, GatewayConfig, ServicePortId};
+use agent_data_plane::{ClusterTag, Denial, ExportedPort, GatewayConfig, ServicePortId};
 use federation_model::ids::ClusterId;
 use federation_model::spiffe_id::SpiffeId;
 
@@ -69,7 +69,7 @@ pub struct AuthorizedRoute<'a> {
 pub fn decide(config: &GatewayConfig, hello: &ClientHello, random: u64) -> Decision {
     match requested_name(hello) {
         Err(reason) => Decision::Refuse(reason),
-        Ok(PROBE_NAME) => Decision::Probe,
+        Ok(name) if ClusterTag::strip(name).1 == PROBE_NAME => Decision::Probe,
         Ok(name) => decide_service(config, hello, name, random).unwrap_or_else(Decision::Refuse),
     }
 }

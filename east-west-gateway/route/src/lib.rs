@@ -4,7 +4,7 @@
 //! unauthenticated clients send it. Random numbers are arguments.
 //!
 //! Modules, in the order of a connection: [`client_hello`] parses the first TLS message, [`sni`] the service port in
-//! it; [`decide`] chooses what to do and authorizes the client; [`health`], [`client_key`] and [`pick`] choose the
+//! it; [`forward`] selects the cluster; [`decide`] chooses what to do and authorizes the client; [`health`], [`client_key`] and [`pick`] choose the
 //! target; [`client_protocol`] helps to reject a request; [`http_exchange`] finds the pauses between requests.
 //! [`refusal`] lists all reasons for rejection. [`timing`] and [`session`] adapt timeouts and sessions to the link.
 
@@ -13,6 +13,7 @@ pub mod client_key;
 pub mod client_protocol;
 mod cursor;
 pub mod decide;
+pub mod forward;
 pub mod health;
 pub mod http_exchange;
 pub mod pick;

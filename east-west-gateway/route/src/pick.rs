@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use agent_data_plane::{EgressListener, Target};
+use agent_data_plane::{ClusterTag, EgressListener, Target};
 
 use crate::client_key::ClientKey;
 use crate::health::TargetHealth;
@@ -66,7 +66,9 @@ pub fn targets(
 fn choose<'a>(mut left: Vec<&'a Target>, choice: &mut Choice, limit: usize) -> Vec<&'a Target> {
     let random = match choice {
         Choice::Random(random) => random,
-        Choice::Client(client) => return client.order(left, limit, |target| (target.address, target.weight)),
+        Choice::Client(client) => {
+            return client.order(left, limit, |target| (hashed_address(target), target.weight));
+        }
     };
     let mut chosen = Vec::new();
     while chosen.len() < limit && !left.is_empty() {
@@ -82,6 +84,12 @@ fn choose<'a>(mut left: Vec<&'a Target>, choice: &mut Choice, limit: usize) -> V
         chosen.push(left.swap_remove(position.unwrap_or(0)));
     }
     chosen
+}
+
+/// What session affinity hashes. A forwarding gateway has one address for several clusters, so the cluster changes its port.
+fn hashed_address(target: &Target) -> SocketAddr {
+    let cluster = target.via.cluster_tag().map_or(0, ClusterTag::low_bits);
+    SocketAddr::new(target.address.ip(), target.address.port() ^ cluster)
 }
 
 /// Up to `limit` endpoints in random order.

@@ -53,6 +53,12 @@ pub enum RefusalReason {
     ServiceLimit,
     /// The limit for the calling cluster is reached.
     ClusterLimit,
+    /// The server name has the tag of a cluster to which the gateway does not forward.
+    WrongCluster,
+    /// No gateway of the cluster in the server name has called back.
+    NoReverseSession,
+    /// The limit of a relay for the cluster in the server name is reached.
+    RelayLimit,
     /// A load balancer should have sent a PROXY protocol header, and did not.
     NoProxyHeader,
     /// The gateway has no configuration or no certificate yet.
@@ -67,7 +73,7 @@ pub enum RefusalReason {
 
 impl RefusalReason {
     /// All reasons, in the order in which they can occur.
-    pub const ALL: [Self; 30] = [
+    pub const ALL: [Self; 33] = [
         Self::NoSni,
         Self::InvalidName,
         Self::UnknownSubset,
@@ -93,6 +99,9 @@ impl RefusalReason {
         Self::TooManyConnections,
         Self::ServiceLimit,
         Self::ClusterLimit,
+        Self::WrongCluster,
+        Self::NoReverseSession,
+        Self::RelayLimit,
         Self::NoProxyHeader,
         Self::NotReady,
         Self::NoEndpoint,
@@ -128,6 +137,9 @@ impl RefusalReason {
             Self::TooManyConnections => "too_many_connections",
             Self::ServiceLimit => "service_limit",
             Self::ClusterLimit => "cluster_limit",
+            Self::WrongCluster => "wrong_cluster",
+            Self::NoReverseSession => "no_reverse_session",
+            Self::RelayLimit => "relay_limit",
             Self::NoProxyHeader => "no_proxy_header",
             Self::NotReady => "not_ready",
             Self::NoEndpoint => "no_endpoint",

@@ -4,7 +4,7 @@
 
 use std::num::NonZeroU16;
 
-use agent_data_plane::{SNI_PREFIX, ServicePortId};
+use agent_data_plane::{ClusterTag, SNI_PREFIX, ServicePortId};
 use federation_model::ids::ServiceId;
 
 use crate::refusal::RefusalReason;
@@ -12,7 +12,8 @@ use crate::refusal::RefusalReason;
 /// Accepted domains.
 const SUFFIXES: [&str; 2] = [".svc.clusterset.local", ".svc.cluster.local"];
 
-/// Parses a server name, ignoring case (RFC 4343). Returns the subset too, in lower case; it is empty if none is named.
+/// Parses a server name, ignoring case (RFC 4343). Returns the subset too, in lower case; it is empty if none is named. A
+/// [`ClusterTag`] is skipped.
 ///
 /// # Errors
 /// With [`RefusalReason::InvalidName`].
@@ -33,7 +34,7 @@ pub fn parse_host(host: &str, port: &str) -> Result<ServicePortId, RefusalReason
 fn split(name: &str) -> Option<(ServicePortId, &str)> {
     let (port, rest) = name.strip_prefix(SNI_PREFIX)?.split_once("_.")?;
     let (subset, host) = rest.split_once("_.")?;
-    Some((service_port(host, port)?, subset))
+    Some((service_port(host, port)?, ClusterTag::strip(subset).1))
 }
 
 fn service_port(host: &str, port: &str) -> Option<ServicePortId> {
@@ -62,7 +63,11 @@ mod tests {
         let service = |name: &str| subset(name, "");
         let long = format!("outbound_.80_._.{}.demo.svc.clusterset.local", "a".repeat(300));
         type Parsed = Result<(ServicePortId, String), RefusalReason>;
-        let cases: [(&str, Parsed); 22] = [
+        let cases: [(&str, Parsed); 23] = [
+            (
+                "outbound_.8080_.c_0123456789ab.v2_.echo.demo.svc.clusterset.local",
+                Ok(subset("demo/echo", "v2")),
+            ),
             ("outbound_.8080_._.echo.demo.svc.clusterset.local", Ok(service("demo/echo"))),
             ("outbound_.8080_._.echo.demo.svc.cluster.local", Ok(service("demo/echo"))),
             ("OUTBOUND_.8080_._.Echo.Demo.svc.ClusterSet.local", Ok(service("demo/echo"))),

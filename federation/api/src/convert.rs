@@ -8,6 +8,7 @@
 
 pub mod bundle;
 pub mod cluster;
+mod connectivity;
 mod endpoint_list;
 mod error;
 pub mod export;

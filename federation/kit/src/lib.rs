@@ -1,5 +1,5 @@
 //! Process infrastructure that all daemons share: start-up and shutdown, command line, configuration file, logs, exit
-//! codes, admin endpoint, the TLS and Unix sockets under gRPC, and UDP sockets.
+//! codes, admin endpoint, the TLS and Unix sockets under gRPC, tunnels through HTTP proxies, and UDP sockets.
 //!
 //! This crate knows no clusters, services or SPIFFE ids, makes no trust decisions (callers pass the TLS
 //! configurations), and depends on no other crate of the workspace.
@@ -21,6 +21,7 @@ pub mod fair_pool;
 pub mod file_limit;
 pub mod files;
 pub mod grpc;
+pub mod http_proxy;
 pub mod long_link;
 pub mod metrics;
 #[cfg(target_os = "linux")]

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::connectivity::Connectivity;
 use crate::drain::Traffic;
 use crate::ids::{ClusterId, InstanceId, NetworkId, Region, UnixMillis, Zone};
 use crate::named_gateway::NamedGateway;
@@ -35,6 +36,9 @@ pub struct Cluster {
     /// The host names of its gateways.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub named_gateways: Vec<NamedGateway>,
+    /// Absent if its agent has an earlier release, which connects only directly.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub connectivity: Option<Connectivity>,
     /// The lease of its agent.
     pub lease: Lease,
     /// Its share of its normal traffic. Set by the servers.
@@ -74,11 +78,16 @@ pub enum Lease {
 }
 
 impl Cluster {
-    /// The weight of each gateway address, reduced by drains. Fully drained gateways are left out unless all are
+    /// Its public and its private gateways.
+    pub fn all_gateways(&self) -> impl Iterator<Item = &Gateway> + Clone {
+        self.gateways.iter().chain(self.private_gateways())
+    }
+
+    /// The weight of each address of its `gateways`, reduced by drains. Fully drained gateways are left out unless all are
     /// drained.
-    pub fn gateway_weights(&self) -> BTreeMap<SocketAddr, u32> {
+    pub fn gateway_weights(&self, gateways: &[Gateway]) -> BTreeMap<SocketAddr, u32> {
         let mut weights: BTreeMap<SocketAddr, u32> = BTreeMap::new();
-        for gateway in self.gateways.iter().take(MAX_GATEWAYS) {
+        for gateway in gateways.iter().take(MAX_GATEWAYS) {
             let weight = weights.entry(gateway.address).or_default();
             *weight = weight.saturating_add(gateway.weight.max(1));
         }
@@ -136,7 +145,12 @@ mod tests {
             (&[(1, 0), (2, 0)], vec![(at(1), 2), (at(2), 2)]),
             (&[(1, 0), (2, 0), (3, 100)], vec![(at(1), 2), (at(2), 2)]),
         ] {
-            assert_eq!(cluster(traffic).gateway_weights(), expected.into_iter().collect(), "{traffic:?}");
+            let cluster = cluster(traffic);
+            assert_eq!(
+                cluster.gateway_weights(&cluster.gateways),
+                expected.into_iter().collect(),
+                "{traffic:?}"
+            );
         }
     }
 }

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::audit::{Operation, Operator};
 use crate::bundle::Bundle;
 use crate::cluster::Gateway;
+use crate::connectivity::Connectivity;
 use crate::drain::Traffic;
 use crate::endpoint_list::ExportPatch;
 use crate::export::Export;
@@ -281,13 +282,15 @@ pub enum Command {
 
 /// The newest set of commands that this release can apply. Servers propose a command only when all members know it,
 /// because the others could not read the log entry.
-pub const COMMAND_SET: u32 = 4;
+pub const COMMAND_SET: u32 = 5;
 /// The first set whose servers store endpoint lists. Earlier ones would drop them, and have another catalog.
 pub const ENDPOINT_LISTS_COMMAND_SET: u32 = 2;
 /// The first set whose servers store the host names of gateways.
 pub const NAMED_GATEWAYS_COMMAND_SET: u32 = 3;
 /// The first set whose servers store the trust domains that operators assign to clusters.
 pub const ASSIGNED_DOMAINS_COMMAND_SET: u32 = 4;
+/// The first set whose servers store the [`Connectivity`] of clusters.
+pub const CONNECTIVITY_COMMAND_SET: u32 = 5;
 
 impl Command {
     /// The cluster whose agent sends this command; `None` if an operator, a joining cluster or a server sends it.
@@ -337,4 +340,21 @@ pub struct Registration {
     /// The host names of its gateways. Since [`NAMED_GATEWAYS_COMMAND_SET`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub named_gateways: Vec<NamedGateway>,
+    /// Its other paths. Since [`CONNECTIVITY_COMMAND_SET`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub connectivity: Option<Connectivity>,
+}
+
+impl Registration {
+    /// Removes the fields that servers with this command set do not store. Returns the first set that stores one of them.
+    pub fn restrict_to(&mut self, command_set: u32) -> Option<u32> {
+        let mut needed = None;
+        if command_set < CONNECTIVITY_COMMAND_SET && self.connectivity.take().is_some() {
+            needed = Some(CONNECTIVITY_COMMAND_SET);
+        }
+        if command_set < NAMED_GATEWAYS_COMMAND_SET && !std::mem::take(&mut self.named_gateways).is_empty() {
+            needed = Some(NAMED_GATEWAYS_COMMAND_SET);
+        }
+        needed
+    }
 }

@@ -13,6 +13,7 @@ pub use self::reason::RankReason;
 pub use self::share::TOTAL_SHARE;
 use self::share::{Offer, Rules, shares};
 use crate::cluster::Cluster;
+use crate::connectivity::Path;
 use crate::drain::Traffic;
 use crate::export::{Export, Protocol};
 use crate::failover_inputs::FailoverInputs;
@@ -59,6 +60,8 @@ pub struct RankedExporter {
     pub share: u32,
     /// The reason for its tier.
     pub reason: RankReason,
+    /// The paths to it that the policy allows, the one in use first. Empty for the client cluster itself.
+    pub paths: Vec<Path>,
     /// The median round trip to its gateways, if measured.
     pub round_trip: Option<RoundTrip>,
     /// Traffic allowed by its ramp-up after a recovery.
@@ -108,6 +111,7 @@ impl Caller<'_> {
             share,
             panic_mode: panic_mode && candidate.reason.is_last_resort(),
             reason: candidate.reason,
+            paths: candidate.paths,
             round_trip: candidate.round_trip,
             ramp_up: candidate.ramp_up,
             lease_expired_at: candidate.lease_expired_at,

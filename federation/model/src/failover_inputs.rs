@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::connectivity::MAX_RELAYS;
 use crate::ids::{ClusterId, ServiceId};
 use crate::link::Link;
 use crate::policy::{FailoverPolicy, MAX_NAMED, Order, Scope};
@@ -60,7 +61,9 @@ impl FailoverInputs {
             clusters.max(policy.allowed_regions.as_ref().map_or(0, |regions| regions.len()))
         };
         let most_names = self.policies.values().map(names).max().unwrap_or(0);
+        let most_relays = self.links.values().map(|link| link.relays.len()).max().unwrap_or(0);
         check_limits(&[
+            ("relays of a link", most_relays, MAX_RELAYS),
             ("measured clusters", self.links.len(), MAX_LINKS),
             ("failover policies", self.policies.len(), MAX_POLICIES),
             ("names in a failover policy", most_names, MAX_NAMED),

@@ -3,12 +3,13 @@
 //!
 //! Reading order: [`calls`] (calls from one cluster to one service) → [`call_problem`] (unhealthy calls with the same
 //! cause) → [`federation`] (servers, clusters and certificates) and [`local_failure`] (what agents report) → [`problem`] (texts,
-//! severities and next steps).
+//! severities and next steps). [`paths`] has the causes that concern NAT and relays.
 
 pub mod call_problem;
 pub mod calls;
 pub mod federation;
 pub mod local_failure;
+pub mod paths;
 pub mod problem;
 
 pub use call_problem::{CallProblem, ClustersetCalls};

@@ -6,7 +6,7 @@
 //! | topic | modules |
 //! |---|---|
 //! | names and addresses | [`ids`], [`trust_domain`], [`spiffe_id`], [`ip_family`], [`vip`] |
-//! | clusters and services | [`cluster`], [`named_gateway`], [`export`], [`endpoint`], [`endpoint_list`], [`drain`], [`token`] |
+//! | clusters and services | [`cluster`], [`named_gateway`], [`connectivity`], [`export`], [`endpoint`], [`endpoint_list`], [`drain`], [`token`] |
 //! | trust | [`bundle`], [`rotation`], [`revocation`], [`relationship`] (SPIFFE Federation) |
 //! | replicated state | [`command`] → [`state`] or a [`rejection`]; [`session`], [`audit`], [`backup`] |
 //! | what one cluster sees | [`item`], [`view`] |
@@ -26,6 +26,7 @@ pub mod backup;
 pub mod bundle;
 pub mod cluster;
 pub mod command;
+pub mod connectivity;
 pub mod drain;
 pub mod edge;
 pub mod endpoint;
@@ -71,6 +72,7 @@ pub use backup::Backup;
 pub use bundle::{Bundle, CaId};
 pub use cluster::{Cluster, Gateway, Lease};
 pub use command::{Batch, Command};
+pub use connectivity::{Connectivity, Path};
 pub use drain::{Drain, Traffic};
 pub use endpoint::Endpoint;
 pub use endpoint_list::{EndpointId, EndpointList, ExportPatch};

@@ -1,19 +1,23 @@
 //! Round-trip times and packet loss between the gateways of two clusters.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::ids::UnixMillis;
+use crate::connectivity::Path;
+use crate::ids::{ClusterId, UnixMillis};
 use crate::recovery::Recovery;
 use crate::round_trip::RoundTrip;
 
 /// Smallest reported change of the loss, in percentage points.
 const LOSS_STEP: u8 = 10;
+/// A relay stays the preferred one until another is faster by a quarter and this time. A change replaces the connections of Envoys.
+const RELAY_TOLERANCE: Duration = Duration::from_millis(5);
 
 /// The link from one cluster to another, as reported to the servers. Small variations do not change it, so that
 /// jitter causes no updates.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Link {
     /// Round-trip times of the last answered probes; absent before the first answer.
     pub round_trip: Option<Percentiles>,
@@ -22,6 +26,9 @@ pub struct Link {
     pub loss_percent: u8,
     /// Whether any gateway of the other cluster is reachable.
     pub recovery: Recovery,
+    /// The working relays if no other path works, the preferred one first. The round trip is then that of the nearest one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub relays: Vec<ClusterId>,
 }
 
 /// Percentiles of round-trip times.
@@ -36,7 +43,7 @@ pub struct Percentiles<T = RoundTrip> {
 }
 
 /// The latest probe results for one cluster.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LinkMeasurement {
     /// Whether any gateway answered.
     pub reachable: bool,
@@ -44,13 +51,15 @@ pub struct LinkMeasurement {
     pub round_trip: Option<Percentiles<Duration>>,
     /// Unanswered probes, in percent.
     pub loss_percent: u8,
+    /// The median round trip through each working relay, if no other path works.
+    pub relays: BTreeMap<ClusterId, Duration>,
 }
 
 impl Link {
     /// The link after `measured` at `now`. Equal to `previous` if nothing changed by a full step.
     #[must_use]
     pub fn update(previous: Option<&Self>, measured: &LinkMeasurement, now: UnixMillis) -> Self {
-        let LinkMeasurement { reachable, round_trip, loss_percent } = measured;
+        let LinkMeasurement { reachable, round_trip, loss_percent, relays } = measured;
         let known = previous.and_then(|previous| previous.round_trip);
         let recovery = previous.map_or(Recovery::Stable, |previous| previous.recovery);
         let recovery = match recovery.observe(*reachable, now) {
@@ -75,7 +84,13 @@ impl Link {
             reported.abs_diff(*loss_percent) < LOSS_STEP && (*reported == 0) == (*loss_percent == 0)
         };
         let reported = previous.map(|previous| previous.loss_percent).filter(unchanged);
-        Self { round_trip, loss_percent: reported.unwrap_or(*loss_percent).min(100), recovery }
+        let relays = order_relays(relays, previous.and_then(|previous| previous.relays.first()));
+        Self { round_trip, loss_percent: reported.unwrap_or(*loss_percent).min(100), recovery, relays }
+    }
+
+    /// False if only relays work, and `path` is not one of them.
+    pub fn may_use(&self, path: &Path) -> bool {
+        self.relays.is_empty() || path.relay().is_some_and(|relay| self.relays.contains(relay))
     }
 
     /// Whether any gateway of the other cluster is reachable.
@@ -84,17 +99,33 @@ impl Link {
     }
 }
 
+/// The preferred relay, and then the others by name.
+fn order_relays(measured: &BTreeMap<ClusterId, Duration>, preferred: Option<&ClusterId>) -> Vec<ClusterId> {
+    let Some((nearest, fastest)) = measured.iter().min_by_key(|(_, round_trip)| **round_trip) else {
+        return Vec::new();
+    };
+    let limit = *fastest + *fastest / 4 + RELAY_TOLERANCE;
+    let is_near = |relay: &&ClusterId| measured.get(*relay).is_some_and(|round_trip| *round_trip <= limit);
+    let first = preferred.filter(is_near).unwrap_or(nearest);
+    std::iter::once(first).chain(measured.keys().filter(|relay| *relay != first)).cloned().collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn measured(millis: u64, loss_percent: u8) -> LinkMeasurement {
         let [p50, p90, p99] = [millis, millis + 10, millis + 20].map(Duration::from_millis);
-        LinkMeasurement { reachable: true, round_trip: Some(Percentiles { p50, p90, p99 }), loss_percent }
+        LinkMeasurement {
+            reachable: true,
+            round_trip: Some(Percentiles { p50, p90, p99 }),
+            loss_percent,
+            ..LinkMeasurement::default()
+        }
     }
 
     fn unreachable(loss_percent: u8) -> LinkMeasurement {
-        LinkMeasurement { reachable: false, round_trip: None, loss_percent }
+        LinkMeasurement { reachable: false, loss_percent, ..LinkMeasurement::default() }
     }
 
     #[test]
@@ -119,6 +150,21 @@ mod tests {
         assert_eq!(down.round_trip, up.round_trip);
         let recovered = Link::update(Some(&down), &measured(180, 30), UnixMillis(7));
         assert_eq!(recovered.recovery, Recovery::Recovered { since: UnixMillis(7) });
+    }
+
+    #[test]
+    fn link_keeps_its_relay_until_another_is_clearly_faster() {
+        let mut link = None;
+        for (north, south, expected) in [(90, 80, "south"), (78, 80, "south"), (50, 80, "north")] {
+            let relays = [("north", north), ("south", south)];
+            let relays =
+                relays.map(|(id, millis)| (id.parse().unwrap(), Duration::from_millis(millis))).into();
+            let next =
+                Link::update(link.as_ref(), &LinkMeasurement { relays, ..measured(80, 0) }, UnixMillis(1));
+            assert_eq!((next.relays[0].as_str(), next.relays.len()), (expected, 2));
+            link = Some(next);
+        }
+        assert_eq!(Link::update(link.as_ref(), &measured(80, 0), UnixMillis(2)).relays, []);
     }
 
     #[test]

@@ -55,6 +55,7 @@ mod tests {
                 tier: 0,
                 share: 0,
                 reason,
+                paths: Vec::new(),
                 panic_mode: false,
                 round_trip: None,
                 ramp_up: Traffic::ALL,

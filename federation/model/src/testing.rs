@@ -11,6 +11,7 @@ use std::str::FromStr;
 use crate::bundle::{Bundle, CaCertificate};
 use crate::cluster::{Cluster, Gateway, Lease};
 use crate::command::Registration;
+use crate::connectivity::Connectivity;
 use crate::drain::Traffic;
 use crate::edge::{self, Edge, Name, Security, WorkloadId};
 use crate::endpoint::Endpoint;
@@ -45,6 +46,7 @@ pub fn cluster(id: &str) -> Cluster {
         trust_domain: parse(&format!("{id}.lab")),
         gateways: Vec::new(),
         named_gateways: Vec::new(),
+        connectivity: None,
         lease: Lease::Held { instance: instance(1), until: UnixMillis(10_000) },
         traffic: Traffic::ALL,
         gateway_traffic: BTreeMap::new(),
@@ -62,7 +64,29 @@ pub fn registration(cluster: &str, agent: u8) -> Registration {
         trust_domain: parse(&format!("{cluster}.lab")),
         gateways: Vec::new(),
         named_gateways: Vec::new(),
+        connectivity: None,
     }
+}
+
+/// A [`cluster`] of the current release that names these relays.
+pub fn with_relays(id: &str, relays: &[&str]) -> Cluster {
+    let relays = relays.iter().map(|relay| parse(relay)).collect();
+    let connectivity = Connectivity { accepts_reverse_sessions: true, relays, ..Connectivity::default() };
+    Cluster { connectivity: Some(connectivity), ..cluster(id) }
+}
+
+/// The same without an inbound address.
+pub fn behind_nat(id: &str, relays: &[&str]) -> Cluster {
+    let mut cluster = with_relays(id, relays);
+    cluster.connectivity.get_or_insert_default().no_inbound = true;
+    cluster
+}
+
+/// A [`cluster`] that relays for others.
+pub fn relay(id: &str) -> Cluster {
+    let mut cluster = with_relays(id, &[]);
+    cluster.connectivity.get_or_insert_default().is_relay = true;
+    cluster
 }
 
 /// A gateway of weight 1 at `address` (IP address and port), without a zone.

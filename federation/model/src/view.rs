@@ -25,7 +25,7 @@ pub struct FederationView {
     pub incarnation: Incarnation,
     /// Whether an earlier release has saved the view, without fields that it did not know. The stored key names the
     /// newest field of the catalog, so that the views of all earlier releases lack the key.
-    #[serde(rename = "lacks_named_gateways", default = "lacks_fields")]
+    #[serde(rename = "lacks_connectivity", default = "lacks_fields")]
     pub lacks_fields: bool,
     /// Clusters.
     pub clusters: SharedMap<ClusterId, Cluster>,

@@ -52,6 +52,7 @@ pub fn measure(clusters: usize, services: usize, changes: usize) -> anyhow::Resu
         listen_ports: None,
         namespaces: None,
         pod_access: Default::default(),
+        paths: agent_imports::LocalPaths::default(),
     };
     let (local, conditions) = (LocalView::default(), FailoverContext::default());
 

@@ -223,6 +223,7 @@ pub fn registration(cluster: &ClusterId, instance: InstanceId) -> Option<Registr
         trust_domain: format!("{cluster}.lab").parse().ok()?,
         gateways: Vec::new(),
         named_gateways: Vec::new(),
+        connectivity: None,
     })
 }
 

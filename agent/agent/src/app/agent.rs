@@ -38,7 +38,7 @@ use super::trust_rollout::{self, ClusterConfirmation, TrustRolloutTracker};
 use crate::ca::{CaManager, CaReplication};
 use crate::config::Config;
 use crate::control::LocalApi;
-use crate::federation::publication;
+use crate::federation::publication::{self, GatewaySupport};
 use crate::metrics::Metrics;
 use crate::source::SourceState;
 use crate::status::StatusPage;
@@ -155,14 +155,17 @@ impl Agent {
             let _ = timeout(SIDECARS_TIMEOUT, mesh.listed()).await;
         }
         let mut local_views = LocalViewCache::new(cluster_facts(&self.config));
-        let [lists_endpoints, keeps_connections] =
-            [Capability::SelectsEndpoints, Capability::KeepsConnections].map(|capability| {
-                let at_start = capability.is_assumed_at_start(&self.view.borrow(), &self.config.cluster);
-                let (allowed, seen) = watch::channel(at_start);
-                let follow = capability.follow_gateways(self.status.gateways.clone(), allowed, drain.clone());
-                tasks.spawn("gateway capability", follow);
-                seen
-            });
+        let [lists_endpoints, keeps_connections, knows_paths] =
+            [Capability::SelectsEndpoints, Capability::KeepsConnections, Capability::KnowsPaths].map(
+                |capability| {
+                    let at_start = capability.is_assumed_at_start(&self.view.borrow(), &self.config.cluster);
+                    let (allowed, seen) = watch::channel(at_start);
+                    let follow =
+                        capability.follow_gateways(self.status.gateways.clone(), allowed, drain.clone());
+                    tasks.spawn("gateway capability", follow);
+                    seen
+                },
+            );
         local_views.set_gateways_keep_connections(*keeps_connections.borrow());
         let clock = ClustersetClock(Arc::clone(&self.client));
         let local = local_views.get(&source, &self.view.borrow(), mesh.as_mut(), clock.now());
@@ -171,9 +174,10 @@ impl Agent {
         // Only now, because the resolver forgets the saved answers of names that are not in use.
         tasks.spawn("gateway host names", self.host_resolver.run(drain.clone()));
         let bundle = self.plan_config.bundle.clone();
-        let lists = *lists_endpoints.borrow();
+        let support =
+            GatewaySupport { lists_endpoints: *lists_endpoints.borrow(), knows_paths: *knows_paths.borrow() };
         let publication =
-            publication::build(&self.config, self.data.instance(), bundle, gateways, &local, lists);
+            publication::build(&self.config, self.data.instance(), bundle, gateways, &local, support);
         let (publication, publication_seen) = watch::channel(Arc::new(publication));
         let (applied, applied_seen) = watch::channel(Revision(0));
         let had_view = self.view.borrow().revision != Revision(0);
@@ -223,6 +227,7 @@ impl Agent {
             gateway_hosts,
             lists_endpoints,
             keeps_connections,
+            knows_paths,
             has_earlier_replica: replicas
                 .as_ref()
                 .map_or_else(|| watch::channel(false).1, |it| it.has_earlier_release.clone()),

@@ -1,5 +1,5 @@
-//! Decides whether exports list their endpoints, and what the lists promise. Both depend on all east-west gateways of the cluster, which
-//! can have an earlier release during an upgrade.
+//! Decides whether exports list their endpoints, what the lists promise, and whether the cluster uses reverse sessions and relays.
+//! That depends on all east-west gateways of the cluster, which can have an earlier release during an upgrade.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,25 +21,33 @@ pub(super) enum Capability {
     SelectsEndpoints,
     /// The idle HTTP/1.1 connections of Envoys stay open.
     KeepsConnections,
+    /// Clients can name the cluster in the SNI. Otherwise it publishes no connectivity, like an earlier release.
+    KnowsPaths,
 }
 
 impl Capability {
-    /// Whether it can be published before the gateways have connected: unless an agent of this cluster has published exports without it.
+    /// Whether it can be published before the gateways have connected: unless an agent of this cluster has published without it.
     pub(super) fn is_assumed_at_start(self, view: &FederationView, cluster: &ClusterId) -> bool {
         let own = view.exports.values().filter_map(|exporters| exporters.get(cluster));
         let mut own =
             own.filter(|export| export.endpoints.is_empty() && export.visible_to_other_clusters()).peekable();
-        own.peek().is_none()
-            || own.filter_map(|export| export.endpoint_list.as_ref()).any(|list| match self {
-                Self::SelectsEndpoints => true,
-                Self::KeepsConnections => list.endpoints().values().any(|it| it.class.keeps_connections()),
-            })
+        let has_no_exports = own.peek().is_none();
+        let mut lists = own.filter_map(|export| export.endpoint_list.as_ref());
+        match self {
+            Self::SelectsEndpoints => has_no_exports || lists.next().is_some(),
+            Self::KeepsConnections => {
+                has_no_exports
+                    || lists.any(|list| list.endpoints().values().any(|it| it.class.keeps_connections()))
+            }
+            Self::KnowsPaths => view.clusters.get(cluster).is_none_or(|own| own.connectivity.is_some()),
+        }
     }
 
     fn is_supported_by(self, gateway: &GatewayStatus) -> bool {
         match self {
             Self::SelectsEndpoints => gateway.selects_endpoints,
             Self::KeepsConnections => gateway.keeps_connections,
+            Self::KnowsPaths => gateway.knows_paths,
         }
     }
 
@@ -60,7 +68,7 @@ impl Capability {
                     gateways.wait_for(is_missing).await;
                 }
                 if allowed.send_if_modified(|allowed| std::mem::replace(allowed, false)) {
-                    tracing::info!(capability = ?self, "exports omit a capability while a gateway lacks it");
+                    tracing::info!(capability = ?self, "not publishing a capability while a gateway lacks it");
                 }
                 gateways.wait_for(|all| !is_missing(all)).await;
             }

@@ -77,7 +77,7 @@ impl FederationTask {
         self.identity.set(membership.identity.clone());
         let bundles = SharedBundles::new(BundleSet::from_bundles([&membership.bundle]).0);
         let config = AgentConfig {
-            servers: self.config.servers.clone(),
+            servers: joining::servers(&self.config),
             identity: self.identity.clone(),
             bundles: bundles.clone(),
             clusterset: self.config.clusterset.clone(),

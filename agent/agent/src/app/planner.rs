@@ -4,6 +4,7 @@
 //! is computed, because they take longer to reach other clusters.
 
 mod kubernetes;
+mod local_paths;
 mod local_view;
 mod mesh;
 mod pod_access;
@@ -33,11 +34,12 @@ use super::peer_health::PeerHealthTracker;
 use super::trust_rollout::{TrustRolloutTracker, is_rotation_in_progress};
 use crate::ca::ClusterTrust;
 use crate::config::Config;
-use crate::federation::publication;
+use crate::federation::publication::{self, GatewaySupport};
 use crate::metrics::Metrics;
 use crate::source::SourceState;
 
 pub(super) use kubernetes::{KubernetesOutputs, KubernetesPlanner};
+pub(super) use local_paths::saved_local_paths;
 pub(super) use local_view::LocalViewCache;
 pub(super) use mesh::MeshPlanner;
 pub(super) use pod_access::PodAccessTracker;
@@ -64,6 +66,8 @@ pub(super) struct Planner {
     pub(super) lists_endpoints: watch::Receiver<bool>,
     /// Whether all gateways keep the idle HTTP/1.1 connections of Envoys.
     pub(super) keeps_connections: watch::Receiver<bool>,
+    /// Whether all gateways support reverse sessions and relays.
+    pub(super) knows_paths: watch::Receiver<bool>,
     /// Whether a replica of an earlier release serves proxies.
     pub(super) has_earlier_replica: watch::Receiver<bool>,
     pub(super) leadership: Leadership,
@@ -141,7 +145,7 @@ impl Planner {
             self.metrics.source_changed(&source);
             let has_new_ports =
                 self.kubernetes.as_mut().is_some_and(|kubernetes| kubernetes.follow_ports(publishes));
-            if self.update_plan_config(&source, &local) || has_new_ports {
+            if self.update_plan_config(&source, &local) | self.update_local_paths().await || has_new_ports {
                 planned = None;
             }
             let inputs = PlanInputs {
@@ -159,6 +163,8 @@ impl Planner {
             if view.revision != Revision(0) && (due || changed) {
                 if let Some(kubernetes) = &mut self.kubernetes {
                     kubernetes.restore_ports(&drain).await;
+                    // That may have waited for the first list of the gateways.
+                    self.update_local_paths().await;
                 }
                 replan_at = self.plan(&inputs, &failover, started);
                 planned = Some(inputs);
@@ -187,6 +193,7 @@ impl Planner {
                 Ok(()) = self.gateway_hosts.changed() => {}
                 Ok(()) = self.lists_endpoints.changed() => {}
                 Ok(()) = self.keeps_connections.changed() => {}
+                Ok(()) = self.knows_paths.changed() => {}
                 Ok(()) = self.has_earlier_replica.changed() => {}
                 Ok(()) = kubernetes::changed(self.kubernetes.as_mut()) => {}
                 () = drain.wait() => return,
@@ -228,8 +235,11 @@ impl Planner {
     fn publish(&mut self, view: &FederationView, local: &Arc<LocalView>) -> bool {
         let gateways = own_gateways(&self.config, self.kubernetes.as_mut(), &self.gateway_hosts, view);
         let bundle = self.plan_config.bundle.clone();
-        let lists = *self.lists_endpoints.borrow_and_update();
-        let publication = publication::build(&self.config, &self.instance, bundle, gateways, local, lists);
+        let support = GatewaySupport {
+            lists_endpoints: *self.lists_endpoints.borrow_and_update(),
+            knows_paths: *self.knows_paths.borrow_and_update(),
+        };
+        let publication = publication::build(&self.config, &self.instance, bundle, gateways, local, support);
         self.local.send_if_modified(|last| {
             let changed = !Arc::ptr_eq(last, local);
             *last = Arc::clone(local);
@@ -285,6 +295,8 @@ pub(super) fn own_gateways(
 ) -> OwnGateways {
     let configured = OwnGateways { addresses: config.gateways.clone(), named: config.named_gateways.clone() };
     let found = match kubernetes {
+        // Other clusters would dial these addresses in their own networks.
+        _ if config.connectivity.published.no_inbound => Some(OwnGateways::default()),
         Some(kubernetes) if configured == OwnGateways::default() => kubernetes.external_gateways(),
         _ => Some(configured),
     };

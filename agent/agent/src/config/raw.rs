@@ -11,6 +11,7 @@ use federation_client::Servers;
 use federation_model::TrustDomain;
 use serde::Deserialize;
 
+use super::connectivity::RawConnectivity;
 use super::environment::Environment;
 use super::kubernetes::{RawControl, RawGatewayPorts, RawKubernetes};
 use super::problems::Problems;
@@ -58,6 +59,9 @@ pub(super) struct Raw {
     /// Addresses of the east-west gateways for other clusters. Default on Kubernetes: those of their Service.
     #[serde(default)]
     gateways: Vec<RawGateway>,
+    /// NAT, relays, private addresses and HTTP proxies.
+    #[serde(default)]
+    connectivity: RawConnectivity,
     /// Ports of the east-west gateways. Only on Kubernetes.
     gateway: Option<RawGatewayPorts>,
     /// The TLS listener for gateways and sidecars in other pods. Only on Kubernetes.
@@ -197,6 +201,7 @@ impl Raw {
             15_014,
         );
         let (gateways, named_gateways) = values::gateways(problems, &self.gateways);
+        let connectivity = self.connectivity.check(problems, self.source.kubernetes.is_some());
         let families = values::families(problems, self.ip_families, environment);
         let vip_view = values::vip_view(problems, self.vip_view, &families);
         let mut source =
@@ -245,6 +250,7 @@ impl Raw {
             http: http?,
             gateways,
             named_gateways,
+            connectivity,
             families,
             vip_view: vip_view?,
             certificate_lifetime: values::certificate_lifetime(problems, self.ca.leaf_seconds),

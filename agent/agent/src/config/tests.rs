@@ -164,6 +164,20 @@ gateways = [{ address = '0.0.0.0:1', weight = 0 }, { address = 'x' }, { address 
 }
 
 #[test]
+fn contradictory_connectivity_is_reported() {
+    let table = "inbound = false\nhttp_proxy = false\nrelay = true\nrelays = ['South']\nprivate_gateways = ['0.0.0.0:1']";
+    let errors = problems(&format!("{MINIMAL}[connectivity]\n{table}\n"));
+    for key in [
+        "`connectivity.relay`: requires internal_port or internal_gateways",
+        "`connectivity.relay`: requires inbound connections",
+        "`connectivity.relays`: cluster id has the character 'S'",
+        "`connectivity.private_gateways`: 0.0.0.0:1 is not an address",
+    ] {
+        assert!(errors.contains(key), "{key} in {errors}");
+    }
+}
+
+#[test]
 fn trust_domain_of_cluster_differs_from_clusterset() {
     let errors = problems(&format!("trust_domain = 'lab'\n{MINIMAL}"));
     assert!(errors.contains("`trust_domain`: must differ from the domain of the clusterset"), "{errors}");

@@ -64,6 +64,7 @@ impl ContentHash {
             bundles: message.bundles.clone(),
             cluster_domains: message.cluster_domains.clone(),
             peers: message.peers.clone(),
+            paths: message.paths.clone(),
             ..wire::GatewayConfig::default()
         };
         Self { routes: hash_routes(message), rest: hash(&[&rest.encode_to_vec()]) }

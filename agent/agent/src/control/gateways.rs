@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use agent_api::gateway::WatchRequest;
 use agent_api::replica::ConnectedGateway;
 use federation_model::CaId;
 use tokio::sync::watch;
@@ -29,6 +30,8 @@ pub struct GatewayStatus {
     pub selects_endpoints: bool,
     /// Whether it keeps the idle HTTP/1.1 connections of Envoys.
     pub keeps_connections: bool,
+    /// Whether it supports reverse sessions and relays.
+    pub knows_paths: bool,
     /// The version of its last report; `None` before the first report.
     pub version: Option<String>,
     /// The parts of the configuration that it could not apply.
@@ -105,16 +108,11 @@ impl Gateways {
     }
 
     /// Records a new watch stream. Returns `None` if there are too many gateways.
-    pub(super) fn open_watch(
-        &self,
-        name: &str,
-        program_version: String,
-        selects_endpoints: bool,
-        keeps_connections: bool,
-    ) -> Option<GatewayWatch> {
+    pub(super) fn open_watch(&self, name: &str, request: WatchRequest) -> Option<GatewayWatch> {
+        let WatchRequest { version, selects_endpoints, keeps_connections, knows_paths, .. } = request;
         let accepted = self.update(name, |status| {
-            (status.program_version, status.selects_endpoints) = (program_version, selects_endpoints);
-            status.keeps_connections = keeps_connections;
+            (status.program_version, status.selects_endpoints) = (version, selects_endpoints);
+            (status.keeps_connections, status.knows_paths) = (keeps_connections, knows_paths);
             status.open_watches += 1;
             status.disconnected_at = None;
         });
@@ -130,11 +128,12 @@ impl Gateways {
             config_version,
             problems,
             keeps_connections,
+            knows_paths,
         } = gateway;
         let accepted = self.update(&name, |status| {
             if status.open_watches == status.remote_watches {
                 (status.program_version, status.selects_endpoints) = (version, selects_endpoints);
-                status.keeps_connections = keeps_connections;
+                (status.keeps_connections, status.knows_paths) = (keeps_connections, knows_paths);
                 (status.version, status.problems) = (Some(config_version), problems);
             }
             status.open_watches += 1;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use agent_api::gateway as wire;
 use agent_imports::UnreachableGateways;
 use federation_model::ClusterId;
+use federation_model::connectivity::MAX_RELAYS;
 use federation_model::failover_inputs::MAX_LINKS;
 use federation_model::ids::InvalidId;
 use federation_model::link::{LinkMeasurement, Percentiles};
@@ -139,13 +140,13 @@ pub fn next_expiry(reports: &ProbeReports, now: Instant) -> Option<Instant> {
     current.map(|report| report.received_at + REPORT_LIFETIME).min()
 }
 
-/// The best measurement of each cluster in the current reports: reachable before unreachable, then the lowest
+/// The best measurement of each cluster in the current reports: reachable before unreachable, without a relay before with one, then the lowest
 /// round-trip time.
 pub fn best_measurements(reports: &ProbeReports, now: Instant) -> BTreeMap<ClusterId, LinkMeasurement> {
     let mut best: BTreeMap<ClusterId, LinkMeasurement> = BTreeMap::new();
     let rank = |link: &LinkMeasurement| {
         let round_trip = link.round_trip.map_or(Duration::MAX, |percentiles| percentiles.p50);
-        (!link.reachable, round_trip)
+        (!link.reachable, !link.relays.is_empty(), round_trip)
     };
     for report in reports.values().filter(|report| report.is_current(now)) {
         for (cluster, link) in &report.clusters {
@@ -205,7 +206,12 @@ fn to_measurement(probed: wire::ProbedCluster) -> Result<(ClusterId, LinkMeasure
         p99: micros(probed.p99_micros),
     });
     let loss_percent = u8::try_from(probed.lost_percent.min(100)).unwrap_or(100);
-    Ok((probed.cluster.parse()?, LinkMeasurement { reachable: probed.answers, round_trip, loss_percent }))
+    let relay = |relay: &wire::ProbedRelay| Ok((relay.cluster.parse()?, micros(relay.p50_micros)));
+    let relays = probed.relays.iter().take(MAX_RELAYS).map(relay).collect::<Result<_, InvalidId>>()?;
+    Ok((
+        probed.cluster.parse()?,
+        LinkMeasurement { reachable: probed.answers, round_trip, loss_percent, relays },
+    ))
 }
 
 #[cfg(test)]

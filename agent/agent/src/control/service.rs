@@ -120,17 +120,12 @@ impl GatewayControl for GatewayControlService {
             Some(call) => call.clone().revoked().boxed(),
             None => future::pending().boxed(),
         };
-        let wire::WatchRequest { gateway, version, selects_endpoints, accepts_patches, keeps_connections } =
-            request.into_inner();
-        let name = check_name(gateway)?;
-        if version.len() > MAX_NAME_BYTES {
+        let request = request.into_inner();
+        let (name, accepts_patches) = (check_name(request.gateway.clone())?, request.accepts_patches);
+        if request.version.len() > MAX_NAME_BYTES {
             return Err(Status::invalid_argument(format!("version: more than {MAX_NAME_BYTES} bytes")));
         }
-        let record = self
-            .reports
-            .gateways
-            .open_watch(&name, version, selects_endpoints, keeps_connections)
-            .ok_or_else(too_many_gateways)?;
+        let record = self.reports.gateways.open_watch(&name, request).ok_or_else(too_many_gateways)?;
         let (config, encoder) =
             (self.config.clone(), ConfigEncoder::new(accepts_patches, self.has_assigned_ports));
         let stop = self.stop.clone();

@@ -179,13 +179,18 @@ pub async fn ensure_member(data: &DataDir, config: &Config) -> Result<Membership
     if expired && is_used(data, &token) == Some(true) {
         return Err(JoinError::Expired);
     }
-    let joined = join_with_retries(&config.servers, &token, &join_key(data)?).await?;
+    let joined = join_with_retries(&servers(config), &token, &join_key(data)?).await?;
     store_joined(data, config, &token, joined)
+}
+
+/// The servers, with the proxy through which the agent reaches them.
+pub fn servers(config: &Config) -> Servers {
+    config.servers.clone().with_proxy(config.connectivity.http_proxy.clone())
 }
 
 /// One attempt to join with another token.
 async fn join_again(data: &DataDir, config: &Config, token: &JoinTokenText) -> Result<Membership, JoinError> {
-    let joined = join(&config.servers, token, &join_key(data)?, &Timing::default()).await;
+    let joined = join(&servers(config), token, &join_key(data)?, &Timing::default()).await;
     store_joined(data, config, token, joined.map_err(JoinError::Rejected)?)
 }
 

@@ -11,6 +11,15 @@ use federation_model::{Bundle, Export, InstanceId};
 
 use crate::config::Config;
 
+/// What all east-west gateways of the cluster support.
+#[derive(Debug, Clone, Copy)]
+pub struct GatewaySupport {
+    /// Exports can list their endpoints.
+    pub lists_endpoints: bool,
+    /// The cluster can use reverse sessions and relays.
+    pub knows_paths: bool,
+}
+
 /// Combines the registration of the cluster, its bundle and its valid exports.
 pub fn build(
     config: &Config,
@@ -18,9 +27,9 @@ pub fn build(
     bundle: Option<Bundle>,
     gateways: OwnGateways,
     local: &LocalView,
-    lists_endpoints: bool,
+    support: GatewaySupport,
 ) -> Publication {
-    let export = |own: &LocalExport| match lists_endpoints {
+    let export = |own: &LocalExport| match support.lists_endpoints {
         true => Arc::clone(&own.export),
         false => Arc::new(Export { endpoint_list: None, ..Export::clone(&own.export) }),
     };
@@ -34,6 +43,7 @@ pub fn build(
             trust_domain: config.trust_domain.clone(),
             gateways: gateways.addresses,
             named_gateways: gateways.named,
+            connectivity: support.knows_paths.then(|| config.connectivity.published.clone()),
         },
         bundle,
         exports: local.exports.iter().map(|(id, own)| (id.clone(), export(own))).collect(),

@@ -137,6 +137,7 @@ fn connected(gateways: &BTreeMap<String, GatewayStatus>) -> Vec<ConnectedGateway
         version: status.program_version.clone(),
         selects_endpoints: status.selects_endpoints,
         keeps_connections: status.keeps_connections,
+        knows_paths: status.knows_paths,
         config_version: status.version.clone().unwrap_or_default(),
         problems: status.problems.clone(),
     })

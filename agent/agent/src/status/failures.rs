@@ -79,7 +79,8 @@ impl StatusPage {
         let has_exports = !self.local.borrow().exports.is_empty();
         let own = self.view.borrow().clusters.get(&self.plan.cluster).cloned();
         let mut causes = Vec::new();
-        if has_exports && own.is_some_and(|own| own.gateway_host_ports().is_empty()) {
+        if has_exports && own.is_some_and(|own| !own.has_no_inbound() && own.gateway_host_ports().is_empty())
+        {
             causes
                 .extend(self.kubernetes.as_ref().and_then(|status| status.gateways.borrow().problem.clone()));
         }

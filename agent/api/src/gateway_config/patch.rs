@@ -17,8 +17,8 @@ pub fn is_possible(base: &GatewayConfig, next: &GatewayConfig) -> bool {
         base.keys().all(|port| ports.any(|kept| kept == port))
     }
     // Without `..`, so that a new field cannot be forgotten.
-    let GatewayConfig { trust, peers, ingress, egress, udp_ingress, udp_egress } = base;
-    (trust, peers) == (&next.trust, &next.peers)
+    let GatewayConfig { trust, peers, paths, ingress, egress, udp_ingress, udp_egress } = base;
+    (trust, peers, paths) == (&next.trust, &next.peers, &next.paths)
         && keeps_all(ingress, &next.ingress)
         && keeps_all(egress, &next.egress)
         && keeps_all(udp_ingress, &next.udp_ingress)

@@ -28,6 +28,9 @@ pub struct WatchRequest {
     /// Whether the idle HTTP/1.1 connections of Envoys outlive its connections to endpoints.
     #[prost(bool, tag = "5")]
     pub keeps_connections: bool,
+    /// Whether it understands `GatewayConfig.paths`, and the tag of a cluster in a server name.
+    #[prost(bool, tag = "6")]
+    pub knows_paths: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GatewayConfig {
@@ -58,6 +61,47 @@ pub struct GatewayConfig {
     /// If set, the message is a patch of the configuration with this version. It has only new and changed routes and listeners.
     #[prost(string, tag = "11")]
     pub base_version: ::prost::alloc::string::String,
+    /// Absent if the gateway connects only directly.
+    #[prost(message, optional, tag = "12")]
+    pub paths: ::core::option::Option<Paths>,
+}
+/// The gateway's part in reverse sessions, relays and HTTP proxies.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Paths {
+    /// The internal listeners of all ready gateways of this cluster, "ip:port".
+    #[prost(string, repeated, tag = "1")]
+    pub internal_addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The clusters to which the gateway opens reverse sessions.
+    #[prost(message, repeated, tag = "2")]
+    pub reverse_to: ::prost::alloc::vec::Vec<PeerCluster>,
+    /// The clusters whose gateways may open reverse sessions.
+    #[prost(message, repeated, tag = "3")]
+    pub reverse_from: ::prost::alloc::vec::Vec<ReverseCluster>,
+    /// The addresses in `peers` that belong to a relay.
+    #[prost(message, repeated, tag = "4")]
+    pub relay_addresses: ::prost::alloc::vec::Vec<RelayAddress>,
+    /// Whether connections to other clusters follow HTTPS_PROXY and NO_PROXY.
+    #[prost(bool, tag = "5")]
+    pub uses_http_proxy: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReverseCluster {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    /// True: the gateway is its relay. False: it forwards only the connections of local clients.
+    #[prost(bool, tag = "2")]
+    pub is_relayed: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RelayAddress {
+    /// The destination.
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    /// "ip:port".
+    #[prost(string, tag = "2")]
+    pub address: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub relay: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PeerCluster {
@@ -313,7 +357,7 @@ pub struct ProbedRequest {
     #[prost(message, repeated, tag = "2")]
     pub clusters: ::prost::alloc::vec::Vec<ProbedCluster>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ProbedCluster {
     #[prost(string, tag = "1")]
     pub cluster: ::prost::alloc::string::String,
@@ -348,6 +392,17 @@ pub struct ProbedCluster {
     pub sent_segments: u64,
     #[prost(uint64, tag = "13")]
     pub retransmitted_segments: u64,
+    /// The working relays if no other path works.
+    #[prost(message, repeated, tag = "14")]
+    pub relays: ::prost::alloc::vec::Vec<ProbedRelay>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProbedRelay {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    /// The median round trip to the probed cluster through this relay.
+    #[prost(uint32, tag = "2")]
+    pub p50_micros: u32,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ProbedResponse {}

@@ -38,6 +38,8 @@ pub struct ConnectedGateway {
     pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(bool, tag = "6")]
     pub keeps_connections: bool,
+    #[prost(bool, tag = "7")]
+    pub knows_paths: bool,
 }
 /// What all replicas need to know. A message has only what is new on its stream.
 #[derive(Clone, PartialEq, ::prost::Message)]

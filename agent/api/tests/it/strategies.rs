@@ -6,8 +6,8 @@ use std::sync::Arc;
 use agent_data_plane::client_rules::{ClientCondition, ClientIdentity, ClientRule, ClientRules, Glob};
 use agent_data_plane::endpoint_selector::{EndpointTraits, Tag};
 use agent_data_plane::{
-    DEFAULT_CONNECT_TIMEOUT, EgressListener, ExpectedPeer, ExportedPort, GatewayConfig, ServicePortId,
-    Target, TargetGroup, Trust, Via,
+    DEFAULT_CONNECT_TIMEOUT, EgressListener, ExpectedPeer, ExportedPort, GatewayConfig, GatewayPaths,
+    ReverseCluster, ServicePortId, Target, TargetGroup, Trust, Via,
 };
 use federation_model::{AppProtocol, *};
 use proptest::collection::{btree_map, btree_set, vec};
@@ -108,6 +108,20 @@ fn egress_listener() -> impl Strategy<Value = EgressListener> {
     })
 }
 
+fn paths() -> GatewayPaths {
+    let ([shop, south], address) = (
+        ["shop", "south"].map(|id| id.parse::<ClusterId>().unwrap()),
+        "192.0.2.2:15443".parse().unwrap(),
+    );
+    GatewayPaths {
+        internal_addresses: ["10.0.0.1:15444".parse().unwrap()].into(),
+        reverse_to: [(south.clone(), [address].into())].into(),
+        reverse_from: [ReverseCluster::entry(shop.clone(), true)].into(),
+        relay_addresses: [(shop, [(address, south)].into())].into(),
+        uses_http_proxy: true,
+    }
+}
+
 pub(crate) fn gateway_config() -> impl Strategy<Value = GatewayConfig> {
     let bundles = vec(bundle(), 0..4)
         .prop_map(|bundles| bundles.into_iter().map(|b| (b.trust_domain.clone(), b)).collect());
@@ -125,6 +139,7 @@ pub(crate) fn gateway_config() -> impl Strategy<Value = GatewayConfig> {
         )| GatewayConfig {
             trust: Trust { cluster, trust_domain, bundles, cluster_domains },
             peers: [("west".parse().unwrap(), ["192.0.2.1:15443".parse().unwrap()].into())].into(),
+            paths: if egress.is_empty() { GatewayPaths::default() } else { paths() },
             ingress,
             egress,
             udp_ingress,

@@ -82,7 +82,8 @@ fn apply_event(
             let cluster: ClusterId = CLUSTERS[*index].parse().unwrap();
             let took = if *reachable { Some(Duration::from_millis(9)) } else { None };
             let round_trip = took.map(|took| Percentiles { p50: took, p90: took, p99: took });
-            let measurement = LinkMeasurement { reachable: *reachable, round_trip, loss_percent: 0 };
+            let measurement =
+                LinkMeasurement { reachable: *reachable, round_trip, ..LinkMeasurement::default() };
             let link = Link::update(links.get(&cluster), &measurement, failover.now);
             links.insert(cluster, link);
         }

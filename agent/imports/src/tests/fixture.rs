@@ -82,6 +82,7 @@ pub(super) fn config(cluster: &str) -> PlanConfig {
         listen_ports: None,
         namespaces: None,
         pod_access: Default::default(),
+        paths: crate::LocalPaths::default(),
     }
 }
 

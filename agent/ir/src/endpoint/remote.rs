@@ -4,8 +4,8 @@ use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-use agent_data_plane::ServicePortId;
 use agent_data_plane::endpoint_selector::EndpointSelector;
+use agent_data_plane::{ClusterTag, ServicePortId};
 use federation_model::endpoint_list::{EndpointClass, stable_hash};
 use federation_model::ids::PortName;
 
@@ -16,8 +16,12 @@ pub struct RemoteEndpoint {
     pub port: ServicePortId,
     /// What the client names in the SNI.
     pub selector: EndpointSelector,
-    /// The east-west gateways of its cluster, in the order to try them.
+    /// Names its cluster in the SNI, if one of the gateways belongs to another cluster.
+    pub cluster_tag: Option<ClusterTag>,
+    /// The east-west gateways that lead to its cluster, in the order to try them.
     pub gateways: Vec<SocketAddr>,
+    /// Whether the last of `gateways` belongs to another path than the first.
+    pub has_standby: bool,
     /// The hostname of its pod.
     pub hostname: Option<PortName>,
     /// Its identity and labels.
@@ -29,17 +33,23 @@ pub struct RemoteEndpoint {
 impl RemoteEndpoint {
     /// The SNI for connections to it.
     pub fn sni(&self) -> String {
-        self.port.subset_sni(&self.selector.to_string())
+        self.port.subset_sni(&ClusterTag::prepend(self.cluster_tag, &self.selector.to_string()))
     }
 
     /// The address of its target. Envoy tells endpoints apart by their first address, and tries further ones if that fails. A TCP
-    /// connection to this multicast address fails at once, without a packet. The address changes with the gateways, so that Envoy
-    /// stops using its connections to the former ones.
+    /// connection to this multicast address fails at once, without a packet. The address changes with the gateways of the path in use,
+    /// so that Envoy stops using its connections to the former ones.
     pub fn placeholder(&self) -> SocketAddr {
-        let gateways: Vec<String> = self.gateways.iter().map(ToString::to_string).collect();
-        let [a, b, c, high, low, ..] = stable_hash(&[&self.sni(), &gateways.join(",")]).to_be_bytes();
-        (Ipv4Addr::new(239, a, b, c), u16::from_be_bytes([high, low]).max(1)).into()
+        let in_use = self.gateways.iter().take(self.gateways.len().saturating_sub(self.has_standby.into()));
+        placeholder(&self.sni(), in_use)
     }
+}
+
+/// See [`RemoteEndpoint::placeholder`].
+pub(super) fn placeholder<'a>(sni: &str, gateways: impl IntoIterator<Item = &'a SocketAddr>) -> SocketAddr {
+    let gateways: Vec<String> = gateways.into_iter().map(ToString::to_string).collect();
+    let [a, b, c, high, low, ..] = stable_hash(&[sni, &gateways.join(",")]).to_be_bytes();
+    (Ipv4Addr::new(239, a, b, c), u16::from_be_bytes([high, low]).max(1)).into()
 }
 
 /// Writes `db-0 via 192.0.2.1:15443`, or the id instead of the hostname.

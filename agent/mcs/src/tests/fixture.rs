@@ -178,6 +178,7 @@ pub(crate) fn input(federation: &Federation) -> Input {
             listen_ports: None,
             namespaces: None,
             pod_access: PodAccess { services, ..PodAccess::default() },
+            paths: agent_imports::LocalPaths::default(),
         }),
         clusterset: "example".parse().unwrap(),
         families,

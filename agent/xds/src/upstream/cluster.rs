@@ -17,7 +17,7 @@ use agent_envoy_api::envoy::config::core::v3::{
 };
 use agent_envoy_api::envoy::extensions::upstreams::http::v3::{HttpProtocolOptions, http_protocol_options};
 use agent_envoy_api::envoy::r#type::v3::Percent;
-use agent_ir::{Endpoint, PortEndpoints};
+use agent_ir::PortEndpoints;
 use agent_policy::ConnectionLimits;
 use cds::cluster::{ClusterDiscoveryType, DiscoveryType, LbPolicy};
 use federation_model::AppProtocol;
@@ -98,7 +98,9 @@ pub(crate) fn service(name: String, port: &PortEndpoints, path: Path, alpn: &[&s
 /// Whether a target has another address or gateway than the first. The listed endpoints of a cluster share their gateways, so their number
 /// does not count, and does not change the cluster.
 fn has_alternative(port: &PortEndpoints) -> bool {
-    let mut addresses = port.endpoints().flat_map(Endpoint::addresses);
+    let mut addresses = port
+        .endpoints()
+        .flat_map(|endpoint| endpoint.addresses().iter().map(|address| (&endpoint.cluster, address)));
     addresses.next().is_some_and(|first| addresses.any(|other| other != first))
 }
 

@@ -68,8 +68,9 @@ fn by_cluster<'a>(
     seen: &mut BTreeSet<SocketAddr>,
 ) -> BTreeMap<&'a ClusterId, Weighted<'a>> {
     let mut all: Weighted<'a> = BTreeMap::new();
-    for target in group.endpoints.iter().filter(|target| !seen.contains(&target.address)) {
-        let (_, weight) = all.entry(target.address).or_insert((target, 0));
+    let targets = group.endpoints.iter().map(|target| (target.unique_address(), target));
+    for (address, target) in targets.filter(|(address, _)| !seen.contains(address)) {
+        let (_, weight) = all.entry(address).or_insert((target, 0));
         *weight = weight.saturating_add(target.weight).clamp(1, MAX_WEIGHT);
     }
     seen.extend(all.keys());
@@ -102,6 +103,9 @@ fn locality(
             let workload = target.workload.as_ref().map(|workload| workload.info.as_ref());
             let metadata = telemetry::peer_metadata(workload, cluster).filter_metadata;
             endpoint.metadata.get_or_insert_default().filter_metadata.extend(metadata);
+        }
+        if target.remote.is_some() || socket_address != target.address {
+            remote::set_gateways(target.addresses(), &mut endpoint);
         }
         if let Some(remote) = &target.remote {
             remote::apply(remote, cluster, &mut endpoint);

@@ -129,6 +129,10 @@ impl AsyncWrite for LinkSocket {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        // An HTTP proxy closes both directions at a FIN. The peer learns of the end from `close_notify`.
+        if self.path.as_ref().is_some_and(|path| path.is_proxied()) {
+            return Poll::Ready(Ok(()));
+        }
         Pin::new(&mut self.stream).poll_shutdown(cx)
     }
 }

@@ -24,8 +24,8 @@ pub(super) struct ProbeReporter {
     last_report: Option<(Instant, Reachability)>,
 }
 
-/// For each cluster, whether it is reachable, and which of its gateways are not.
-type Reachability = BTreeMap<String, (bool, Vec<String>)>;
+/// For each cluster, whether it is reachable, which of its gateways are not, and the number of relays that replace them.
+type Reachability = BTreeMap<String, (bool, Vec<String>, usize)>;
 
 impl ProbeReporter {
     /// Starts a session. The first report is sent immediately.
@@ -48,7 +48,7 @@ impl ProbeReporter {
         let clusters = summary(&self.links.borrow_and_update(), &self.traffic);
         let reachability: Reachability = clusters
             .iter()
-            .map(|line| (line.cluster.clone(), (line.answers, line.unreachable.clone())))
+            .map(|line| (line.cluster.clone(), (line.answers, line.unreachable.clone(), line.relays.len())))
             .collect();
         let is_current = |(at, last_report): &(Instant, Reachability)| {
             *last_report == reachability && at.elapsed() < REPORT_INTERVAL

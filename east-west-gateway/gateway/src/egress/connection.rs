@@ -84,7 +84,9 @@ async fn connect(
             Err(_) => return Err(RefusalReason::UnknownName),
         };
         // Without another target, the client gains nothing from a reset, and its connection can outlast a short outage.
-        let can_fail_over = outbound.targets().any(|other| other.address != target.address);
+        let can_fail_over = outbound
+            .targets()
+            .any(|other| other.address != target.address || other.cluster != target.cluster);
         let watched = can_fail_over.then(|| peer_watchdog::watch_peer(proxy, target));
         let mut tracked = tracked.with_peer(watched.flatten());
         match send_buffered(client, key, &mut server, &mut buffered, &mut tracked).await {

@@ -28,7 +28,7 @@ pub(crate) fn watch_peer(proxy: &Arc<ProxyState>, target: &Target) -> Option<Pee
     let applied = proxy.current()?;
     let gateways = applied.config.peers.get(&target.cluster)?;
     gateways.contains(&target.address).then(|| {
-        proxy.peer_activities.add_connection(target.address, |peer_activity| {
+        proxy.peer_activities.add_connection(peer_of(target), |peer_activity| {
             let watched = watch(Arc::clone(proxy), target.clone(), trust_domain.clone(), peer_activity);
             proxy.connections.spawn("gateway watchdog", watched);
         })
@@ -42,14 +42,15 @@ async fn watch(
     domain: TrustDomain,
     peer_activity: Arc<PeerActivity>,
 ) {
-    let path = proxy.peers.path(&peer_of(&target));
+    let peer = peer_of(&target);
+    let path = proxy.peers.path(&peer);
     let watchdog = async {
         loop {
             let patience = wait_for_suspicion(&path, &peer_activity).await;
             let started = Instant::now();
             // A refusal is an answer too. The connections of a killed gateway get a reset from its kernel.
             let answered = async {
-                while let Err(error) = ping::connect(&proxy, &path, target.address, &domain).await
+                while let Err(error) = ping::connect(&proxy, &path, &peer, &domain).await
                     && ping::failure(&error) == Some(Failure::NoResponse)
                 {}
             };
@@ -58,7 +59,7 @@ async fn watch(
                 && started.elapsed() <= path.silence()
             {
                 record_failure(&proxy, &target, Failure::NoResponse);
-                proxy.peers.pool(&peer_of(&target)).clear();
+                proxy.peers.pool(&peer).clear();
                 return peer_activity.close_connections();
             }
             peer_activity.data_received();

@@ -96,7 +96,7 @@ pub(crate) fn peer_of(target: &Target) -> RemoteGateway {
 pub(super) fn record_failure(proxy: &ProxyState, target: &Target, failure: Failure) {
     if proxy.health.record_failure(HealthKey::all_ports(target), failure) {
         tracing::info!(address = %target.address, cluster = %target.cluster, ?failure, "target ejected after failure");
-        proxy.links.probe_now(target.address);
+        proxy.links.probe_now(peer_of(target));
     }
 }
 

@@ -5,29 +5,35 @@ use east_west_gateway_route::{ClientHello, HelloParser, Progress, RefusalReason}
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 /// Buffer size for the first read; fits a typical ClientHello.
-const FIRST_READ: usize = 2 * 1024;
+pub(super) const FIRST_READ: usize = 2 * 1024;
 
 /// Reads until the ClientHello is complete. Returns it with all bytes that were read, which may be more.
 ///
 /// # Errors
 /// The reason why there is no ClientHello. Memory use is limited to [`MAX_WIRE`] and one read.
 pub async fn read(stream: &mut (impl AsyncRead + Unpin)) -> Result<(ClientHello, Vec<u8>), RefusalReason> {
-    let mut parser = HelloParser::default();
-    let mut bytes = Vec::with_capacity(FIRST_READ);
+    read_rest(stream, Vec::with_capacity(FIRST_READ)).await
+}
+
+/// The same if the first `bytes` have been read.
+pub(crate) async fn read_rest(
+    stream: &mut (impl AsyncRead + Unpin),
+    mut bytes: Vec<u8>,
+) -> Result<(ClientHello, Vec<u8>), RefusalReason> {
+    let (mut parser, mut parsed) = (HelloParser::default(), 0);
     loop {
-        let before = bytes.len();
+        if let Progress::Complete(hello) =
+            parser.feed(bytes.get(parsed..).unwrap_or_default()).map_err(reason)?
+        {
+            return Ok((hello, bytes));
+        }
+        parsed = bytes.len();
         // The parser usually reports `TooLong` earlier. This check enforces the limit independently.
-        if before > MAX_WIRE {
+        if parsed > MAX_WIRE {
             return Err(RefusalReason::LongHello);
         }
-        match stream.read_buf(&mut bytes).await {
-            Ok(0) | Err(_) => return Err(RefusalReason::NoHello),
-            Ok(_) => {}
-        }
-        match parser.feed(bytes.get(before..).unwrap_or_default()) {
-            Ok(Progress::NeedMore) => {}
-            Ok(Progress::Complete(hello)) => return Ok((hello, bytes)),
-            Err(error) => return Err(reason(error)),
+        if let Ok(0) | Err(_) = stream.read_buf(&mut bytes).await {
+            return Err(RefusalReason::NoHello);
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Handles ingress connections: TLS passthrough, mTLS termination, and probes from other gateways.
 
 mod http_upstream;
+mod relayed;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,8 +17,10 @@ use federation_trust::verify::VerifiedPeer;
 use futures::{FutureExt, TryFutureExt};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio_util::sync::CancellationToken;
 
 use self::http_upstream::HttpUpstream;
+pub(crate) use self::relayed::Relayed;
 use crate::admission::Admitted;
 use crate::applied_config::AppliedConfig;
 use crate::metrics::{Direction, Mode};
@@ -37,15 +40,6 @@ pub(crate) fn order(
     Ok(Candidates::new(route, subset)?.for_plaintext(Choice::new(rand::random(), client), MAX_ATTEMPTS))
 }
 
-/// A TLS connection, and one to an endpoint that terminates it.
-pub(super) struct Relayed {
-    client: TcpStream,
-    server: TcpStream,
-    tracked: TrackedConnection,
-    _admitted: Admitted,
-    permit: Option<Permit>,
-}
-
 /// Connects to an endpoint. It first receives the ClientHello.
 pub(super) async fn relay(
     proxy: &ProxyState,
@@ -53,29 +47,12 @@ pub(super) async fn relay(
     endpoints: &[SocketAddr],
     inbound: InboundConnection,
 ) -> Result<Box<Relayed>, RefusalReason> {
-    let _admitted = proxy.admission.admit(&target, None)?;
+    let admitted = proxy.admission.admit(&target, None)?;
     let tracked = proxy.tracker.register(ConnectionKind::Relayed { target }).map_err(refusal)?;
     let mut server = proxy.dial_endpoint(endpoints, FirstData::Ours).await?;
     server.write_all(&inbound.bytes).await.map_err(|_| RefusalReason::Unreachable)?;
     proxy.metrics.bytes(Direction::Ingress).from_client.inc_by(inbound.bytes.len() as u64);
-    Ok(Box::new(Relayed { client: inbound.stream, server, tracked, _admitted, permit: None }))
-}
-
-impl Relayed {
-    /// Adds its part of the connection limit.
-    pub(super) fn with_permit(mut self: Box<Self>, permit: Permit) -> Box<Self> {
-        self.permit = Some(permit);
-        self
-    }
-
-    /// Forwards data until the connection ends. A reference, because a future contains its arguments twice.
-    pub(super) async fn run(&mut self, proxy: &ProxyState) {
-        let _open = proxy.metrics.connection_opened(Direction::Ingress, Mode::Relay);
-        let (bytes, limits) = (proxy.metrics.bytes(Direction::Ingress), &proxy.relay_limits);
-        let Self { client, server, tracked, .. } = self;
-        let outcome = relay::relay(client, server, &bytes, limits, tracked, relay::reset_both).await;
-        proxy.metrics.connection_closed(outcome.label());
-    }
+    Ok(Relayed::to_endpoint([inbound.stream, server], tracked, admitted))
 }
 
 /// Completes the same handshake as for an accepted client, and then refuses the connection.
@@ -103,7 +80,8 @@ pub(super) async fn respond_to_probe(
     Ok(())
 }
 
-async fn accept(
+/// Completes the handshake, and counts the traffic for the cluster of the client.
+pub(crate) async fn accept(
     proxy: &ProxyState,
     applied: Arc<AppliedConfig>,
     access: RequestedAccess,
@@ -154,6 +132,7 @@ pub(super) async fn serve_session(
     proxy: &Arc<ProxyState>,
     applied: Arc<AppliedConfig>,
     inbound: InboundConnection,
+    retired: &CancellationToken,
     permit: &mut Permit,
 ) -> Result<(), RefusalReason> {
     let from = inbound.client;
@@ -163,7 +142,7 @@ pub(super) async fn serve_session(
     {
         *permit = session_permit;
     }
-    Box::pin(tunnel::server::serve(proxy, client, caller, from)).await
+    Box::pin(tunnel::server::serve(proxy, client, caller, from, retired)).await
 }
 
 /// A connection of an authorized client to a service port.

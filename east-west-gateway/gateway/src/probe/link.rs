@@ -3,6 +3,8 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
+use federation_model::ClusterId;
+
 /// Number of recent probes for the loss rate.
 const WINDOW: u32 = 32;
 /// Number of consecutive failures after which a gateway is reported as unreachable.
@@ -28,6 +30,8 @@ pub struct Link {
     pub problem: Option<String>,
     /// Time of the last change between reachable and unreachable.
     pub since: Option<Instant>,
+    /// The cluster that the address belongs to, if it is a relay.
+    pub relay: Option<ClusterId>,
     /// Recent probes as bits, the newest in the lowest one; 1 means failed.
     failed: u32,
     probes: u32,

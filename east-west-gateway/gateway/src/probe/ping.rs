@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use agent_data_plane::ExpectedPeer;
+use agent_data_plane::{ClusterTag, ExpectedPeer};
 use east_west_gateway_data_path::dial::{self, DialError, MtlsTarget};
 use east_west_gateway_data_path::link::{PeerPath, PeerStream};
 use east_west_gateway_route::PROBE_NAME;
@@ -16,6 +15,7 @@ use federation_trust::infra::gateway_id;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
+use super::RemoteGateway;
 use super::link::ProbeResult;
 use crate::proxy_state::ProxyState;
 
@@ -58,15 +58,17 @@ pub fn failure(error: &PingError) -> Option<Failure> {
     }
 }
 
-/// Completes a TLS handshake with the gateway of `domain` at `address`.
+/// Completes a TLS handshake with the gateway of `domain` behind `peer`.
 pub async fn connect(
     proxy: &ProxyState,
     path: &Arc<PeerPath>,
-    address: SocketAddr,
+    peer: &RemoteGateway,
     domain: &TrustDomain,
 ) -> Result<PeerStream, PingError> {
     let expect = ExpectedPeer::OneOf(BTreeSet::from([gateway_id(domain)]));
-    let target = MtlsTarget { address, sni: PROBE_NAME, trust_domain: domain, expect: &expect };
+    let tag = proxy.current().and_then(|applied| applied.config.paths.tag_at(&peer.cluster, peer.address));
+    let sni = &ClusterTag::prepend(tag, PROBE_NAME);
+    let target = MtlsTarget { address: peer.address, sni, trust_domain: domain, expect: &expect };
     let limit = path.timing().step_timeout(proxy.limits.dial());
     Ok(dial::connect_mtls(path, target, proxy.credentials(), limit).await?.0)
 }
@@ -75,11 +77,11 @@ pub async fn connect(
 pub(super) async fn probe(
     proxy: &ProxyState,
     path: &Arc<PeerPath>,
-    address: SocketAddr,
+    peer: &RemoteGateway,
     domain: &TrustDomain,
 ) -> Result<(ProbeResult, PeerStream), PingError> {
     let started = Instant::now();
-    let mut stream = connect(proxy, path, address, domain).await?;
+    let mut stream = connect(proxy, path, peer, domain).await?;
     let (connected, mut round_trip) = (started.elapsed(), Duration::MAX);
     for _ in 0..MESSAGES {
         let limit = path.timing().silence_limit();

@@ -1,6 +1,7 @@
 //! Decides when one gateway is probed, and when a probe has failed.
 
 use std::future::pending;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -66,7 +67,7 @@ pub(super) async fn probe_periodically(proxy: &ProxyState, peer: &RemoteGateway,
         };
         let requested = async {
             while probe_requests.changed().await.is_ok()
-                && *probe_requests.borrow_and_update() != Some(peer.address)
+                && probe_requests.borrow_and_update().as_ref() != Some(peer)
             {}
         };
         tokio::select! {
@@ -97,7 +98,7 @@ async fn probe(
     };
     tokio::select! {
         biased;
-        result = ping::probe(proxy, path, peer.address, domain) => result,
+        result = ping::probe(proxy, path, peer, domain) => result,
         limit = silent => Err(PingError::TimedOut(limit)),
     }
 }
@@ -105,11 +106,17 @@ async fn probe(
 /// Records the measurement of a link.
 fn record_link(proxy: &ProxyState, peer: &RemoteGateway, answer: Result<ProbeResult, PingError>) {
     let answer = answer.map_err(|error| chain(&error).to_string());
-    proxy.metrics.record_probe(&peer.cluster, answer.as_ref().ok());
-    let RemoteGateway { cluster, address } = peer;
+    let (RemoteGateway { cluster, address }, applied) = (peer, proxy.current());
+    let relay_at = |address: &SocketAddr| applied.as_ref()?.config.paths.relay_at(cluster, *address);
+    let mut addresses = applied.iter().filter_map(|applied| applied.config.peers.get(cluster)).flatten();
+    // The metrics describe the link between the two clusters, if they have one.
+    if relay_at(address).is_none() || addresses.all(|address| relay_at(address).is_some()) {
+        proxy.metrics.record_probe(cluster, answer.as_ref().ok());
+    }
     proxy.links.with(|links| {
         let link = links.entry(peer.clone()).or_default();
         let answered = link.is_reachable();
+        link.relay = relay_at(address).cloned();
         link.record(answer, Instant::now());
         match (answered, &link.problem) {
             (Some(false), None) => tracing::info!(%cluster, %address, "remote gateway reachable again"),

@@ -3,6 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use agent_data_plane::ServicePortId;
+use east_west_gateway_route::forward::authorize_reverse_session;
 use east_west_gateway_route::{RefusalReason, authorize, authorize_probe, authorize_session};
 use federation_model::spiffe_id::SpiffeId;
 use federation_trust::verify::VerifiedPeer;
@@ -17,6 +18,8 @@ pub enum RequestedAccess {
     Service(ServicePortId),
     /// A session, in which each connection is authorized.
     Session,
+    /// A reverse session, which only the gateways of some clusters may open.
+    ReverseSession,
     /// A health probe, which only gateways may send.
     Probe,
     /// Something that every client is refused.
@@ -55,6 +58,9 @@ impl ClientAuthorizer {
             RequestedAccess::Denied(reason) => Err(*reason),
             RequestedAccess::Session => {
                 authorize_session(&self.applied.config, caller).map(|_| caller.clone())
+            }
+            RequestedAccess::ReverseSession => {
+                authorize_reverse_session(&self.applied.config, caller).map(|_| caller.clone())
             }
             RequestedAccess::Probe => authorize_probe(&self.applied.config, caller).map(|()| caller.clone()),
             RequestedAccess::Service(target) => {

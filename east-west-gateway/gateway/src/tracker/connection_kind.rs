@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use agent_data_plane::{GatewayConfig, ServicePortId};
 use east_west_gateway_route::decide::check_relayed;
 use east_west_gateway_route::{RefusalReason, authorize, authorize_datagrams};
+use federation_model::ClusterId;
 use federation_trust::BundleSet;
 use federation_trust::verify::VerifiedPeer;
 
@@ -26,6 +27,8 @@ pub enum ConnectionKind {
         /// The called service port.
         target: ServicePortId,
     },
+    /// TLS that the gateway forwards to another cluster or replica. It names the destination if this cluster is its relay.
+    Forwarded(Option<ClusterId>),
     /// A connection of a local client to an imported service.
     Outbound {
         /// The called service port.
@@ -92,7 +95,9 @@ impl ConnectionKind {
     /// Direction of the connection.
     pub fn direction(&self) -> Direction {
         match self {
-            Self::Terminated { .. } | Self::Relayed { .. } | Self::Machine(_) => Direction::Ingress,
+            Self::Terminated { .. } | Self::Relayed { .. } | Self::Forwarded(_) | Self::Machine(_) => {
+                Direction::Ingress
+            }
             Self::Outbound { .. } => Direction::Egress,
             Self::Datagrams(session) => session.direction,
         }
@@ -109,6 +114,12 @@ impl ConnectionKind {
                 check_peer(caller)?;
                 authorize(&applied.config, target, &caller.id).map(drop).map_err(CloseReason::NoLongerAllowed)
             }
+            Self::Forwarded(Some(cluster))
+                if !applied.config.paths.reverse_cluster(cluster).is_some_and(|it| it.is_relayed) =>
+            {
+                Err(CloseReason::NoLongerAllowed(RefusalReason::WrongCluster))
+            }
+            Self::Forwarded(_) => Ok(()),
             Self::Machine(caller) => check_peer(caller),
             Self::Relayed { target } => {
                 check_relayed(&applied.config, target).map_err(CloseReason::NoLongerAllowed)
@@ -137,8 +148,12 @@ impl DatagramSession {
             }
             _ => {
                 let import = config.udp_egress.get(&self.port).ok_or(CloseReason::NoLongerImported)?;
-                let mut targets = import.groups.iter().flat_map(|group| &group.targets);
-                Ok(targets.any(|target| target.address == self.to))
+                // The address of a relay leads to several clusters.
+                let domain = self.peer.as_ref().map(|peer| peer.id.trust_domain());
+                let cluster = domain.and_then(|domain| config.trust.cluster_domains.get(domain));
+                Ok(import
+                    .targets()
+                    .any(|it| it.address == self.to && cluster.is_none_or(|id| *id == it.cluster)))
             }
         }
     }

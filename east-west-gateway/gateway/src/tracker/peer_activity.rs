@@ -4,7 +4,6 @@
 //! is probed.
 
 use std::collections::HashMap;
-use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -12,6 +11,8 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
+
+use crate::probe::RemoteGateway;
 
 /// Traffic to and from one remote gateway.
 #[derive(Debug)]
@@ -92,19 +93,18 @@ impl PeerActivity {
 pub struct PeerActivities(Arc<Mutex<Connections>>);
 
 /// Each gateway with its number of connections.
-type Connections = HashMap<SocketAddr, (Arc<PeerActivity>, usize)>;
+type Connections = HashMap<RemoteGateway, (Arc<PeerActivity>, usize)>;
 
 impl PeerActivities {
     /// Adds a connection to a gateway until the returned value is dropped. The first connection calls `watch`.
     pub fn add_connection(
         &self,
-        address: SocketAddr,
+        peer: RemoteGateway,
         watch: impl FnOnce(Arc<PeerActivity>),
     ) -> PeerConnection {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         // Connections to an unreachable gateway may still be closing. New ones are tracked separately.
-        let known =
-            all.get_mut(&address).filter(|(peer_activity, _)| !peer_activity.unreachable.is_cancelled());
+        let known = all.get_mut(&peer).filter(|(peer_activity, _)| !peer_activity.unreachable.is_cancelled());
         let peer_activity = match known {
             Some((peer_activity, count)) => {
                 *count += 1;
@@ -113,13 +113,13 @@ impl PeerActivities {
             None => {
                 let peer_activity = Arc::new(PeerActivity::new());
                 watch(Arc::clone(&peer_activity));
-                if let Some((previous, _)) = all.insert(address, (Arc::clone(&peer_activity), 1)) {
+                if let Some((previous, _)) = all.insert(peer.clone(), (Arc::clone(&peer_activity), 1)) {
                     previous.unused.cancel();
                 }
                 peer_activity
             }
         };
-        PeerConnection { peer_activity, address, all: self.clone() }
+        PeerConnection { peer_activity, peer, all: self.clone() }
     }
 }
 
@@ -128,21 +128,21 @@ impl PeerActivities {
 pub struct PeerConnection {
     /// Activity of the gateway.
     pub peer_activity: Arc<PeerActivity>,
-    address: SocketAddr,
+    peer: RemoteGateway,
     all: PeerActivities,
 }
 
 impl Drop for PeerConnection {
     fn drop(&mut self) {
         let mut all = self.all.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let Some((peer_activity, count)) = all.get_mut(&self.address) else { return };
+        let Some((peer_activity, count)) = all.get_mut(&self.peer) else { return };
         if !Arc::ptr_eq(peer_activity, &self.peer_activity) {
             return;
         }
         *count -= 1;
         if *count == 0 {
             peer_activity.unused.cancel();
-            all.remove(&self.address);
+            all.remove(&self.peer);
         }
     }
 }
@@ -177,8 +177,10 @@ mod tests {
         let (peer_activities, address) = (PeerActivities::default(), ([127, 0, 0, 1], 1).into());
         let watched = Mutex::new(Vec::new());
         let connect = || {
-            peer_activities
-                .add_connection(address, |peer_activity| watched.lock().unwrap().push(peer_activity))
+            peer_activities.add_connection(
+                RemoteGateway { cluster: "west".parse().unwrap(), address },
+                |peer_activity| watched.lock().unwrap().push(peer_activity),
+            )
         };
         let (one, other) = (connect(), connect());
         assert_eq!(watched.lock().unwrap().len(), 1);

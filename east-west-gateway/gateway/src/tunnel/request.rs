@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use agent_data_plane::ServicePortId;
+use agent_data_plane::{ClusterTag, ServicePortId};
 use east_west_gateway_route::{RefusalReason, sni};
 use h2::ext::Protocol;
 use http::header::FORWARDED;
@@ -90,7 +90,8 @@ impl ConnectRequest {
         let client = |value: &str| value.strip_prefix("for=\"")?.strip_suffix('"')?.parse().ok();
         Ok(Self {
             target: sni::parse_host(host, port)?,
-            subset: header(SUBSET).unwrap_or_default().to_ascii_lowercase(),
+            // A gateway of an earlier release takes the tag in its configuration for a part of the subset.
+            subset: ClusterTag::strip(header(SUBSET).unwrap_or_default()).1.to_ascii_lowercase(),
             transport,
             client: header(FORWARDED).and_then(client),
         })

@@ -19,6 +19,7 @@ use h2::server::SendResponse;
 use http::{Request, Response, StatusCode};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
 
 use super::request::{ConnectRequest, MoveToken, status};
 use crate::datagrams;
@@ -28,12 +29,13 @@ use crate::proxy_state::ProxyState;
 use crate::tls::ClientTlsStream;
 use crate::transport::Transport;
 
-/// Serves a session until it ends. `from` is the address of the client.
+/// Serves a session until it ends. `from` is the address of the client. After `retired`, the session takes no new connections.
 pub async fn serve(
     proxy: &Arc<ProxyState>,
     mut client: ClientTlsStream,
     caller: VerifiedPeer,
     from: SocketAddr,
+    retired: &CancellationToken,
 ) -> Result<(), RefusalReason> {
     let mut options = server_options(u32::try_from(proxy.limits.max_connections).unwrap_or(u32::MAX));
     options.enable_connect_protocol();
@@ -48,7 +50,7 @@ pub async fn serve(
     let (pings, load) = (session.ping_pong().expect("the connection is new"), Arc::<SessionLoad>::default());
     let mut monitor =
         Monitor::start(pings, activity, path, Arc::clone(&load), proxy.peers.context.windows.clone());
-    let mut is_draining = false;
+    let mut is_retired = false;
     loop {
         let next = poll_fn(|cx| {
             if let Poll::Ready(request) = session.poll_accept(cx) {
@@ -67,9 +69,9 @@ pub async fn serve(
                 }
             }
             // Open connections continue.
-            () = proxy.draining.cancelled(), if !is_draining => {
+            () = retired.cancelled(), if !is_retired => {
                 session.graceful_shutdown();
-                is_draining = true;
+                is_retired = true;
             }
         }
     }

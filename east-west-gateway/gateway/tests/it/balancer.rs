@@ -1,8 +1,8 @@
 //! A fake load balancer with a delay, whose connections can freeze.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -18,6 +18,8 @@ pub(crate) struct Balancer {
     pub(crate) address: SocketAddr,
     accepted: Arc<AtomicUsize>,
     frozen: watch::Sender<Frozen>,
+    /// The first megabyte of its traffic.
+    pub(crate) recorded: Arc<Mutex<Vec<u8>>>,
 }
 
 impl Balancer {
@@ -27,17 +29,19 @@ impl Balancer {
         let (address, accepted) = (listener.local_addr().unwrap(), Arc::<AtomicUsize>::default());
         let ((frozen, is_frozen), count) =
             (watch::channel::<Frozen>(Box::new(|_| false)), Arc::clone(&accepted));
+        let recorded = Arc::<Mutex<Vec<u8>>>::default();
+        let record = Arc::clone(&recorded);
         tokio::spawn(async move {
             while let Ok((near, _)) = listener.accept().await {
                 let number = count.fetch_add(1, Ordering::Relaxed);
                 let Ok(far) = TcpStream::connect(gateways[number % gateways.len()]).await else { continue };
                 let (near, far) = (near.into_split(), far.into_split());
                 for (from, to) in [(near.0, far.1), (far.0, near.1)] {
-                    tokio::spawn(forward(from, to, delay, number, is_frozen.clone()));
+                    tokio::spawn(forward(from, to, delay, number, is_frozen.clone(), Arc::clone(&record)));
                 }
             }
         });
-        Self { address, accepted, frozen }
+        Self { address, accepted, frozen, recorded }
     }
 
     pub(crate) fn accepted(&self) -> usize {
@@ -56,6 +60,7 @@ async fn forward(
     delay: Duration,
     number: usize,
     mut frozen: watch::Receiver<Frozen>,
+    recorded: Arc<Mutex<Vec<u8>>>,
 ) -> Option<()> {
     to.as_ref().set_nodelay(true).ok()?;
     let mut buffer = vec![0; 256 * 1024];
@@ -65,6 +70,9 @@ async fn forward(
         drop(frozen.wait_for(|is_frozen| !is_frozen(number)).await.ok()?);
         if read == 0 {
             return Some(());
+        }
+        if recorded.lock().unwrap().len() < 1_000_000 {
+            recorded.lock().unwrap().extend(&buffer[..read]);
         }
         to.write_all(&buffer[..read]).await.ok()?;
     }

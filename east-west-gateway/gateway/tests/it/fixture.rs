@@ -172,6 +172,7 @@ pub(crate) fn gateway_config(agent: &LocalAddr, data_dir: &Path) -> Config {
         listen: any,
         proxy_protocol: false,
         hbone_listen: None,
+        internal_listen: Some(any),
         http_listen: any,
         egress: Egress::default(),
         limits: Limits::default(),

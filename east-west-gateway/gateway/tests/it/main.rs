@@ -19,5 +19,6 @@ mod long_links;
 mod policies;
 mod probes;
 mod refusals;
+mod relays;
 mod session_affinity;
 mod sessions;

@@ -3,7 +3,7 @@
 use federation_model::cluster::MAX_GATEWAYS;
 use federation_model::{Cluster, Lease, Traffic, UnixMillis};
 
-use super::{ConvertError, field, gateway};
+use super::{ConvertError, connectivity, field, gateway};
 use crate::federation as wire;
 use wire::cluster::Lease as WireLease;
 
@@ -18,6 +18,7 @@ impl TryFrom<wire::Cluster> for Cluster {
             trust_domain: field::parse("trust_domain", &from.trust_domain)?,
             gateways: gateway::gateways(from.gateways)?,
             named_gateways: gateway::named_gateways(from.named_gateways)?,
+            connectivity: connectivity::from_wire(from.connectivity)?,
             lease: match field::required("lease", from.lease)? {
                 WireLease::Held(held) => Lease::Held {
                     instance: field::parse("held.instance", &held.instance)?,
@@ -51,6 +52,7 @@ impl From<&Cluster> for wire::Cluster {
             trust_domain: from.trust_domain.to_string(),
             gateways: from.gateways.iter().map(Into::into).collect(),
             named_gateways: from.named_gateways.iter().map(Into::into).collect(),
+            connectivity: from.connectivity.as_ref().map(Into::into),
             lease: Some(match &from.lease {
                 Lease::Held { instance, until } => WireLease::Held(wire::LeaseHeld {
                     instance: instance.to_string(),

@@ -1,5 +1,6 @@
 //! Failover inputs of a cluster: link measurements and failover policies.
 
+use federation_model::connectivity::MAX_RELAYS;
 use federation_model::failover_inputs::{FailoverInputs, MAX_LINKS, MAX_POLICIES};
 use federation_model::link::{Link, Percentiles};
 use federation_model::{ClusterId, RoundTrip};
@@ -35,6 +36,7 @@ fn link(from: wire::Link) -> Result<(ClusterId, Link), ConvertError> {
         round_trip: from.round_trips.map(percentiles),
         loss_percent: u8::try_from(loss_percent).unwrap_or(100),
         recovery: recovery::from_wire(from.recovery),
+        relays: field::texts("relays", from.relays, MAX_RELAYS)?,
     };
     Ok((field::parse("cluster", &from.cluster)?, link))
 }
@@ -57,6 +59,7 @@ impl From<&FailoverInputs> for wire::Outlook {
             }),
             lost_percent: link.loss_percent.into(),
             recovery: recovery::to_wire(link.recovery),
+            relays: link.relays.iter().map(ToString::to_string).collect(),
         };
         Self {
             cluster: String::new(),

@@ -4,7 +4,7 @@
 use federation_model::ClusterId;
 use federation_model::command::Registration;
 
-use super::{ConvertError, field, gateway};
+use super::{ConvertError, connectivity, field, gateway};
 use crate::federation as wire;
 
 /// Maximum length of an agent's version in bytes.
@@ -22,6 +22,7 @@ pub fn registration(cluster: ClusterId, from: wire::Registration) -> Result<Regi
         trust_domain: field::parse("trust_domain", &from.trust_domain)?,
         gateways: gateway::gateways(from.gateways)?,
         named_gateways: gateway::named_gateways(from.named_gateways)?,
+        connectivity: connectivity::from_wire(from.connectivity)?,
     })
 }
 
@@ -36,6 +37,7 @@ impl From<&Registration> for wire::Registration {
             trust_domain: from.trust_domain.to_string(),
             gateways: from.gateways.iter().map(Into::into).collect(),
             named_gateways: from.named_gateways.iter().map(Into::into).collect(),
+            connectivity: from.connectivity.as_ref().map(Into::into),
             version: String::new(),
         }
     }

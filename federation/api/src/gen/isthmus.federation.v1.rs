@@ -55,6 +55,9 @@ pub struct Cluster {
     pub withheld_from_gateways: ::prost::alloc::vec::Vec<WithheldFromGateway>,
     #[prost(message, repeated, tag = "11")]
     pub named_gateways: ::prost::alloc::vec::Vec<NamedGateway>,
+    /// Absent if its agent has an earlier release, which connects only directly.
+    #[prost(message, optional, tag = "12")]
+    pub connectivity: ::core::option::Option<Connectivity>,
     #[prost(oneof = "cluster::Lease", tags = "7, 8")]
     pub lease: ::core::option::Option<cluster::Lease>,
 }
@@ -67,6 +70,25 @@ pub mod cluster {
         #[prost(message, tag = "8")]
         Expired(super::LeaseExpired),
     }
+}
+/// How other clusters reach a cluster, besides the addresses of its gateways.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Connectivity {
+    /// It has no address for clusters of other networks.
+    #[prost(bool, tag = "1")]
+    pub no_inbound: bool,
+    /// The gateways of other clusters can open reverse sessions to its gateways.
+    #[prost(bool, tag = "2")]
+    pub accepts_reverse_sessions: bool,
+    /// It forwards connections to the clusters that name it as their relay.
+    #[prost(bool, tag = "3")]
+    pub is_relay: bool,
+    /// The clusters that may forward connections to it; at most 8.
+    #[prost(string, repeated, tag = "4")]
+    pub relays: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Replace the gateways for the clusters of its network.
+    #[prost(message, repeated, tag = "5")]
+    pub private_gateways: ::prost::alloc::vec::Vec<Gateway>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WithheldFromGateway {
@@ -366,6 +388,9 @@ pub struct Link {
     /// Absent if the link has never failed.
     #[prost(message, optional, tag = "4")]
     pub recovery: ::core::option::Option<Recovery>,
+    /// The working relays if no other path works, the preferred one first.
+    #[prost(string, repeated, tag = "5")]
+    pub relays: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RoundTrips {
@@ -1105,6 +1130,9 @@ pub struct Registration {
     /// Ignored until all servers can store them.
     #[prost(message, repeated, tag = "8")]
     pub named_gateways: ::prost::alloc::vec::Vec<NamedGateway>,
+    /// Ignored until all servers can store it.
+    #[prost(message, optional, tag = "9")]
+    pub connectivity: ::core::option::Option<Connectivity>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PublishRequest {

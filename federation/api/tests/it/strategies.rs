@@ -101,6 +101,13 @@ pub(crate) fn cluster() -> impl Strategy<Value = Cluster> {
             zone,
             trust_domain,
             named_gateways: gateways.iter().map(named_gateway).collect(),
+            connectivity: gateways.first().map(|gateway| Connectivity {
+                no_inbound: gateway.weight % 2 == 0,
+                accepts_reverse_sessions: gateway.weight % 3 == 0,
+                is_relay: gateway.weight % 5 == 0,
+                relays: ["south".parse().unwrap()].into(),
+                private_gateways: vec![gateway.clone()],
+            }),
             gateways,
             lease,
             traffic: Traffic::percent(40),
@@ -119,6 +126,7 @@ pub(crate) fn registration() -> impl Strategy<Value = Registration> {
         trust_domain: cluster.trust_domain,
         gateways: cluster.gateways,
         named_gateways: cluster.named_gateways,
+        connectivity: cluster.connectivity,
     })
 }
 
@@ -262,6 +270,7 @@ fn link() -> impl Strategy<Value = Link> {
         round_trip,
         loss_percent,
         recovery,
+        relays: vec!["south".parse().unwrap(); usize::from(loss_percent % 2)],
     })
 }
 

@@ -19,6 +19,8 @@ use tower::service_fn;
 
 use super::activity::ChannelActivity;
 use super::address::LocalAddr;
+use super::host_port::split_host_port;
+use crate::http_proxy::HttpProxy;
 use crate::long_link::{CONNECT_TIMEOUT, PING_INTERVAL, PING_TIMEOUT};
 
 /// Connection timeout and keep-alive settings of a channel.
@@ -67,14 +69,15 @@ pub fn connect_tls_with(
     config: Arc<ClientConfig>,
     server_name: ServerName<'static>,
 ) -> Channel {
-    connect_tls_observed(timeouts, address, config, server_name, ChannelActivity::default())
+    connect_tls_observed(timeouts, address, None, config, server_name, ChannelActivity::default())
 }
 
-/// Like [`connect_tls_with`], and records handshakes and received data in `activity`.
+/// Like [`connect_tls_with`], but connects with [`connect_tcp`], and records handshakes and received data in `activity`.
 #[must_use]
 pub fn connect_tls_observed(
     timeouts: ChannelTimeouts,
     address: impl Into<String>,
+    proxy: Option<HttpProxy>,
     config: Arc<ClientConfig>,
     server_name: ServerName<'static>,
     activity: ChannelActivity,
@@ -83,10 +86,10 @@ pub fn connect_tls_observed(
     let tls = TlsConnector::from(config);
     let connector = service_fn(move |_: Uri| {
         let (address, tls, server_name) = (Arc::clone(&address), tls.clone(), server_name.clone());
-        let (activity, reads) = (activity.clone(), activity.clone());
+        let (proxy, activity, reads) = (proxy.clone(), activity.clone(), activity.clone());
         async move {
             let started = Instant::now();
-            let tcp = tcp(&*address).await?;
+            let tcp = connect_tcp(&address, proxy.as_ref()).await?;
             activity.record_handshake(started);
             let tcp = InspectReader::new(tcp, move |bytes| reads.record_read(bytes.len()));
             // Measured again, because a proxy may have answered the TCP handshake.
@@ -97,6 +100,19 @@ pub fn connect_tls_observed(
         }
     });
     endpoint(timeouts).connect_with_connector_lazy(connector)
+}
+
+/// Connects to `address` (`host:port` or `ip:port`), through `proxy` if it applies to the host.
+///
+/// # Errors
+/// If the address is invalid or the connection fails.
+pub async fn connect_tcp(address: &str, proxy: Option<&HttpProxy>) -> io::Result<TcpStream> {
+    match proxy.zip(split_host_port(address)) {
+        Some((proxy, (host, port))) if proxy.applies_to(host) => {
+            proxy.connect(host, port).await.inspect(reduce_latency)
+        }
+        _ => tcp(address).await,
+    }
 }
 
 /// Returns a channel to a Unix socket.

@@ -15,6 +15,12 @@ pub fn is_host_port(text: &str) -> bool {
         && port.parse::<u16>().is_ok_and(|port| port != 0)
 }
 
+/// The host, without brackets, and the port.
+pub(super) fn split_host_port(text: &str) -> Option<(&str, u16)> {
+    let (host, port) = text.rsplit_once(':')?;
+    Some((host.trim_matches(['[', ']']), port.parse().ok()?))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -28,5 +34,6 @@ mod tests {
         for wrong in ["", "a", "a:", ":1", "a:0", "a:65536", "http://a:1", "a b:1", &long] {
             assert!(!is_host_port(wrong), "{wrong}");
         }
+        assert_eq!(split_host_port("[::1]:7400"), Some(("::1", 7400)));
     }
 }

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use super::share::Offer;
 use super::{Caller, RankReason};
 use crate::cluster::{Cluster, Lease};
+use crate::connectivity::Path;
 use crate::drain::Traffic;
 use crate::export::Export;
 use crate::ids::{Region, UnixMillis};
@@ -29,6 +30,7 @@ pub(super) struct Evaluator<'a> {
 pub(super) struct Candidate<'e> {
     pub(super) export: &'e Export,
     pub(super) reason: RankReason,
+    pub(super) paths: Vec<Path>,
     pub(super) round_trip: Option<RoundTrip>,
     pub(super) lease_expired_at: Option<UnixMillis>,
     /// Traffic allowed by the ramp-up, and when it changes.
@@ -59,9 +61,14 @@ impl<'a> Evaluator<'a> {
         let lease = if local { None } else { cluster.map(|cluster| &cluster.lease) };
         let (ramp_up, next_change_at) =
             self.ramp_up([export.recovery, link.map(|link| link.recovery).unwrap_or_default()]);
+        let paths = match cluster {
+            Some(exporter) if !local => self.paths(exporter, link),
+            _ => Vec::new(),
+        };
         Candidate {
             export,
-            reason: self.reason(export, cluster, link, ramp_up),
+            reason: self.reason(export, cluster, link, &paths, ramp_up),
+            paths,
             round_trip: link.and_then(|link| link.round_trip).map(|percentiles| percentiles.p50),
             lease_expired_at: match lease {
                 Some(Lease::Expired { at }) if link.is_some_and(Link::is_reachable) => Some(*at),
@@ -78,6 +85,23 @@ impl<'a> Evaluator<'a> {
         }
     }
 
+    /// The paths that the policy allows, the one in use first. Drained relays come after the others.
+    fn paths(&self, exporter: &Cluster, link: Option<&Link>) -> Vec<Path> {
+        let clusters = self.caller.clusters;
+        let mut paths = match clusters.get(self.caller.cluster) {
+            Some(caller) => exporter.paths_from(caller, clusters),
+            None => Vec::from_iter((!exporter.has_no_inbound()).then_some(Path::Direct)),
+        };
+        let relay = |path: &Path| clusters.get(path.relay()?);
+        paths.retain(|path| relay(path).is_none_or(|relay| self.allows(relay.region.as_ref())));
+        paths.sort_by_key(|path| {
+            let position = |relay: &Cluster| link?.relays.iter().position(|working| *working == relay.id);
+            let has_failed = link.is_some_and(|link| !link.may_use(path));
+            (has_failed, relay(path).map(|relay| (relay.traffic == Traffic::NONE, position(relay))))
+        });
+        paths
+    }
+
     /// The lower traffic of the two ramp-ups, and when the next step of either begins.
     fn ramp_up(&self, recoveries: [Recovery; 2]) -> (Traffic, Option<UnixMillis>) {
         let allowed =
@@ -91,6 +115,7 @@ impl<'a> Evaluator<'a> {
         export: &Export,
         cluster: Option<&Cluster>,
         link: Option<&Link>,
+        paths: &[Path],
         ramp_up: Traffic,
     ) -> RankReason {
         let (id, ready) = (&export.cluster, export.ready());
@@ -105,6 +130,9 @@ impl<'a> Evaluator<'a> {
             let Some(cluster) = cluster else { return RankReason::UnknownCluster };
             if !self.allows(cluster.region.as_ref()) {
                 return RankReason::NotAllowed { region: cluster.region.clone() };
+            }
+            if !paths.first().is_some_and(|path| link.is_none_or(|link| link.may_use(path))) {
+                return RankReason::NoPath { ready };
             }
             match (link.map(|link| link.recovery), &cluster.lease) {
                 (Some(Recovery::Down { since }), _) => return RankReason::Unreachable { since, ready },
@@ -162,7 +190,10 @@ impl Candidate<'_> {
         let last_resort = self.reason.is_last_resort();
         Offer {
             tier,
-            ready: self.reason.ready_endpoints().unwrap_or(0),
+            ready: match self.reason {
+                RankReason::NoPath { .. } => 0,
+                _ => self.reason.ready_endpoints().unwrap_or(0),
+            },
             total: self.export.total(),
             weight: self.weight,
             // A last resort is used without a ramp-up.

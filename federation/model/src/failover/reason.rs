@@ -63,6 +63,11 @@ pub enum RankReason {
         /// Ready endpoints, as reported by its agent.
         ready: u32,
     },
+    /// The client cluster cannot connect to it directly, and has no working relay that the policy allows.
+    NoPath {
+        /// Ready endpoints, as reported by its agent.
+        ready: u32,
+    },
     /// It has no ready endpoint.
     NotReady {
         /// All endpoints.
@@ -91,14 +96,21 @@ impl RankReason {
             | Self::OtherRegion { ready, .. }
             | Self::Recovering { ready }
             | Self::LeaseExpired { ready, .. }
-            | Self::Unreachable { ready, .. } => Some(*ready),
+            | Self::Unreachable { ready, .. }
+            | Self::NoPath { ready } => Some(*ready),
             Self::NotReady { .. } | Self::Drained | Self::NotAllowed { .. } | Self::UnknownCluster => None,
         }
     }
 
     /// Whether it is used only if no healthy exporter remains.
     pub fn is_last_resort(&self) -> bool {
-        matches!(self, Self::Recovering { .. } | Self::LeaseExpired { .. } | Self::Unreachable { .. })
+        matches!(
+            self,
+            Self::Recovering { .. }
+                | Self::LeaseExpired { .. }
+                | Self::Unreachable { .. }
+                | Self::NoPath { .. }
+        )
     }
 
     /// The sort key of the tier. Exporters with different keys are never in the same tier.
@@ -113,10 +125,11 @@ impl RankReason {
             Self::Recovering { .. } => (6, 0),
             Self::LeaseExpired { .. } => (7, 0),
             Self::Unreachable { .. } => (8, 0),
-            Self::NotReady { .. } => (9, 0),
-            Self::Drained => (10, 0),
-            Self::NotAllowed { .. } => (11, 0),
-            Self::UnknownCluster => (12, 0),
+            Self::NoPath { .. } => (9, 0),
+            Self::NotReady { .. } => (10, 0),
+            Self::Drained => (11, 0),
+            Self::NotAllowed { .. } => (12, 0),
+            Self::UnknownCluster => (13, 0),
         }
     }
 
@@ -138,6 +151,7 @@ impl RankReason {
             Self::Unreachable { since, ready } => {
                 format!("gateways unreachable for {}, {ready} ready according to its agent", age(since))
             }
+            Self::NoPath { ready } => format!("no direct path and no allowed relay, {ready} ready"),
             Self::NotReady { total } => format!("none of {total} ready"),
             Self::Drained => "drained".to_owned(),
             Self::NotAllowed { region: Some(region) } => format!("the policy does not allow region {region}"),

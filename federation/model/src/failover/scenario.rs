@@ -1,19 +1,21 @@
 //! What-if scenarios: change a copy of the catalog as if something had happened.
 
+mod cuts;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use self::cuts::Cuts;
 use crate::drain::Traffic;
 use crate::failover_inputs::FailoverInputs;
 use crate::ids::{ClusterId, InvalidId, InvalidServiceId, ServiceId};
-use crate::link::{Link, Percentiles};
-use crate::recovery::Recovery;
+use crate::link::Percentiles;
 use crate::round_trip::RoundTrip;
 use crate::view::FederationView;
 
-/// Simultaneous events, as text: `down(west), drained(south), ready(east/demo/echo)=40%, rtt(east,south)=180ms`.
+/// Simultaneous events, as text: `down(west), drained(south), ready(east/demo/echo)=40%, rtt(east,south)=180ms, cut(east,west)`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Scenario(Vec<Event>);
 
@@ -26,8 +28,10 @@ pub enum Event {
     Drained(ClusterId),
     /// This percentage of endpoints is ready: of one service, or of all services that the cluster exports.
     Ready(ClusterId, Option<ServiceId>, u8),
-    /// The round trip separator two clusters takes this many milliseconds, in both directions.
+    /// The round trip between two clusters takes this many milliseconds, in both directions.
     RoundTrip(ClusterId, ClusterId, u32),
+    /// The direct link between two clusters is cut, in both directions.
+    Cut(ClusterId, ClusterId),
 }
 
 /// The failover inputs of each cluster.
@@ -38,7 +42,7 @@ pub type FailoverInputsByCluster = BTreeMap<ClusterId, Arc<FailoverInputs>>;
 pub enum InvalidScenario {
     /// The event is unknown or has invalid arguments.
     #[error(
-        "unknown event `{0}`; use down(CLUSTER), drained(CLUSTER), ready(CLUSTER)=N%, ready(CLUSTER/NAMESPACE/SERVICE)=N% or rtt(CLUSTER,CLUSTER)=Nms"
+        "unknown event `{0}`; use down(CLUSTER), drained(CLUSTER), ready(CLUSTER)=N%, ready(CLUSTER/NAMESPACE/SERVICE)=N%, rtt(CLUSTER,CLUSTER)=Nms or cut(CLUSTER,CLUSTER)"
     )]
     Event(String),
     /// A cluster id is invalid.
@@ -68,6 +72,8 @@ impl Scenario {
         inputs: &FailoverInputsByCluster,
     ) -> Result<(FederationView, FailoverInputsByCluster), UnknownTarget> {
         let (mut after, mut inputs) = (view.clone(), inputs.clone());
+        let known = |id: &ClusterId| view.clusters.get(id).ok_or_else(|| UnknownTarget::Cluster(id.clone()));
+        let mut cuts = Cuts::default();
         for event in &self.0 {
             match event {
                 Event::Down(cluster) => set_ready(&mut after, cluster, None, 0)?,
@@ -80,14 +86,15 @@ impl Scenario {
                     cluster.traffic = Traffic::NONE;
                 }
                 Event::RoundTrip(from, to, millis) => {
-                    for id in [from, to] {
-                        after.clusters.get(id).ok_or_else(|| UnknownTarget::Cluster(id.clone()))?;
-                    }
+                    known(from).and_then(|_| known(to))?;
                     set_round_trip(&mut inputs, from, to, *millis);
                     set_round_trip(&mut inputs, to, from, *millis);
                 }
+                Event::Cut(from, to) => cuts.add(&known(from)?.id, &known(to)?.id),
             }
         }
+        // Cuts come last, because a path through a relay depends on two other links.
+        cuts.apply(&after.clusters, &mut inputs);
         Ok((after, inputs))
     }
 }
@@ -95,8 +102,7 @@ impl Scenario {
 fn set_round_trip(inputs: &mut FailoverInputsByCluster, from: &ClusterId, to: &ClusterId, millis: u32) {
     let time = RoundTrip::from(millis.saturating_mul(1_000));
     let cluster_inputs = Arc::make_mut(inputs.entry(from.clone()).or_default());
-    let unmeasured = Link { round_trip: None, loss_percent: 0, recovery: Recovery::Stable };
-    let link = cluster_inputs.links.entry(to.clone()).or_insert(unmeasured);
+    let link = cluster_inputs.links.entry(to.clone()).or_default();
     link.round_trip = Some(Percentiles { p50: time, p90: time, p99: time });
 }
 
@@ -156,6 +162,11 @@ impl FromStr for Event {
                 let (from, to) = target.split_once(',').ok_or_else(unknown)?;
                 Ok(Self::RoundTrip(from.trim().parse()?, to.trim().parse()?, millis))
             }
+            ("cut", "") => {
+                let pair = target.split_once(',').filter(|(from, to)| from.trim() != to.trim());
+                let (from, to) = pair.ok_or_else(unknown)?;
+                Ok(Self::Cut(from.trim().parse()?, to.trim().parse()?))
+            }
             ("ready", percent) => {
                 let percent = percent.strip_prefix('=').and_then(|text| text.strip_suffix('%'));
                 let percent = percent.and_then(|text| text.parse().ok()).filter(|percent| *percent <= 100);
@@ -178,6 +189,7 @@ impl fmt::Display for Scenario {
                 Event::Down(cluster) => write!(f, "{separator}down({cluster})")?,
                 Event::Drained(cluster) => write!(f, "{separator}drained({cluster})")?,
                 Event::RoundTrip(from, to, millis) => write!(f, "{separator}rtt({from},{to})={millis}ms")?,
+                Event::Cut(from, to) => write!(f, "{separator}cut({from},{to})")?,
                 Event::Ready(cluster, None, percent) => write!(f, "{separator}ready({cluster})={percent}%")?,
                 Event::Ready(cluster, Some(service), percent) => {
                     write!(f, "{separator}ready({cluster}/{service})={percent}%")?;
@@ -194,8 +206,7 @@ mod tests {
 
     #[test]
     fn scenario_survives_formatting_and_parsing() {
-        let text =
-            "down(west), drained(south), ready(east)=0%, ready(east/demo/echo)=40%, rtt(east,south)=180ms";
+        let text = "down(west), drained(south), ready(east)=0%, ready(east/demo/echo)=40%, rtt(east,south)=180ms, cut(east,west)";
         assert_eq!(text.parse::<Scenario>().unwrap().to_string(), text);
         for wrong in [
             "",
@@ -209,6 +220,8 @@ mod tests {
             "down(a)x",
             "rtt(a)=4ms",
             "rtt(a,b)=4s",
+            "cut(a)",
+            "cut(a, a)",
         ] {
             assert!(wrong.parse::<Scenario>().is_err(), "{wrong}");
         }

@@ -9,6 +9,8 @@ use crate::policy::{FailoverPolicy, Order};
 use crate::recovery::{RampUp, Recovery};
 use crate::testing;
 
+mod paths;
+
 const PORT: NonZeroU16 = NonZeroU16::new(80).unwrap();
 
 fn service() -> ServiceId {
@@ -91,7 +93,7 @@ fn links(round_trips: &[(&str, u64)]) -> FailoverInputs {
     let link = |&(cluster, millis): &(&str, u64)| {
         let time = Duration::from_millis(millis);
         let round_trip = Some(Percentiles { p50: time, p90: time, p99: time });
-        let measured = LinkMeasurement { reachable: true, round_trip, loss_percent: 0 };
+        let measured = LinkMeasurement { reachable: true, round_trip, ..LinkMeasurement::default() };
         (cluster.parse().unwrap(), Link::update(None, &measured, UnixMillis(1)))
     };
     FailoverInputs { links: round_trips.iter().map(link).collect(), ..FailoverInputs::default() }

@@ -77,7 +77,9 @@ impl ClustersetCalls {
             .map(|(cluster, own)| CallerView { cluster, clusters, signals, own, now })
             .collect();
         let mut calls = Self::default();
-        let is_untroubled: Vec<bool> = callers.iter().map(CallerView::is_untroubled).collect();
+        let exporters: BTreeSet<&ClusterId> = exports.iter().map(|export| &export.cluster).collect();
+        let is_untroubled: Vec<bool> =
+            callers.iter().map(|caller| caller.is_untroubled(&exporters)).collect();
         for exports in exports.chunk_by(|a, b| a.service == b.service) {
             let Some(service) = exports.first().map(|export| &export.service) else { continue };
             // Almost all calls are healthy, and this check of the exports covers all callers.
@@ -224,6 +226,29 @@ impl fmt::Display for CallProblem {
                     "the east-west gateways of {clusters} do not respond to {callers}: {effect} for {services}"
                 )
             }
+            Cause::CallerOutdated => write!(
+                f,
+                "the release of {callers} cannot reach {clusters} (no inbound address): {effect} for {services}; upgrade {callers}"
+            ),
+            Cause::NoRelay => write!(
+                f,
+                "no relay leads from {callers} to {clusters}, and neither side has an inbound address: {effect} for {services}; \
+                 name a relay in connectivity.relays of {clusters}"
+            ),
+            Cause::NoInternalPort => write!(
+                f,
+                "the east-west gateways of {callers} have no internal port to reach {clusters} (no inbound address): {effect} for \
+                 {services}; configure the port, or name a relay in connectivity.relays of {clusters}"
+            ),
+            Cause::RelayNotAllowed => write!(
+                f,
+                "the failover policy of {callers} allows no relay that leads to {clusters}: {effect} for {services}; add the region \
+                 of a relay to allowedRegions"
+            ),
+            Cause::DirectLinkCut => write!(
+                f,
+                "the direct link from {callers} to {clusters} is cut: a relay carries the traffic for {services}"
+            ),
             Cause::ConnectionsFail if !self.clusters.is_empty() => {
                 let effect = if down { "" } else { ": other clusters answer" };
                 write!(f, "connections from {callers} to {services} in {clusters} fail{effect}")

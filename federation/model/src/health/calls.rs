@@ -1,6 +1,6 @@
 //! Health of the calls from one cluster to one service.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::Serialize;
@@ -40,6 +40,14 @@ pub enum Cause {
     NoGateway,
     /// The gateways of the exporting cluster do not respond to the calling one.
     GatewaysUnreachable,
+    /// The exporting cluster has no inbound address, and the earlier release of the calling one connects only directly.
+    CallerOutdated,
+    /// Neither cluster has an inbound address, and the exporting one has no usable relay.
+    NoRelay,
+    /// The exporting cluster has no inbound address and no usable relay, and the calling one accepts no reverse sessions.
+    NoInternalPort,
+    /// Only relays lead to the exporting cluster, and the failover policy allows none of their regions.
+    RelayNotAllowed,
     /// Connections fail, according to the gateways and Envoys of the calling cluster.
     ConnectionsFail,
     /// Requests fail, according to the Envoys of the calling cluster.
@@ -52,6 +60,8 @@ pub enum Cause {
     NotAllowed,
     /// Too few endpoints are ready.
     FewReadyEndpoints,
+    /// The direct link to the exporting cluster is cut, and a relay replaces it.
+    DirectLinkCut,
     /// The agent of the exporting cluster is disconnected: its endpoints may have changed.
     ExporterDisconnected,
     /// The agent of the calling cluster is disconnected: its measurements are missing.
@@ -77,15 +87,20 @@ impl HealthState {
 
 impl Cause {
     /// All causes.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 16] = [
         Self::NoGateway,
         Self::GatewaysUnreachable,
+        Self::CallerOutdated,
+        Self::NoRelay,
+        Self::NoInternalPort,
+        Self::RelayNotAllowed,
         Self::ConnectionsFail,
         Self::RequestsFail,
         Self::NoReadyEndpoints,
         Self::Drained,
         Self::NotAllowed,
         Self::FewReadyEndpoints,
+        Self::DirectLinkCut,
         Self::ExporterDisconnected,
         Self::CallerDisconnected,
         Self::Other,
@@ -96,12 +111,17 @@ impl Cause {
         match self {
             Self::NoGateway => "no_gateway",
             Self::GatewaysUnreachable => "gateways_unreachable",
+            Self::CallerOutdated => "caller_outdated",
+            Self::NoRelay => "no_relay",
+            Self::NoInternalPort => "no_internal_port",
+            Self::RelayNotAllowed => "relay_not_allowed",
             Self::ConnectionsFail => "connections_fail",
             Self::RequestsFail => "requests_fail",
             Self::NoReadyEndpoints => "no_ready_endpoints",
             Self::Drained => "drained",
             Self::NotAllowed => "not_allowed",
             Self::FewReadyEndpoints => "few_ready_endpoints",
+            Self::DirectLinkCut => "direct_link_cut",
             Self::ExporterDisconnected => "exporter_disconnected",
             Self::CallerDisconnected => "caller_disconnected",
             Self::Other => "other",
@@ -161,6 +181,15 @@ impl fmt::Display for CallHealth {
             Some(Cause::GatewaysUnreachable) => {
                 write!(f, "the east-west gateways of {clusters} do not respond")
             }
+            Some(Cause::CallerOutdated) => {
+                write!(f, "the release of the client cluster cannot reach {clusters} (no inbound address)")
+            }
+            Some(Cause::NoRelay) => write!(f, "no relay leads to {clusters} (no inbound address)"),
+            Some(Cause::NoInternalPort) => {
+                write!(f, "no internal port and no relay leads to {clusters} (no inbound address)")
+            }
+            Some(Cause::RelayNotAllowed) => write!(f, "the failover policy allows no relay to {clusters}"),
+            Some(Cause::DirectLinkCut) => write!(f, "the direct link to {clusters} is cut"),
             Some(Cause::ConnectionsFail) if self.clusters.is_empty() => f.write_str("connections fail"),
             Some(Cause::ConnectionsFail) => write!(f, "connections to {clusters} fail"),
             Some(Cause::RequestsFail) => f.write_str("requests fail"),
@@ -205,11 +234,17 @@ impl CallerView<'_> {
     ) -> Option<CallHealth> {
         let (mut unusable, mut weak, mut usable) = (Vec::new(), Vec::new(), 0_usize);
         for export in exports {
-            match self.obstacle(service, export) {
+            let path_problem = self.path_problem(&export.cluster, Some(service));
+            match self.obstacle(service, export, path_problem) {
                 Some(obstacle) => unusable.push(obstacle),
                 None => {
                     usable += 1;
                     weak.extend(self.weakness(export));
+                    weak.extend(path_problem.map(|cause| Obstacle {
+                        cause,
+                        cluster: &export.cluster,
+                        since: None,
+                    }));
                 }
             }
         }
@@ -243,8 +278,8 @@ impl CallerView<'_> {
         Some(CallHealth::from_obstacles(HealthState::Degraded, &weak))
     }
 
-    /// Whether the calls of the cluster are healthy if all exports are [sound](Self::is_sound).
-    pub(super) fn is_untroubled(&self) -> bool {
+    /// Whether the calls of the cluster are healthy if all exports of `exporters` are [sound](Self::is_sound).
+    pub(super) fn is_untroubled(&self, exporters: &BTreeSet<&ClusterId>) -> bool {
         let own = self.own;
         let is_down = |link: &Link| matches!(link.recovery, Recovery::Down { .. });
         own.disconnected_since.is_none()
@@ -253,6 +288,7 @@ impl CallerView<'_> {
             && own.failing_targets.is_empty()
             && !own.inputs.links.values().any(is_down)
             && own.inputs.policies.values().all(|policy| policy.allowed_regions.is_none())
+            && exporters.iter().all(|exporter| self.path_problem(exporter, None).is_none())
     }
 
     /// Whether nothing is wrong with an export, for any calling cluster.
@@ -266,7 +302,12 @@ impl CallerView<'_> {
     }
 
     /// Why no call can reach the endpoints of an export.
-    fn obstacle<'e>(&self, service: &ServiceId, export: &'e Export) -> Option<Obstacle<'e>> {
+    fn obstacle<'e>(
+        &self,
+        service: &ServiceId,
+        export: &'e Export,
+        path_problem: Option<Cause>,
+    ) -> Option<Obstacle<'e>> {
         let obstacle = |cause, since| Some(Obstacle { cause, cluster: &export.cluster, since });
         if export.ready() == 0 {
             let since = match export.recovery {
@@ -293,6 +334,9 @@ impl CallerView<'_> {
         }
         if self.signals.get(&export.cluster).is_some_and(|signals| signals.gateways_stopped) {
             return obstacle(Cause::NoGateway, None);
+        }
+        if let Some(cause) = path_problem.filter(|cause| *cause != Cause::DirectLinkCut) {
+            return obstacle(cause, None);
         }
         match inputs.links.get(&export.cluster).map(|link| link.recovery) {
             Some(Recovery::Down { since }) => obstacle(Cause::GatewaysUnreachable, Some(since)),

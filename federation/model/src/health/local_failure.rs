@@ -1,4 +1,4 @@
-//! Failures that only the agent of a cluster can see. The platform causes most of them.
+//! Failures of one cluster. The platform causes most of them, and only its agent can see these.
 
 use std::collections::BTreeMap;
 
@@ -27,11 +27,13 @@ pub enum FailureKind {
     ExportsUnavailable,
     /// The agent cannot rotate or store the CA of the cluster.
     CaUnmanaged,
+    /// The cluster names a relay that does not exist or does not relay. The servers find this in the catalog.
+    RelayUnusable,
 }
 
 impl FailureKind {
     /// All kinds.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::WatchesFailing,
         Self::WritesRejected,
         Self::DnsNotForwarded,
@@ -39,6 +41,7 @@ impl FailureKind {
         Self::ImportsIncomplete,
         Self::ExportsUnavailable,
         Self::CaUnmanaged,
+        Self::RelayUnusable,
     ];
 
     /// The code in JSON, metrics and messages.
@@ -51,6 +54,7 @@ impl FailureKind {
             Self::ImportsIncomplete => "imports_incomplete",
             Self::ExportsUnavailable => "exports_unavailable",
             Self::CaUnmanaged => "ca_unmanaged",
+            Self::RelayUnusable => "relay_unusable",
         }
     }
 
@@ -68,6 +72,7 @@ impl FailureKind {
             Self::ImportsIncomplete => format!("{cluster} cannot use all imports"),
             Self::ExportsUnavailable => format!("other clusters cannot use all exports of {cluster}"),
             Self::CaUnmanaged => format!("the agent of {cluster} cannot rotate or store its CA"),
+            Self::RelayUnusable => format!("{cluster} cannot use a relay that it names"),
         }
     }
 }

@@ -21,7 +21,7 @@ fn register(addresses: &[u8], last: Option<&Cluster>) -> Cluster {
 }
 
 fn dialed(cluster: &Cluster) -> Vec<SocketAddr> {
-    cluster.gateway_weights().into_keys().collect()
+    cluster.gateway_weights(&cluster.gateways).into_keys().collect()
 }
 
 #[test]

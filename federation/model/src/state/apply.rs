@@ -7,6 +7,7 @@ use super::State;
 use super::audit_record::PendingRecord;
 use crate::cluster::{Cluster, Lease, MAX_GATEWAYS};
 use crate::command::{Batch, Command, Registration};
+use crate::connectivity::MAX_RELAYS;
 use crate::endpoint_list::EndpointId;
 use crate::export::Export;
 use crate::ids::{ClusterId, Incarnation, InstanceId, Revision, SessionNumber, StreamId, UnixMillis};
@@ -190,9 +191,12 @@ impl State {
     }
 
     fn register(&mut self, at: UnixMillis, new: &Registration, changed: &mut Vec<ItemKey>) -> Outcome {
+        let connectivity = new.connectivity.as_ref();
         check_limits(&[
             ("gateways", new.gateways.len(), MAX_GATEWAYS),
             ("host names of gateways", new.named_gateways.len(), MAX_NAMED_GATEWAYS),
+            ("private gateways", connectivity.map_or(0, |it| it.private_gateways.len()), MAX_GATEWAYS),
+            ("relays", connectivity.map_or(0, |it| it.relays.len()), MAX_RELAYS),
         ])?;
         self.check_domain_is_free(&new.cluster, &new.trust_domain)?;
         self.check_domain_change(&new.cluster, &new.trust_domain)?;
@@ -209,6 +213,7 @@ impl State {
             trust_domain: new.trust_domain.clone(),
             gateways: new.gateways.clone(),
             named_gateways: new.named_gateways.clone(),
+            connectivity: new.connectivity.clone(),
             lease: Lease::Held { instance: new.instance.clone(), until },
             traffic: present.map(|present| present.traffic).unwrap_or_default(),
             gateway_traffic: present.map(|present| present.gateway_traffic.clone()).unwrap_or_default(),

@@ -4,11 +4,12 @@ use std::net::SocketAddr;
 
 use super::State;
 use super::apply::Outcome;
-use crate::cluster::MAX_GATEWAYS;
+use crate::cluster::{Cluster, MAX_GATEWAYS};
 use crate::drain::{Drain, Traffic};
 use crate::ids::{ClusterId, ServiceId, UnixMillis};
 use crate::item::ItemKey;
 use crate::rejection::Rejection;
+use crate::shared_map::SharedMap;
 
 impl State {
     /// Starts to change the traffic of a cluster to `to`.
@@ -51,7 +52,10 @@ impl State {
         };
         let present = self.gateway_drains.get(cluster);
         let drain = |address: &SocketAddr| present.and_then(|drains| drains.get(address));
-        let mut announced = found.gateways.iter().map(|gateway| &gateway.address);
+        // Callers dial either the private or the public addresses, so one of the same list must remain.
+        let is_private = found.private_gateways().iter().any(|private| private.address == gateway);
+        let list = if is_private { found.private_gateways() } else { &found.gateways };
+        let mut announced = list.iter().map(|gateway| &gateway.address);
         if drain(&gateway).is_none() && !announced.clone().any(|address| *address == gateway) {
             return Err(Rejection::UnknownGateway { cluster: cluster.clone(), gateway });
         }
@@ -63,23 +67,34 @@ impl State {
         let drains = self.gateway_drains.entry(cluster.clone()).or_default();
         if drains.len() >= MAX_GATEWAYS {
             // Most of that many drains belong to addresses that are gone.
-            drains.retain(|address, _| found.gateways.iter().any(|gateway| gateway.address == *address));
+            drains.retain(|address, _| found.all_gateways().any(|gateway| gateway.address == *address));
         }
         drains.insert(gateway, Drain { at, duration_ms, from, to });
         Ok(())
     }
 
-    /// Services with healthy endpoints only in `cluster`. Disconnected and drained clusters are ignored.
+    /// Services that a caller reaches only in `cluster`. Disconnected and drained clusters are ignored.
     fn services_only_in<'a>(&'a self, cluster: &'a ClusterId) -> impl Iterator<Item = &'a ServiceId> {
-        let remains = move |other: &ClusterId| {
-            let to = self.drains.get(other).map(|drain| drain.to);
-            let connected = self.clusters.get(other).is_some_and(|other| other.lease.is_held());
-            other != cluster && connected && to != Some(Traffic::NONE)
+        let clusters: SharedMap<ClusterId, Cluster> = self.clusters.clone().into_iter().collect();
+        let remains = move |other: &&Cluster| {
+            let to = self.drains.get(&other.id).map(|drain| drain.to);
+            other.id != *cluster && other.lease.is_held() && to != Some(Traffic::NONE)
         };
         self.exports.iter().filter_map(move |(service, exporters)| {
-            let serves = exporters.get(cluster).is_some_and(|export| export.ready() > 0);
-            let others = exporters.values().any(|export| export.ready() > 0 && remains(&export.cluster));
-            (serves && !others).then_some(service)
+            let export = exporters.get(cluster).filter(|export| export.ready() > 0)?;
+            let ready = exporters.values().filter(|export| export.ready() > 0);
+            let others: Vec<&Cluster> =
+                ready.filter_map(|export| clusters.get(&export.cluster)).filter(remains).collect();
+            if others.iter().any(|other| !other.has_no_inbound()) {
+                return None;
+            }
+            let drained = clusters.get(cluster)?;
+            let depends_on_it = |caller: &Cluster| {
+                let reaches =
+                    |to: &Cluster| to.id == caller.id || !to.paths_from(caller, &clusters).is_empty();
+                export.visible_to(&caller.id) && reaches(drained) && !others.iter().copied().any(reaches)
+            };
+            clusters.values().any(depends_on_it).then_some(service)
         })
     }
 
@@ -98,7 +113,8 @@ impl State {
         self.gateway_drains.retain(|id, drains| {
             let Some(cluster) = self.clusters.get_mut(id) else { return false };
             drains.retain(|_, drain| is_active(drain.traffic(at), drain));
-            let drained = cluster.gateways.iter().filter_map(|it| drains.get_key_value(&it.address));
+            let drained =
+                cluster.all_gateways().filter_map(|it| drains.get_key_value(&it.address)).take(MAX_GATEWAYS);
             let traffic = drained.map(|(address, drain)| (*address, drain.traffic(at))).collect();
             if cluster.gateway_traffic != traffic {
                 cluster.gateway_traffic = traffic;

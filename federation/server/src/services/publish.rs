@@ -18,7 +18,7 @@ use federation_api::federation as wire;
 use federation_api::federation::publish_request::Message as Request;
 use federation_api::federation::publish_response::Message as Response;
 use federation_api::federation::subject::Subject;
-use federation_model::command::{ENDPOINT_LISTS_COMMAND_SET, NAMED_GATEWAYS_COMMAND_SET, Registration};
+use federation_model::command::{ENDPOINT_LISTS_COMMAND_SET, Registration};
 use federation_model::state::Outcome;
 use federation_model::{ClusterId, Command, Rejection, Revision, ServiceId, State, StreamId};
 use futures::{FutureExt, stream};
@@ -69,8 +69,8 @@ struct Publish {
     versions: Versions,
     /// Whether an export lost its endpoint list, because a server could not store it.
     has_dropped_lists: bool,
-    /// Whether the registration lost the host names of its gateways, for the same reason.
-    has_dropped_names: bool,
+    /// The command set that stores a field which the registration lost for the same reason.
+    awaited_command_set: Option<u32>,
     /// Revision of the last commit of this stream.
     committed: Revision,
     responses: VecDeque<wire::PublishResponse>,
@@ -98,7 +98,7 @@ pub(super) fn publish(
         listed: BTreeSet::new(),
         versions: Versions::default(),
         has_dropped_lists: false,
-        has_dropped_names: false,
+        awaited_command_set: None,
         committed: Revision(0),
         responses: VecDeque::new(),
         pending: None,
@@ -124,9 +124,9 @@ impl Publish {
             if self.has_dropped_lists && self.stores_lists() {
                 return Err(Status::unavailable("all servers store endpoint lists now; publish again"));
             }
-            if self.has_dropped_names && self.stores_names() {
+            if self.awaited_command_set.is_some_and(|awaited| self.command_set() >= awaited) {
                 return Err(Status::unavailable(
-                    "all servers store host names of gateways now; publish again",
+                    "all servers store more of the registration now; publish again",
                 ));
             }
             let received = match self.pending.take() {
@@ -154,12 +154,12 @@ impl Publish {
 
     /// Whether all servers store endpoint lists.
     fn stores_lists(&self) -> bool {
-        self.context.node.read(|state, _| state.command_set() >= ENDPOINT_LISTS_COMMAND_SET)
+        self.command_set() >= ENDPOINT_LISTS_COMMAND_SET
     }
 
-    /// Whether all servers store the host names of gateways.
-    fn stores_names(&self) -> bool {
-        self.context.node.read(|state, _| state.command_set() >= NAMED_GATEWAYS_COMMAND_SET)
+    /// The command set that all servers know.
+    fn command_set(&self) -> u32 {
+        self.context.node.read(|state, _| state.command_set())
     }
 
     /// Reports two agents with the same identity: another stream has opened a session since, but this one stays open. An
@@ -272,10 +272,7 @@ impl Publish {
 
     /// Opens a session, or updates the registration of the open session.
     async fn open_session(&mut self, item: Item, mut registration: Registration) -> Result<(), Status> {
-        self.has_dropped_names = !registration.named_gateways.is_empty() && !self.stores_names();
-        if self.has_dropped_names {
-            registration.named_gateways.clear();
-        }
+        self.awaited_command_set = registration.restrict_to(self.command_set());
         let (context, cluster) = (&self.context, &self.cluster);
         let opened = self.session.as_ref().map(|session| session.number);
         let mut session =

@@ -80,6 +80,7 @@ impl Member {
                 trust_domain: format!("{id}.{}", joined.clusterset).parse()?,
                 gateways: Vec::new(),
                 named_gateways: Vec::new(),
+                connectivity: None,
             },
             bundle: None,
             exports: exports.collect::<anyhow::Result<_>>()?,

@@ -37,6 +37,7 @@ impl Objects {
             trust_domain: format!("{cluster}.{clusterset}").parse()?,
             gateways: Vec::new(),
             named_gateways: Vec::new(),
+            connectivity: None,
             cluster: cluster.clone(),
         };
         let desired = Publication { registration, bundle: None, exports: BTreeMap::new() };

@@ -92,6 +92,7 @@ impl Agent {
             listen_ports: config.kubernetes().map(|_| Arc::default()),
             namespaces: None,
             pod_access: Default::default(),
+            paths: crate::app::planner::saved_local_paths(&config),
         };
         let sidecar_config =
             config.kubernetes().and_then(|kubernetes| Some((kubernetes, kubernetes.sidecars.as_ref()?)));

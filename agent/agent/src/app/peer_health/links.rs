@@ -48,7 +48,12 @@ impl LinkDebouncer {
         let held_before = std::mem::take(&mut self.held);
         for (cluster, link) in last.iter().filter(|(_, link)| link.is_reachable()) {
             let grace = match measurements.get(cluster) {
-                Some(measured) if measured.reachable => continue,
+                // A change to relays is confirmed too, because a policy can forbid them.
+                Some(measured)
+                    if measured.reachable && (measured.relays.is_empty() || !link.relays.is_empty()) =>
+                {
+                    continue;
+                }
                 Some(_) => confirmation_time(link),
                 None => UNMEASURED_GRACE,
             };
@@ -84,8 +89,9 @@ mod tests {
         let (mut debouncer, mut links, start) = (LinkDebouncer::default(), Links::new(), Instant::now());
         let p50 = Duration::from_micros(round_trip_micros);
         let round_trip = Some(Percentiles { p50, p90: p50, p99: p50 });
-        let west =
-            |reachable| ("west".parse().unwrap(), LinkMeasurement { reachable, round_trip, loss_percent: 0 });
+        let west = |reachable| {
+            ("west".parse().unwrap(), LinkMeasurement { reachable, round_trip, ..LinkMeasurement::default() })
+        };
         for &(millis, answers) in reports {
             let now = start + Duration::from_millis(millis);
             links =

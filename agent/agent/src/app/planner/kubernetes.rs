@@ -2,6 +2,7 @@
 //! input of the MCS controller.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 use std::time::Duration;
@@ -155,6 +156,16 @@ impl KubernetesPlanner {
             self.last_saved = Some(Arc::clone(&ports));
         }
         ports
+    }
+
+    /// One address of each ready gateway: that of the preferred IP family, if the gateways have it. `None` until they are listed.
+    pub(super) fn gateway_pods(&self) -> Option<Vec<IpAddr>> {
+        let gateways = self.gateways.borrow();
+        let of_family = |family: &IpFamily| {
+            Vec::from_iter(gateways.ready.iter().copied().filter(|ip| IpFamily::of(*ip) == *family))
+        };
+        let found = self.families.iter().map(of_family).find(|pods| !pods.is_empty());
+        found.or_else(|| self.objects_complete.then(Vec::new))
     }
 
     /// The gateway addresses for other clusters; `None` until the API server has listed a gateway.

@@ -33,6 +33,7 @@ fn fixture() -> Fixture {
         listen_ports: Some(Arc::default()),
         namespaces: None,
         pod_access: Default::default(),
+        paths: agent_imports::LocalPaths::default(),
     });
     let (controller_input, controller_input_seen) = watch::channel(Arc::new(Input {
         plan: Arc::clone(&plan_config),

@@ -7,10 +7,10 @@ use agent_kubernetes::permissions::{self, IDENTITY_SECRET, Scope};
 use agent_kubernetes::secrets::SecretStore;
 use federation_kit::exit::chain;
 use federation_kit::expiry::remaining;
+use federation_kit::grpc::connect_tcp;
 use federation_trust::lifetime::system_time;
 use federation_trust::pem::read_certificates;
 use federation_trust::svid::lifetime_of;
-use tokio::net::TcpStream;
 
 use super::report::Report;
 use crate::ca::CaSource;
@@ -98,10 +98,11 @@ pub(super) fn ca(config: &Config, report: &mut Report) {
 
 /// Reports which servers accept connections. One is sufficient.
 pub(super) async fn servers(config: &Config, report: &mut Report) {
+    let proxy = config.connectivity.http_proxy.as_ref();
     let mut reachable = false;
     let mut results = Vec::new();
     for server in config.servers.get().iter() {
-        let result = match tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(server.as_str())).await {
+        let result = match tokio::time::timeout(CONNECT_TIMEOUT, connect_tcp(server, proxy)).await {
             Ok(Ok(_)) => {
                 reachable = true;
                 "reachable".to_owned()
@@ -111,5 +112,6 @@ pub(super) async fn servers(config: &Config, report: &mut Report) {
         };
         results.push(format!("{server}: {result}"));
     }
+    results.extend(proxy.map(|proxy| format!("hosts outside of NO_PROXY use the HTTP proxy {proxy}")));
     report.step("servers", reachable, results.join("; "));
 }

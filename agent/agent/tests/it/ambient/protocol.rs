@@ -32,6 +32,8 @@ fn clusterset() -> Clusterset {
         expect: ExpectedPeer::AnyOfNamespace(parse("demo")),
     };
     listed.remote = Some(Arc::new(RemoteEndpoint {
+        cluster_tag: None,
+        has_standby: false,
         port: id.clone(),
         selector: EndpointSelector::new(EndpointId(1), None),
         gateways: vec![parse("192.0.2.2:15443")],

@@ -102,6 +102,7 @@ impl Agent {
             listen_ports: None,
             namespaces: None,
             pod_access: Default::default(),
+            paths: agent_imports::LocalPaths::default(),
         };
         let inputs =
             FailoverInputs { policies: effective_policies(&east.objects.policies), ..Default::default() };

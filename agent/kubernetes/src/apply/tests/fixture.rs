@@ -35,6 +35,7 @@ pub(crate) fn input(services: usize, port: u16) -> Input {
             listen_ports: None,
             namespaces: None,
             pod_access: Default::default(),
+            paths: agent_imports::LocalPaths::default(),
         }),
         clusterset: "example".parse().unwrap(),
         families: vec![IpFamily::IPv4],

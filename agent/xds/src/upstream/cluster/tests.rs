@@ -1,6 +1,6 @@
 use agent_data_plane::endpoint_selector::EndpointSelector;
 use agent_data_plane::{ExpectedPeer, HTTP_ALPN, Via, proxy_timing};
-use agent_ir::RemoteEndpoint;
+use agent_ir::{Endpoint, RemoteEndpoint};
 use federation_model::RoundTrip;
 use federation_model::endpoint_list::{EndpointClass, EndpointId};
 use federation_model::testing::parse;
@@ -12,6 +12,8 @@ fn remote(gateway: &str, keeps_connections: bool) -> Endpoint {
     let mut class = EndpointClass::default();
     class.set_keeps_connections(keeps_connections);
     let remote = RemoteEndpoint {
+        cluster_tag: None,
+        has_standby: false,
         port: parse("demo/echo:80"),
         selector: EndpointSelector::new(EndpointId(1), None),
         gateways: vec![parse(gateway)],

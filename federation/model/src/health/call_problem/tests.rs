@@ -77,7 +77,12 @@ fn short_cut_for_healthy_calls_finds_the_same_as_the_full_evaluation() {
     let names = ["east", "south", "west"];
     let exports = ["south", "west"].map(|name| testing::export(name, "demo/echo"));
     let now = UnixMillis(100);
-    let down = Link { round_trip: None, loss_percent: 100, recovery: Recovery::Down { since: now } };
+    let down = Link {
+        round_trip: None,
+        loss_percent: 100,
+        recovery: Recovery::Down { since: now },
+        relays: Vec::new(),
+    };
     let restricted = FailoverPolicy { allowed_regions: Some([].into()), ..FailoverPolicy::default() };
     let faults: [fn(&mut ClusterSignals, &Link, &FailoverPolicy); 6] = [
         |_, _, _| {},

@@ -28,7 +28,7 @@ impl Setup {
 
     fn unreachable(&mut self, from: &str, to: &str, since: u64) {
         let recovery = Recovery::Down { since: UnixMillis(since) };
-        let link = Link { round_trip: None, loss_percent: 100, recovery };
+        let link = Link { round_trip: None, loss_percent: 100, recovery, relays: Vec::new() };
         let inputs = Arc::make_mut(&mut self.signals(from).inputs);
         inputs.links.insert(testing::parse(to), link);
     }

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::Problem;
-use crate::health::{LocalFailure, RefusedAgent};
+use crate::health::{FailureKind, LocalFailure, RefusedAgent};
 use crate::reported_status::format_age;
 
 impl Problem {
@@ -22,7 +22,10 @@ impl Problem {
                 (Some(service), Some(caller)) => format!("isthmus explain {service} --from {caller}"),
                 _ => "isthmus services".to_owned(),
             },
-            Self::ClusterExpired { .. } | Self::AgentDisconnected { .. } | Self::AgentRefused(_) => {
+            Self::ClusterExpired { .. }
+            | Self::AgentDisconnected { .. }
+            | Self::AgentRefused(_)
+            | Self::Local(LocalFailure { kind: FailureKind::RelayUnusable, .. }) => {
                 "isthmus clusters".to_owned()
             }
             Self::ConflictingExports { .. } => "isthmus services".to_owned(),

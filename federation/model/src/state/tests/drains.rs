@@ -108,3 +108,21 @@ fn gateway_is_drained_while_another_one_remains() {
     machine.accept(drain_gateway("west", 1, 100, 0));
     assert_eq!(traffic(&machine), []);
 }
+
+#[test]
+fn drain_needs_force_if_a_caller_has_no_path_to_the_other_exporters() {
+    let mut machine = Machine::with_clusters(&["east", "shop", "west"]);
+    let upgrade = |machine: &mut Machine, upgraded: Cluster| {
+        let mut registration = registration(upgraded.id.as_str(), 1);
+        registration.connectivity = upgraded.connectivity;
+        machine.accept(Command::RegisterCluster(registration));
+    };
+    upgrade(&mut machine, testing::behind_nat("shop", &[]));
+    upgrade(&mut machine, testing::with_relays("west", &[]));
+    for exporter in ["shop", "west"] {
+        machine.put(export(exporter, "echo", 1));
+    }
+    assert!(matches!(machine.reject(drain("west", 0, 0, false)), Rejection::LastExporter { .. }));
+    upgrade(&mut machine, testing::with_relays("east", &[]));
+    machine.accept(drain("west", 0, 0, false));
+}

@@ -12,6 +12,7 @@ pub(super) const PAGE: usize = 64;
 
 /// The next message to a watcher, not encoded yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "an event is encoded at once")]
 pub(super) enum Event {
     /// Starts a snapshot.
     SnapshotBegin,

@@ -77,7 +77,7 @@ pub(super) fn bundle() -> Bundle {
 pub(super) fn links() -> BTreeMap<ClusterId, Link> {
     let round_trip = Some(Percentiles { p50: 1_000.into(), p90: 2_000.into(), p99: 4_000.into() });
     let recovery = Recovery::Recovered { since: UnixMillis(1) };
-    [(parse("west"), Link { round_trip, loss_percent: 2, recovery })].into()
+    [(parse("west"), Link { round_trip, loss_percent: 2, recovery, relays: Vec::new() })].into()
 }
 
 pub(super) fn failover_policies() -> BTreeMap<Scope, FailoverPolicy> {

@@ -1,0 +1,105 @@
+//! Accepts reverse sessions and callbacks. A load balancer sends them to any replica, which hands them over to the one in their header.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use east_west_gateway_data_path::dial::FirstData;
+use east_west_gateway_route::RefusalReason;
+use east_west_gateway_route::forward::Arrival;
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use super::registry::Callback;
+use super::server;
+use super::wire::{Header, ReplicaId};
+use crate::listen::hello;
+use crate::listen::ingress::{Relayed, refusal};
+use crate::permits::Permit;
+use crate::proxy_state::ProxyState;
+use crate::tls::InboundConnection;
+use crate::tracker::ConnectionKind;
+
+/// A connection whose header has been read.
+#[derive(Debug)]
+pub(crate) struct ReverseConnection {
+    pub(crate) stream: TcpStream,
+    pub(crate) client: SocketAddr,
+    pub(crate) header: Header,
+    /// What was read after the header.
+    pub(crate) bytes: Vec<u8>,
+}
+
+/// Handles the connection. If it is the callback for another replica, it is only connected.
+pub(crate) async fn accept(
+    proxy: &ProxyState,
+    arrival: Arrival,
+    connection: ReverseConnection,
+    permit: &mut Permit,
+) -> Result<Option<Box<Relayed>>, RefusalReason> {
+    let Header { replica, ticket, is_proxied } = connection.header;
+    if let Some(client) = ticket.and_then(|ticket| proxy.reverse_from.redeem(ticket)) {
+        let stream = connection.stream.into_std().map_err(|_| RefusalReason::ClientClosed)?;
+        let callback = Callback { stream, response: connection.bytes, is_proxied };
+        return client.send(callback).map(|()| None).map_err(|_| RefusalReason::ClientClosed);
+    }
+    let applied = proxy.current().ok_or(RefusalReason::NotReady)?;
+    if applied.config.paths.reverse_from.is_empty() {
+        return Err(RefusalReason::WrongCluster);
+    }
+    // On Kubernetes, the address of a connection is that of the pod. Where it differs, the gateway hands over to itself.
+    let own_ip = connection.stream.local_addr().map(|address| address.ip().to_canonical()).ok();
+    let own_address = own_ip.zip(proxy.internal_port).map(SocketAddr::from);
+    let address = match (arrival, ticket) {
+        (Arrival::Internal, _) => None,
+        (_, Some(_)) => proxy.replicas.address(replica),
+        // The client of a removed replica learns of the new ones only from a response.
+        (_, None) => {
+            let rank = |(id, address): &(ReplicaId, SocketAddr)| {
+                (*id != replica, Some(*address) != own_address, rand::random::<u32>())
+            };
+            Some(proxy.replicas.ready().into_iter().min_by_key(rank).ok_or(RefusalReason::NotReady)?.1)
+        }
+    };
+    let replica = address.map_or(replica, ReplicaId::of);
+    match (address.filter(|address| Some(*address) != own_address), ticket) {
+        (Some(address), _) => {
+            drop(applied);
+            hand_over(proxy, connection, address, permit).await
+        }
+        // Its client has given up, or another gateway was faster.
+        (None, Some(_)) => Err(RefusalReason::ClientClosed),
+        (None, None) => {
+            let ReverseConnection { mut stream, client, bytes, .. } = connection;
+            let hello = timeout(
+                Duration::from_secs(proxy.limits.hello_seconds),
+                hello::read_rest(&mut stream, bytes),
+            );
+            let (hello, bytes) = hello.await.map_err(|_| RefusalReason::SlowHello)??;
+            let inbound = InboundConnection { stream, client, bytes, hello };
+            Box::pin(server::serve(proxy, applied, inbound, replica, permit)).await.map(|()| None)
+        }
+    }
+}
+
+/// Sends the connection to the internal listener of a replica, which hands over no further.
+async fn hand_over(
+    proxy: &ProxyState,
+    connection: ReverseConnection,
+    address: SocketAddr,
+    permit: &mut Permit,
+) -> Result<Option<Box<Relayed>>, RefusalReason> {
+    let ReverseConnection { stream, client, header, bytes } = connection;
+    *permit = proxy.forward_permits.try_acquire(client.ip()).ok_or(RefusalReason::TooManyConnections)?;
+    let mut replica = proxy.dial_endpoint(&[address], FirstData::Ours).await?;
+    let first = [Header { replica: ReplicaId::of(address), ..header }.encode(), bytes].concat();
+    replica.write_all(&first).await.map_err(|_| RefusalReason::Unreachable)?;
+    let tracked = proxy.tracker.register(ConnectionKind::Forwarded(None)).map_err(refusal)?;
+    let mut relayed = Relayed::forwarded([stream, replica], tracked, false, None, None);
+    if header.ticket.is_some() {
+        return Ok(Some(relayed));
+    }
+    // A session would never end by itself, and delay the end of the drain.
+    proxy.draining.run_until_cancelled(relayed.run(proxy)).await;
+    Ok(None)
+}

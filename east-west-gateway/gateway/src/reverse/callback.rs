@@ -1,0 +1,108 @@
+//! Opens a connection to the forwarding gateway for one of its clients, and serves it like an accepted one.
+
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use bytes::Bytes;
+use east_west_gateway_data_path::dial::DialError;
+use east_west_gateway_data_path::dial::race::{DialOutcome, race};
+use east_west_gateway_data_path::link::PeerPath;
+use east_west_gateway_route::RefusalReason;
+use east_west_gateway_route::forward::{Arrival, destination};
+use east_west_gateway_route::pick::MAX_ATTEMPTS;
+use federation_model::ClusterId;
+use rand::seq::SliceRandom;
+use tokio::io::AsyncWriteExt;
+use tokio_util::sync::CancellationToken;
+
+use super::wire::{Header, ReplicaId, Ticket};
+use crate::listen::ingress::Relayed;
+use crate::listen::{self, hello};
+use crate::permits::Permit;
+use crate::probe::RemoteGateway;
+use crate::proxy_state::ProxyState;
+use crate::tls::InboundConnection;
+
+/// Serves the client whose first bytes are `hello`. `peer` has the reverse session. A session of the client ends after `retired`.
+pub(super) fn spawn(
+    proxy: &Arc<ProxyState>,
+    peer: RemoteGateway,
+    client: (ReplicaId, Ticket),
+    hello: Bytes,
+    retired: CancellationToken,
+) {
+    let Some(mut permit) = proxy.ingress_permits.try_acquire(&peer.cluster) else {
+        return proxy.metrics.connection_refused(RefusalReason::TooManyConnections);
+    };
+    let shared = Arc::clone(proxy);
+    let connecting = async move {
+        let result = call_back(&shared, &peer, client, hello, &retired, &mut permit).await;
+        listen::finish_connecting(&shared, peer.address, result, permit)
+    };
+    proxy.connections.spawn("callback", listen::run_relayed(Arc::clone(proxy), Box::pin(connecting)));
+}
+
+async fn call_back(
+    proxy: &Arc<ProxyState>,
+    peer: &RemoteGateway,
+    (replica, ticket): (ReplicaId, Ticket),
+    hello: Bytes,
+    retired: &CancellationToken,
+    permit: &mut Permit,
+) -> Result<Option<Box<Relayed>>, RefusalReason> {
+    let (hello, bytes) = hello::read_rest(&mut tokio::io::empty(), hello.into()).await?;
+    let applied = proxy.current().ok_or(RefusalReason::NotReady)?;
+    // It fails for all other destinations than this cluster.
+    destination(&applied.config, &hello, Arrival::Callback)?;
+    let dial = |path: Arc<PeerPath>, address, limit| async move { path.connect_tcp(address, limit).await };
+    let connected = Box::pin(connect_any(proxy, &peer.cluster, Some(peer.address), dial)).await;
+    let (peer, mut stream) = connected.map_err(|_| RefusalReason::Unreachable)?;
+    let header = Header { replica, ticket: Some(ticket), is_proxied: proxy.peers.path(&peer).is_proxied() };
+    stream.write_all(&header.encode()).await.map_err(|_| RefusalReason::Unreachable)?;
+    // The forwarding gateway could name any client address, so this one is its own, as behind a load balancer with SNAT.
+    let inbound = InboundConnection { stream, client: peer.address, bytes, hello };
+    listen::route(proxy, applied, inbound, retired, permit).await
+}
+
+/// Dials the gateways of a cluster in `reverse_to`, the healthy ones first. `dial` also gets the timeout of each step. Fails with the
+/// first error.
+///
+/// A callback does not verify its server. So it prefers the address of its `session`, and otherwise dials only verified addresses.
+pub(super) async fn connect_any<S, F: Future<Output = Result<S, DialError>>>(
+    proxy: &ProxyState,
+    cluster: &ClusterId,
+    session: Option<SocketAddr>,
+    dial: impl Fn(Arc<PeerPath>, SocketAddr, Duration) -> F,
+) -> Result<(RemoteGateway, S), DialError> {
+    let peer = |address| RemoteGateway { cluster: cluster.clone(), address };
+    let addresses = proxy.current().and_then(|applied| applied.config.paths.reverse_to.get(cluster).cloned());
+    let mut order = Vec::from_iter(addresses.unwrap_or_default());
+    order.retain(|address| {
+        session.is_none_or(|session| session == *address || proxy.links.is_verified(&peer(*address)))
+    });
+    order.shuffle(&mut rand::rng());
+    order.sort_by_cached_key(|address| {
+        (proxy.health.status(None, &peer(*address)), Some(*address) != session)
+    });
+    let (mut order, first_error, dial) = (order.into_iter().take(MAX_ATTEMPTS), OnceLock::new(), &dial);
+    let next =
+        || order.next().map(|address| (address, proxy.peers.path(&peer(address)).timing().attempt_delay()));
+    let hedged = |address| {
+        let path = proxy.peers.path(&peer(address));
+        let limit = path.timing().step_timeout(proxy.limits.dial());
+        async move { path.hedge(|| dial(Arc::clone(&path), address, limit)).await }
+    };
+    // The probes of these addresses record their health.
+    let record = |_, outcome| {
+        if let DialOutcome::Failed(error) = outcome {
+            drop(first_error.set(error));
+        }
+    };
+    let connected = race(next, hedged, record).await;
+    connected.map(|(address, stream)| (peer(address), stream)).ok_or_else(|| {
+        first_error.into_inner().unwrap_or_else(|| {
+            DialError::Connect(std::io::Error::other("the cluster has no gateway address"))
+        })
+    })
+}

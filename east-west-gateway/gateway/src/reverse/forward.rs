@@ -1,0 +1,94 @@
+//! Forwards the TLS of a client to another cluster. The gateway reads nothing but the ClientHello.
+
+use std::time::Duration;
+
+use agent_data_plane::{ClusterTag, GatewayConfig, Target};
+use east_west_gateway_route::forward::Arrival;
+use east_west_gateway_route::pick::{self, Choice, MAX_ATTEMPTS};
+use east_west_gateway_route::{RefusalReason, sni};
+use federation_model::ClusterId;
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use super::registry::Callback;
+use crate::egress::upstream::{connect_first, peer_of};
+use crate::listen::ingress::{Relayed, refusal};
+use crate::permits::Permit;
+use crate::proxy_state::ProxyState;
+use crate::tls::InboundConnection;
+use crate::tracker::ConnectionKind;
+
+/// The ClientHellos of all clients share a session. With a post-quantum key share, one has about 2 KiB.
+const MAX_HELLO: usize = 8 * 1024;
+
+/// Connects a client with a callback from `cluster`.
+pub(crate) async fn to_reverse_session(
+    proxy: &ProxyState,
+    cluster: &ClusterId,
+    arrival: Arrival,
+    inbound: InboundConnection,
+    permit: &mut Permit,
+) -> Result<Box<Relayed>, RefusalReason> {
+    let InboundConnection { stream: mut client, client: address, bytes, .. } = inbound;
+    if bytes.len() > MAX_HELLO {
+        return Err(RefusalReason::LongHello);
+    }
+    // Any client can reach the public listener, so its limits must not count local clients.
+    let is_relayed = arrival == Arrival::Public;
+    let admitted = is_relayed.then(|| proxy.admission.admit_relayed(cluster)).transpose()?;
+    let own = if is_relayed {
+        proxy.forward_permits.try_acquire(cluster)
+    } else {
+        proxy.egress_permits.try_acquire(address.ip())
+    };
+    *permit = own.ok_or(RefusalReason::TooManyConnections)?;
+    let tracked = proxy
+        .tracker
+        .register(ConnectionKind::Forwarded(is_relayed.then(|| cluster.clone())))
+        .map_err(refusal)?;
+    let (hello_len, limit) = (bytes.len(), Duration::from_secs(proxy.limits.handshake_seconds));
+    let callback = timeout(limit, proxy.reverse_from.request_callback(cluster, bytes.into())).await;
+    let Callback { stream, response, is_proxied } =
+        callback.ok().flatten().ok_or(RefusalReason::NoReverseSession)?;
+    let server = TcpStream::from_std(stream).map_err(|_| RefusalReason::Unreachable)?;
+    client.write_all(&response).await.map_err(|_| RefusalReason::ClientClosed)?;
+    let counters = proxy.metrics.forwarded_bytes(cluster);
+    counters.from_client.inc_by(hello_len as u64);
+    counters.to_client.inc_by(response.len() as u64);
+    Ok(Relayed::forwarded([client, server], tracked, is_proxied, admitted, Some(counters)))
+}
+
+/// Connects a local client that cannot use the HTTP proxy with the cluster of `tag`. It dials only the targets that it has for its own
+/// clients of the service, so the same policy applies.
+pub(crate) async fn to_target(
+    proxy: &ProxyState,
+    config: &GatewayConfig,
+    tag: ClusterTag,
+    inbound: InboundConnection,
+    permit: &mut Permit,
+) -> Result<Box<Relayed>, RefusalReason> {
+    let (port, _subset) = sni::parse(inbound.hello.server_name.as_deref().unwrap_or_default())?;
+    let import = config.egress.get(&port).ok_or(RefusalReason::UnknownName)?;
+    *permit =
+        proxy.egress_permits.try_acquire(inbound.client.ip()).ok_or(RefusalReason::TooManyConnections)?;
+    let health = |target: &Target| proxy.health.status(Some(&port), target);
+    let all = pick::targets(import, Choice::new(rand::random(), None), usize::MAX, health);
+    // The client could send anything to an address that is not a gateway. The address of this listener would make a loop.
+    let is_usable = |target: &&Target| {
+        ClusterTag::of(&target.cluster) == tag && proxy.links.is_verified(&peer_of(target))
+    };
+    let mut order = all.into_iter().filter(is_usable).take(MAX_ATTEMPTS).collect::<Vec<_>>().into_iter();
+    let dial = |target: &Target| {
+        let (path, address) = (proxy.peers.path(&peer_of(target)), target.address);
+        async move { path.connect_tcp(address, path.timing().step_timeout(proxy.limits.dial())).await }
+    };
+    let (target, mut server) =
+        connect_first(proxy, &port, &mut order, dial).await.ok_or(RefusalReason::Unreachable)?;
+    server.write_all(&inbound.bytes).await.map_err(|_| RefusalReason::Unreachable)?;
+    let tracked = proxy.tracker.register(ConnectionKind::Forwarded(None)).map_err(refusal)?;
+    let counters = proxy.metrics.forwarded_bytes(&target.cluster);
+    counters.from_client.inc_by(inbound.bytes.len() as u64);
+    let is_proxied = proxy.peers.path(&peer_of(target)).is_proxied();
+    Ok(Relayed::forwarded([inbound.stream, server], tracked, is_proxied, None, Some(counters)))
+}

@@ -1,0 +1,139 @@
+//! What the gateways send in reverse sessions and callbacks.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use bytes::Bytes;
+use east_west_gateway_route::RefusalReason;
+use east_west_gateway_route::client_hello::MAX_WIRE;
+use federation_model::endpoint_list::stable_hash;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
+use tokio_util::codec::{Framed, LengthDelimitedCodec};
+
+/// The server name of a reverse session.
+pub(super) const SERVER_NAME: &str = "reverse.isthmus.internal";
+/// Interval of the pings in a session.
+pub(super) const PING_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The beginning of a [`Header`], with its version. No TLS record begins like this.
+const MAGIC: &str = "ISTHMUS1";
+const HEADER_LEN: usize = MAGIC.len() + 16 + 32 + 1;
+/// A ClientHello with what was read after it, and the other fields.
+const MAX_MESSAGE: usize = 4 * MAX_WIRE;
+
+/// One of the gateways behind an address. It is a hash, so a client cannot name an address that the gateway does not know.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ReplicaId(pub(super) u64);
+
+impl ReplicaId {
+    pub(super) fn of(internal_address: SocketAddr) -> Self {
+        Self(stable_hash(&[&internal_address.to_string()]))
+    }
+}
+
+/// Names a client that waits for its callback. It is random, and valid once.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) struct Ticket(pub(super) u128);
+
+/// The first bytes of a session or a callback. They are not encrypted, because another replica has to read them. The fields
+/// are in hexadecimal: another cluster chooses them and the address, and must not be able to compose a command for some server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Header {
+    /// For a session, an unknown replica stands for any.
+    pub(super) replica: ReplicaId,
+    /// `None` for a session.
+    pub(super) ticket: Option<Ticket>,
+    /// Whether a callback comes through an HTTP proxy.
+    pub(super) is_proxied: bool,
+}
+
+impl Header {
+    pub(super) fn encode(self) -> Vec<u8> {
+        let (replica, ticket) = (self.replica.0, self.ticket.map_or(0, |ticket| ticket.0));
+        format!("{MAGIC}{replica:016x}{ticket:032x}{}", u8::from(self.is_proxied)).into_bytes()
+    }
+
+    fn decode(fields: &[u8]) -> Option<Self> {
+        let (replica, rest) = str::from_utf8(fields).ok()?.split_at_checked(16)?;
+        let (ticket, proxied) = rest.split_at_checked(32)?;
+        let (replica, ticket) =
+            (u64::from_str_radix(replica, 16).ok()?, u128::from_str_radix(ticket, 16).ok()?);
+        Some(Self {
+            replica: ReplicaId(replica),
+            ticket: (ticket != 0).then_some(Ticket(ticket)),
+            is_proxied: proxied == "1",
+        })
+    }
+
+    /// Removes the header from the first `bytes` of a connection, and reads the rest of it. `None` if they are something else.
+    pub(crate) async fn read(
+        stream: &mut (impl AsyncRead + Unpin),
+        bytes: &mut Vec<u8>,
+    ) -> Result<Option<Self>, RefusalReason> {
+        while bytes.iter().zip(MAGIC.as_bytes()).all(|(read, magic)| read == magic) {
+            if let Some(fields) = bytes.get(MAGIC.len()..HEADER_LEN) {
+                let header = Self::decode(fields).ok_or(RefusalReason::NotTls)?;
+                bytes.drain(..HEADER_LEN);
+                return Ok(Some(header));
+            }
+            if let Ok(0) | Err(_) = stream.read_buf(bytes).await {
+                return Err(RefusalReason::NoHello);
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// A message of the forwarding gateway: the response to a ping, or a client. A ping is any message in the other direction.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct Notice {
+    /// In a response: the replica that sends it.
+    #[prost(fixed64, tag = "1")]
+    pub(super) replica: u64,
+    /// In a response: all replicas of its cluster.
+    #[prost(fixed64, repeated, tag = "2")]
+    pub(super) replicas: Vec<u64>,
+    /// For a client: the 16 bytes of its ticket.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub(super) ticket: Bytes,
+    /// For a client: its first bytes, with the whole ClientHello.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub(super) hello: Bytes,
+}
+
+impl Notice {
+    pub(super) fn client(ticket: Ticket, hello: Bytes) -> Self {
+        Self { ticket: ticket.0.to_be_bytes().to_vec().into(), hello, ..Self::default() }
+    }
+
+    pub(super) fn client_ticket(&self) -> Option<Ticket> {
+        Some(Ticket(u128::from_be_bytes(self.ticket.as_ref().try_into().ok()?)))
+    }
+}
+
+/// Each message follows its length in four bytes.
+pub(super) fn framed<S: AsyncRead + AsyncWrite>(stream: S) -> Framed<S, LengthDelimitedCodec> {
+    let codec = LengthDelimitedCodec::builder().max_frame_length(MAX_MESSAGE).new_codec();
+    Framed::with_capacity(stream, codec, 256)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn header_is_read_in_any_parts_and_leaves_the_following_bytes() {
+        let header = Header { replica: ReplicaId(7), ticket: Some(Ticket(9)), is_proxied: true };
+        let sent = [header.encode(), b"hello".to_vec()].concat();
+        assert_eq!(sent[..25], *b"ISTHMUS100000000000000070");
+        for first in 0..sent.len() {
+            let (mut bytes, mut rest) = (sent[..first].to_vec(), &sent[first..]);
+            assert_eq!(Header::read(&mut rest, &mut bytes).await, Ok(Some(header)));
+            assert_eq!([&bytes[..], rest].concat(), b"hello");
+        }
+        assert_eq!(Header::read(&mut &sent[..20], &mut Vec::new()).await, Err(RefusalReason::NoHello));
+        let mut bytes = Vec::new();
+        assert_eq!(Header::read(&mut &[22, 3, 1][..], &mut bytes).await, Ok(None));
+        assert_eq!(bytes, [22, 3, 1]);
+    }
+}
