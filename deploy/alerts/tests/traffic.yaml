@@ -56,3 +56,19 @@ tests:
                 raise the limit.
               runbook: docs/runbooks/gateway-saturated.md
       - {eval_time: 16m, alertname: IsthmusGatewayFull}
+
+  - name: a relay reaches its limit for one cluster
+    interval: 1m
+    input_series:
+      - {series: 'isthmus_gateway_refused_total{cluster="south",instance="g",reason="relay_limit"}', values: 0x8 20x20}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: IsthmusGatewayFull
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: south, instance: g, reason: relay_limit}
+            exp_annotations:
+              summary: Gateway g refuses connections
+              description: >-
+                The gateway reached its connection limit and refused about 20 connections within five minutes. Add gateways or
+                raise the limit.
+              runbook: docs/runbooks/gateway-saturated.md

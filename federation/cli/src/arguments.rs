@@ -324,7 +324,7 @@ pub enum Verb {
     /// New requests from all clusters, including the drained one, go to other clusters. Open connections may continue.
     #[command(after_help = DRAIN_EXAMPLES)]
     Drain {
-        /// Cluster name, or gateway address as shown by `isthmus clusters`.
+        /// Cluster name, or gateway address as shown by `isthmus clusters`. If clusters share a private address: CLUSTER/ADDRESS.
         #[arg(value_name = "CLUSTER|GATEWAY")]
         target: DrainTarget,
         /// Time over which traffic is moved, in even steps.

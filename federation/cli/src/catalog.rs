@@ -19,6 +19,8 @@ pub struct CatalogView {
     pub failover_inputs: FailoverInputsByCluster,
     /// The unhealthy calls of the cluster whose part this is.
     pub unhealthy_calls: BTreeMap<ServiceId, CallHealth>,
+    /// Bytes per second within the last minute, by sending and receiving cluster. Only commands that show them read them.
+    pub throughput: BTreeMap<(ClusterId, ClusterId), u64>,
 }
 
 impl CatalogView {
@@ -38,6 +40,11 @@ impl CatalogView {
         let inputs = self.failover_inputs.get(from).cloned().unwrap_or_default();
         Caller { cluster: from, clusters: &view.clusters, inputs: &inputs, now: self.now }
             .rank(view, service, port)
+    }
+
+    /// Bytes per second from `from` to `to`, if measured.
+    pub fn bytes_per_second(&self, from: &ClusterId, to: &ClusterId) -> Option<u64> {
+        self.throughput.get(&(from.clone(), to.clone())).copied()
     }
 
     /// All exported services, and former ones that still have a VIP.

@@ -1,10 +1,12 @@
 //! Calls the federation servers and turns errors into failures with a next step.
 
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use federation_api::federation::{Flow, TrafficRequest};
 use federation_client::admin_streams::StreamError;
 use federation_client::{AdminClient, ClientError, Servers, Timing};
 use federation_model::ClusterId;
@@ -140,7 +142,19 @@ impl Client {
             now: catalog.leader_time,
             failover_inputs: catalog.failover_inputs,
             unhealthy_calls: catalog.unhealthy_calls,
+            throughput: BTreeMap::new(),
         })
+    }
+
+    /// Reads [`CatalogView::throughput`] from and to `cluster`, or between all clusters. Empty after an error, because servers of
+    /// earlier releases lack the method.
+    pub async fn throughput(&self, cluster: Option<&ClusterId>) -> BTreeMap<(ClusterId, ClusterId), u64> {
+        let request =
+            TrafficRequest { service: None, caller: cluster.map(ToString::to_string).unwrap_or_default() };
+        let flows = self.admin.traffic(request).await.unwrap_or_default().flows;
+        let entry =
+            |flow: Flow| Some(((flow.from.parse().ok()?, flow.to.parse().ok()?), flow.bytes_per_second));
+        flows.into_iter().filter_map(entry).collect()
     }
 
     async fn explain(&self, error: &ClientError) -> Failure {

@@ -13,6 +13,8 @@ pub enum DrainTarget {
     Cluster(ClusterId),
     /// One gateway, by the address that other clusters dial.
     Gateway(SocketAddr),
+    /// The same with its cluster, because private addresses repeat in different networks.
+    ClusterGateway(ClusterId, SocketAddr),
 }
 
 /// Why a drain target was rejected.
@@ -29,6 +31,9 @@ pub enum InvalidDrainTarget {
 impl FromStr for DrainTarget {
     type Err = InvalidDrainTarget;
     fn from_str(text: &str) -> Result<Self, InvalidDrainTarget> {
+        if let Some((cluster, address)) = text.split_once('/') {
+            return Ok(Self::ClusterGateway(cluster.parse()?, address.parse()?));
+        }
         // Cluster names have no colon; addresses with a port always do.
         if text.contains(':') { Ok(Self::Gateway(text.parse()?)) } else { Ok(Self::Cluster(text.parse()?)) }
     }
@@ -44,7 +49,9 @@ mod tests {
         assert_eq!("west".parse(), Ok(DrainTarget::Cluster("west".parse().unwrap())));
         assert_eq!("192.0.2.7:15443".parse(), gateway("192.0.2.7:15443"));
         assert_eq!("[2001:db8::7]:15443".parse(), gateway("[2001:db8::7]:15443"));
-        for invalid in ["", "West", "192.0.2.7", "west:15443"] {
+        let of_west = DrainTarget::ClusterGateway("west".parse().unwrap(), "10.0.0.5:15443".parse().unwrap());
+        assert_eq!("west/10.0.0.5:15443".parse(), Ok(of_west));
+        for invalid in ["", "West", "192.0.2.7", "west:15443", "west/", "/10.0.0.5:15443"] {
             assert!(invalid.parse::<DrainTarget>().is_err(), "{invalid}");
         }
     }

@@ -20,7 +20,8 @@ const SIMULATE_EXAMPLES: &str = "\
 Examples:
   isthmus failover simulate 'down(east)'
   isthmus failover simulate 'drained(south), ready(east/demo/whoami)=0%' --service demo/whoami
-  isthmus failover simulate 'rtt(east,south)=180ms'";
+  isthmus failover simulate 'rtt(east,south)=180ms'
+  isthmus failover simulate 'cut(east,west)'";
 
 const REHEARSE_EXAMPLE: &str = "\
 Example:
@@ -47,7 +48,7 @@ pub enum FailoverCommand {
     /// Fails if a service would have no healthy endpoints for a client cluster.
     #[command(after_help = SIMULATE_EXAMPLES)]
     Simulate {
-        /// Events that happen at the same time: down, drained, ready or rtt.
+        /// Events that happen at the same time: down, drained, ready, rtt or cut.
         #[arg(value_name = "SCENARIO")]
         scenario: Scenario,
         /// Simulate this service only.

@@ -47,6 +47,18 @@ pub struct ClusterRow {
     /// Host names of the gateways (`host:port`), which each cluster resolves itself.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub gateway_hosts: Vec<String>,
+    /// Addresses of the gateways for the clusters of the same network.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub private_gateways: Vec<SocketAddr>,
+    /// Whether the cluster has no address for the clusters of other networks.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub no_inbound: bool,
+    /// Whether the cluster relays for the clusters that name it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub relay: bool,
+    /// The clusters that it names as its relays.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub relays: Vec<String>,
     /// Share of its normal traffic that a gateway receives, in percent, for gateways that are drained.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub gateway_traffic: BTreeMap<SocketAddr, u8>,
@@ -95,6 +107,10 @@ pub fn report(catalog: &CatalogView) -> ClusterList {
             authorities: view.bundles.get(&cluster.trust_domain).map_or(0, |bundle| bundle.authorities.len()),
             gateways: cluster.gateways.iter().map(|gateway| gateway.address).collect(),
             gateway_hosts: cluster.named_gateways.iter().map(ToString::to_string).collect(),
+            private_gateways: cluster.private_gateways().iter().map(|gateway| gateway.address).collect(),
+            no_inbound: cluster.has_no_inbound(),
+            relay: cluster.is_relay(),
+            relays: cluster.named_relays().map(ToString::to_string).collect(),
             gateway_traffic: cluster.gateway_traffic.iter().map(|(at, part)| (*at, part.get())).collect(),
             exports: view.exports.values().filter(|exporters| exporters.contains_key(&cluster.id)).count(),
         }
@@ -109,6 +125,18 @@ impl ClusterRow {
             Some(percent) => format!("{gateway} ({percent} %)"),
         }
     }
+
+    /// Empty for a cluster with only public addresses and no relays.
+    fn connectivity_text(&self) -> String {
+        let private: Vec<String> = self.private_gateways.iter().map(|it| self.gateway_text(it)).collect();
+        let parts = [
+            self.no_inbound.then(|| "no inbound address".to_owned()),
+            self.relay.then(|| "relay".to_owned()),
+            (!self.relays.is_empty()).then(|| format!("relays: {}", self.relays.join(","))),
+            (!private.is_empty()).then(|| format!("private: {}", private.join(","))),
+        ];
+        parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
+    }
 }
 
 impl Report for ClusterList {
@@ -117,13 +145,24 @@ impl Report for ClusterList {
             return "No clusters found. To add one, create a join token: isthmus token create --cluster NAME\n"
                 .to_owned();
         }
-        let headings =
-            ["CLUSTER", "LEASE", "TRAFFIC", "REGION", "ZONE", "TRUST DOMAIN", "CAS", "GATEWAYS", "EXPORTS"];
+        let mut headings = vec![
+            "CLUSTER",
+            "LEASE",
+            "TRAFFIC",
+            "REGION",
+            "ZONE",
+            "TRUST DOMAIN",
+            "CAS",
+            "GATEWAYS",
+            "EXPORTS",
+        ];
+        let has_connectivity = self.clusters.iter().any(|row| !row.connectivity_text().is_empty());
+        headings.extend(has_connectivity.then_some("CONNECTIVITY"));
         let mut table = Table::new(&headings);
         for row in &self.clusters {
             let lease = format_age(row.lease_millis);
             let addresses = row.gateways.iter().map(|gateway| row.gateway_text(gateway));
-            table.row([
+            let cells = [
                 row.id.clone(),
                 if row.alive { format!("valid for {lease}") } else { format!("expired {lease} ago") },
                 format!("{} %", row.traffic),
@@ -133,7 +172,8 @@ impl Report for ClusterList {
                 row.authorities.to_string(),
                 row.gateway_hosts.iter().cloned().chain(addresses).collect::<Vec<_>>().join(","),
                 row.exports.to_string(),
-            ]);
+            ];
+            table.row(cells.into_iter().chain(has_connectivity.then(|| row.connectivity_text())));
         }
         table.to_text()
     }

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use federation_api::federation::DrainRequest;
-use federation_model::{Cluster, ClusterId, Traffic};
+use federation_model::{Cluster, ClusterId, FederationView, Gateway, Traffic};
 use serde::Serialize;
 
 use crate::arguments::DrainTarget;
@@ -51,17 +51,34 @@ pub async fn resolve(
     client: &Client,
     target: DrainTarget,
 ) -> Result<(ClusterId, Option<SocketAddr>), Failure> {
-    let address = match target {
-        DrainTarget::Cluster(cluster) => return Ok((cluster, None)),
-        DrainTarget::Gateway(address) => address,
-    };
-    let view = client.catalog(None).await?.view;
-    let owns = |cluster: &&Cluster| cluster.gateways.iter().any(|gateway| gateway.address == address);
-    let owner = view.clusters.values().find(owns).map(|cluster| (cluster.id.clone(), Some(address)));
-    owner.ok_or_else(|| {
-        Failure::new(Kind::NotFound, format!("no cluster has a gateway at {address}"))
-            .hint("list gateways: isthmus clusters")
-    })
+    match target {
+        DrainTarget::Cluster(cluster) => Ok((cluster, None)),
+        DrainTarget::ClusterGateway(cluster, address) => Ok((cluster, Some(address))),
+        DrainTarget::Gateway(address) => {
+            Ok((owner(&client.catalog(None).await?.view, address)?, Some(address)))
+        }
+    }
+}
+
+/// The cluster with a gateway at `address`.
+///
+/// # Errors
+/// When no cluster has the address, or when it is a private one and several clusters have it.
+pub fn owner(view: &FederationView, address: SocketAddr) -> Result<ClusterId, Failure> {
+    let is_at = |gateway: &Gateway| gateway.address == address;
+    let owners: Vec<&Cluster> = view.clusters.values().filter(|it| it.all_gateways().any(is_at)).collect();
+    match owners.as_slice() {
+        [] => Err(Failure::new(Kind::NotFound, format!("no cluster has a gateway at {address}"))
+            .hint("list gateways: isthmus clusters")),
+        [first, second, ..] if owners.iter().any(|it| it.private_gateways().iter().any(is_at)) => {
+            Err(Failure::new(
+                Kind::Usage,
+                format!("{} and {} both have a gateway at {address}", first.id, second.id),
+            )
+            .hint(format!("name the cluster, for example: {}/{address}", first.id)))
+        }
+        [first, ..] => Ok(first.id.clone()),
+    }
 }
 
 /// Starts a drain or undrain. Unless detached, waits for its end and prints progress to standard error.

@@ -4,9 +4,10 @@
 //! out of scope.
 
 mod endpoints;
+mod paths;
 
 use federation_model::export::Protocol;
-use federation_model::failover::{RankedExporter, Ranking};
+use federation_model::failover::{RankReason, RankedExporter, Ranking};
 use federation_model::health::{CallHealth, HealthState};
 use federation_model::import::ImportPort;
 use federation_model::reported_status::describe_rank;
@@ -14,6 +15,7 @@ use federation_model::{ClusterId, Export, ExportKind, Import, RoundTrip, Service
 use serde::Serialize;
 
 pub use self::endpoints::EndpointRow;
+pub use self::paths::{PathRow, PathState};
 use super::services::scope_of;
 use crate::catalog::CatalogView;
 use crate::client::Client;
@@ -115,13 +117,20 @@ pub struct ExporterRoute {
     pub reason: String,
     /// Median round-trip time between the clusters' gateways in microseconds, if measured.
     pub round_trip_micros: Option<u32>,
-    /// Gateway addresses of the exporting cluster; empty for the client cluster itself.
+    /// Gateway addresses of the exporting cluster for the client cluster; empty for the client cluster itself.
     pub gateways: Vec<String>,
+    /// The paths to the exporting cluster that the policy allows, the active one first.
+    pub paths: Vec<PathRow>,
+    /// Bytes per second to the exporting cluster, of all services within the last minute, if measured.
+    pub sent_bytes_per_second: Option<u64>,
+    /// Bytes per second from the exporting cluster.
+    pub received_bytes_per_second: Option<u64>,
 }
 
 /// Reads the catalog and explains the routing.
 pub async fn fetch(client: &Client, service: &ServiceId, from: &ClusterId) -> Result<Explanation, Failure> {
-    let (all, visible) = catalogs(client, from).await?;
+    let (all, mut visible) = catalogs(client, from).await?;
+    visible.throughput = client.throughput(Some(from)).await;
     Ok(report(&all, &visible, service, from))
 }
 
@@ -223,7 +232,9 @@ fn routing(
         None => visible.rank(from, service, port.port.port),
         Some(_) => Ranking::default(),
     };
-    let is_usable = |ranked: &RankedExporter| ranked.reason.ready_endpoints().is_some();
+    let is_usable = |ranked: &RankedExporter| {
+        ranked.reason.ready_endpoints().is_some() && !matches!(ranked.reason, RankReason::NoPath { .. })
+    };
     let unusable = || (!ranking.exporters.iter().any(is_usable)).then_some("no exporter can take requests");
     let problem = not_forwarded.or_else(unusable);
     let route = |ranked: RankedExporter| {
@@ -231,11 +242,13 @@ fn routing(
         let traffic = cluster.map(|cluster| cluster.traffic).unwrap_or_default();
         // The client cluster reaches its own endpoints without a gateway.
         let remote = if ranked.cluster == *from { None } else { cluster };
-        let gateways = remote.into_iter().flat_map(|cluster| &cluster.gateways);
         ExporterRoute {
             share: ranked.share,
             tier: ranked.tier,
-            gateways: gateways.map(|gateway| gateway.address.to_string()).collect(),
+            gateways: paths::addresses(visible, from, remote),
+            paths: paths::rows(visible, from, &ranked),
+            sent_bytes_per_second: visible.bytes_per_second(from, &ranked.cluster),
+            received_bytes_per_second: visible.bytes_per_second(&ranked.cluster, from),
             reason: describe_rank(&ranked, traffic, visible.now),
             round_trip_micros: ranked.round_trip.map(RoundTrip::micros),
             cluster: ranked.cluster.to_string(),
@@ -360,6 +373,7 @@ impl Report for Explanation {
             let (port, protocol) = (&port.port, &port.application_protocol);
             text.push_str(&format!("\nRouting of port {port}, {protocol} ({policy}):\n{}", table.to_text()));
         }
+        text.push_str(&paths::to_text(from, &self.ports));
         text
     }
 }

@@ -1,17 +1,18 @@
 //! `failover simulate`: how traffic and load would shift in a scenario.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use federation_model::failover::scenario::Scenario;
-use federation_model::{ClusterId, Export, ExportKind, FederationView, Import, ServiceId};
+use federation_model::failover::{RankReason, RankedExporter};
+use federation_model::{ClusterId, Export, ExportKind, FederationView, Import, RoundTrip, ServiceId};
 use serde::Serialize;
 
 use crate::catalog::CatalogView;
 use crate::client::Client;
 use crate::failure::{Failure, Kind};
-use crate::output::{Report, Table, format_share};
+use crate::output::{Report, Table, format_bytes, format_share};
 
 /// Result of a simulation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -37,6 +38,21 @@ pub struct RouteChange {
     pub before: Shares,
     /// Share in the scenario.
     pub after: Shares,
+    /// Current paths to the other clusters with a share.
+    pub paths_before: Paths,
+    /// Paths in the scenario.
+    pub paths_after: Paths,
+}
+
+/// The path from a client cluster to an exporting cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct ActivePath {
+    /// `direct`, `reverse`, or `relay` and its name.
+    pub path: String,
+    /// Median round trip in microseconds, if known.
+    pub round_trip_micros: Option<u32>,
+    /// Current bytes per second between the two clusters, in both directions and of all services, if measured.
+    pub bytes_per_second: Option<u64>,
 }
 
 /// Load of one cluster.
@@ -59,6 +75,8 @@ const MAX_LOAD_PERCENT: u32 = 100 * 100 / 70;
 
 /// Thousandths of the requests by cluster.
 type Shares = BTreeMap<String, u32>;
+/// Paths by exporting cluster.
+type Paths = BTreeMap<String, ActivePath>;
 
 /// Reads the catalog and simulates the scenario.
 pub async fn fetch(
@@ -66,7 +84,9 @@ pub async fn fetch(
     scenario: &Scenario,
     service: Option<&ServiceId>,
 ) -> Result<Simulation, Failure> {
-    report(&client.catalog(None).await?, scenario, service)
+    let mut catalog = client.catalog(None).await?;
+    catalog.throughput = client.throughput(None).await;
+    report(&catalog, scenario, service)
 }
 
 /// Simulates a scenario for one service or for all.
@@ -92,8 +112,11 @@ pub fn report(
     let mut routes = 0_u64;
     for id in catalog.view.exports.keys().filter(|id| service.is_none_or(|service| service == *id)) {
         for from in catalog.view.clusters.keys() {
-            let Some(before) = shares(catalog, id, from) else { continue };
-            let after = shares(&after, id, from).unwrap_or_default();
+            let Some(before) = serving(catalog, id, from) else { continue };
+            let exporters = [before, serving(&after, id, from).unwrap_or_default()];
+            let [paths_before, paths_after] = exporters.each_ref().map(|it| paths(catalog, from, it));
+            let [before, after]: [Shares; 2] =
+                exporters.map(|all| all.iter().map(|it| (it.cluster.to_string(), it.share)).collect());
             routes += u64::from(!before.is_empty());
             for (index, shares) in [&before, &after].into_iter().enumerate() {
                 for (cluster, share) in shares {
@@ -102,8 +125,11 @@ pub fn report(
                     }
                 }
             }
-            if before != after {
-                moves.push(RouteChange { service: id.to_string(), from: from.to_string(), before, after });
+            let same_paths =
+                paths_before.values().map(|it| &it.path).eq(paths_after.values().map(|it| &it.path));
+            if before != after || !same_paths {
+                let (service, from) = (id.to_string(), from.to_string());
+                moves.push(RouteChange { service, from, before, after, paths_before, paths_after });
             }
         }
     }
@@ -120,8 +146,8 @@ pub fn report(
     })
 }
 
-/// How requests of `from` are distributed. None if the service is headless or not exported to `from`.
-fn shares(catalog: &CatalogView, service: &ServiceId, from: &ClusterId) -> Option<Shares> {
+/// The exporters that answer the requests of `from`. None if the service is headless or not exported to `from`.
+fn serving(catalog: &CatalogView, service: &ServiceId, from: &ClusterId) -> Option<Vec<RankedExporter>> {
     let visible = |export: &&Arc<Export>| export.visible_to(from);
     let exporters = catalog.view.exports.get(service)?.values().filter(visible);
     let exporters: BTreeMap<_, _> =
@@ -134,8 +160,22 @@ fn shares(catalog: &CatalogView, service: &ServiceId, from: &ClusterId) -> Optio
     let mut view = FederationView { clusters: catalog.view.clusters.clone(), ..FederationView::default() };
     view.exports.insert(service.clone(), Arc::new(exporters));
     let ranked = catalog.rank_in(&view, from, service, port).exporters.into_iter();
-    let with_share = ranked.filter(|exporter| exporter.share > 0);
-    Some(with_share.map(|exporter| (exporter.cluster.to_string(), exporter.share)).collect())
+    // An unreachable exporter has a share as the last resort, but these requests fail.
+    Some(ranked.filter(|it| it.share > 0 && !matches!(it.reason, RankReason::Unreachable { .. })).collect())
+}
+
+fn paths(catalog: &CatalogView, from: &ClusterId, exporters: &[RankedExporter]) -> Paths {
+    let path = |exporter: &RankedExporter| {
+        let to = &exporter.cluster;
+        let directions = [catalog.bytes_per_second(from, to), catalog.bytes_per_second(to, from)];
+        let path = ActivePath {
+            path: exporter.paths.first()?.to_string(),
+            round_trip_micros: exporter.round_trip.map(RoundTrip::micros),
+            bytes_per_second: directions.into_iter().flatten().reduce(u64::saturating_add),
+        };
+        Some((to.to_string(), path))
+    };
+    exporters.iter().filter_map(path).collect()
 }
 
 impl Simulation {
@@ -151,13 +191,32 @@ impl Simulation {
     }
 }
 
-fn format_shares(shares: &Shares) -> String {
+fn format_shares(shares: &Shares, paths: &Paths) -> String {
     if shares.is_empty() {
         return "no healthy endpoints".to_owned();
     }
-    let parts: Vec<String> =
-        shares.iter().map(|(cluster, share)| format!("{cluster} {}", format_share(*share))).collect();
-    parts.join(", ")
+    let part = |(cluster, share): (&String, &u32)| {
+        let path = paths.get(cluster).map(|active| match active.round_trip_micros {
+            None => format!(" ({})", active.path),
+            Some(micros) => format!(" ({}, {})", active.path, RoundTrip::from(micros)),
+        });
+        format!("{cluster} {}{}", format_share(*share), path.unwrap_or_default())
+    };
+    shares.iter().map(part).collect::<Vec<_>>().join(", ")
+}
+
+impl RouteChange {
+    /// A line for each pair of clusters whose measured traffic would take another path.
+    fn rerouted_traffic(&self) -> impl Iterator<Item = String> {
+        self.paths_after.iter().filter_map(|(to, after)| {
+            let before = self.paths_before.get(to).filter(|before| before.path != after.path)?;
+            let (from, bytes) = (&self.from, format_bytes(before.bytes_per_second?));
+            Some(format!(
+                "Path from {from} to {to}: {} instead of {}; both exchange {bytes}/s now\n",
+                after.path, before.path
+            ))
+        })
+    }
 }
 
 impl Report for Simulation {
@@ -168,10 +227,12 @@ impl Report for Simulation {
         } else {
             let mut table = Table::new(&["SERVICE", "FROM", "CURRENT ROUTING", "SIMULATED ROUTING"]);
             for route in &self.moves {
-                let (before, after) = (format_shares(&route.before), format_shares(&route.after));
+                let before = format_shares(&route.before, &route.paths_before);
+                let after = format_shares(&route.after, &route.paths_after);
                 table.row([route.service.clone(), route.from.clone(), before, after]);
             }
             text.push_str(&table.to_text());
+            text.extend(self.moves.iter().flat_map(RouteChange::rerouted_traffic).collect::<BTreeSet<_>>());
         }
         let mut table = Table::new(&["CLUSTER", "CURRENT LOAD", "SIMULATED LOAD"]);
         for load in &self.load {

@@ -9,6 +9,7 @@ mod explain_pod;
 mod fake_cluster;
 mod migrate;
 mod pages;
+mod paths;
 mod plain_text;
 mod reports;
 mod sample;

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use federation_model::health::call_problem::CallProblemKey;
+use federation_model::health::paths::unusable_relays;
 use federation_model::health::{
-    CallProblem, ClustersetCalls, ExpiredCluster, FederationHealth, Problem, ProxyProblems, RefusedAgent,
-    ServerAnswer, ServerHealth,
+    CallProblem, ClustersetCalls, ExpiredCluster, FailureKind, FederationHealth, Problem, ProxyProblems,
+    RefusedAgent, ServerAnswer, ServerHealth,
 };
 use federation_model::measurements::ClusterSignals;
 use federation_model::{Cluster, ClusterId, Lease, SharedMap, State, UnixMillis};
@@ -144,12 +145,24 @@ fn federation_health(
         disconnected_agents: disconnected_agents.iter().map(millis).collect(),
         calls: calls.to_vec(),
         conflicts: u32::try_from(catalog.conflict_count()).unwrap_or(u32::MAX),
-        proxies: signals.iter().filter_map(proxy_problems).collect(),
+        proxies: signals
+            .iter()
+            .filter_map(|(id, signals)| proxy_problems(id, signals, inputs.clusters))
+            .collect(),
     }
 }
 
-fn proxy_problems((cluster, signals): (&ClusterId, &ClusterSignals)) -> Option<ProxyProblems> {
+fn proxy_problems(
+    cluster: &ClusterId,
+    signals: &ClusterSignals,
+    clusters: &SharedMap<ClusterId, Cluster>,
+) -> Option<ProxyProblems> {
     let ClusterSignals { rejecting_proxies, pods_without_sidecar, policy_problems, failures, .. } = signals;
+    let mut failures = failures.clone();
+    let relays = clusters.get(cluster).map(|cluster| unusable_relays(cluster, clusters)).unwrap_or_default();
+    if !relays.is_empty() {
+        failures.insert(FailureKind::RelayUnusable, relays);
+    }
     let any = !rejecting_proxies.is_empty()
         || !pods_without_sidecar.is_empty()
         || !policy_problems.is_empty()
@@ -157,7 +170,7 @@ fn proxy_problems((cluster, signals): (&ClusterId, &ClusterSignals)) -> Option<P
     any.then(|| ProxyProblems {
         cluster: cluster.to_string(),
         policies: policy_problems.clone(),
-        failures: failures.clone(),
+        failures,
         pods_without_sidecar: pods_without_sidecar.iter().cloned().collect(),
         rejecting: rejecting_proxies.keys().cloned().collect(),
         error: rejecting_proxies.values().next().cloned().unwrap_or_default(),

@@ -2,4 +2,5 @@
 
 mod access;
 mod pages;
+mod paths;
 mod traffic;

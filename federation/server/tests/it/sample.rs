@@ -133,7 +133,10 @@ impl SampleClusterset {
             };
             let round_trip = Some(Percentiles { p50: took(100), p90: took(115), p99: took(150) });
             let loss_percent = u8::from((n + 2 * to) % 23 == 5) * 3;
-            (self.cluster(to).parse().unwrap(), Link { round_trip, loss_percent, recovery: Recovery::Stable })
+            (
+                self.cluster(to).parse().unwrap(),
+                Link { round_trip, loss_percent, recovery: Recovery::Stable, relays: Vec::new() },
+            )
         };
         let links = (0..self.clusters).filter(|to| *to != n).map(link).collect();
         Arc::new(FailoverInputs { links, ..FailoverInputs::default() })

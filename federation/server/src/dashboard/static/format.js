@@ -38,3 +38,9 @@ export function bytes(value) {
   const scaled = value / 1000 ** power;
   return `${scaled < 10 && power > 0 ? scaled.toFixed(1) : Math.round(scaled)} ${units[power]}`;
 }
+
+/** What distinguishes the connectivity of a cluster: `no inbound address`, `relay`, or nothing. */
+export const role = (connectivity) => (connectivity?.no_inbound ? "no inbound address" : connectivity?.is_relay ? "relay" : null);
+
+/** The relay on a path such as `relay south`, or undefined. */
+export const relayOf = (path) => path?.match(/^relay (.+)/)?.[1];

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use federation_model::failover::RankedExporter;
 use federation_model::health::{HealthState, Severity};
 use federation_model::measurements::AgentReplica;
-use federation_model::{Cluster, ClusterId, Export, Import, Lease, SharedMap, Traffic};
+use federation_model::{Cluster, ClusterId, Connectivity, Export, Import, Lease, SharedMap, Traffic};
 use serde::Serialize;
 
 use super::calls::{CallRates, rates};
-use super::latency::present;
+use super::latency::{indirect_path, present};
 use super::overview::{ClusterState, last_heartbeat};
 use super::problems::{ProblemRow, severity_of};
 use super::service::{CallerHealth, rank};
@@ -49,6 +49,7 @@ pub(super) struct ClusterPage {
     proxies: Vec<ProxyRow>,
     /// Addresses that other clusters dial.
     addresses: Vec<String>,
+    connectivity: Option<Connectivity>,
     /// When its CA expires, in seconds since 1970.
     ca_expires: Option<i64>,
     /// Number of all exports.
@@ -104,6 +105,8 @@ struct LinkRow {
     /// Median round trip in microseconds.
     micros: Option<u32>,
     answers: bool,
+    /// Absent if it is direct.
+    path: Option<String>,
 }
 
 /// What a drain changes for one exported service.
@@ -154,6 +157,7 @@ pub(super) fn cluster(
             to: to.id.to_string(),
             micros: link.round_trip_micros.map(|[p50, ..]| p50),
             answers: link.reachable,
+            path: indirect_path(snapshot, cluster, to),
         })
     });
     let mut outgoing = rates(snapshot, |from, _, _| from == id);
@@ -193,6 +197,7 @@ pub(super) fn cluster(
         envoys: measurements.as_ref().map_or(0, |measurements| measurements.envoys),
         proxies: proxies.collect(),
         addresses: cluster.gateway_host_ports(),
+        connectivity: cluster.connectivity.clone(),
         ca_expires: snapshot
             .catalog()
             .ca_expiry

@@ -3,7 +3,7 @@
 use federation_model::link::Percentiles;
 use federation_model::measurements::LinkSample;
 use federation_model::traffic::Figures;
-use federation_model::{Cluster, ClusterId, Recovery};
+use federation_model::{Cluster, ClusterId, Connectivity, Path, Recovery, Traffic};
 use serde::Serialize;
 
 use super::calls::sums;
@@ -26,6 +26,8 @@ pub(super) struct Latency {
     calls: Vec<Vec<Option<Figures>>>,
     /// The data within the last minute, in the same order as `rows`.
     flows: Vec<Vec<Option<FlowSummary>>>,
+    /// The paths that are not direct, in the same order as `rows`.
+    paths: Vec<Vec<Option<String>>>,
     /// The requested link and its reverse.
     pair: Option<[LinkDetails; 2]>,
 }
@@ -34,6 +36,7 @@ pub(super) struct Latency {
 struct ClusterRef {
     id: String,
     region: Option<String>,
+    connectivity: Option<Connectivity>,
 }
 
 /// Median round trip in microseconds (`None`: never measured), percentage of lost probes, and whether the target
@@ -92,6 +95,30 @@ pub(super) fn present(
     Some((measured.unwrap_or_else(replicated), link.loss_percent))
 }
 
+/// The path between two clusters at present, regardless of failover policies: `reverse`, `relay south` or `no path`. `None` if it is
+/// direct, which keeps the JSON small.
+pub(super) fn indirect_path(snapshot: &DashboardSnapshot, from: &Cluster, to: &Cluster) -> Option<String> {
+    if from.id == to.id || (!to.has_no_inbound() && to.named_relays().next().is_none()) {
+        return None;
+    }
+    let inputs = snapshot.inputs(&from.id);
+    let working = inputs.links.get(&to.id).map_or(&[][..], |link| &link.relays);
+    let paths = match working {
+        [] => to.paths_from(from, &snapshot.clusters),
+        relays => relays.iter().cloned().map(Path::Relay).collect(),
+    };
+    let is_drained = |path: &Path| {
+        path.relay()
+            .and_then(|relay| snapshot.clusters.get(relay))
+            .is_some_and(|it| it.traffic == Traffic::NONE)
+    };
+    match paths.into_iter().min_by_key(is_drained) {
+        None => Some("no path".to_owned()),
+        Some(Path::Direct) => None,
+        Some(path) => Some(path.to_string()),
+    }
+}
+
 /// The latency of all pairs; `None` if a requested cluster does not exist.
 pub(super) fn latency(snapshot: &DashboardSnapshot, requested: Option<&ClusterPair>) -> Option<Latency> {
     let mut clusters: Vec<&Cluster> = snapshot.state.clusters().collect();
@@ -117,7 +144,9 @@ pub(super) fn latency(snapshot: &DashboardSnapshot, requested: Option<&ClusterPa
     let cluster_ref = |cluster: &&Cluster| ClusterRef {
         id: cluster.id.to_string(),
         region: cluster.region.as_ref().map(ToString::to_string),
+        connectivity: cluster.connectivity.clone(),
     };
+    let paths_of = |from: &&Cluster| clusters.iter().map(|to| indirect_path(snapshot, from, to)).collect();
     let calls = sums(snapshot, |from, (_, to)| Some((from.clone(), to.clone()?)));
     let calls_of = |from: &&Cluster| {
         clusters.iter().map(|to| calls.get(&(from.id.clone(), to.id.clone())).copied()).collect()
@@ -132,6 +161,7 @@ pub(super) fn latency(snapshot: &DashboardSnapshot, requested: Option<&ClusterPa
         clusters.iter().map(summary).collect()
     };
     Some(Latency {
+        paths: clusters.iter().map(paths_of).collect(),
         flows: clusters.iter().map(flows_of).collect(),
         calls: clusters.iter().map(calls_of).collect(),
         rows: clusters.iter().map(row).collect(),
@@ -199,6 +229,7 @@ mod tests {
                 round_trip: Some(Percentiles { p50: round_trip, p90: round_trip, p99: round_trip }),
                 loss_percent: 3,
                 recovery,
+                relays: Vec::new(),
             }
         };
         let lost = Recovery::Down { since: UnixMillis(7) };

@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use federation_model::health::Severity;
-use federation_model::{Cluster, ClusterId, Region};
+use federation_model::{Cluster, ClusterId, Connectivity, Region};
 use serde::Serialize;
 
 use super::calls::sums;
-use super::latency::present;
+use super::latency::{indirect_path, present};
 use super::overview::{ClusterState, last_heartbeat};
 use super::problems::severity_of;
 use crate::dashboard::snapshot::DashboardSnapshot;
+use crate::history::flows;
 
 /// With more clusters than this, the map shows routes between regions.
 const MAX_CLUSTERS: usize = 6;
@@ -44,10 +45,11 @@ struct ClusterNode {
     severity: Option<Severity>,
     exports: u32,
     traffic: u8,
+    connectivity: Option<Connectivity>,
 }
 
 /// A planned route.
-#[derive(Debug, Serialize, PartialEq, Eq)]
+#[derive(Debug, Default, Serialize, PartialEq, Eq)]
 struct PlannedFlow {
     from: String,
     to: String,
@@ -57,6 +59,10 @@ struct PlannedFlow {
     micros: Option<u32>,
     /// Whether the gateways respond; true if not measured.
     answers: bool,
+    /// The path between two clusters, unless it is direct.
+    path: Option<String>,
+    /// The data between two clusters within the last minute, in both directions, if measured.
+    bytes_per_second: Option<u64>,
     /// Calls per minute at present, and the failed ones.
     calls: u64,
     failed: u64,
@@ -105,10 +111,7 @@ pub(super) fn map(snapshot: &DashboardSnapshot) -> Map {
     let clusters: Vec<ClusterNode> =
         snapshot.state.clusters().map(|cluster| cluster_node(snapshot, cluster)).collect();
     if clusters.len() <= MAX_CLUSTERS {
-        let flows =
-            routing.cluster_pairs().map(|(from, to, services)| cluster_route(snapshot, from, to, services));
-        let mut flows = flows.collect();
-        add_traffic(snapshot, &mut flows, |cluster| Some(cluster.to_owned()));
+        let flows = cluster_routes(snapshot, None);
         return Map { between: RouteLevel::Clusters, flows, clusters, chosen: None };
     }
     let name = |region: Option<&Region>| region.map(ToString::to_string).unwrap_or_default();
@@ -123,8 +126,6 @@ pub(super) fn map(snapshot: &DashboardSnapshot) -> Map {
 /// The map of one cluster and its routes; `None` if it does not exist.
 pub(super) fn cluster_map(snapshot: &DashboardSnapshot, id: &ClusterId) -> Option<Map> {
     let cluster = snapshot.state.cluster(id)?;
-    let routing = snapshot.routing();
-    let cluster_routes = routing.cluster_pairs().filter(|(from, to, _)| *from == id || *to == id);
     let summary = snapshot.catalog().clusters_by_id.get(id).copied().unwrap_or_default();
     let chosen = ClusterDetails {
         id: id.to_string(),
@@ -132,19 +133,15 @@ pub(super) fn cluster_map(snapshot: &DashboardSnapshot, id: &ClusterId) -> Optio
         zone: cluster.zone.as_ref().map(ToString::to_string),
         trust_domain: cluster.trust_domain.to_string(),
         heard: last_heartbeat(cluster),
-        gateways: cluster.gateways.iter().map(|gateway| gateway_text(cluster, &gateway.address)).collect(),
+        gateways: cluster.all_gateways().map(|gateway| gateway_text(cluster, &gateway.address)).collect(),
         version: snapshot.agent_version(id),
         ready: summary.ready,
         total: summary.total,
     };
-    let mut flows: Vec<PlannedFlow> =
-        cluster_routes.map(|(from, to, services)| cluster_route(snapshot, from, to, services)).collect();
-    add_traffic(snapshot, &mut flows, |cluster| Some(cluster.to_owned()));
-    flows.retain(|route| [&route.from, &route.to].contains(&&chosen.id));
     Some(Map {
         clusters: snapshot.state.clusters().map(|cluster| cluster_node(snapshot, cluster)).collect(),
         between: RouteLevel::Clusters,
-        flows,
+        flows: cluster_routes(snapshot, Some(id)),
         chosen: Some(chosen),
     })
 }
@@ -159,21 +156,33 @@ fn gateway_text(cluster: &Cluster, gateway: &SocketAddr) -> String {
 
 fn new_route(from: &str, to: &str, services: u32) -> PlannedFlow {
     let (from, to) = (from.to_owned(), to.to_owned());
-    PlannedFlow { from, to, services, micros: None, answers: true, calls: 0, failed: 0 }
+    PlannedFlow { from, to, services, answers: true, ..PlannedFlow::default() }
 }
 
-fn cluster_route(
-    snapshot: &DashboardSnapshot,
-    from: &ClusterId,
-    to: &ClusterId,
-    services: u32,
-) -> PlannedFlow {
-    let link = present(snapshot, from, to).map(|(sample, _)| sample);
-    PlannedFlow {
-        micros: link.as_ref().and_then(|link| link.round_trip_micros).map(|[p50, ..]| p50),
-        answers: link.is_none_or(|link| link.reachable),
-        ..new_route(from.as_str(), to.as_str(), services)
+/// The routes from and to one cluster, or between all clusters, with their links.
+fn cluster_routes(snapshot: &DashboardSnapshot, only: Option<&ClusterId>) -> Vec<PlannedFlow> {
+    let is_shown =
+        |route: &PlannedFlow| only.is_none_or(|id| route.from == id.as_str() || route.to == id.as_str());
+    let planned = snapshot.routing().cluster_pairs();
+    let planned = planned.map(|(from, to, services)| new_route(from.as_str(), to.as_str(), services));
+    let mut routes: Vec<PlannedFlow> = planned.filter(is_shown).collect();
+    add_traffic(snapshot, &mut routes, |cluster| Some(cluster.to_owned()));
+    routes.retain(is_shown);
+    let flows =
+        flows::between(&snapshot.clusters.keys().collect(), &snapshot.live, &snapshot.past, snapshot.now);
+    let cluster = |name: &str| snapshot.state.cluster(&name.parse().ok()?);
+    for route in &mut routes {
+        let Some((from, to)) = cluster(&route.from).zip(cluster(&route.to)) else { continue };
+        let link = present(snapshot, &from.id, &to.id).map(|(sample, _)| sample);
+        route.micros = link.as_ref().and_then(|link| link.round_trip_micros).map(|[p50, ..]| p50);
+        route.answers = link.is_none_or(|link| link.reachable);
+        route.path = indirect_path(snapshot, from, to);
+        let directions =
+            [(from, to), (to, from)].map(|(from, to)| flows.0.get(&(from.id.clone(), to.id.clone())));
+        let rates = directions.into_iter().flatten().map(|flow| flow.bytes_per_second());
+        route.bytes_per_second = rates.reduce(u64::saturating_add);
     }
+    routes
 }
 
 fn cluster_node(snapshot: &DashboardSnapshot, cluster: &Cluster) -> ClusterNode {
@@ -184,6 +193,7 @@ fn cluster_node(snapshot: &DashboardSnapshot, cluster: &Cluster) -> ClusterNode 
         severity: severity_of(snapshot, &cluster.id),
         exports: snapshot.catalog().clusters_by_id.get(&cluster.id).map_or(0, |summary| summary.exports),
         traffic: cluster.traffic.get(),
+        connectivity: cluster.connectivity.clone(),
     }
 }
 

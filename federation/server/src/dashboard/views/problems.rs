@@ -179,7 +179,7 @@ mod tests {
         clusterset.export("west", "demo/a", 2, 2);
         for from in ["east", "south"] {
             let recovery = Recovery::Down { since: UnixMillis(1) };
-            let link = Link { round_trip: None, loss_percent: 100, recovery };
+            let link = Link { round_trip: None, loss_percent: 100, recovery, relays: Vec::new() };
             let inputs = FailoverInputs {
                 links: [("west".parse().unwrap(), link)].into(),
                 ..FailoverInputs::default()

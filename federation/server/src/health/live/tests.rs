@@ -46,7 +46,10 @@ async fn distant_agent_has_more_time_to_reconnect() {
     let (live, state) = (LiveMeasurements::new(History::default()), TestState::new(&["west"]).state());
     let (west, now, p50) = (testing::parse("west"), UnixMillis(100_000), 400_000.into());
     let round_trip = Some(Percentiles { p50, p90: p50, p99: p50 });
-    let links = [(testing::parse("east"), Link { round_trip, loss_percent: 0, recovery: Recovery::Stable })];
+    let links = [(
+        testing::parse("east"),
+        Link { round_trip, loss_percent: 0, recovery: Recovery::Stable, relays: Vec::new() },
+    )];
     let inputs = Arc::new(FailoverInputs { links: links.into(), ..FailoverInputs::default() });
     live.record(&west, Measurements { inputs, ..Measurements::default() }, now);
     let is_disconnected = || live.signals(&state, now, true)[&west].disconnected_since.is_some();
@@ -76,7 +79,11 @@ async fn failed_calls_count_until_calls_succeed() {
     assert_eq!(failure(), None);
 
     let link = |recovery| {
-        let links = [(testing::parse("west"), Link { round_trip: None, loss_percent: 0, recovery })].into();
+        let links = [(
+            testing::parse("west"),
+            Link { round_trip: None, loss_percent: 0, recovery, relays: Vec::new() },
+        )]
+        .into();
         let inputs = Arc::new(FailoverInputs { links, ..FailoverInputs::default() });
         Measurements { inputs, ..calls(2, 2) }
     };

@@ -51,7 +51,7 @@ const agent = (data) =>
     ),
   );
 
-const gateways = ({ gateways: all, addresses }) =>
+const gateways = ({ gateways: all, addresses, connectivity }) =>
   h(
     "section",
     null,
@@ -65,8 +65,13 @@ const gateways = ({ gateways: all, addresses }) =>
             h("li", { "data-key": name }, icon(connected ? "well" : "lost", connected ? "connected" : "stopped"), h("b", null, name), ` ${connected ? version : "stopped"}`, problems.map((text) => h("p", { class: "problem" }, text))),
           ),
         ),
-    h("p", { class: "none" }, "Other clusters connect to ", addresses.length === 0 ? "no address" : addresses.map((address, index) => [index > 0 && ", ", h("code", null, address)])),
+    h("p", { class: "none" }, connectivity?.no_inbound ? "The cluster has no inbound address: its gateways connect to other clusters" : ["Other clusters connect to ", addresses.length === 0 ? "no address" : codes(addresses)]),
+    connectivity?.private_gateways.length > 0 && h("p", { class: "none" }, "Clusters of its network connect to ", codes(connectivity.private_gateways.map(({ address }) => address))),
+    connectivity?.relays.length > 0 && h("p", { class: "none" }, `Its relays: ${connectivity.relays.join(", ")}`),
+    connectivity?.is_relay && h("p", { class: "none" }, "It relays for the clusters that name it"),
   );
+
+const codes = (texts) => texts.map((text, index) => [index > 0 && ", ", h("code", null, text)]);
 
 /** A drain is confirmed below a table that shows where the traffic would go. */
 function drainPreview({ id, traffic, drain, exported }, params, path) {
@@ -207,6 +212,7 @@ const links = ({ id, links: rows }) =>
       attributes: ({ to }) => ({ "data-key": to }),
       columns: [
         { title: "Cluster", head: true, sort: ({ to }) => to, cell: ({ to, answers: reachable }) => h("a", { href: page("latency", { from: id, to }) }, icon(reachable ? "well" : "lost", reachable ? "reachable" : "unreachable"), to) },
+        { title: "Path", sort: ({ path }) => path ?? "", cell: ({ path }) => path ?? "direct" },
         { title: "Round trip", kind: "number", sort: ({ micros }) => micros ?? 0, cell: ({ micros, answers: reachable }) => (!reachable ? h("span", { class: "problem" }, "unreachable") : micros === null ? "–" : `${millis(micros)} ms`) },
       ],
     }),

@@ -2,7 +2,7 @@
 
 import { h, page } from "../dom.js";
 import { latency } from "../figures.js";
-import { bytes, millis, ppm, rate } from "../format.js";
+import { bytes, millis, ppm, rate, relayOf, role } from "../format.js";
 import { emptyState } from "../icons.js";
 import { linkDetails } from "./link.js";
 
@@ -19,7 +19,7 @@ export function view(data, params) {
   const measured = data.rows.some((row) => row.some(Boolean));
   return [
     h("h1", null, "Latency"),
-    h("p", { class: "lead" }, "From each row to each column: the median round trip between the gateways, then the median of the requests within the last minute, in milliseconds. Below the round trip: the throughput, and lost probes or TCP retransmissions. Select a pair to see its history."),
+    h("p", { class: "lead" }, "From each row to each column: the median round trip between the gateways, then the median of the requests within the last minute, in milliseconds. Below the round trip: the path unless it is direct, the throughput, and lost probes or TCP retransmissions. Select a pair to see its history."),
     data.clusters.length < 2
       ? emptyState("Latency is measured once two clusters have joined:", "isthmus token create --cluster NAME")
       : !measured
@@ -28,21 +28,22 @@ export function view(data, params) {
   ];
 }
 
-function figuresOf({ clusters, calls, flows }, { from, to }) {
+function figuresOf({ clusters, calls, flows, paths }, { from, to }) {
   const [row, column] = [from, to].map((name) => clusters.findIndex(({ id }) => id === name));
-  return [calls[row][column], flows[row][column]];
+  return [calls[row][column], flows[row][column], paths[row][column]];
 }
 
 const level = (micros) => `level-${LEVELS.filter((limit) => micros / 1000 > limit).length}`;
 const half = (kind, value, ...notes) => h("span", { class: kind }, h("b", null, value), notes.map((note) => note && h("small", null, note)));
 
-function network(link, flow, isLocal) {
+function network(link, flow, path, isLocal) {
+  if (path === "no path") return half("none", "·", path);
   const [micros = null, lost, reachable = true] = link ?? [];
   if (!reachable) return half("unreachable", "✕", "unreachable");
-  if (micros === null) return half("none", "·", isLocal ? "same cluster" : "not measured");
+  if (micros === null) return half("none", "·", isLocal ? "same cluster" : "not measured", path);
   const [throughput, retransmitted] = flow ?? [];
   const loss = lost > 0 ? `${lost} % lost` : retransmitted > 0 && `${ppm(retransmitted)} resent`;
-  return half(`${level(micros)}${lost > 0 ? " lossy" : ""}`, millis(micros), "network", flow && `${bytes(throughput)}/s`, loss);
+  return half(`${level(micros)}${lost > 0 ? " lossy" : ""}${relayOf(path) ? " relayed" : ""}`, millis(micros), path ?? "network", flow && `${bytes(throughput)}/s`, loss);
 }
 
 function requests(calls) {
@@ -50,11 +51,11 @@ function requests(calls) {
   return median === undefined ? half("none", "·", "no requests") : half(level(median), millis(median), "requests", `p95 ${latency(calls, 1)}`, `${rate(calls.per_minute)}/min`);
 }
 
-function matrix({ clusters, rows, calls, flows, pair }, { from, to }) {
-  const head = (scope, { id, region }) => h("th", { scope }, h("a", { href: page(`clusters/${encodeURIComponent(id)}`) }, id), region !== id && h("small", null, region));
+function matrix({ clusters, rows, calls, flows, paths, pair }, { from, to }) {
+  const head = (scope, { id, region, connectivity }) => h("th", { scope }, h("a", { href: page(`clusters/${encodeURIComponent(id)}`) }, id), region !== id && h("small", null, region), role(connectivity) && h("small", null, role(connectivity)));
   const cell = (link, row, column) => {
     const [source, target] = [clusters[row].id, clusters[column].id];
-    const halves = [network(link, flows[row][column], row === column), requests(calls[row][column])];
+    const halves = [network(link, flows[row][column], paths[row][column], row === column), requests(calls[row][column])];
     const title = `${source} to ${target}: ${halves.map((part) => [...part.children].map((text) => text.textContent).join(" ")).join("; ")}`;
     const href = row !== column && page("latency", { from: source, to: target });
     return h("td", null, h("a", { href, title, "aria-label": title, "aria-current": source === from && target === to && "true", "data-row": row !== column }, halves));
@@ -69,5 +70,5 @@ function matrix({ clusters, rows, calls, flows, pair }, { from, to }) {
 
 function legend() {
   const item = (limit, index) => h("span", null, h("i", { class: `level-${index}` }), limit === null ? "more" : `up to ${limit} ms`);
-  return h("p", { class: "legend levels" }, [...LEVELS, null].map(item), h("span", { class: "lossy" }, h("b", null, "packet loss")), h("span", null, "✕ unreachable"));
+  return h("p", { class: "legend levels" }, [...LEVELS, null].map(item), h("span", { class: "lossy" }, h("b", null, "packet loss")), h("span", { class: "relayed" }, h("b", null, "relay")), h("span", null, "✕ unreachable"));
 }

@@ -10,8 +10,8 @@ import { time } from "../time.js";
 /** Number of failovers in the list. The chart marks all. */
 const MAX_LISTED = 6;
 
-/** `calls` and `flow` have the figures of the last minute, or are null. */
-export function linkDetails(link, calls, flow) {
+/** `calls` and `flow` have the figures of the last minute, or are null. `path` is null if it is direct. */
+export function linkDetails(link, calls, flow, path) {
   const [throughput, retransmitted = null] = flow ?? [];
   const { from, to, spread, since, answers: reachable, probes, lost_probes: lost, failovers } = link;
   const name = `${from} to ${to}`;
@@ -24,6 +24,7 @@ export function linkDetails(link, calls, flow) {
     h(
       "dl",
       { class: "stats" },
+      stat("path", path ?? "direct"),
       stat("network p50, p90, p99", spread && reachable ? `${spread.map(millis).join(", ")} ms` : "–"),
       stat("lost probes", `${number(lost)} of ${number(probes)}`),
       stat("throughput", flow ? `${bytes(throughput)}/s` : "–"),

@@ -1,7 +1,7 @@
 // Live traffic and planned routing between clusters as a map, or of one cluster with its details.
 
 import { h, page, s } from "../dom.js";
-import { count, millis, number, rate } from "../format.js";
+import { bytes, count, millis, number, rate, relayOf, role } from "../format.js";
 import { clusterState, drainLabel, emptyState, icon, readyBar, stateLabel } from "../icons.js";
 import { time } from "../time.js";
 import { label, labelPlacer, layout, outline, route } from "./layout.js";
@@ -24,6 +24,7 @@ export function view(data) {
   return [
     h("h1", null, selected && icon(clusterState(data.clusters.find(({ id }) => id === selected.id))), selected ? h("a", { href: page(`clusters/${encodeURIComponent(selected.id)}`) }, selected.id) : "Map"),
     h("p", { class: "lead" }, description, selected && [" ", h("a", { href: page("map") }, "All clusters")]),
+    data.clusters.some(({ connectivity }) => role(connectivity)) && h("p", { class: "none" }, "A square marks a cluster without inbound address, and a double ring a relay. Routes through a relay bend at it."),
     h("div", { class: selected ? "with-sidebar" : "full" }, map(data), selected && details(data)),
     !selected && routes.length > 0 && table(routes, between),
   ];
@@ -38,20 +39,23 @@ function map({ clusters, between, flows: routes, chosen: selected }) {
   const dense = routes.length > MAX_LABELED_ROUTES;
   const most = Math.max(1, ...routes.map(({ calls }) => calls));
   const placeLabel = labelPlacer(regions, between === "regions");
-  const drawRoute = ({ from, to, services, micros, answers: reachable, calls, failed }) => {
-    const { line, pointAt } = route(positions.get(from), positions.get(to));
-    const labelAt = !dense && calls > 0 && placeLabel(`${rate(calls)}/min`, pointAt);
+  const drawRoute = ({ from, to, services, micros, answers: reachable, calls, failed, path, bytes_per_second: throughput }) => {
+    const relay = positions.has(relayOf(path)) && relayOf(path);
+    const legs = (relay ? [[from, relay], [relay, to]] : [[from, to]]).map((ends) => route(...ends.map((id) => positions.get(id))));
+    const line = legs.map((leg) => leg.line).join("");
+    const caption = [calls > 0 && `${rate(calls)}/min`, relay && `${label(from)} → ${label(to)}`].filter(Boolean).join(" ");
+    const labelAt = !dense && caption && placeLabel(caption, legs[0].pointAt);
     const inbound = selected && from !== selected.id;
     const latency = !reachable ? "; gateways unreachable" : micros === null ? "" : `; ${millis(micros)} ms round trip`;
     const failures = failed > 0 ? `, ${rate(failed)} of them fail` : "";
-    const text = `${from || "no region"} to ${to || "no region"}: ${rate(calls)} requests or connections per minute${failures}; ${count(services, "planned service")}${latency}`;
+    const text = `${from || "no region"} to ${to || "no region"}: ${rate(calls)} requests or connections per minute${failures}; ${count(services, "planned service")}${path ? `; ${path}` : ""}${latency}${throughput === null ? "" : `; ${bytes(throughput)}/s`}`;
     return s(
       "g",
       { class: `route${inbound ? " inbound" : ""}${reachable ? "" : " unreachable"}${calls > 0 ? "" : " planned"}${failed * 20 > calls ? " failing" : ""}`, "data-key": `${from} ${to}` },
       s("title", null, text),
       s("path", { class: "line", d: line, "stroke-width": (1 + ((dense ? 4 : 6) * Math.sqrt(calls)) / Math.sqrt(most)).toFixed(1), "marker-end": "url(#arrow)" }),
       calls > 0 && s("path", { class: "direction", d: line }),
-      labelAt && s("text", { x: labelAt.x.toFixed(1), y: (labelAt.y + 3.5).toFixed(1) }, `${rate(calls)}/min`),
+      labelAt && s("text", { x: labelAt.x.toFixed(1), y: (labelAt.y + 3.5).toFixed(1) }, caption),
     );
   };
   const lines = routes.filter(({ from, to }) => from !== to && positions.has(from) && positions.has(to)).map(drawRoute);
@@ -79,14 +83,17 @@ const drawRegion = (region, calls) =>
   );
 
 function drawNode(cluster, { x, y }, selected) {
-  const text = `${cluster.id}: ${stateLabel(clusterState(cluster))}, ${count(cluster.exports, "export")}. ${drainLabel(cluster.traffic)}`;
+  const facts = [stateLabel(clusterState(cluster)), role(cluster.connectivity), count(cluster.exports, "export")];
+  const text = `${cluster.id}: ${facts.filter(Boolean).join(", ")}. ${drainLabel(cluster.traffic)}`;
+  const ring = (r) => s("circle", { class: "ring", cx: x.toFixed(1), cy: y.toFixed(1), r });
   const state = icon(clusterState(cluster), "");
   for (const [name, value] of Object.entries({ x: x - 8, y: y - 8, width: 16, height: 16 })) state.setAttribute(name, value.toFixed(1));
   return s(
     "a",
     { class: `node ${cluster.standing}${selected ? " selected" : ""}`, href: page("map", { cluster: cluster.id }), "aria-label": text, "data-key": `node ${cluster.id}`, "data-row": true },
     s("title", null, text),
-    s("circle", { class: "ring", cx: x.toFixed(1), cy: y.toFixed(1), r: 12 }),
+    cluster.connectivity?.is_relay && ring(15),
+    cluster.connectivity?.no_inbound ? s("rect", { class: "ring", x: (x - 12).toFixed(1), y: (y - 12).toFixed(1), width: 24, height: 24, rx: 3 }) : ring(12),
     state,
     s("text", { x: x.toFixed(1), y: (y + 25).toFixed(1) }, label(cluster.id)),
   );
@@ -101,13 +108,14 @@ function details({ chosen: cluster, clusters, flows: routes }) {
       h("h2", null, title),
       peerRoutes.length === 0
         ? h("p", { class: "none" }, "none")
-        : h("ol", { class: "peers" }, peerRoutes.map((flow) => h("li", { "data-key": peer(flow) }, h("a", { href: page("map", { cluster: peer(flow) }) }, peer(flow)), h("span", null, `${rate(flow.calls)}/min · `, count(flow.services, "service"), flow.micros !== null && ` · ${millis(flow.micros)} ms`)))),
+        : h("ol", { class: "peers" }, peerRoutes.map((flow) => h("li", { "data-key": peer(flow) }, h("a", { href: page("map", { cluster: peer(flow) }) }, peer(flow)), h("span", null, `${rate(flow.calls)}/min · `, count(flow.services, "service"), flow.path && ` · ${flow.path}`, flow.micros !== null && ` · ${millis(flow.micros)} ms`, flow.bytes_per_second !== null && ` · ${bytes(flow.bytes_per_second)}/s`)))),
     );
+  const { traffic, connectivity } = clusters.find(({ id }) => id === cluster.id);
   const byCalls = (a, b) => b.calls - a.calls || b.services - a.services;
   return h(
     "aside",
     { class: "details" },
-    h("p", null, drainLabel(clusters.find(({ id }) => id === cluster.id).traffic), " ", h("a", { href: page(`clusters/${encodeURIComponent(cluster.id)}`) }, "Page of the cluster")),
+    h("p", null, drainLabel(traffic), " ", h("a", { href: page(`clusters/${encodeURIComponent(cluster.id)}`) }, "Page of the cluster")),
     h(
       "dl",
       { class: "facts" },
@@ -115,6 +123,8 @@ function details({ chosen: cluster, clusters, flows: routes }) {
       fact("Ready endpoints", readyBar(cluster.ready, cluster.total)),
       fact("Exports", h("a", { href: page("services", { cluster: cluster.id }) }, "Show services")),
       fact("Gateways", cluster.gateways.map((gateway) => h("code", null, gateway))),
+      role(connectivity) && fact("Connectivity", role(connectivity)),
+      connectivity?.relays.length > 0 && fact("Relays", connectivity.relays.join(", ")),
       fact("Zone", cluster.zone),
       fact("Network", cluster.network),
       fact("Trust domain", h("a", { href: page("trust") }, cluster.trust_domain)),
@@ -128,6 +138,12 @@ function details({ chosen: cluster, clusters, flows: routes }) {
 /** The content of the map as text, for screen readers. */
 function table(routes, between) {
   const level = between === "regions" ? "region" : "cluster";
+  const hasLinks = between === "clusters";
+  const linkCells = ({ path, micros, bytes_per_second: throughput }) => [
+    h("td", null, path ?? "direct"),
+    h("td", { class: "number" }, micros === null ? "–" : `${millis(micros)} ms`),
+    h("td", { class: "number" }, throughput === null ? "–" : `${bytes(throughput)}/s`),
+  ];
   return h(
     "details",
     { class: "collapsible" },
@@ -135,8 +151,8 @@ function table(routes, between) {
     h(
       "table",
       { class: "list" },
-      h("thead", null, h("tr", null, h("th", { scope: "col" }, `Client ${level}`), h("th", { scope: "col" }, `Serving ${level}`), h("th", { scope: "col" }, "Requests or connections per minute"), h("th", { scope: "col" }, "Planned services"))),
-      h("tbody", null, routes.map(({ from, to, services, calls }) => h("tr", { "data-key": `${from} ${to}` }, h("td", null, from || "–"), h("td", null, to || "–"), h("td", { class: "number" }, rate(calls)), h("td", { class: "number" }, number(services))))),
+      h("thead", null, h("tr", null, h("th", { scope: "col" }, `Client ${level}`), h("th", { scope: "col" }, `Serving ${level}`), h("th", { scope: "col" }, "Requests or connections per minute"), h("th", { scope: "col" }, "Planned services"), hasLinks && ["Path", "Round trip", "Throughput"].map((title) => h("th", { scope: "col" }, title)))),
+      h("tbody", null, routes.map(({ from, to, services, calls, ...link }) => h("tr", { "data-key": `${from} ${to}` }, h("td", null, from || "–"), h("td", null, to || "–"), h("td", { class: "number" }, rate(calls)), h("td", { class: "number" }, number(services)), hasLinks && linkCells(link)))),
     ),
   );
 }

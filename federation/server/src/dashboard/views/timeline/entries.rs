@@ -74,7 +74,12 @@ impl EntryKind {
             _ if FailureKind::from_code(code).is_some() => Self::Cluster,
             _ => match Cause::from_code(code) {
                 Cause::NoGateway => Self::Gateway,
-                Cause::GatewaysUnreachable => Self::Link,
+                Cause::GatewaysUnreachable
+                | Cause::CallerOutdated
+                | Cause::NoRelay
+                | Cause::NoInternalPort
+                | Cause::RelayNotAllowed
+                | Cause::DirectLinkCut => Self::Link,
                 _ => Self::Service,
             },
         }
