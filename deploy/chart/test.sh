@@ -176,6 +176,11 @@ webhook_port 10250 install
 webhook_port 15017 upgrade --set agent.hostNetwork=true
 webhook_port 15017 upgrade
 webhook_port 10250 upgrade --set sidecars.webhookPort=10250
+for step in false=ClusterIP true=LoadBalancer; do
+    release helm upgrade isthmus "$here" --reuse-values --set "connectivity.inbound=${step%=*}"
+    [ "$(kubectl --namespace isthmus-system get service isthmus-gateway -o 'jsonpath={.spec.type}')" = "${step#*=}" ] ||
+        problem "with connectivity.inbound=${step%=*}, the Service of the gateways is no ${step#*=}"
+done
 release helm uninstall isthmus
 # Argo CD has no `lookup`, but passes the kinds of the cluster.
 "$bin/helm" template isthmus "$here" --values "$here/ci/agent-values.yaml" --api-versions extensions.istio.io/v1alpha1/WasmPlugin 2>/dev/null |

@@ -27,6 +27,29 @@ servers: []
 # because some load balancers drop connections from their own targets.
 localServer: ""
 
+# How other clusters reach this one. Guide: docs/guides/nat.md.
+connectivity:
+  # Whether they can connect to its east-west gateways. false, as behind NAT: the gateways only dial out, and their Service is a
+  # ClusterIP. Such a cluster still exports, but cannot run a federation server or be a relay.
+  inbound: true
+  # Whether the Service of the gateways has gateway.service.type also with inbound=false, for example for privateGateways.
+  keepServiceType: false
+  # Whether this cluster relays connections to the clusters that name it in their relays.
+  relay: false
+  # The clusters that may relay connections to this one, at most 8.
+  relays: []
+  # Addresses of the east-west gateways (ip:port) for the clusters with the same network. Other clusters use the normal addresses.
+  privateGateways: []
+
+# An HTTP proxy through which the agents and east-west gateways reach federation servers and other clusters, with CONNECT.
+httpProxy:
+  # http://HOST:PORT or http://USER:PASSWORD@HOST:PORT. The chart stores it in a Secret.
+  url: ""
+  # In place of url: a Secret with the URL in the key `url`. Restart the agents and gateways after a change.
+  existingSecret: ""
+  # Domains, IP addresses and CIDR ranges that bypass the proxy. The names of Services and the API server always do.
+  noProxy: []
+
 # How pods without a proxy reach imports. Guide: docs/guides/imports.md.
 imports:
   # What the name of an import resolves to. clusterIP: the address of a ClusterIP Service. vip: the address that the import has in all
@@ -151,6 +174,8 @@ server:
   service:
     # How agents and other servers reach this server: NodePort, LoadBalancer or ClusterIP.
     type: NodePort
+    # Port of the load balancer for agents and operators, such as 443. The Service also keeps 7400.
+    apiPort: 7400
     # Node port for agents and operators.
     apiNodePort: 30400
     # Node port for other servers.
@@ -274,7 +299,7 @@ gateway:
   service:
     # How other clusters reach the east-west gateways: LoadBalancer, NodePort, or ClusterIP if all clusters share one pod network.
     type: LoadBalancer
-    # Port of the Service.
+    # Port of the Service, such as 443.
     port: 15443
     # Node port for type NodePort. 0: chosen by Kubernetes.
     nodePort: 0
@@ -289,8 +314,9 @@ gateway:
   # Limit for open connections per gateway, separately for each direction.
   maxConnections: 10000
   # The same for connections from other clusters to each service port, and from each cluster: how many are open, and how many are
-  # new in a second. 0: no limit.
-  limits: {serviceConnections: 0, serviceConnectionsPerSecond: 0, clusterConnections: 0, clusterConnectionsPerSecond: 0}
+  # new in a second. 0: no limit. The limits of a relay apply to each destination cluster; 0: 5000 open, and 1000 new in a second.
+  limits: {serviceConnections: 0, serviceConnectionsPerSecond: 0, clusterConnections: 0, clusterConnectionsPerSecond: 0,
+           relayConnections: 0, relayConnectionsPerSecond: 0}
   # Whether a load balancer puts a PROXY protocol header (version 2) before each connection. Others are then refused.
   proxyProtocol: false
   # Whether proxies of other clusters can also connect with HBONE, at port 15008. East-west gateways do not need it.

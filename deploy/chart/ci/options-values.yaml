@@ -6,6 +6,8 @@ localServer: lb.example:7400
 image:
   digest: sha256:0000000000000000000000000000000000000000000000000000000000000000
   pullSecrets: [registry]
+connectivity: {relay: true}
+httpProxy: {existingSecret: proxy}
 commonLabels: {team: platform}
 networkPolicy:
   enabled: true
@@ -29,11 +31,14 @@ gateway:
     extraVolumes: [{name: roots, configMap: {name: roots}}]
     extraVolumeMounts: [{name: roots, mountPath: /etc/roots}]
   autoscaling: {enabled: true}
+  service: {port: 443}
+  limits: {relayConnections: 100}
 agent:
   <<: *pods
   ca: {issuerRef: {kind: ClusterIssuer, name: vault}}
 server:
   <<: *pods
   enabled: true
+  service: {type: LoadBalancer, apiPort: 443}
   members: [{id: 1, api: "192.0.2.1:30400", raft: "192.0.2.1:30401"}]
   addedMembers: [{id: 2, api: "192.0.2.2:30400", raft: "192.0.2.2:30401"}]

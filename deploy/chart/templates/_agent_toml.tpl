@@ -160,6 +160,28 @@ fields.{{ $field | toJson }} = {{ toJson $value }}
 {{- end }}
 {{- end }}
 
+[connectivity]
+{{- $connectivity := .Values.connectivity | default dict }}
+{{- if not (include "isthmus.hasInbound" .) }}
+inbound = false
+{{- end }}
+{{- if $connectivity.relay }}
+relay = true
+{{- end }}
+{{- /* One list can serve all clusters. */}}
+{{- with without ($connectivity.relays | default list) .Values.cluster }}
+relays = {{ toJson . }}
+{{- end }}
+{{- with $connectivity.privateGateways }}
+private_gateways = {{ toJson . }}
+{{- end }}
+{{- if .Values.gateway.enabled }}
+internal_port = 15444
+{{- end }}
+{{- if include "isthmus.proxySecret" . }}
+http_proxy = true
+{{- end }}
+
 [gateway]
 egress_ports = {{ .Values.agent.egressPorts | toJson }}
 

@@ -4,6 +4,7 @@ agent_ca = "/etc/isthmus/ca/ca.pem"
 agent_token_file = "/var/run/secrets/tokens/isthmus-agent"
 data_dir = "/var/lib/isthmus/gateway"
 listen = "{{ .Values.listenAddress }}:15443"
+internal_listen = "{{ .Values.listenAddress }}:15444"
 {{- if .Values.gateway.proxyProtocol }}
 proxy_protocol = true
 {{- end }}

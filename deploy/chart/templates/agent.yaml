@@ -105,6 +105,7 @@ spec:
         {{- include "isthmus.more" (list .Values.agent.podLabels 8) }}
       annotations:
         isthmus.dev/config: {{ include "isthmus.agentToml" . | sha256sum | trunc 16 | quote }}
+        {{- include "isthmus.proxyChecksum" . }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -139,6 +140,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: status.podIPs}}
             # For `isthmus-agent check`. The root filesystem is read-only.
             - {name: TMPDIR, value: /var/lib/isthmus}
+            {{- include "isthmus.proxyEnv" . }}
             {{- include "isthmus.more" (list .Values.agent.extraEnv 12) }}
           ports:
             - {name: grpc, containerPort: 15012}

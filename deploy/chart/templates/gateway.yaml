@@ -1,5 +1,10 @@
 {{- if .Values.gateway.enabled }}
 {{- $autoscaling := .Values.gateway.autoscaling | default dict }}
+{{- $service := .Values.gateway.service }}
+{{- if not (include "isthmus.exposesGateways" .) }}
+{{- /* Without annotations: some controllers create a load balancer for a Service of any type that has theirs. */}}
+{{- $service = dict "type" "ClusterIP" "port" $service.port }}
+{{- end }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -28,18 +33,18 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels:
     {{- include "isthmus.labels" . | nindent 4 }}
-  {{- with .Values.gateway.service.annotations }}
+  {{- with $service.annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
-  type: {{ .Values.gateway.service.type }}
+  type: {{ $service.type }}
   {{- include "isthmus.ipFamilyPolicy" . }}
-  {{- if eq .Values.gateway.service.type "LoadBalancer" }}
-  {{- with .Values.gateway.service.loadBalancerClass }}
+  {{- if eq $service.type "LoadBalancer" }}
+  {{- with $service.loadBalancerClass }}
   loadBalancerClass: {{ . }}
   {{- end }}
-  {{- with .Values.gateway.service.loadBalancerSourceRanges }}
+  {{- with $service.loadBalancerSourceRanges }}
   loadBalancerSourceRanges: {{- toYaml . | nindent 4 }}
   {{- end }}
   {{- end }}
@@ -47,10 +52,10 @@ spec:
     app.kubernetes.io/name: isthmus-gateway
   ports:
     - name: mtls
-      port: {{ .Values.gateway.service.port }}
+      port: {{ $service.port }}
       targetPort: mtls
-      {{- if and (eq .Values.gateway.service.type "NodePort") .Values.gateway.service.nodePort }}
-      nodePort: {{ .Values.gateway.service.nodePort }}
+      {{- if and (eq $service.type "NodePort") $service.nodePort }}
+      nodePort: {{ $service.nodePort }}
       {{- end }}
     {{- if .Values.gateway.hbone }}
     - name: hbone
@@ -84,6 +89,7 @@ spec:
         {{- include "isthmus.more" (list .Values.gateway.podLabels 8) }}
       annotations:
         isthmus.dev/config: {{ include "isthmus.gatewayToml" . | sha256sum | trunc 16 | quote }}
+        {{- include "isthmus.proxyChecksum" . }}
         {{- $scrape := dict }}
         {{- if dig "telemetry" "enabled" false .Values.AsMap }}
         {{- $scrape = dict "prometheus.io/scrape" "true" "prometheus.io/port" "15020" }}
@@ -114,9 +120,12 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            {{- include "isthmus.proxyEnv" . }}
             {{- include "isthmus.more" (list .Values.gateway.extraEnv 12) }}
           ports:
             - {name: mtls, containerPort: 15443}
+            # Only for pods of this cluster, so the Service does not have it.
+            - {name: internal, containerPort: 15444}
             {{- if .Values.gateway.hbone }}
             - {name: hbone, containerPort: 15008}
             {{- end }}

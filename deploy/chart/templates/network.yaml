@@ -17,6 +17,9 @@ spec:
   ingress:
     - from: [{podSelector: {matchLabels: {app.kubernetes.io/name: isthmus-agent}}}]
     - ports: {{ toJson (index . 2) }}
+    {{- if eq $name "isthmus-gateway" }}
+    - {from: [{namespaceSelector: {}}], ports: [{port: 15444}]}
+    {{- end }}
     - ports: [{port: http}]
       {{- with $root.Values.networkPolicy.adminFrom }}
       from: {{- toYaml . | nindent 8 }}

@@ -91,6 +91,11 @@ spec:
       {{- if and (eq .Values.server.service.type "NodePort") .Values.server.service.apiNodePort }}
       nodePort: {{ .Values.server.service.apiNodePort }}
       {{- end }}
+    {{- $apiPort := int (dig "apiPort" 7400 .Values.server.service) }}
+    {{- if and (ne $apiPort 7400) (ne .Values.server.service.type "NodePort") }}
+    # Port 7400 stays for localServer, and for agents that know only that address.
+    - {name: api-external, port: {{ $apiPort }}, targetPort: api}
+    {{- end }}
     - name: raft
       port: 7401
       targetPort: raft

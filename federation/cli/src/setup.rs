@@ -1,7 +1,7 @@
 //! The steps of `install`, `join`, `upgrade` and `uninstall`. `helm` applies the chart, and each step can be repeated.
 //!
 //! Reading order: [`helm`] → [`facts`], [`platforms`] and [`balancers`] → [`checks`], [`preflight`] and [`admission`] → [`target`] →
-//! [`server`], [`cluster_ca`] and [`agent`] → [`rollout`] → [`probes`] → [`crds`] and [`leftovers`].
+//! [`server`], [`cluster_ca`], [`agent`] and [`inbound`] → [`rollout`] → [`probes`] → [`crds`] and [`leftovers`].
 
 pub(crate) mod admission;
 pub(crate) mod agent;
@@ -11,6 +11,7 @@ pub(crate) mod cluster_ca;
 pub(crate) mod crds;
 pub(crate) mod facts;
 pub(crate) mod helm;
+pub(crate) mod inbound;
 pub(crate) mod leftovers;
 pub(crate) mod platforms;
 pub(crate) mod preflight;

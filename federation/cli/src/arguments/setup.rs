@@ -15,18 +15,23 @@ Examples:
   isthmus install --context east --set image.repository=registry.example/isthmus
   isthmus install --context east --clusterset prod --root-ca ./root -f values.yaml
   isthmus install --context east --load-balancer public --skip-check storage
+  isthmus install --context east --relay
+  isthmus install --context east --load-balancer public --set server.service.apiPort=443,gateway.service.port=443
   isthmus install --context east --dry-run > manifests.yaml";
 
 const JOIN_EXAMPLES: &str = "\
 Examples:
   isthmus join --context west
   isthmus join --context south --with-server --set region=eu-2
-  isthmus join --context north --ca-secret istio-system/cacerts";
+  isthmus join --context north --ca-secret istio-system/cacerts
+  isthmus join --context shop --no-inbound --relays east,south
+  isthmus join --context plant --no-inbound --http-proxy http://proxy.example:3128";
 
 const UPGRADE_EXAMPLES: &str = "\
 Examples:
   isthmus upgrade
-  isthmus upgrade --context east --context west --set image.tag=0.2.0";
+  isthmus upgrade --context east --context west --set image.tag=0.2.0
+  isthmus upgrade --context shop --set 'connectivity.relays={east,south}'";
 
 const UNINSTALL_EXAMPLES: &str = "\
 Examples:
@@ -99,6 +104,12 @@ pub struct NewClusterArgs {
     /// Use a copy of this Secret as the CA of the cluster, such as Istio's cacerts.
     #[arg(long, value_name = "NAMESPACE/NAME", conflicts_with = "root_ca", value_parser = super::values::parse_key)]
     pub ca_secret: Option<String>,
+    /// Relay connections to the clusters that name this one with --relays.
+    #[arg(long)]
+    pub relay: bool,
+    /// Clusters that may relay connections to this one if no other path works, separated by commas. They need --relay.
+    #[arg(long, value_name = "CLUSTER", value_delimiter = ',')]
+    pub relays: Vec<ClusterId>,
     /// The chart.
     #[command(flatten)]
     pub chart: ChartArgs,
@@ -126,6 +137,14 @@ pub struct JoinArgs {
     /// Also run a federation server in this cluster. Three servers tolerate the failure of one.
     #[arg(long)]
     pub with_server: bool,
+    /// Other clusters cannot connect to this one, as behind NAT. It only dials out, gets no load balancer, and still exports.
+    /// Default: detected; --set connectivity.inbound=true prevents that.
+    #[arg(long, conflicts_with_all = ["with_server", "relay"])]
+    pub no_inbound: bool,
+    /// Reach the servers and other clusters through this HTTP proxy: `http://HOST:PORT` or `http://USER:PASSWORD@HOST:PORT`. To keep a
+    /// password off the command line, use the chart value httpProxy.existingSecret.
+    #[arg(long, value_name = "URL")]
+    pub http_proxy: Option<String>,
     /// The cluster.
     #[command(flatten)]
     pub target: NewClusterArgs,

@@ -1,12 +1,13 @@
-//! Installs the agents and east-west gateways of a cluster, and waits until other clusters know their addresses.
+//! Installs the agents and east-west gateways of a cluster, and waits until other clusters know how to reach them.
 
 use federation_model::TrustDomain;
 use serde_json::{Value, json};
 
+use super::checks::warn;
 use super::helm::{has_ambient, has_webhook, with_defaults};
 use super::rollout::{self, Until};
 use super::target::TargetCluster;
-use super::{AGENT, GATEWAY, problem};
+use super::{AGENT, GATEWAY, inbound, problem};
 use crate::arguments::ConnectionArgs;
 use crate::client::Client;
 use crate::failure::Failure;
@@ -35,6 +36,7 @@ pub(crate) async fn install(
         identity(target).await?.is_some_and(|secret| !secret.text("/data/membership.json").is_empty());
     let read_catalog = async || Client::connect(connection).await?.catalog(None).await;
     let view = progress.retry(read_catalog).await?.view;
+    inbound::unusable_relays(name, values, &view).iter().for_each(warn);
     let registered = view.clusters.get(name).map(|cluster| &cluster.trust_domain);
     let default = format!("{name}.{}", all.text("/clusterset"));
     let domain = domain_to_assign(&all, &target.given, registered.map_or(&default, TrustDomain::as_str))?;
@@ -59,8 +61,7 @@ pub(crate) async fn install(
     rollout::wait(cluster, AGENT, Until::Ready, progress).await?;
     if all.is_true("/gateway/enabled") {
         rollout::wait(cluster, GATEWAY, Until::Ready, progress).await?;
-        let addresses = progress.retry(async || gateway_addresses(target, connection).await).await?;
-        progress.step(format_args!("other clusters reach {name} at {addresses}"));
+        inbound::establish(target, connection, values).await?;
     }
     rollout::wait_for_node_proxies(cluster, &all, progress).await?;
     target.home.update(|saved| saved.clusters.entry(name.clone()).or_default().is_installed = true).await
@@ -105,26 +106,10 @@ fn domain_to_assign(values: &Value, given: &Value, allowed: &str) -> Result<Opti
     domain.parse().map(Some).map_err(invalid)
 }
 
-async fn gateway_addresses(
-    target: &TargetCluster<'_>,
-    connection: &ConnectionArgs,
-) -> Result<String, Failure> {
-    let view = Client::connect(connection).await?.catalog(None).await?.view;
-    let Some(registered) = view.clusters.get(&target.name) else {
-        let next = format!("{} logs deployment/{AGENT}", target.cluster.kubectl_text());
-        return Err(problem(
-            format!("the agent of {} has not registered at the federation servers", target.name),
-            next,
-        ));
-    };
-    let addresses = registered.gateway_host_ports();
-    if addresses.is_empty() {
-        return Err(problem(
-            format!("the Service {GATEWAY} in {} has no address for other clusters", target.name),
-            "install a load balancer controller, or use --set gateway.service.type=NodePort",
-        ));
-    }
-    Ok(super::abbreviate(&addresses))
+/// A value in the ConfigMap of the agent, without quotes. The chart writes one key on each line.
+pub(crate) fn setting<'a>(config_map: &'a Value, key: &str) -> Option<&'a str> {
+    let mut lines = config_map.text("/data/agent.toml").lines();
+    lines.find_map(|line| Some(line.strip_prefix(key)?.strip_prefix(" = ")?.trim_matches('"')))
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use clap::ValueEnum;
 use serde_json::{Value, json};
 
 use super::facts::Facts;
-use super::helm::{Release, with_defaults};
+use super::helm::{Release, exposes_gateways, with_defaults};
 use super::platforms::Platform;
 use super::{GATEWAY, SERVER, problem};
 use crate::failure::{Failure, Kind};
@@ -44,7 +44,12 @@ impl<'a> Service<'a> {
         given: &Value,
     ) -> Self {
         let pointer = if name == SERVER { "/server/service" } else { "/gateway/service" };
-        let own = merged([release.values.at(pointer), given.at(pointer)]);
+        let values = merged([&release.values, given]);
+        let own = if name == SERVER || exposes_gateways(&values) {
+            values.at(pointer).clone()
+        } else {
+            json!({"type": "ClusterIP"})
+        };
         Self { name, facts, platform, own, is_installed: release.version.is_some() }
     }
 
@@ -53,8 +58,12 @@ impl<'a> Service<'a> {
         let kind = self.own.text("/type");
         let mut existing =
             of_kind(&self.facts.objects, "Service").filter(|service| service.name() == self.name);
-        let is_kept =
-            |service: &Value| kind != "LoadBalancer" || service.text("/spec/type") == "LoadBalancer";
+        let is_kept = |service: &Value| match service.text("/spec/type") {
+            "LoadBalancer" => true,
+            // The cluster had no inbound address. The chart's default would give it a public load balancer.
+            "ClusterIP" => false,
+            _ => kind != "LoadBalancer",
+        };
         !matches!(kind, "" | "LoadBalancer") || (self.is_installed && existing.any(is_kept))
     }
 

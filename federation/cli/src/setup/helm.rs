@@ -63,6 +63,16 @@ pub(crate) fn has_webhook(values: &Value) -> bool {
             .any(|path| values.is_true(path))
 }
 
+/// Whether other clusters can connect to a cluster with these values, as `isthmus.hasInbound` of the chart decides.
+pub(crate) fn has_inbound(values: &Value) -> bool {
+    values.at("/connectivity/inbound").as_bool().unwrap_or(true)
+}
+
+/// Whether the values of the gateways' Service apply, as `isthmus.exposesGateways` of the chart decides.
+pub(crate) fn exposes_gateways(values: &Value) -> bool {
+    has_inbound(values) || values.is_true("/connectivity/keepServiceType")
+}
+
 /// The names of the chart's CRDs.
 pub(crate) fn crd_names() -> Vec<String> {
     let files = CHART.get_dir("files/crds").into_iter().flat_map(Dir::files);
@@ -169,7 +179,7 @@ impl Helm {
         self.upgrade(cluster, release, values, force).await.map(drop)
     }
 
-    /// The manifests that [`Self::apply`] would apply. Empty after an interrupted operation, which only `apply` may discard.
+    /// The manifests that [`Self::apply`] would apply, without Secrets. Empty after an interrupted operation, which only `apply` may discard.
     pub(crate) async fn manifests(
         &self,
         cluster: &Cluster,
@@ -185,7 +195,7 @@ impl Helm {
         }
         let output = self.upgrade(cluster, release, values, &["--dry-run=server", "-o", "json"]).await?;
         // Helm 3 first prints that the release does not exist.
-        Ok(parse(output.lines().last().unwrap_or_default())?.text("/manifest").to_owned())
+        Ok(without_secrets(parse(output.lines().last().unwrap_or_default())?.text("/manifest")))
     }
 
     async fn upgrade(
@@ -207,6 +217,12 @@ impl Helm {
     pub(crate) async fn uninstall(&self, cluster: &Cluster, release: &Release) -> Result<(), Failure> {
         run(in_cluster(cluster), &["uninstall", &release.name, "--ignore-not-found"], "").await.map(drop)
     }
+}
+
+/// Helm 3.14 has no `--hide-secret`.
+fn without_secrets(manifests: &str) -> String {
+    let is_secret = |document: &&str| document.lines().any(|line| line == "kind: Secret");
+    manifests.split_inclusive("\n---\n").filter(|document| !is_secret(document)).collect()
 }
 
 fn in_cluster(cluster: &Cluster) -> Command {
@@ -237,5 +253,12 @@ mod tests {
         assert_eq!([chart.text("/version"), chart.text("/appVersion")], [VERSION; 2]);
         assert_eq!(with_defaults(&Value::Null).number("/server/service/apiNodePort"), 30_400);
         assert!(crd_names().contains(&"serviceexports.multicluster.x-k8s.io".to_owned()));
+    }
+
+    #[test]
+    fn printed_manifests_have_no_secrets() {
+        let [first, last] = ["---\nkind: Service\n---\n", "kind: Role\nrules:\n  kind: Secret\n"];
+        let secret = "# Source: a.yaml\nkind: Secret\ndata: {url: PLANTED}\n---\n";
+        assert_eq!(without_secrets(&[first, secret, last].concat()), [first, last].concat());
     }
 }

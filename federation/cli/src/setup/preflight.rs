@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::checks::Check;
 use super::facts::Facts;
+use super::helm::{exposes_gateways, has_inbound};
 use super::{GATEWAY, SERVER, problem};
 use crate::failure::Failure;
 use crate::home::Clusterset;
@@ -36,7 +37,11 @@ impl Preflight<'_> {
             (Check::Addresses, self.shared_network().into_iter().chain(self.vip_overlaps()).collect()),
             (Check::NodePorts, self.node_ports()),
         ];
-        self.namespace().into_iter().chain(self.unless_skipped(by_check)).collect()
+        self.namespace()
+            .into_iter()
+            .chain(self.server_without_inbound())
+            .chain(self.unless_skipped(by_check))
+            .collect()
     }
 
     /// What may make the installation fail, although the facts cannot prove it.
@@ -62,6 +67,7 @@ impl Preflight<'_> {
         let has_node_port = |component| self.values.text(&format!("/{component}/service/type")) == "NodePort";
         let for_server = self.with_server && has_node_port("server") && !self.has_server_address;
         let for_gateways = self.values.is_true("/gateway/enabled")
+            && exposes_gateways(self.values)
             && has_node_port("gateway")
             && self.values.list("/agent/gateways").is_empty();
         (self.facts.node_addresses.is_empty() && (for_server || for_gateways)).then(|| {
@@ -110,6 +116,15 @@ impl Preflight<'_> {
             format!("the other clusters use the system namespace {other}"),
             "omit --system-namespace",
         ))
+    }
+
+    fn server_without_inbound(&self) -> Option<Failure> {
+        (self.with_server && !has_inbound(self.values)).then(|| {
+            problem(
+                format!("{} cannot run a federation server without an inbound address", self.name),
+                "run the server in a cluster that all others reach, or use --set connectivity.inbound=true",
+            )
+        })
     }
 
     fn storage(&self) -> Option<Failure> {
@@ -191,7 +206,8 @@ impl Preflight<'_> {
                 .node_ports
                 .get(&port)
                 .filter(|user| **user != format!("{}/{service}", self.namespace))?;
-            (values.text("/type") == "NodePort" && (self.with_server || service != SERVER)).then(|| {
+            let is_exposed = if service == SERVER { self.with_server } else { exposes_gateways(self.values) };
+            (values.text("/type") == "NodePort" && is_exposed).then(|| {
                 let cause = format!("the Service {user} in {} already uses the node port {port}", self.name);
                 problem(cause, format!("choose another one with --set {component}.service.{key}=PORT"))
             })

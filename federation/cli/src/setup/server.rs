@@ -99,7 +99,7 @@ impl Server<'_> {
                 service.number("/apiNodePort"),
                 service.number("/raftNodePort"),
             ),
-            _ => (balancer.map(str::to_owned), 7400, 7401),
+            _ => (balancer.map(str::to_owned), service.number("/apiPort"), 7401),
         };
         let host = arguments.server_address.clone().or(found).unwrap_or_else(|| PENDING.to_owned());
         let host = if host.parse::<Ipv6Addr>().is_ok() { format!("[{host}]") } else { host };

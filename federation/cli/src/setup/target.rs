@@ -19,7 +19,7 @@ use crate::json::{Fields, merged, of_kind, without};
 use crate::kubectl::Cluster;
 
 /// Values that the release of the server does not use.
-pub(crate) const AGENT_VALUES: [&str; 11] = [
+pub(crate) const AGENT_VALUES: [&str; 13] = [
     "agent",
     "gateway",
     "sidecars",
@@ -31,6 +31,8 @@ pub(crate) const AGENT_VALUES: [&str; 11] = [
     "cluster",
     "servers",
     "localServer",
+    "connectivity",
+    "httpProxy",
 ];
 
 /// A cluster, before its installation.
@@ -63,10 +65,12 @@ pub(crate) async fn releases(helm: &Helm, cluster: &Cluster) -> Result<(Release,
 }
 
 impl<'a> TargetCluster<'a> {
+    /// `flags` are the values of the flags that only this command has.
     pub(crate) async fn read(
         home: Home,
         arguments: &'a NewClusterArgs,
         adds_server: bool,
+        flags: &[Option<Value>],
     ) -> Result<Self, Failure> {
         let (progress, saved) = (Progress::new(arguments.chart.timeout), home.load()?);
         let cluster = saved.open(arguments.context.as_deref(), arguments.system_namespace.as_deref()).await?;
@@ -78,6 +82,11 @@ impl<'a> TargetCluster<'a> {
             Facts::read(&cluster, &version),
             releases(&helm, &cluster)
         )?;
+        let common = [
+            arguments.relay.then(|| json!({"connectivity": {"relay": true}})),
+            (!arguments.relays.is_empty()).then(|| json!({"connectivity": {"relays": arguments.relays}})),
+        ];
+        let given = merged([&given].into_iter().chain(common.iter().chain(flags).flatten()));
         let known =
             saved.clusters.iter().find(|(_, saved)| saved.uid == facts.uid).map(|(name, _)| name.clone());
         let known = known.or_else(|| agent.values.text("/cluster").parse().ok());

@@ -18,11 +18,12 @@ use self::site::Site;
 pub use self::verdicts::{Outcome, Verdict};
 use super::probe::Attempt;
 use crate::arguments::{ClustersArgs, ConnectionArgs};
+use crate::catalog::CatalogView;
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::home::Home;
 use crate::kubectl::Cluster;
-use crate::output::{Table, format_micros};
+use crate::output::{Table, format_bytes, format_micros};
 use crate::setup::checks::Check;
 use crate::setup::probes::{self, Probe};
 use crate::setup::{Progress, abbreviate, problem};
@@ -123,10 +124,16 @@ async fn experiment(
 ) -> Result<Results, Failure> {
     let names: Vec<String> = sites.iter().map(|site| site.name.to_string()).collect();
     progress.step(format_args!("sending requests in {}", abbreviate(&names)));
+    let read_catalog = async || {
+        let client = Client::connect(connection).await?;
+        Ok(CatalogView { throughput: client.throughput(None).await, ..client.catalog(None).await? })
+    };
     let between = async {
-        let view =
-            progress.retry(async || Client::connect(connection).await?.catalog(None).await).await?.view;
-        try_join_all(sites.iter().map(|from| paths::test(from, sites, &view, progress))).await
+        let catalog = progress.retry(read_catalog).await?;
+        let sent =
+            try_join_all(sites.iter().map(|from| paths::send(from, sites, &catalog, progress))).await?;
+        let catalog = progress.retry(read_catalog).await?;
+        Ok(Vec::from_iter(sent.into_iter().map(|sent| sent.into_results(&catalog))))
     };
     let within = try_join_all(with_mesh.iter().map(|site| mesh::test(site, progress)));
     let (between, within) = tokio::try_join!(between, within)?;
@@ -170,10 +177,28 @@ pub(super) fn describe(paths: &[Path], experiments: &[Experiment]) -> String {
             Some(_) => "failed".to_owned(),
             None => attempt.micros.map(format_micros).unwrap_or_default(),
         };
-        let mut table = Table::new(&["FROM", "TO", "DNS", "TCP", "UDP", "MTLS IDENTITY"]);
-        for Path { from, to, calls, .. } in paths {
+        let headings =
+            ["FROM", "TO", "PATH", "RTT", "SENT/S", "RECEIVED/S", "DNS", "TCP", "UDP", "MTLS IDENTITY"];
+        let mut table = Table::new(&headings);
+        for row @ Path { from, to, calls, .. } in paths {
             let [dns, tcp, udp] = [&calls.dns, &calls.tcp, &calls.udp].map(cell);
-            table.row([from.to_string(), to.to_string(), dns, tcp, udp, calls.identity.clone()]);
+            let path = row.path.clone().unwrap_or_else(|| "none".to_owned());
+            let round_trip = row.round_trip_micros.map(format_micros).unwrap_or_default();
+            let [sent, received] = [row.sent_bytes_per_second, row.received_bytes_per_second]
+                .map(|bytes| bytes.map(format_bytes).unwrap_or_default());
+            let identity = calls.identity.clone();
+            table.row([
+                from.to_string(),
+                to.to_string(),
+                path,
+                round_trip,
+                sent,
+                received,
+                dns,
+                tcp,
+                udp,
+                identity,
+            ]);
         }
         text += &(table.to_text() + "\n");
     }
@@ -206,6 +231,25 @@ mod tests {
 
     use super::verdicts::{ForwardedZone, Request};
     use super::*;
+
+    #[test]
+    fn table_shows_the_path_with_its_round_trip_and_bytes() {
+        let relayed = Path {
+            from: testing::parse("plant"),
+            to: testing::parse("shop"),
+            path: Some("relay south".to_owned()),
+            round_trip_micros: Some(82_000),
+            sent_bytes_per_second: Some(12_000),
+            received_bytes_per_second: Some(300),
+            calls: Request::default().calls,
+            mtls: true,
+            problem: None,
+            next: None,
+        };
+        let text = describe(&[Path { path: None, round_trip_micros: None, ..relayed.clone() }, relayed], &[]);
+        assert!(text.contains("shop  none         -      12 kB"), "{text}");
+        assert!(text.contains("shop  relay south  82 ms  12 kB   300 B"), "{text}");
+    }
 
     #[test]
     fn manual_dns_step_fails_the_check_but_not_the_installation() {

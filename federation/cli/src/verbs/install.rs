@@ -43,7 +43,7 @@ pub(super) async fn run(
     arguments: &InstallArgs,
     output: Format,
 ) -> Result<(), Failure> {
-    let target = TargetCluster::read(Home::new(connection), &arguments.target, true).await?;
+    let target = TargetCluster::read(Home::new(connection), &arguments.target, true, &[]).await?;
     let clusterset = &name(&target, arguments)?;
     check_home(&target, clusterset)?;
     let (problems, _) = tokio::try_join!(target.problems(clusterset), target.agent_deployment(clusterset))?;

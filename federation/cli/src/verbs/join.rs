@@ -1,8 +1,8 @@
 //! `join`: adds a cluster to the clusterset.
 
-use federation_model::{ClusterId, FederationView, TrustDomain};
+use federation_model::{Cluster, ClusterId, FederationView, TrustDomain};
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::check::too_few_servers;
 use super::connectivity::{self, Results};
@@ -15,10 +15,11 @@ use crate::json::{Fields, merged};
 use crate::output::{Report, note, print};
 use crate::setup::checks::Check;
 use crate::setup::cluster_ca::ClusterCa;
+use crate::setup::helm::has_inbound;
 use crate::setup::probes::{self, Probe};
 use crate::setup::server::{self, Server};
 use crate::setup::target::TargetCluster;
-use crate::setup::{Manifests, agent, facts, problem, report_all};
+use crate::setup::{Manifests, agent, facts, inbound, problem, report_all};
 
 /// A cluster that has joined.
 #[derive(Debug, Serialize)]
@@ -29,6 +30,8 @@ struct Joined {
     servers: usize,
     /// The rows of the table of platforms that apply.
     platform: Vec<&'static str>,
+    /// False if it only dials out.
+    inbound: bool,
     /// The requests in it, and between it and another cluster.
     #[serde(flatten)]
     results: Results,
@@ -57,14 +60,25 @@ pub(super) async fn run(
     arguments: &JoinArgs,
     output: Format,
 ) -> Result<(), Failure> {
+    let flags = [
+        arguments.no_inbound.then(|| json!({"connectivity": {"inbound": false}})),
+        arguments.http_proxy.as_ref().map(|url| json!({"httpProxy": {"url": url}})),
+    ];
     let (target, federation) = tokio::try_join!(
-        TargetCluster::read(Home::new(connection), &arguments.target, arguments.with_server),
+        TargetCluster::read(Home::new(connection), &arguments.target, arguments.with_server, &flags),
         Federation::read(connection)
     )?;
     let clusterset = &federation.name;
     let (mut problems, deployment) =
         tokio::try_join!(target.problems(clusterset), target.agent_deployment(clusterset))?;
     problems.extend(conflict(&target, &federation).await?);
+    if !has_inbound(&target.given)
+        && let Some(cause) = inbound::outdated(&target.name, &federation.view)
+    {
+        let cause =
+            format!("other clusters could not reach {} without an inbound address: {cause}", target.name);
+        problems.push(problem(cause, "run isthmus upgrade first"));
+    }
     report_all(problems)?;
     let cluster_ca = ClusterCa::plan(&target, clusterset, target.saved.root_ca.as_deref()).await?;
     let addresses: Vec<String> = federation.group.iter().map(|member| member.api.clone()).collect();
@@ -106,13 +120,14 @@ pub(super) async fn run(
     };
     let results = probes::removing(&probes.iter().map(|(_, probe)| probe).collect::<Vec<_>>(), join).await?;
     report_all(results.failures())?;
-    let servers = server::members(&Client::connect(connection).await?).await?.len();
+    let Federation { group, view, .. } = Federation::read(connection).await?;
     print(
         &Joined {
             clusterset: clusterset.to_string(),
             cluster: target.name.to_string(),
-            servers,
+            servers: group.len(),
             platform,
+            inbound: !view.clusters.get(&target.name).is_some_and(Cluster::has_no_inbound),
             results,
         },
         output,
@@ -156,11 +171,14 @@ async fn conflict(target: &TargetCluster<'_>, federation: &Federation) -> Result
     }))
 }
 
-/// A probe for the first other cluster whose API server answers.
+/// A probe for the first other cluster whose API server answers. It prefers those that also reach a cluster without inbound address.
 async fn peer(target: &TargetCluster<'_>, view: &FederationView) -> Option<(ClusterId, Probe)> {
     let others =
         target.saved.clusters.iter().filter(|(name, saved)| **name != target.name && saved.is_installed);
-    for (name, saved) in others.filter(|(name, _)| view.clusters.contains_key(*name)) {
+    let mut others: Vec<_> =
+        others.filter_map(|(name, saved)| Some((view.clusters.get(name)?, saved))).collect();
+    others.sort_by_key(|(other, _)| (other.has_no_inbound(), other.connectivity.is_none()));
+    for (Cluster { id: name, .. }, saved) in others {
         match facts::uid(&saved.access).await {
             Ok(uid) if uid == saved.uid => return Some((name.clone(), Probe::new(&saved.access))),
             _ => note(format_args!("warning: the context {} does not lead to {name}", saved.access.context)),
@@ -182,6 +200,10 @@ async fn check_servers(
     if target.arguments.chart.skipped.contains(&Check::Servers) {
         return Ok(());
     }
+    if ["/httpProxy/url", "/httpProxy/existingSecret"].iter().any(|key| !values.text(key).is_empty()) {
+        note("the check servers is skipped, because only the agents and gateways use the HTTP proxy");
+        return Ok(());
+    }
     let servers: Vec<String> =
         values.list("/servers").iter().map(|server| server.text("").to_owned()).collect();
     let attempts: Vec<Attempt> = probe.run(&["connect"], &servers).await?;
@@ -196,7 +218,7 @@ async fn check_servers(
         return Err(Check::Servers.failed(problem(
             cause,
             "allow this connection in the firewall, or name reachable addresses with --set 'servers={HOST:PORT}'; \
-             an internal load balancer needs a private network between the clusters",
+             an internal load balancer needs a private network between the clusters; behind an HTTP proxy, use --http-proxy",
         )));
     }
     if !errors.is_empty() {
@@ -209,6 +231,9 @@ impl Report for Joined {
     fn to_text(&self) -> String {
         let mut text = self.results.describe();
         text.push_str(&format!("{} has joined the clusterset {}\n", self.cluster, self.clusterset));
+        if !self.inbound {
+            text.push_str("It has no inbound address (--no-inbound). Clusters without one, and virtual machines, reach it only through --relays\n");
+        }
         text.extend((self.servers < 3).then(|| too_few_servers(self.servers)));
         text
     }

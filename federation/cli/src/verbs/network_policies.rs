@@ -13,6 +13,7 @@ use crate::json::{Fields, of_kind};
 use crate::kubectl::Cluster;
 use crate::output::write;
 use crate::setup::AGENT;
+use crate::setup::agent::setting;
 
 const KINDS: &str = "services,pods,networkpolicies.networking.k8s.io,serviceexports.multicluster.x-k8s.io";
 
@@ -41,8 +42,18 @@ pub(super) async fn run(
     let import_ports = import_ports(&cluster, &agent, &arguments.imports).await?;
     let has_host_agents =
         of_kind(&agent, "Deployment").any(|agent| agent.is_true("/spec/template/spec/hostNetwork"));
-    let needs =
-        Needs { namespace: name, system, objects: &objects, import_ports, remote_gateways, has_host_agents };
+    let network =
+        of_kind(&agent, "ConfigMap").find_map(|it| setting(it, "network").or_else(|| setting(it, "cluster")));
+    let network = network.unwrap_or_default();
+    let needs = Needs {
+        namespace: name,
+        system,
+        network,
+        objects: &objects,
+        import_ports,
+        remote_gateways,
+        has_host_agents,
+    };
     let mut policies = needs.policies();
     // A policy of a direction that is open would close it.
     policies.retain(|policy| arguments.all || is_denied(&objects, policy.text("/spec/policyTypes/0")));
@@ -114,8 +125,7 @@ async fn import_ports(
 }
 
 fn port_range(agent: &[Value]) -> Option<(u64, u64)> {
-    let mut lines = of_kind(agent, "ConfigMap").flat_map(|config| config.text("/data/agent.toml").lines());
     let (first, last) =
-        lines.find_map(|line| line.strip_prefix("egress_ports = "))?.trim_matches('"').split_once('-')?;
+        of_kind(agent, "ConfigMap").find_map(|it| setting(it, "egress_ports"))?.split_once('-')?;
     first.parse().ok().zip(last.parse().ok())
 }

@@ -1,6 +1,8 @@
 //! Renders the chart with helm, and checks the agent's RBAC rules against `agent_kubernetes::permissions::RULES` and
 //! the PodMonitor against the pods. Helm comes from `deploy/setup/kubernetes.sh` or `ISTHMUS_HELM`.
 
+mod connectivity;
+
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;

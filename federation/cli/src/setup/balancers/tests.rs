@@ -113,6 +113,24 @@ fn upgrade_makes_only_a_new_load_balancer_internal() {
 }
 
 #[test]
+fn cluster_without_inbound_address_gets_a_load_balancer_only_later_and_an_internal_one() {
+    let service = json!({"kind": "Service", "metadata": {"name": GATEWAY}, "spec": {"type": "ClusterIP"}});
+    let objects = [node("azure:///a"), service];
+    let (facts, platform) = (&Facts::new(objects.to_vec()), &Platform::detect(&objects, &[]));
+    let mut release = Release::default();
+    let no_inbound = json!({"connectivity": {"inbound": false}});
+    let new = Service::new(GATEWAY, facts, platform, &release, &no_inbound);
+    assert_eq!((new.needs_choice(), new.values(None, Exposure::Internal)), (false, json!({})));
+
+    (release.version, release.values) = (Some("0.2.0".into()), no_inbound);
+    for given in [json!({"inbound": true}), json!({"keepServiceType": true})] {
+        let later = Service::new(GATEWAY, facts, platform, &release, &json!({"connectivity": given}));
+        let values = later.values(None, Exposure::Internal).to_string();
+        assert!(later.needs_choice() && values.contains("azure-load-balancer-internal"), "{values}");
+    }
+}
+
+#[test]
 fn annotation_makes_no_load_balancer_public_by_accident() {
     let annotated = |key: &str, value: &str| json!({"annotations": {key: value}});
     let scheme = annotated("service.beta.kubernetes.io/aws-load-balancer-scheme", "internal");

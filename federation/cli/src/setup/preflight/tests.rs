@@ -72,6 +72,10 @@ fn values_that_do_not_suit_the_cluster_are_named() {
         (json!({"server": {"vips": {"v4": "172.16.0.0/12"}}}), "addresses of nodes in west, 172.18.0.2/32"),
         (json!({"server": {"storage": {"className": "fast"}}}), "west has no StorageClass fast"),
         (
+            json!({"connectivity": {"inbound": false}, "gateway": {"service": {"nodePort": 31_000}}}),
+            "west cannot run a federation server without an inbound address",
+        ),
+        (
             json!({"gateway": {"service": {"nodePort": 31_000}}}),
             "isthmus-system/other in west already uses the node port 31000",
         ),

@@ -2,14 +2,15 @@
 
 use std::time::Duration;
 
-use federation_model::{ClusterId, FederationView};
+use federation_model::{ClusterId, ServiceId};
 use federation_trust::infra::gateway_id;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
 use super::site::Site;
-use super::verdicts::{self, ForwardedZone, Outcome, Request, Verdict};
+use super::verdicts::{self, ForwardedZone, Outcome, Request, Route, Verdict};
 use super::{Results, mesh};
+use crate::catalog::CatalogView;
 use crate::failure::Failure;
 use crate::json::Fields;
 use crate::setup::Progress;
@@ -26,6 +27,14 @@ pub struct Path {
     pub from: ClusterId,
     /// The cluster of the server.
     pub to: ClusterId,
+    /// The path in use: `direct`, `reverse`, `relay NAME`, or `local` within a cluster. Absent if the clusters have none.
+    pub path: Option<String>,
+    /// The median round trip between the east-west gateways on that path.
+    pub round_trip_micros: Option<u32>,
+    /// All data from the cluster of the client to that of the server within the last minute. Absent without a measurement.
+    pub sent_bytes_per_second: Option<u64>,
+    /// The same in the other direction.
+    pub received_bytes_per_second: Option<u64>,
     /// The results. If the name does not resolve, the requests go to the address of the import.
     #[serde(flatten)]
     pub calls: Calls,
@@ -37,56 +46,88 @@ pub struct Path {
     pub next: Option<String>,
 }
 
-/// Lets the probe of `from` call all others. A single one calls itself.
-pub(super) async fn test(
-    from: &Site<'_>,
-    sites: &[Site<'_>],
-    view: &FederationView,
+/// The requests of one probe, after their last attempt.
+#[derive(Debug)]
+pub(super) struct Sent<'a> {
+    from: &'a Site<'a>,
+    requests: Vec<(&'a Site<'a>, Request)>,
+    zone: ForwardedZone,
+}
+
+/// Lets the probe of `from` call all others to which it has a path. A single one calls itself.
+pub(super) async fn send<'a>(
+    from: &'a Site<'a>,
+    sites: &'a [Site<'a>],
+    catalog: &CatalogView,
     progress: &Progress,
-) -> Result<Results, Failure> {
+) -> Result<Sent<'a>, Failure> {
     let mut targets: Vec<&Site<'_>> = sites.iter().filter(|site| site.runs(Check::Import)).collect();
     let is_alone = targets.len() == 1;
     targets.retain(|to| from.runs(Check::Import) && (to.name != from.name || is_alone));
-    let expected = view.clusters.get(&from.name).map(|client| gateway_id(&client.trust_domain).to_string());
-    let request = |to: &&Site<'_>| Request {
+    let client = catalog.view.clusters.get(&from.name);
+    let expected = client.map(|client| gateway_id(&client.trust_domain).to_string());
+    let request = |to: &Site<'_>| Request {
         from: from.name.to_string(),
         to: to.name.to_string(),
-        gateways: view.clusters.get(&to.name).map(|it| it.gateway_host_ports()).unwrap_or_default(),
+        route: route(from, to, catalog),
         identity: expected.clone(),
         ..Request::default()
     };
-    let mut requests: Vec<Request> = targets.iter().map(request).collect();
+    let mut requests: Vec<_> = targets.into_iter().map(|to| (to, request(to))).collect();
     let mut zone = ForwardedZone {
         is_managed: from.setting("manage_coredns") == Some("true"),
         kubectl: from.probe.cluster.kubectl_text(),
         namespace: from.probe.cluster.namespace.clone(),
         reported: None,
     };
-    if !targets.is_empty() {
-        find_imports(from, &targets, &mut requests, progress).await?;
-        call(from, &targets, &mut requests, &mut zone, progress).await?;
+    if !requests.is_empty() {
+        find_imports(from, &mut requests, progress).await?;
+        call(from, &mut requests, &mut zone, progress).await?;
     }
+    Ok(Sent { from, requests, zone })
+}
 
-    let (mut connectivity, mut of_dns, mut of_imports) = (Vec::new(), Vec::new(), Vec::new());
-    for (to, request) in targets.iter().zip(requests) {
-        let (dns, import) = (verdicts::dns(&request, &zone), verdicts::import(&request));
-        let failed = [&dns, &import].into_iter().find(|verdict| verdict.outcome == Outcome::Failed);
-        connectivity.push(Path {
-            from: from.name.clone(),
-            to: to.name.clone(),
-            mtls: request.has_identity(),
-            calls: request.calls,
-            problem: failed.and_then(|verdict| verdict.problem.clone()),
-            next: failed.and_then(|verdict| verdict.next.clone()),
-        });
-        of_dns.push(dns);
-        of_imports.push(import);
+fn route(from: &Site<'_>, to: &Site<'_>, catalog: &CatalogView) -> Route {
+    let service = format!("{}/{}", to.probe.cluster.namespace, to.probe.name()).parse::<ServiceId>().ok();
+    Route::find(catalog, [&from.name, &to.name], service.as_ref(), &to.probe.cluster.context)
+}
+
+impl Sent<'_> {
+    /// `catalog` is from after the requests: gateways measure the path through a relay only to clusters with an export.
+    pub(super) fn into_results(self, catalog: &CatalogView) -> Results {
+        let Self { from, requests, zone } = self;
+        let (mut connectivity, mut of_dns, mut of_imports) = (Vec::new(), Vec::new(), Vec::new());
+        for (to, mut request) in requests {
+            if request.route.path().is_some() {
+                request.route = route(from, to, catalog);
+            }
+            let (dns, import) = (verdicts::dns(&request, &zone), verdicts::import(&request));
+            let failed = [&dns, &import].into_iter().find(|verdict| verdict.outcome == Outcome::Failed);
+            let link = catalog.failover_inputs.get(&from.name).and_then(|inputs| inputs.links.get(&to.name));
+            let round_trip = link.filter(|link| link.is_reachable()).and_then(|link| link.round_trip);
+            let path = request.route.path().map(ToString::to_string);
+            connectivity.push(Path {
+                from: from.name.clone(),
+                to: to.name.clone(),
+                path: if from.name == to.name { Some("local".to_owned()) } else { path },
+                round_trip_micros: round_trip.map(|percentiles| percentiles.p50.micros()),
+                sent_bytes_per_second: catalog.bytes_per_second(&from.name, &to.name),
+                received_bytes_per_second: catalog.bytes_per_second(&to.name, &from.name),
+                mtls: request.has_identity(),
+                calls: request.calls,
+                problem: failed.and_then(|verdict| verdict.problem.clone()),
+                next: failed.and_then(|verdict| verdict.next.clone()),
+            });
+            of_dns.push(dns);
+            of_imports.push(import);
+        }
+        // All names have the same DNS servers, so one problem stands for the others.
+        let dns = summarize(of_dns).into_iter().take(1).map(|verdict| (Check::Dns, verdict));
+        let imports = summarize(of_imports).into_iter().map(|verdict| (Check::Import, verdict));
+        let experiments =
+            dns.chain(imports).filter_map(|(check, verdict)| from.result(check, verdict)).collect();
+        Results { connectivity, experiments }
     }
-    // All names have the same DNS servers, so one problem stands for the others.
-    let dns = summarize(of_dns).into_iter().take(1).map(|verdict| (Check::Dns, verdict));
-    let imports = summarize(of_imports).into_iter().map(|verdict| (Check::Import, verdict));
-    let experiments = dns.chain(imports).filter_map(|(check, verdict)| from.result(check, verdict)).collect();
-    Ok(Results { connectivity, experiments })
 }
 
 /// The verdicts with a problem, or else a single one.
@@ -99,18 +140,17 @@ fn summarize(mut verdicts: Vec<Verdict>) -> Vec<Verdict> {
 /// Waits for the addresses of the imports. An earlier lookup would leave a negative answer in the caches of DNS.
 async fn find_imports(
     from: &Site<'_>,
-    targets: &[&Site<'_>],
-    requests: &mut [Request],
+    requests: &mut [(&Site<'_>, Request)],
     progress: &Progress,
 ) -> Result<(), Failure> {
     let started = Instant::now();
     loop {
         let imports = from.probe.cluster.get(&["serviceimports.multicluster.x-k8s.io"]).await?;
-        for (to, request) in targets.iter().zip(&mut *requests) {
+        for (to, request) in &mut *requests {
             let import = imports.iter().find(|import| import.name() == to.probe.name());
             request.import = import.cloned().unwrap_or_default();
         }
-        let mut missing = requests.iter().filter(|request| request.address().is_none());
+        let mut missing = requests.iter().map(|(_, it)| it).filter(|request| request.address().is_none());
         if !missing.any(|request| verdicts::import(request).can_change(started.elapsed(), progress.timeout)) {
             return Ok(());
         }
@@ -121,13 +161,12 @@ async fn find_imports(
 /// Repeats the requests while a failure can still end by itself.
 async fn call(
     from: &Site<'_>,
-    targets: &[&Site<'_>],
-    requests: &mut [Request],
+    requests: &mut [(&Site<'_>, Request)],
     zone: &mut ForwardedZone,
     progress: &Progress,
 ) -> Result<(), Failure> {
-    let mut open: Vec<(&Site<'_>, &mut Request)> = targets.iter().copied().zip(requests).collect();
-    open.retain(|(_, request)| request.address().is_some());
+    let mut open: Vec<_> = requests.iter_mut().map(|(to, request)| (*to, request)).collect();
+    open.retain(|(_, request)| request.address().is_some() && request.route.path().is_some());
     let (started, mut is_first, mut is_quiet) = (Instant::now(), true, true);
     while !open.is_empty() {
         let mut hosts: Vec<String> =

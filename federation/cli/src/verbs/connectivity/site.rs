@@ -7,6 +7,7 @@ use super::{Experiment, Verdict};
 use crate::failure::Failure;
 use crate::json::{Fields, of_kind};
 use crate::kubectl::{AGENT_PORT, Pages};
+use crate::setup::agent::setting;
 use crate::setup::checks::Check;
 use crate::setup::probes::Probe;
 use crate::setup::{AGENT, GATEWAY, Progress, problem};
@@ -93,10 +94,4 @@ impl<'a> Site<'a> {
         });
         futures::future::join_all(pages).await.into_iter().flatten().collect()
     }
-}
-
-/// The chart writes one key on each line.
-fn setting<'a>(config_map: &'a Value, key: &str) -> Option<&'a str> {
-    let mut lines = config_map.text("/data/agent.toml").lines();
-    lines.find_map(|line| Some(line.strip_prefix(key)?.strip_prefix(" = ")?.trim_matches('"')))
 }

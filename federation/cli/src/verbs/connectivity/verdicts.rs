@@ -2,6 +2,7 @@
 
 mod imports;
 mod proxies;
+mod routes;
 #[cfg(test)]
 mod tests;
 
@@ -13,6 +14,7 @@ pub(super) use self::imports::{ForwardedZone, Request, denial, dns, import};
 pub(super) use self::proxies::{
     Start, blocking_container, failed_call, socket_lb, start, webhook, without_namespace,
 };
+pub(super) use self::routes::Route;
 
 /// Characters of an error or a log line that a verdict shows.
 const MAX_DETAIL: usize = 500;

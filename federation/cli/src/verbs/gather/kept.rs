@@ -51,7 +51,7 @@ pub(super) const ANNOTATIONS: &str =
 pub(super) const PAGE: &str = "\
     action actor address ambient_pods_to_replace api because client cluster clusters clusterset commit conflicts external field file \
     gateway gateway_hosts gateways host id identity incoming instance kind leader listen mode mtls name namespace network next_command node \
-    object only pods_without_sidecar ports protocol raft ready region role rotation scope server service severity signs standing standing_means state subject \
+    object only pods_without_sidecar ports protocol raft ready region relay relays role rotation scope server service severity signs standing standing_means state subject \
     trust_domain unmanaged version versions vip vips write_conflicts zone";
 /// Maps of a page whose texts stay.
 pub(super) const PAGE_MAPS: &str = "acked for gateway_hosts";
@@ -70,9 +70,9 @@ pub(super) const CONFIGURATION_FILES: &str = ".override .server .toml Corefile";
 pub(super) const SETTINGS: &str = "\
     address advertise_servers agent agent_ca agent_token_file ambient api api_listen cache capture_image cert cluster cluster_domain \
     clusterset cni dashboard data_dir egress_ports envoy_filter_namespaces fallthrough forward gateway_accounts gateway_service \
-    hbone_listen health http_listen import ip_families ipv4 ipv6 kubernetes lameduck listen loadbalance lock_dir machine_agent network \
-    outbound_traffic_policy pods priority_class prometheus protocol proxy_image published_ports raft raft_listen region reload \
-    root_namespaces semantics server_overrides servers service service_type token_file trust_domain trust_domain_aliases upstream webhook zone";
+    hbone_listen health http_listen import internal_listen ip_families ipv4 ipv6 kubernetes lameduck listen loadbalance lock_dir machine_agent network \
+    outbound_traffic_policy pods priority_class private_gateways prometheus protocol proxy_image published_ports raft raft_listen region relays \
+    reload root_namespaces semantics server_overrides servers service service_type token_file trust_domain trust_domain_aliases upstream webhook zone";
 
 pub(super) fn has(list: &str, word: &str) -> bool {
     list.split(' ').any(|listed| listed == word)

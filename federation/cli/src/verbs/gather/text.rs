@@ -16,7 +16,10 @@ static PATTERNS: LazyLock<Vec<Regex>> = LazyLock::new(|| {
         r"()isthmus1\.[a-z0-9-]+\.[\w.-]+",
         r"()eyJ[\w-]+\.[\w-]+\.[\w-]*",
         r"(?i)((?:bearer|basic) +)[\w.~+/=-]{8,}",
-        r"(://)[^/\s@]+@",
+        r"(://)[^/\s]+@",
+        // The password in the URL of a proxy can have any character, and the scheme is optional.
+        r"(://)[^/\s:]+:\S*@",
+        r"(?i)(https?_?proxy\W+)\S+@",
         r#"(https?://[^\s"?]+\?)[^\s"]+"#,
         r#"(?i)((?:password|passwd|secret|token|api[_-]?key|credentials?)\\?"?(?:=|\s*=\s*|:)\\?"?)[^\s"\\,&]+"#,
     ];
@@ -96,6 +99,10 @@ mod tests {
             "got eyJhbGci.eyJPLANTED.PLANTED",
             "authorization: Bearer PLANTED-1",
             "fetching https://user:PLANTED@example.com/keys",
+            "proxy http://user:a@PLANTED@proxy.example:3128",
+            "proxy http://user:a/PLANTED@proxy.example:3128",
+            "https_proxy=user:PLANTED@proxy.example:3128",
+            "Proxy-Authorization: Basic PLANTED==",
             "fetching https://example.com/keys?sig=PLANTED",
             r#"level=warn {\"password\":\"PLANTED\"} api_key = "PLANTED" --token=PLANTED"#,
         ] {

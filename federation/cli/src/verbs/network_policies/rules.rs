@@ -13,6 +13,8 @@ use crate::json::{Fields, of_kind};
 pub(super) const PREFIX: &str = "isthmus-";
 /// Where the agent serves xDS.
 const CONTROL_PORT: u16 = 15_012;
+/// Where the local east-west gateways forward the connections of proxies: to reverse sessions, and through an HTTP proxy.
+const INTERNAL_PORT: u16 = 15_444;
 /// The labels of a namespace that put its pods into the mesh.
 const MESH_LABELS: [&str; 5] =
     ["isthmus.dev/inject", MODE_LABEL, "istio-injection", "istio.io/rev", "istio.io/dataplane-mode"];
@@ -21,11 +23,13 @@ const MESH_LABELS: [&str; 5] =
 pub(super) struct Needs<'a> {
     pub(super) namespace: &'a str,
     pub(super) system: &'a str,
+    /// The network of the local cluster.
+    pub(super) network: &'a str,
     /// The Services and ServiceExports of the namespace.
     pub(super) objects: &'a [Value],
     /// Ports of the local east-west gateways, as in a NetworkPolicy.
     pub(super) import_ports: Vec<Value>,
-    /// The clusters, if the namespace has proxies. These connect to other clusters themselves.
+    /// The clusters, if the namespace has proxies. These connect to other clusters and their relays themselves.
     pub(super) remote_gateways: Option<Vec<Cluster>>,
     /// Whether the agents use the network of their nodes, where no selector matches them.
     pub(super) has_host_agents: bool,
@@ -58,10 +62,9 @@ impl Needs<'_> {
             } else {
                 json!({"to": [self.component("isthmus-agent")], "ports": [tcp(CONTROL_PORT)]})
             };
-            policies.push(self.egress(
-                "proxies",
-                [agent].into_iter().chain(clusters.iter().flat_map(to_gateways)).collect(),
-            ));
+            let local = json!({"to": [self.component("isthmus-gateway")], "ports": [tcp(INTERNAL_PORT)]});
+            let remote = clusters.iter().flat_map(|cluster| to_gateways(cluster, self.network));
+            policies.push(self.egress("proxies", [agent, local].into_iter().chain(remote).collect()));
         }
         let is_exported = |service: &&Value| {
             of_kind(self.objects, "ServiceExport").any(|export| export.name() == service.name())
@@ -103,10 +106,11 @@ impl Needs<'_> {
     }
 }
 
-/// The addresses behind a host name change, so its rule has only the port.
-fn to_gateways(cluster: &Cluster) -> Vec<Value> {
+/// The addresses behind a host name change, so its rule has only the port. Private addresses mean other hosts in another `network`.
+fn to_gateways(cluster: &Cluster, network: &str) -> Vec<Value> {
     let named = cluster.named_gateways.iter().map(|gateway| json!({"ports": [tcp(gateway.port.into())]}));
-    let addresses = cluster.gateways.iter().map(|gateway| gateway.address);
+    let private = if cluster.network.as_str() == network { cluster.private_gateways() } else { &[] };
+    let addresses = cluster.gateways.iter().chain(private).map(|gateway| gateway.address);
     let by_address = addresses.map(|address| json!({"to": [{"ipBlock": {"cidr": IpNet::from(address.ip()).to_string()}}], "ports": [tcp(address.port())]}));
     named.chain(by_address).collect()
 }
@@ -117,6 +121,8 @@ fn tcp(port: u16) -> Value {
 
 #[cfg(test)]
 mod tests {
+    use federation_model::testing;
+
     use super::*;
 
     #[test]
@@ -133,6 +139,7 @@ mod tests {
         let needs = Needs {
             namespace: "shop",
             system: "mesh",
+            network: "east",
             objects: &objects,
             import_ports: vec![tcp(16_000)],
             remote_gateways: None,
@@ -147,11 +154,42 @@ mod tests {
     }
 
     #[test]
+    fn proxies_reach_the_internal_port_relays_and_the_private_gateways_of_their_network() {
+        let behind_nat = |network, address| {
+            let mut cluster =
+                Cluster { network: testing::parse(network), ..testing::behind_nat("a", &["south"]) };
+            cluster.connectivity.get_or_insert_default().private_gateways = vec![testing::gateway(address)];
+            cluster
+        };
+        let relay = Cluster { gateways: vec![testing::gateway("192.0.2.3:443")], ..testing::relay("south") };
+        let clusters =
+            vec![relay, behind_nat("east", "10.0.0.5:15443"), behind_nat("west", "10.0.0.6:15443")];
+        let needs = Needs {
+            namespace: "shop",
+            system: "mesh",
+            network: "east",
+            objects: &[],
+            import_ports: Vec::new(),
+            remote_gateways: Some(clusters),
+            has_host_agents: false,
+        };
+        let describe = |rule: &Value| {
+            let pods = rule.text("/to/0/podSelector/matchLabels/app.kubernetes.io~1name");
+            format!("{pods}{} {}", rule.text("/to/0/ipBlock/cidr"), rule.number("/ports/0/port"))
+        };
+        assert_eq!(
+            Vec::from_iter(needs.policies()[2].list("/spec/egress").iter().map(describe)),
+            ["isthmus-agent 15012", "isthmus-gateway 15444", "192.0.2.3/32 443", "10.0.0.5/32 15443"]
+        );
+    }
+
+    #[test]
     fn agents_in_the_host_network_are_allowed_by_their_port_alone() {
         for has_host_agents in [false, true] {
             let needs = Needs {
                 namespace: "shop",
                 system: "mesh",
+                network: "east",
                 objects: &[],
                 import_ports: Vec::new(),
                 remote_gateways: Some(Vec::new()),

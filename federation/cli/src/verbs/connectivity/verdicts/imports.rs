@@ -2,9 +2,8 @@
 
 use serde_json::Value;
 
-use super::{UNTIL_TIMEOUT, Verdict, detail};
+use super::{Route, UNTIL_TIMEOUT, Verdict, detail};
 use crate::json::Fields;
-use crate::setup::abbreviate;
 use crate::verbs::probe::Calls;
 
 /// The time in which an export reaches the agents, kube-proxy and the gateways of a busy cluster.
@@ -19,8 +18,7 @@ const DNS_CACHE_SECONDS: u64 = 10;
 pub(crate) struct Request {
     pub(crate) from: String,
     pub(crate) to: String,
-    /// The addresses of the east-west gateways of `to`.
-    pub(crate) gateways: Vec<String>,
+    pub(crate) route: Route,
     /// The SPIFFE ID of the east-west gateways of `from`.
     pub(crate) identity: Option<String>,
     /// The ServiceImport in `from`; null if it does not exist.
@@ -86,6 +84,10 @@ pub(crate) fn dns(request: &Request, zone: &ForwardedZone) -> Verdict {
 
 pub(crate) fn import(request: &Request) -> Verdict {
     let Request { from, to, calls, .. } = request;
+    let next_on_path = match &request.route {
+        Route::Expected { next, .. } => next,
+        Route::Missing(verdict) => return verdict.clone(),
+    };
     let conditions = request.import.list("/status/conditions");
     let rejection = conditions.iter().find(|condition| condition.text("/reason") == "WriteRefused");
     if let (Some(rejection), None) = (rejection, calls.tcp.micros) {
@@ -119,10 +121,7 @@ pub(crate) fn import(request: &Request) -> Verdict {
             let next = if from == to {
                 "allow connections from pods to the east-west gateways at agent.egressPorts, and from the gateways to pods; also check the NetworkPolicies of the system namespace".to_owned()
             } else {
-                format!(
-                    "let {from} reach the east-west gateways of {to} at {}, or correct these with agent.gateways; also check the NetworkPolicies of the system namespace",
-                    abbreviate(&request.gateways)
-                )
+                format!("{next_on_path}; also check the NetworkPolicies of the system namespace")
             };
             Verdict::failed(
                 format!("pods in {from} cannot connect to a service of {to}: {error}"),

@@ -1,3 +1,4 @@
+use federation_model::Path;
 use serde_json::{Value, json};
 
 use super::Outcome::{Failed, Inconclusive, Passed, Skipped};
@@ -25,7 +26,7 @@ fn request(change: impl FnOnce(&mut Request)) -> Request {
     let mut request = Request {
         from: "east".to_owned(),
         to: "west".to_owned(),
-        gateways: vec!["192.0.2.1:15443".to_owned()],
+        route: Route::Expected { path: Path::Direct, next: "open 192.0.2.1:15443".to_owned() },
         identity: Some(identity.to_owned()),
         import: json!({"spec": {"ips": ["10.96.0.9"]}}),
         calls: Calls { dns: fast.clone(), tcp: fast.clone(), udp: fast, identity: identity.to_owned() },
@@ -65,7 +66,9 @@ fn import_failure_names_the_network_or_the_policy() {
     };
     let rejected =
         json!({"status": {"conditions": [{"reason": "WriteRefused", "message": "exceeded quota"}]}});
+    let missing = Route::Missing(Verdict::inconclusive("no path".to_owned(), "--relays", 0));
     expect(&[
+        (import(&Request { route: missing, ..request(closed) }), Inconclusive, 0, &["no path", "--relays"]),
         (import(&request(closed)), Failed, UNTIL_TIMEOUT, &["cannot connect", "192.0.2.1:15443"]),
         (import(&Request { to: "east".to_owned(), ..request(closed) }), Failed, 60, &["agent.egressPorts"]),
         (

@@ -59,7 +59,7 @@ fn built_in_kinds_keep_only_listed_fields() {
     });
     let volume = json!({"name": "keys", "csi": {"volumeAttributes": {"name": "PLANTED"}}});
     let template = json!({
-        "metadata": {"labels": {"app": "agent"}, "annotations": {"vault.example/login": "PLANTED"}},
+        "metadata": {"labels": {"app": "agent"}, "annotations": {"vault.example/login": "PLANTED", "checksum/http-proxy": "PLANTED"}},
         "spec": {"containers": [container], "volumes": [volume], "newField": {"name": "PLANTED"}},
     });
     let deployment = json!({"apiVersion": "apps/v1", "kind": "Deployment", "spec": {"template": template}});
@@ -72,7 +72,7 @@ fn built_in_kinds_keep_only_listed_fields() {
 #[test]
 fn config_maps_keep_only_listed_settings() {
     let data = json!({
-        "agent.toml": "cluster = \"east\"\npod_vips = true\n[sidecars.telemetry.providers.\"log\"]\nfields.\"key\" = \"PLANTED\"\n",
+        "agent.toml": "cluster = \"east\"\npod_vips = true\nrelays = [\"south\"]\n[sidecars.telemetry.providers.\"log\"]\nfields.\"key\" = \"PLANTED\"\n",
         "Corefile": ".:53 {\n  # PLANTED\n  forward . 192.0.2.1\n  route53 example.:Z1 {\n    aws_access_key PLANTED PLANTED\n  }\n}\n",
         "other": "PLANTED",
     });
@@ -80,6 +80,7 @@ fn config_maps_keep_only_listed_settings() {
     let kept = [
         "east",
         "pod_vips = true",
+        "south",
         "[sidecars.telemetry",
         ".:53 {",
         "forward . 192.0.2.1",

@@ -1,0 +1,146 @@
+//! Waits until the other clusters know how to reach a new one, and lets it only dial out if they cannot connect to it.
+
+mod evidence;
+
+use std::mem::discriminant;
+use std::time::Duration;
+
+use federation_model::Cluster;
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+
+use self::evidence::{Observation, may_be_starting, may_detect};
+pub(crate) use self::evidence::{outdated, unusable_relays};
+use super::checks::{Check, warn};
+use super::helm::has_inbound;
+use super::rollout::{self, Until};
+use super::target::{TargetCluster, releases};
+use super::{AGENT, GATEWAY, POLL_INTERVAL, abbreviate, problem};
+use crate::arguments::ConnectionArgs;
+use crate::catalog::CatalogView;
+use crate::client::Client;
+use crate::failure::Failure;
+use crate::json::merged;
+
+/// How long an observation must last. Probes, kube-proxy and the controllers of load balancers react within seconds.
+const CONFIRMATION: Duration = Duration::from_secs(30);
+/// After this time, the command says what it waits for.
+const QUIET: Duration = Duration::from_secs(10);
+
+/// Call it when the agents and gateways run with these `values`.
+pub(super) async fn establish(
+    target: &TargetCluster<'_>,
+    connection: &ConnectionArgs,
+    values: &Value,
+) -> Result<(), Failure> {
+    let TargetCluster { helm, cluster, name, progress, arguments, .. } = target;
+    let mut is_inbound = has_inbound(values);
+    if may_detect(values)
+        && !target.with_server
+        && !arguments.chart.skipped.contains(&Check::Import)
+        && let Some(observed) = detect(target, connection).await?
+    {
+        warn(&problem(
+            format!(
+                "{observed}. So {name} joins as with --no-inbound: it only dials out, and needs no load balancer"
+            ),
+            format!(
+                "if {name} should have an inbound address, correct its firewall or load balancer, and run: \
+                 isthmus join --context {} --set connectivity.inbound=true",
+                cluster.context
+            ),
+        ));
+        let (release, _) = releases(helm, cluster).await?;
+        helm.apply(cluster, &release, &merged([values, &json!({"connectivity": {"inbound": false}})]))
+            .await?;
+        rollout::wait(cluster, AGENT, Until::Replaced, progress).await?;
+        is_inbound = false;
+    }
+    progress.retry(async || announce(target, &catalog(connection).await?, is_inbound)).await
+}
+
+async fn catalog(connection: &ConnectionArgs) -> Result<CatalogView, Failure> {
+    Client::connect(connection).await?.catalog(None).await
+}
+
+/// What shows that the cluster has no inbound address. `None` leaves an unclear case to the requests at the end of the command.
+async fn detect(target: &TargetCluster<'_>, connection: &ConnectionArgs) -> Result<Option<String>, Failure> {
+    let TargetCluster { cluster, name, facts, progress, .. } = target;
+    let (started, mut since, mut last) = (Instant::now(), Instant::now(), Observation::Unclear);
+    let mut reported = String::new();
+    while started.elapsed() < progress.timeout {
+        let catalog = progress.retry(async || catalog(connection).await).await?;
+        let observation = Observation::new(name, &catalog);
+        if discriminant(&observation) != discriminant(&last) {
+            since = Instant::now();
+        }
+        match &observation {
+            Observation::Reachable => break,
+            Observation::Unclear if since.elapsed() >= CONFIRMATION => break,
+            Observation::NoAddress(observed) | Observation::OneWay(observed) if since.elapsed() >= QUIET => {
+                let services = cluster.get(&["service", GATEWAY]).await?;
+                // The load balancer of a cloud can need minutes. The decision must still come before the timeout.
+                let is_slow = services.iter().any(|service| may_be_starting(service, facts));
+                let patience = if is_slow { progress.timeout * 4 / 5 } else { Duration::ZERO };
+                if since.elapsed() >= CONFIRMATION && started.elapsed() >= patience {
+                    let observed = format!("for {} s, {observed}", since.elapsed().as_secs());
+                    return match outdated(name, &catalog.view) {
+                        Some(cause) => Err(problem(
+                            format!("{observed}, and --no-inbound cannot help: {cause}"),
+                            "if the cluster has an inbound address, correct its firewall or load balancer; otherwise, run isthmus upgrade first",
+                        )),
+                        None => Ok(Some(observed)),
+                    };
+                }
+                if reported != *observed {
+                    let seconds = patience.max(CONFIRMATION).as_secs();
+                    let reason = if is_slow { ", because its load balancer may be starting" } else { "" };
+                    progress.step(format_args!(
+                        "{observed}; waiting up to {seconds} s before applying --no-inbound{reason}"
+                    ));
+                    reported.clone_from(observed);
+                }
+            }
+            _ => {}
+        }
+        last = observation;
+        sleep(POLL_INTERVAL).await;
+    }
+    Ok(None)
+}
+
+/// Prints how other clusters reach the cluster. Fails until the catalog agrees with its values.
+fn announce(target: &TargetCluster<'_>, catalog: &CatalogView, is_inbound: bool) -> Result<(), Failure> {
+    let TargetCluster { name, progress, .. } = target;
+    let registered = catalog.view.clusters.get(name);
+    // Servers of earlier releases drop the connectivity of a cluster.
+    let is_current = |it: &&Cluster| it.connectivity.is_none() || it.has_no_inbound() != is_inbound;
+    let Some(registered) = registered.filter(is_current) else {
+        let next = format!("{} logs deployment/{AGENT}", target.cluster.kubectl_text());
+        return Err(problem(
+            format!("the agent of {name} has not registered at the federation servers"),
+            next,
+        ));
+    };
+    let addresses = registered.gateway_host_ports();
+    if !is_inbound {
+        match outdated(name, &catalog.view) {
+            Some(cause) => {
+                warn(&problem(format!("other clusters cannot reach {name}: {cause}"), "isthmus upgrade"))
+            }
+            None => progress.step(format_args!("{name} has no inbound address, so its gateways dial out")),
+        }
+    } else if addresses.is_empty() {
+        let without =
+            if target.with_server { "" } else { "; if the cluster has no inbound address, use --no-inbound" };
+        return Err(problem(
+            format!("the Service {GATEWAY} in {name} has no address for other clusters"),
+            format!(
+                "install a load balancer controller, or use --set gateway.service.type=NodePort{without}"
+            ),
+        ));
+    } else {
+        progress.step(format_args!("other clusters reach {name} at {}", abbreviate(&addresses)));
+    }
+    Ok(())
+}

@@ -1,0 +1,113 @@
+//! What the catalog, the values and the Service of the gateways say about the paths to a new cluster. Pure.
+
+use federation_model::{Cluster, ClusterId, FederationView, Lease, Link};
+use serde_json::Value;
+
+use crate::catalog::CatalogView;
+use crate::failure::Failure;
+use crate::json::Fields;
+use crate::setup::facts::Facts;
+use crate::setup::{GATEWAY, abbreviate, problem};
+
+/// What the probes of all east-west gateways show about one cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Observation {
+    /// Another cluster has reached its gateways, or there is no other. An outage must not change the values of a member.
+    Reachable,
+    /// It has not registered, or no probe shows a path in one direction only.
+    Unclear,
+    /// Its gateways have no address.
+    NoAddress(String),
+    /// It reaches clusters that cannot reach it.
+    OneWay(String),
+}
+
+impl Observation {
+    pub(super) fn new(name: &ClusterId, catalog: &CatalogView) -> Self {
+        let Some(own) = catalog.view.clusters.get(name) else { return Self::Unclear };
+        let link = |from: &ClusterId, to: &ClusterId| catalog.failover_inputs.get(from)?.links.get(to);
+        let others = || catalog.view.clusters.values().filter(|other| other.id != *name);
+        // A link keeps its round trip while it is down.
+        let has_answered = |link: &Link| link.round_trip.is_some() && link.relays.is_empty();
+        if others().any(|other| link(&other.id, name).is_some_and(has_answered)) {
+            return Self::Reachable;
+        }
+        let addresses = own.gateway_host_ports();
+        if addresses.is_empty() {
+            return Self::NoAddress(format!("the Service {GATEWAY} in {name} has had no address"));
+        }
+        if others().next().is_none() {
+            return Self::Reachable;
+        }
+        let is_one_way = |other: &&Cluster| {
+            matches!(other.lease, Lease::Held { .. })
+                && link(name, &other.id).is_some_and(|link| link.is_reachable() && has_answered(link))
+                && link(&other.id, name).is_some_and(|link| !link.is_reachable() || !link.relays.is_empty())
+        };
+        let names: Vec<String> = others().filter(is_one_way).map(|other| other.id.to_string()).collect();
+        if names.is_empty() {
+            return Self::Unclear;
+        }
+        let (names, addresses) = (abbreviate(&names), abbreviate(&addresses));
+        Self::OneWay(format!(
+            "{name} has reached {names}, but no cluster has reached its gateways at {addresses}"
+        ))
+    }
+}
+
+/// False if the values, without the defaults, say whether or where other clusters reach the gateways.
+pub(super) fn may_detect(values: &Value) -> bool {
+    values.at("/connectivity/inbound").is_null()
+        && !values.is_true("/connectivity/relay")
+        && ["/agent/gateways", "/connectivity/privateGateways"]
+            .iter()
+            .all(|list| values.list(list).is_empty())
+}
+
+/// Whether a controller may still be creating a load balancer. Those of the clouds add a finalizer first. So does ServiceLB of k3s,
+/// which works as soon as it lists the nodes.
+pub(super) fn may_be_starting(service: &Value, facts: &Facts) -> bool {
+    let is_node = |entry: &Value| facts.node_rank(entry.text("/ip")).is_some();
+    service.text("/spec/type") == "LoadBalancer"
+        && !service.list("/metadata/finalizers").is_empty()
+        && !service.list("/status/loadBalancer/ingress").iter().any(is_node)
+}
+
+/// Why no cluster could reach the cluster `name` through a reverse session, if earlier releases are the cause.
+pub(crate) fn outdated(name: &ClusterId, view: &FederationView) -> Option<&'static str> {
+    let is_outdated = |cluster: &Cluster| cluster.connectivity.is_none();
+    let others = || view.clusters.values().filter(|other| other.id != *name);
+    let is_outdated = match others().next() {
+        Some(_) => others().all(is_outdated),
+        None => view.clusters.get(name).is_some_and(is_outdated),
+    };
+    is_outdated.then_some("a federation server or all other clusters run a release without reverse sessions")
+}
+
+/// Warnings about the relays in the `values` of the cluster `name`. They can still join or opt in later.
+pub(crate) fn unusable_relays(name: &ClusterId, values: &Value, view: &FederationView) -> Vec<Failure> {
+    let warning = |relay: ClusterId| {
+        let opt_in = "isthmus join --context CONTEXT --relay";
+        let (cause, next) = match view.clusters.get(&relay) {
+            Some(known) if known.is_relay() => return None,
+            None => (
+                "is not in the clusterset",
+                format!("check the name with isthmus clusters, or add it: {opt_in}"),
+            ),
+            Some(known) if known.connectivity.is_none() => (
+                "or a federation server runs a release without relays",
+                format!("isthmus upgrade, and then: {opt_in}"),
+            ),
+            Some(known) if known.has_no_inbound() => {
+                ("has no inbound address", "name another cluster with --relays".to_owned())
+            }
+            Some(_) => ("has not opted in", format!("with the context of {relay}: {opt_in}")),
+        };
+        Some(problem(format!("no connections reach {name} through {relay} yet: {relay} {cause}"), next))
+    };
+    let relays = values.list("/connectivity/relays").iter().filter_map(|relay| relay.as_str()?.parse().ok());
+    relays.filter(|relay| relay != name).filter_map(warning).collect()
+}
+
+#[cfg(test)]
+mod tests;
