@@ -94,7 +94,7 @@ impl AdminClient {
 
     fn stub(&self, server: &str) -> (AdminStub<Channel>, ChannelActivity) {
         let address = self.tunnels.get(server).map_or(server, String::as_str);
-        let (channel, activity) = channel(&self.timing, address, &self.tls);
+        let (channel, activity) = channel(&self.timing, address, None, &self.tls);
         (admin_stub(channel), activity)
     }
 

@@ -103,7 +103,8 @@ impl AgentClient {
         applied: AppliedRevisions,
     ) -> Result<(Self, AgentHandle), ClientError> {
         let tls = mutual_tls(config.identity.clone(), config.bundles.clone(), &config.clusterset)?;
-        Ok(Self::with_channels(ChannelFactory::tls(tls), config, publication, applied))
+        let channels = ChannelFactory::tls(tls, config.servers.proxy());
+        Ok(Self::with_channels(channels, config, publication, applied))
     }
 
     /// Same as [`AgentClient::new`], with other connections.

@@ -10,6 +10,7 @@ use federation_api::federation::admin_client::AdminClient as AdminStub;
 use federation_api::federation::federation_client::FederationClient as FederationStub;
 use federation_kit::backoff::Backoff;
 use federation_kit::grpc::{ChannelActivity, connect_tls_observed};
+use federation_kit::http_proxy::HttpProxy;
 use federation_model::TrustDomain;
 use federation_trust::authorize::FederationServers;
 use federation_trust::tls::{ClientTls, ServerAuth, client_config};
@@ -41,7 +42,12 @@ pub(crate) fn mutual_tls(
 }
 
 /// A channel to one server, which connects on its first call.
-pub(crate) fn channel(timing: &Timing, address: &str, tls: &Arc<ClientConfig>) -> (Channel, ChannelActivity) {
+pub(crate) fn channel(
+    timing: &Timing,
+    address: &str,
+    proxy: Option<HttpProxy>,
+    tls: &Arc<ClientConfig>,
+) -> (Channel, ChannelActivity) {
     // Sent as SNI. The servers ignore it, and clients authenticate them by SPIFFE ID.
     const SERVER_NAME: &str = "federation.isthmus";
     let name = DnsName::try_from_str(SERVER_NAME).map_or_else(
@@ -49,7 +55,7 @@ pub(crate) fn channel(timing: &Timing, address: &str, tls: &Arc<ClientConfig>) -
         |name| ServerName::DnsName(name.to_owned()),
     );
     let activity = ChannelActivity::default();
-    (connect_tls_observed(timing.channel, address, Arc::clone(tls), name, activity.clone()), activity)
+    (connect_tls_observed(timing.channel, address, proxy, Arc::clone(tls), name, activity.clone()), activity)
 }
 
 /// Creates channels to servers: mTLS over TCP, or a simulated network. Cheap to clone.
@@ -65,8 +71,8 @@ impl ChannelFactory {
     }
 
     /// Uses mTLS over TCP.
-    pub(crate) fn tls(tls: Arc<ClientConfig>) -> Self {
-        Self(Arc::new(move |timing, address| channel(timing, address, &tls)))
+    pub(crate) fn tls(tls: Arc<ClientConfig>, proxy: Option<HttpProxy>) -> Self {
+        Self(Arc::new(move |timing, address| channel(timing, address, proxy.clone(), &tls)))
     }
 
     pub(crate) fn connect(&self, timing: &Timing, address: &str) -> (Channel, ChannelActivity) {

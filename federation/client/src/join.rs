@@ -55,7 +55,7 @@ pub async fn join(
             cluster: token.cluster().to_string(),
             csr: csr.clone(),
         };
-        let (channel, activity) = channel(timing, &server, tls);
+        let (channel, activity) = channel(timing, &server, servers.proxy(), tls);
         let mut stub = federation_stub(channel);
         let response = call(&server, &activity, timing.response_timeout, stub.join(request)).await?;
         check_response(&server, response, token, key)

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use federation_kit::grpc::MAX_HOST_PORT;
 pub use federation_kit::grpc::is_host_port;
+use federation_kit::http_proxy::HttpProxy;
 
 /// Maximum number of servers.
 pub const MAX_SERVERS: usize = 64;
@@ -16,6 +17,7 @@ pub struct Servers {
     list: Arc<ArcSwap<Vec<String>>>,
     /// The address to dial instead of each of these advertised addresses.
     overrides: Arc<BTreeMap<String, String>>,
+    proxy: Option<HttpProxy>,
 }
 
 /// Why a list of servers is invalid.
@@ -35,7 +37,8 @@ pub enum InvalidServers {
 impl Servers {
     /// Validates a list. Spaces around addresses and empty entries are ignored.
     pub fn new(addresses: Vec<String>) -> Result<Self, InvalidServers> {
-        Ok(Self { list: Arc::new(ArcSwap::from_pointee(validate(&addresses)?)), overrides: Arc::default() })
+        let list = Arc::new(ArcSwap::from_pointee(validate(&addresses)?));
+        Ok(Self { list, overrides: Arc::default(), proxy: None })
     }
 
     /// Replaces each key of `overrides` with its value, in this list and in all later lists.
@@ -46,6 +49,16 @@ impl Servers {
         self.overrides = Arc::new(overrides);
         self.set(self.get().to_vec())?;
         Ok(self)
+    }
+
+    /// Makes an agent connect through `proxy` to the servers that it applies to. The list remains shared.
+    #[must_use]
+    pub fn with_proxy(self, proxy: Option<HttpProxy>) -> Self {
+        Self { proxy, ..self }
+    }
+
+    pub(crate) fn proxy(&self) -> Option<HttpProxy> {
+        self.proxy.clone()
     }
 
     /// The addresses to dial for the `advertised` addresses.

@@ -14,6 +14,7 @@ use federation_trust::SharedIdentity;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
+use crate::http_proxy::behind_proxy;
 use crate::support::{Federation, LONG, Requests, clusterset, servers, timing};
 
 fn service(name: &str) -> ServiceId {
@@ -288,6 +289,19 @@ async fn agent_renews_its_certificate_with_a_new_key() {
     assert_ne!(after.key().public_hash(), before.key().public_hash());
     assert!(after.not_after() > before.not_after());
     assert_eq!(federation.requests(|requests| requests.renewed[0].1.clone()), *before.id());
+    agent.stop().await;
+}
+
+#[tokio::test]
+async fn agent_publishes_watches_reports_and_renews_through_a_proxy() {
+    let federation = Federation::new();
+    let server = federation.start(1).await;
+    let (servers, _proxy) = behind_proxy(&server.address).await;
+    let agent = Agent::start_with(&federation, servers, &["a"], federation.agent("east", 10), None);
+    agent.wait_committed("a").await;
+    wait_for(&agent.handle.view, has_export("a")).await;
+    wait_for(&agent.handle.lease, |lease| lease.until.is_some()).await;
+    wait_for(&agent.handle.renewed, Option::is_some).await;
     agent.stop().await;
 }
 

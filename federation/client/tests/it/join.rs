@@ -1,9 +1,11 @@
 //! Joining with a token.
 
 use federation_client::{ClientError, Servers, join};
+use federation_kit::http_proxy::HttpProxy;
 use federation_trust::{JoinTokenText, PrivateKey};
 use tonic::Code;
 
+use crate::http_proxy::behind_proxy;
 use crate::support::{Federation, clusterset, servers, timing};
 
 fn token(federation: &Federation) -> JoinTokenText {
@@ -29,6 +31,20 @@ async fn agent_joins_with_a_token_and_a_server_address() {
     let error = join(&list, &token(&federation), &other_key, &timing()).await.unwrap_err();
     assert!(error.is_final(), "{error}");
     assert_eq!(error.refusal(), Some(Code::PermissionDenied));
+}
+
+#[tokio::test]
+async fn agent_joins_through_a_proxy_unless_no_proxy_names_the_server() {
+    let federation = Federation::new();
+    let server = federation.start(1).await;
+    let key = PrivateKey::generate().unwrap();
+    let (list, _proxy) = behind_proxy(&server.address).await;
+    join(&list, &token(&federation), &key, &timing()).await.unwrap();
+
+    let stopped = |no_proxy| servers(&[&server]).with_proxy(HttpProxy::new("127.0.0.1:1", no_proxy).ok());
+    join(&stopped("127.0.0.0/8"), &token(&federation), &key, &timing()).await.unwrap();
+    let error = join(&stopped(""), &token(&federation), &key, &timing()).await.unwrap_err();
+    assert!(!error.is_final() && error.chain().contains("HTTP proxy 127.0.0.1:1"), "{}", error.chain());
 }
 
 #[tokio::test]

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a failed helper is a failed test")]
 
 mod agent;
+mod http_proxy;
 mod join;
 mod operator;
 #[path = "../support/fake_federation.rs"]
