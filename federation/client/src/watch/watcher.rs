@@ -1,5 +1,6 @@
 //! Keeps a watch stream open, and switches to another server when one fails.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,6 +16,9 @@ use super::coalesce::Coalesced;
 use crate::connect::{Connection, Connector, call};
 use crate::error::ClientError;
 
+/// Maximum number of warnings about failed attempts between two established streams.
+const MAX_WARNINGS: usize = 16;
+
 #[derive(Debug)]
 pub(crate) struct Watcher {
     pub(crate) connector: Connector,
@@ -26,14 +30,17 @@ impl Watcher {
     pub(crate) async fn run(self) {
         let mut assembler = Assembler::new(Arc::clone(&self.view.borrow()));
         let mut connections = self.connector.connections();
-        let mut succeeded = false;
+        let (mut succeeded, mut logged) = (false, BTreeSet::new());
         loop {
             let connection = connections.next(std::mem::take(&mut succeeded)).await;
             let Err(error) = self.stream(connection, &mut assembler, &mut succeeded).await;
             let problem = error.chain();
-            // Warns only when an established stream is lost, not for each failed attempt to reconnect.
+            // Warns when an established stream is lost, and once for each cause that prevents a new one.
             if succeeded {
                 tracing::warn!(error = problem, "watch stream interrupted, trying the next server");
+                logged.clear();
+            } else if logged.len() < MAX_WARNINGS && logged.insert(problem.clone()) {
+                tracing::warn!(error = problem, "cannot open a watch stream, trying the next server");
             } else {
                 tracing::debug!(error = problem, "cannot open a watch stream, trying the next server");
             }
