@@ -162,6 +162,8 @@ impl KubeFederation {
     pub(crate) async fn check_agent(&self, cluster: &KubeCluster) -> anyhow::Result<Vec<Value>> {
         let mut command = tokio::process::Command::new(self.binaries.program("isthmus-agent")?);
         command.args(["check", "--output", "json", "--config"]).arg(self.agent_config(cluster));
+        // The connection to the API server must ignore it.
+        command.env("HTTPS_PROXY", "http://127.0.0.1:1");
         let output = command.kill_on_drop(true).output().await?;
         let lines = String::from_utf8(output.stdout)?;
         lines.lines().map(|line| Ok(serde_json::from_str(line)?)).collect()
