@@ -6,6 +6,7 @@ mod completions;
 mod curl;
 mod dig;
 mod down;
+mod flush_nat;
 mod kind_check;
 mod link;
 mod logs;
@@ -43,6 +44,8 @@ Examples:
   isthmus-lab link east west --down       drop all traffic between them; `--heal` restores the link
   isthmus-lab up --wan servers-servers=250ms
                                           distant servers; needs root, with which links carry real packets
+  isthmus-lab up --nat west --relay south west only dials out, and south relays for the other clusters
+  isthmus-lab flush-nat west              the NAT of west loses its state; needs root and nft
   isthmus-lab check                       test every feature in a temporary lab
 
 Exit codes: 0 success; 1 the command or a check step failed; 2 invalid command line; 130 interrupted.";
@@ -90,6 +93,8 @@ enum Command {
     Start(process::Start),
     /// Show, slow down, cut or restore the network links of a lab that was started with --wan.
     Link(link::Link),
+    /// Make the NAT of a cluster lose its state, in a lab that was started with --nat.
+    FlushNat(flush_nat::FlushNat),
     /// Send an HTTP GET request as a pod of a cluster would: resolved by that cluster's DNS server.
     Curl(curl::Curl),
     /// Query a cluster's DNS server.
@@ -136,6 +141,7 @@ async fn dispatch(command: Command) -> anyhow::Result<ExitCode> {
         Command::Stop(stop) => process::stop(stop).await,
         Command::Start(start) => process::start(start).await,
         Command::Link(link) => link::run(&link).await,
+        Command::FlushNat(flush) => flush_nat::run(flush).await,
         Command::Curl(curl) => curl::run(&curl).await,
         Command::Dig(dig) => dig::run(&dig).await,
         Command::Check(check) => check::run(&check).await,

@@ -52,6 +52,11 @@ pub enum Request {
         /// A port of the connection.
         port: u16,
     },
+    /// Make the NAT of a cluster lose its state.
+    FlushNat {
+        /// The cluster.
+        cluster: String,
+    },
     /// Stop the whole lab. The reply comes after all processes have ended.
     Down,
 }

@@ -60,7 +60,7 @@ impl Lab {
                 return Err(error);
             }
         };
-        if let Err(error) = launch::start_all(&lab, progress).await {
+        if let Err(error) = launch::start_all(&lab, spec, progress).await {
             lab.down().await?;
             return Err(error);
         }
@@ -87,11 +87,8 @@ impl Lab {
         for path in layout.removed_at_end() {
             supervisor.remove_on_death(path);
         }
-        let wan = if spec.wan.is_none() {
-            None
-        } else {
-            Some(Wan::open(&spec.wan, spec.links, &topology, &Arc::downgrade(&supervisor))?)
-        };
+        let open_links = || Wan::open(spec, &topology, &Arc::downgrade(&supervisor));
+        let wan = spec.has_links().then(open_links).transpose()?;
         Ok(Self { layout, topology, binaries, wan, supervisor, observer: Observer::new()?, _blocks: blocks })
     }
 

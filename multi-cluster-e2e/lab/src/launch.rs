@@ -12,6 +12,7 @@ use crate::ca::write_secret;
 use crate::client::{dns, http};
 use crate::lab::{Lab, Progress};
 use crate::layout::create_private_dir;
+use crate::plan::LabSpec;
 use crate::ports::{PortChoice, Ports};
 use crate::render::agent::{agent_toml, system_name_servers};
 use crate::render::gateway::gateway_toml;
@@ -34,8 +35,9 @@ const TOKEN_SECONDS: u64 = 600;
 const ADDED_POD: u8 = 97;
 
 /// Starts all processes of a lab.
-pub(crate) async fn start_all(lab: &Lab, progress: &Progress) -> anyhow::Result<()> {
+pub(crate) async fn start_all(lab: &Lab, spec: &LabSpec, progress: &Progress) -> anyhow::Result<()> {
     let topology = lab.topology();
+    let environment = |cluster: &LabCluster| spec.environment.get(&cluster.id).map_or(&[][..], Vec::as_slice);
     create_private_dir(&lab.layout().root().join("logs"))?;
     lab.save()?;
     write_atomically(&lab.layout().prometheus(), prometheus_yml(topology).as_bytes())?;
@@ -56,7 +58,7 @@ pub(crate) async fn start_all(lab: &Lab, progress: &Progress) -> anyhow::Result<
         start_sample_backends(lab, cluster)?;
         let config = agent_toml(lab.layout(), topology, cluster, system_name_servers())?;
         let path = cluster_file(lab, cluster, "agent.toml");
-        start_daemon(lab, &cluster.agent_name(), "isthmus-agent", &path, &config)?;
+        start_daemon(lab, &cluster.agent_name(), "isthmus-agent", &path, &config, environment(cluster))?;
     }
     for cluster in &topology.clusters {
         lab.wait_ready(&cluster.agent_name(), cluster.agent_http).await?;
@@ -65,7 +67,7 @@ pub(crate) async fn start_all(lab: &Lab, progress: &Progress) -> anyhow::Result<
     for cluster in &topology.clusters {
         let config = gateway_toml(lab.layout(), cluster)?;
         let path = cluster_file(lab, cluster, "gateway.toml");
-        start_daemon(lab, &cluster.gateway_name(), "isthmus-gateway", &path, &config)?;
+        start_daemon(lab, &cluster.gateway_name(), "isthmus-gateway", &path, &config, environment(cluster))?;
     }
     for cluster in &topology.clusters {
         lab.wait_ready(&cluster.gateway_name(), cluster.gateway_http).await?;
@@ -93,10 +95,22 @@ fn cluster_file(lab: &Lab, cluster: &LabCluster, name: &str) -> PathBuf {
 }
 
 /// Writes a daemon's configuration and starts it.
-fn start_daemon(lab: &Lab, name: &str, program: &str, path: &Path, config: &str) -> anyhow::Result<()> {
+fn start_daemon(
+    lab: &Lab,
+    name: &str,
+    program: &str,
+    path: &Path,
+    config: &str,
+    environment: &[(String, String)],
+) -> anyhow::Result<()> {
     write_secret(path, config)?;
-    let args = vec![OsString::from("--config"), path.into()];
-    lab.launch(name, lab.binaries().program(program)?, args).map(drop)
+    let (program, args) = (lab.binaries().program(program)?, vec![OsString::from("--config"), path.into()]);
+    if environment.is_empty() {
+        return lab.launch(name, program, args).map(drop);
+    }
+    // `env` replaces itself with the daemon, which keeps the pid.
+    let variables = environment.iter().map(|(key, value)| OsString::from(format!("{key}={value}")));
+    lab.launch(name, "env".into(), variables.chain([program.into()]).chain(args).collect()).map(drop)
 }
 
 async fn start_servers(lab: &Lab) -> anyhow::Result<()> {
@@ -105,7 +119,7 @@ async fn start_servers(lab: &Lab) -> anyhow::Result<()> {
         let dir = lab.layout().server(server.id);
         create_private_dir(&dir)?;
         let config = server_toml(lab.layout(), topology, server)?;
-        start_daemon(lab, &server.name(), "isthmus-server", &dir.join("server.toml"), &config)?;
+        start_daemon(lab, &server.name(), "isthmus-server", &dir.join("server.toml"), &config, &[])?;
     }
     for server in &topology.servers {
         lab.wait_ready(&server.name(), server.http).await?;
@@ -205,7 +219,7 @@ async fn call_samples(lab: &Lab) -> anyhow::Result<bool> {
                     ExportTo::AllClusters => true,
                     ExportTo::Cluster(cluster) => cluster == &importer.id,
                 };
-                if exported {
+                if exported && importer.has_path_to(exporter) {
                     at_once &= wait_callable(lab, importer, sample.name, sample.headless).await?;
                 }
             }

@@ -103,7 +103,12 @@ fn processes(state: &LabState) -> String {
     }
     for cluster in &state.topology.clusters {
         row(cluster.agent_name(), format!("DNS {}", cluster.dns), Some(cluster.agent_http));
-        let gateway = format!("mTLS {}, VIPs {}", cluster.gateway, cluster.vip_view());
+        let role = match &cluster.connectivity {
+            Some(connectivity) if !connectivity.inbound => " (no inbound address)",
+            Some(connectivity) if connectivity.relay => " (relay)",
+            _ => "",
+        };
+        let gateway = format!("mTLS {}{role}, VIPs {}", cluster.gateway, cluster.vip_view());
         row(cluster.gateway_name(), gateway, Some(cluster.gateway_http));
         if let Some(envoy) = &cluster.envoy {
             let addresses = format!("HTTP proxy {}, admin {}", envoy.outbound, envoy.admin);

@@ -1,5 +1,6 @@
 //! Chooses the addresses of a lab: ports, loopback blocks and sample backends.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use anyhow::{Context, ensure};
@@ -11,7 +12,7 @@ use crate::loopback::LoopbackBlock;
 use crate::ports::{PortChoice, Ports};
 use crate::samples::samples;
 use crate::topology::{
-    CLUSTERSET, LabBackend, LabCluster, LabEnvoy, LabServer, Topology, Trust, router_address,
+    CLUSTERSET, LabBackend, LabCluster, LabConnectivity, LabEnvoy, LabServer, Topology, Trust, router_address,
 };
 use crate::wan::{LinkMode, WanSpec};
 
@@ -34,6 +35,14 @@ pub struct LabSpec {
     pub wan: WanSpec,
     /// How those links are simulated.
     pub links: LinkMode,
+    /// The clusters without an inbound address.
+    pub nat: Vec<ClusterId>,
+    /// Whether these clusters are also behind real NAT, which needs links with real packets.
+    pub real_nat: bool,
+    /// The relays. All other clusters name them.
+    pub relays: Vec<ClusterId>,
+    /// Further environment variables for the agent and the gateway of a cluster.
+    pub environment: BTreeMap<ClusterId, Vec<(String, String)>>,
     /// Which ports to try first.
     pub ports: PortChoice,
     /// The build to run, for example of another release. `None`: that of this executable.
@@ -52,9 +61,33 @@ impl Default for LabSpec {
             trust,
             wan,
             links: LinkMode::Proxy,
+            nat: Vec::new(),
+            real_nat: false,
+            relays: Vec::new(),
+            environment: BTreeMap::new(),
             ports: PortChoice::Defaults,
             binaries: None,
         }
+    }
+}
+
+impl LabSpec {
+    /// Whether traffic between clusters passes proxies or the router. Real NAT is a part of the router.
+    pub(crate) fn has_links(&self) -> bool {
+        !self.wan.is_none() || self.real_nat
+    }
+
+    fn validate_paths(&self) -> anyhow::Result<()> {
+        for (option, ids) in [("--nat", &self.nat), ("--relay", &self.relays)] {
+            for id in ids {
+                ensure!(self.clusters.contains(id), "{option} names {id}: add it to --clusters");
+            }
+        }
+        for id in &self.relays {
+            ensure!(!self.nat.contains(id), "the relay {id} needs an inbound address: remove it from --nat");
+        }
+        ensure!(!self.real_nat || self.links != LinkMode::Proxy, "real NAT needs links with real packets");
+        Ok(())
     }
 }
 
@@ -78,6 +111,7 @@ pub fn plan(
     for (index, id) in spec.clusters.iter().enumerate() {
         ensure!(!spec.clusters.iter().take(index).any(|other| other == id), "--clusters names {id} twice");
     }
+    spec.validate_paths()?;
     let blocks = LoopbackBlock::reserve(spec.clusters.len(), spec.ports)?;
     let first_block = blocks.first().context("the lab has no clusters")?;
     let local = local_address(spec.ports, first_block);
@@ -85,7 +119,7 @@ pub fn plan(
     // With simulated links, each server and gateway needs a second port for a proxy, or a second address for the router.
     let mut sites = 0;
     let mut link_proxy = |ports: &mut Ports, real: SocketAddr, proxy_port| match spec.links {
-        _ if spec.wan.is_none() => Ok(None),
+        _ if !spec.has_links() => Ok(None),
         LinkMode::Proxy => ports.pick(local, proxy_port).map(Some),
         LinkMode::Packets | LinkMode::Emulator => {
             sites += 1;
@@ -108,6 +142,14 @@ pub fn plan(
     for ((index, id), block) in spec.clusters.iter().enumerate().zip(&blocks) {
         let mut cluster = plan_cluster(&mut ports, layout, local, index, id, block.octet())?;
         cluster.link_proxy = link_proxy(&mut ports, cluster.gateway, shifted(15444, index))?;
+        if !spec.nat.is_empty() || !spec.relays.is_empty() {
+            cluster.connectivity = Some(LabConnectivity {
+                inbound: !spec.nat.contains(id),
+                relay: spec.relays.contains(id),
+                relays: spec.relays.iter().filter(|relay| *relay != id).cloned().collect(),
+                internal: ports.pick(local, shifted(15445, index))?,
+            });
+        }
         cluster.envoy = if spec.envoy { Some(plan_envoy(&mut ports, local, index)?) } else { None };
         cluster.backends = match previous.and_then(|previous| previous.clusters.iter().find(|c| &c.id == id))
         {
@@ -152,6 +194,7 @@ fn plan_cluster(
         gateway: ports.pick(local, shifted(15443, index))?,
         gateway_http: ports.pick(local, shifted(15020, index))?,
         link_proxy: None,
+        connectivity: None,
         envoy: None,
         backends: Vec::new(),
     })
@@ -228,6 +271,10 @@ mod tests {
         assert!(error(LabSpec { clusters: vec![], ..LabSpec::default() }).contains("1 to 10 clusters"));
         let twice = vec!["east".parse().unwrap(), "east".parse().unwrap()];
         assert!(error(LabSpec { clusters: twice, ..LabSpec::default() }).contains("east twice"));
+        let only = |id: &str| vec![id.parse().unwrap()];
+        assert!(error(LabSpec { nat: only("north"), ..LabSpec::default() }).contains("--nat names north"));
+        let hidden_relay = LabSpec { nat: only("west"), relays: only("west"), ..LabSpec::default() };
+        assert!(error(hidden_relay).contains("needs an inbound address"));
     }
 
     #[test]

@@ -101,6 +101,9 @@ pub struct LabCluster {
     pub link_proxy: Option<SocketAddr>,
     /// The admin HTTP address of its gateway.
     pub gateway_http: SocketAddr,
+    /// Absent unless the lab has a relay or a cluster behind NAT, because earlier releases reject these settings.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub connectivity: Option<LabConnectivity>,
     /// Its Envoy, if the lab runs Envoys.
     pub envoy: Option<LabEnvoy>,
     /// Its sample backends.
@@ -108,9 +111,20 @@ pub struct LabCluster {
 }
 
 impl LabCluster {
-    /// The gateway address that other clusters connect to.
+    /// The gateway address that other clusters connect to. Behind NAT, it is the address of the NAT, and is not published.
     pub fn advertised_address(&self) -> SocketAddr {
         self.link_proxy.unwrap_or(self.gateway)
+    }
+
+    /// Whether other clusters can connect to its gateway.
+    pub fn has_inbound(&self) -> bool {
+        self.connectivity.as_ref().is_none_or(|connectivity| connectivity.inbound)
+    }
+
+    /// False if both are behind NAT without a relay.
+    pub fn has_path_to(&self, exporter: &Self) -> bool {
+        let has_relay = exporter.connectivity.as_ref().is_some_and(|it| !it.relays.is_empty());
+        self.id == exporter.id || self.has_inbound() || exporter.has_inbound() || has_relay
     }
 
     /// The process name of its agent.
@@ -148,6 +162,19 @@ impl LabCluster {
     pub fn backends_of<'a>(&'a self, service: &'a str) -> impl Iterator<Item = &'a LabBackend> {
         self.backends.iter().filter(move |b| b.service == service)
     }
+}
+
+/// A cluster's part in reverse sessions and relays.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LabConnectivity {
+    /// False if the cluster only dials out.
+    pub inbound: bool,
+    /// Whether it relays for the other clusters.
+    pub relay: bool,
+    /// The clusters that relay for it.
+    pub relays: Vec<ClusterId>,
+    /// The internal port of its gateway. Connections to it cross no link.
+    pub internal: SocketAddr,
 }
 
 /// The addresses of an Envoy.

@@ -2,7 +2,7 @@
 //! packets between every two servers. A running lab can slow them down, cut them and heal them.
 //!
 //! Gateways and servers advertise an address of a TCP proxy or of a packet router. Both run in the lab's own process,
-//! which knows the pid of every daemon. Without `--wan` there are no links.
+//! which knows the pid of every daemon. Without `--wan` and real NAT there are no links.
 
 mod change;
 mod site;
@@ -16,6 +16,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError, Weak};
 
 use anyhow::{Context, bail, ensure};
 use federation_model::ClusterId;
+pub use multi_cluster_e2e_packets::check_nat_support;
 use serde::{Deserialize, Serialize};
 
 use self::change::Link;
@@ -25,6 +26,7 @@ pub use self::spec::WanSpec;
 pub use self::transport::LinkMode;
 use self::transport::{Transport, direction};
 use crate::network::Quality;
+use crate::plan::LabSpec;
 use crate::process::Supervisor;
 use crate::topology::Topology;
 
@@ -55,21 +57,26 @@ pub struct Wan {
 impl Wan {
     /// Starts the links of a process lab. Links that `spec` does not name have no delay and no loss.
     pub(crate) fn open(
-        spec: &WanSpec,
-        mode: LinkMode,
+        spec: &LabSpec,
         topology: &Topology,
         processes: &Weak<Supervisor>,
     ) -> anyhow::Result<Self> {
         let clusters: Vec<ClusterId> = topology.clusters.iter().map(|cluster| cluster.id.clone()).collect();
         let mut sites = Site::all(&clusters);
-        let transport = match mode.shaper() {
+        let transport = match spec.links.shaper() {
             None => Transport::start_proxies(&sites, topology, processes)?,
             Some(shaper) => {
                 sites.extend(topology.servers.iter().map(|server| Site::Server(server.name())));
                 Transport::route_loopback(&sites, topology, processes, shaper)?
             }
         };
-        Self::new(spec, sites, transport)
+        // The router knows sites by their index, and the clusters come first.
+        for (site, cluster) in topology.clusters.iter().enumerate() {
+            if spec.real_nat && !cluster.has_inbound() {
+                transport.router()?.add_nat(site, cluster.advertised_address().ip())?;
+            }
+        }
+        Self::new(&spec.wan, sites, transport)
     }
 
     /// Starts the links on a node of the cluster `local` in a kind lab. They affect the packets that `interface` receives
@@ -157,6 +164,18 @@ impl Wan {
                 ends.join(" and ")
             );
         }
+        Ok(())
+    }
+
+    /// Makes the NAT of a cluster lose its state: it drops all further packets of the open connections. An error if the
+    /// cluster is not behind real NAT.
+    pub fn flush_nat(&self, cluster: &str) -> anyhow::Result<()> {
+        let site = self.sites.iter().position(|site| site.as_str() == cluster);
+        let flushed = match (self.transport.router(), site) {
+            (Ok(router), Some(site)) => router.flush_nat(site)?,
+            _ => false,
+        };
+        ensure!(flushed, "{cluster} is not behind real NAT: start the lab as root with `--nat {cluster}`");
         Ok(())
     }
 

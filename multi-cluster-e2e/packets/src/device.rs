@@ -60,12 +60,13 @@ pub fn check_support() -> anyhow::Result<()> {
     Device::create()?.set_ipv4("route_localnet", "1")
 }
 
-/// Runs `ip` or `tc`. Arguments contain no spaces.
+/// Runs `ip`, `tc` or `nft`. Arguments contain no spaces.
 pub(crate) fn run(command: &str) -> anyhow::Result<()> {
     let mut words = command.split_whitespace();
     let program = words.next().unwrap_or_default();
     let output = Command::new(program).args(words).output();
-    let output = output.with_context(|| format!("cannot run {program}: install iproute2"))?;
+    let package = if program == "nft" { "nftables" } else { "iproute2" };
+    let output = output.with_context(|| format!("cannot run {program}: install {package}"))?;
     ensure!(
         output.status.success(),
         "`{command}` failed: {}",

@@ -1,4 +1,6 @@
 //! The path of a packet: from the device to its direction, past the faults, through the queue, and back to the device.
+//!
+//! The NAT of a site is at the far end of its links: packets pass it after the queue, and replies before the queue.
 
 use std::collections::BTreeMap;
 use std::os::fd::AsFd;
@@ -13,6 +15,7 @@ use crate::classifier::{Classifier, Syn};
 use crate::device::Device;
 use crate::emulator::Emulator;
 use crate::flows::{Direction, Flows};
+use crate::nat::Nat;
 use crate::netem::Netem;
 use crate::packet::{Headers, swap_addresses};
 use crate::quality::Quality;
@@ -38,7 +41,7 @@ enum Queue {
 }
 
 pub(crate) struct Forwarder {
-    attachment: Attachment,
+    pub(crate) attachment: Attachment,
     device: Arc<Device>,
     /// `None` if the source address gives the direction.
     classifier: Option<Classifier>,
@@ -46,6 +49,8 @@ pub(crate) struct Forwarder {
     faults: BTreeMap<Direction, Option<Fault>>,
     /// Directions without a queue deliver at once.
     queues: BTreeMap<Direction, Queue>,
+    /// By site.
+    pub(crate) nats: BTreeMap<usize, Nat>,
     random: SmallRng,
 }
 
@@ -57,8 +62,17 @@ impl Forwarder {
             Attachment::Loopback { lookup, .. } => Some(Classifier::start(Arc::clone(lookup))?),
             Attachment::Ingress { .. } => None,
         };
-        let (flows, faults, queues) = Default::default();
-        Ok(Self { attachment, device, classifier, flows, faults, queues, random: SmallRng::from_os_rng() })
+        let (flows, faults, queues, nats) = Default::default();
+        Ok(Self {
+            attachment,
+            device,
+            classifier,
+            flows,
+            faults,
+            queues,
+            nats,
+            random: SmallRng::from_os_rng(),
+        })
     }
 
     pub(crate) fn set(
@@ -97,18 +111,33 @@ impl Forwarder {
         if let Some(classifier) = &self.classifier {
             files.push(classifier.ready.clone());
         }
+        let nats: Vec<_> = self.nats.values().map(|nat| (nat.inside.clone(), nat.outside.clone())).collect();
+        for (inside, outside) in nats {
+            while let Some(reply) = inside.receive(buffer) {
+                self.accept(reply, Instant::now());
+            }
+            while let Some(packet) = outside.receive(buffer) {
+                // Not the kernel's router solicitations.
+                if Headers::parse(packet).is_some_and(|headers| headers.tcp.is_some()) {
+                    self.device.send(packet);
+                }
+            }
+            files.push(inside);
+            files.push(outside);
+        }
         let (now, mut next_arrival) = (Instant::now(), None);
-        for queue in self.queues.values_mut() {
+        for (direction, queue) in &mut self.queues {
+            let exit = self.nats.get(&direction.from).map_or(&self.device, |nat| &nat.inside);
             match queue {
                 Queue::Emulator(emulator) => {
                     while let Some(packet) = emulator.receive(now) {
-                        self.device.send(&packet);
+                        exit.send(&packet);
                     }
                     next_arrival = next_arrival.into_iter().chain(emulator.next_arrival()).min();
                 }
                 Queue::Netem(netem) => {
                     while let Some(packet) = netem.device.receive(buffer) {
-                        self.device.send(packet);
+                        exit.send(packet);
                     }
                     files.push(netem.device.clone());
                 }
@@ -119,6 +148,10 @@ impl Forwarder {
 
     fn accept(&mut self, packet: &mut [u8], now: Instant) {
         let Some(headers) = Headers::parse(packet) else { return };
+        let destination = headers.tcp.map(|segment| segment.destination.ip());
+        if let Some(nat) = self.nats.values().find(|nat| Some(nat.public) == destination) {
+            return nat.outside.send(packet);
+        }
         match (headers.tcp, &self.classifier, &self.attachment) {
             (Some(segment), Some(classifier), _) if segment.opens_connection() => {
                 return classifier.submit(Syn { packet: packet.to_vec(), segment });
@@ -160,22 +193,23 @@ impl Forwarder {
             Attachment::Ingress { sources, .. } => sources.get(&source).copied(),
         };
         let Some(direction) = direction else { return self.device.send(packet) };
+        let exit = self.nats.get(&direction.from).map_or(&self.device, |nat| &nat.inside);
         match (self.faults.get(&direction).copied().flatten(), tcp) {
             (Some(Fault::DropAll), _) => return,
             (Some(Fault::DropSyn), Some(segment)) if segment.opens_connection() => return,
             (Some(Fault::Reset), Some(segment)) => {
                 // The receiver closes its socket, and then answers the original packet with a reset.
                 if let Some(reset) = segment.to_reset(packet) {
-                    self.device.send(&reset);
+                    exit.send(&reset);
                 }
-                return self.device.send(packet);
+                return exit.send(packet);
             }
             _ => {}
         }
         match self.queues.get_mut(&direction) {
             Some(Queue::Emulator(emulator)) => emulator.send(packet, now, || self.random.random()),
             Some(Queue::Netem(netem)) => netem.device.send(packet),
-            None => self.device.send(packet),
+            None => exit.send(packet),
         }
     }
 }

@@ -9,6 +9,7 @@
 //! - `device`, `attachment`: how packets reach the router
 //! - `packet`, `classifier`, `flows`: which link a packet takes
 //! - `emulator`, `netem`: two implementations of delay, loss and bandwidth
+//! - `nat`: real NAT in front of a site, which also needs nftables
 //! - `forwarder`, `router`: the thread that forwards packets, and its handle
 
 mod attachment;
@@ -17,6 +18,7 @@ mod device;
 mod emulator;
 mod flows;
 mod forwarder;
+mod nat;
 mod netem;
 mod packet;
 pub mod quality;
@@ -27,4 +29,5 @@ pub use self::classifier::DirectionLookup;
 pub use self::device::check_support;
 pub use self::flows::{Direction, Flow};
 pub use self::forwarder::Fault;
+pub use self::nat::check_nat_support;
 pub use self::router::{Router, Shaper};

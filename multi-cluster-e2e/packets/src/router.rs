@@ -1,16 +1,19 @@
 //! Runs the forwarder on a thread of its own, because the timers of an async runtime are too coarse for packets.
 
 use std::fmt;
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use anyhow::bail;
 use nix::poll::{PollFd, PollFlags, ppoll};
 
 use crate::attachment::Attachment;
 use crate::flows::{Direction, Flow};
 use crate::forwarder::{Fault, Forwarder};
+use crate::nat::Nat;
 use crate::netem::Netem;
 use crate::quality::Quality;
 
@@ -82,6 +85,31 @@ impl Router {
             flow.killed = true;
         }
         was_open
+    }
+
+    /// Puts a site behind NAT. Its connections then come from `public`, the site's address in the router's subnet, and
+    /// connections to this address get no answer.
+    ///
+    /// # Errors
+    /// As [`check_nat_support`](crate::check_nat_support), or without [`Attachment::Loopback`].
+    pub fn add_nat(&self, site: usize, public: IpAddr) -> anyhow::Result<()> {
+        let Attachment::Loopback { local, subnet, .. } = self.shared.lock().attachment else {
+            bail!("only a router between local processes has NAT");
+        };
+        let nat = Nat::create(public, local, subnet)?;
+        // Closing the previous devices takes time, so the lock is released first.
+        let _previous = self.shared.lock().nats.insert(site, nat);
+        Ok(())
+    }
+
+    /// Replaces the NAT of a site with a new one, which has no state. Returns whether the site is behind NAT.
+    ///
+    /// # Errors
+    /// As [`Self::add_nat`].
+    pub fn flush_nat(&self, site: usize) -> anyhow::Result<bool> {
+        let Some(public) = self.shared.lock().nats.get(&site).map(|nat| nat.public) else { return Ok(false) };
+        self.add_nat(site, public)?;
+        Ok(true)
     }
 }
 

@@ -3,6 +3,7 @@
 //! Each test starts a lab of its own and removes it. The programs must exist: `make test` builds them first.
 
 pub mod failover;
+pub mod paths;
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -10,7 +11,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use multi_cluster_e2e_lab::binaries::Binaries;
 use multi_cluster_e2e_lab::lab::Lab;
 use multi_cluster_e2e_lab::plan::LabSpec;
@@ -34,6 +35,26 @@ pub async fn start_lab(clusters: &[&str], spec: LabSpec) -> anyhow::Result<Arc<L
 /// Starts a lab with one server and the clusters `east` and `west`.
 pub async fn start_small_lab() -> anyhow::Result<Arc<Lab>> {
     start_lab(&["east", "west"], LabSpec::default()).await
+}
+
+/// Stops a lab, without waiting until its gateways have drained the test's connections.
+pub async fn stop_lab(lab: &Lab) -> anyhow::Result<()> {
+    for name in lab.processes().keys() {
+        lab.stop(name, true).await?;
+    }
+    lab.down().await
+}
+
+/// Prints why a test cannot run, or fails if `ISTHMUS_REQUIRE=all`.
+pub fn skip<T>(reason: &str) -> anyhow::Result<Option<T>> {
+    ensure!(std::env::var_os("ISTHMUS_REQUIRE").is_none_or(|what| what != "all"), "{reason}");
+    eprintln!("skipped: {reason}");
+    Ok(None)
+}
+
+/// Repeats `attempt` until it succeeds.
+pub async fn retry<T>(what: &str, attempt: impl AsyncFn() -> anyhow::Result<T>) -> anyhow::Result<T> {
+    Ok(wait_until(what, TIMEOUT, || async { Ok(Condition::from_result(attempt().await)) }).await?.0)
 }
 
 /// Result of a program that has exited. `Display` shows everything, for messages of assertions.

@@ -59,6 +59,7 @@ fn plan_cluster(
         gateway: SocketAddr::new(ip, GATEWAY_PORT),
         gateway_http: pick()?,
         link_proxy: None,
+        connectivity: None,
         envoy: None,
         backends: Vec::new(),
     })

@@ -11,9 +11,9 @@ use std::time::Duration;
 
 use agent_api::gateway::gateway_control_client::GatewayControlClient;
 use agent_api::gateway::{IssueRequest, WatchRequest};
-use agent_data_plane::GatewayConfig;
+use agent_data_plane::{ClusterTag, GatewayConfig, ServicePortId};
 use anyhow::Context as _;
-use federation_model::SpiffeId;
+use federation_model::{ClusterId, SpiffeId};
 use federation_trust::authorize::AllowAll;
 use federation_trust::bundle_set::{BundleSet, SharedBundles};
 use federation_trust::identity::{Identity, SharedIdentity};
@@ -91,6 +91,7 @@ impl MtlsClient {
             selects_endpoints: true,
             accepts_patches: false,
             keeps_connections: true,
+            knows_paths: true,
         };
         let mut configs = agent
             .watch(watch)
@@ -129,6 +130,11 @@ impl MtlsClient {
         })?;
         call_with(config, gateway, sni).await
     }
+}
+
+/// The SNI with which a gateway forwards a connection to `port`, such as `demo/echo:8080`, in `cluster`.
+pub fn forwarded_sni(cluster: &ClusterId, port: &str) -> anyhow::Result<String> {
+    Ok(port.parse::<ServicePortId>()?.subset_sni(&ClusterTag::prepend(Some(ClusterTag::of(cluster)), "")))
 }
 
 /// Sends an HTTP request with any TLS configuration, also an invalid one.

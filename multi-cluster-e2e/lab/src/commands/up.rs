@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::{Command, ExitCode, Stdio};
 use std::sync::Arc;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, anyhow, bail};
 use clap::ValueEnum;
 use federation_model::ClusterId;
 use multi_cluster_e2e_lab::control::{self, ControlServer};
@@ -16,7 +16,7 @@ use multi_cluster_e2e_lab::overview;
 use multi_cluster_e2e_lab::plan::LabSpec;
 use multi_cluster_e2e_lab::state::LabState;
 use multi_cluster_e2e_lab::topology::Trust;
-use multi_cluster_e2e_lab::wan::{LinkMode, WanSpec};
+use multi_cluster_e2e_lab::wan::{LinkMode, WanSpec, check_nat_support};
 
 use super::supervise::READY;
 use super::{Output, print, progress};
@@ -64,6 +64,12 @@ pub(crate) struct LabOptions {
     /// How the links are simulated [default: packets if possible, otherwise proxy]
     #[arg(long, value_enum, value_name = "MODE", requires = "wan")]
     links: Option<LinkMode>,
+    /// Clusters without an inbound address. With root and nft, they are behind real NAT.
+    #[arg(long, value_name = "CLUSTER", value_delimiter = ',')]
+    nat: Vec<ClusterId>,
+    /// Clusters that relay for all others.
+    #[arg(long, value_name = "CLUSTER", value_delimiter = ',')]
+    relay: Vec<ClusterId>,
 }
 
 impl LabOptions {
@@ -83,21 +89,43 @@ impl LabOptions {
         if let Some(mode) = self.links.and_then(|mode| mode.to_possible_value()) {
             arguments.extend(["--links".to_owned(), mode.get_name().to_owned()]);
         }
+        for (option, ids) in [("--nat", &self.nat), ("--relay", &self.relay)] {
+            arguments.extend(ids.iter().map(|id| format!("{option}={id}")));
+        }
         arguments
     }
 
     fn choose_link_mode(&self, progress: &Progress) -> LinkMode {
-        if self.wan.is_empty() {
+        if self.wan.is_empty() && self.nat.is_empty() {
             return LinkMode::Proxy;
         }
         let mode = self.links.unwrap_or_else(LinkMode::detect);
         progress(match mode {
+            LinkMode::Proxy if self.wan.is_empty() => return mode,
             LinkMode::Proxy => {
                 "simulating links with TCP proxies; real packets and links between servers need root"
             }
             LinkMode::Packets | LinkMode::Emulator => "simulating links with real packets",
         });
         mode
+    }
+
+    fn choose_real_nat(&self, links: LinkMode, progress: &Progress) -> bool {
+        if self.nat.is_empty() {
+            return false;
+        }
+        let support = match links {
+            LinkMode::Proxy => Err(anyhow!("it needs links with real packets, and so root")),
+            LinkMode::Packets | LinkMode::Emulator => check_nat_support(),
+        };
+        let names = self.nat.iter().map(ClusterId::as_str).collect::<Vec<_>>().join(", ");
+        progress(&match &support {
+            Ok(()) => format!("putting {names} behind real NAT"),
+            Err(error) => {
+                format!("configuring {names} without an inbound address, but without real NAT: {error:#}")
+            }
+        });
+        support.is_ok()
     }
 }
 
@@ -126,13 +154,17 @@ pub(crate) async fn run_lab(
     tokio::pin!(shutdown);
     let keep = if options.dir.is_some() { Keep::Yes } else { Keep::No };
     let layout = Layout::create(&options.dir(), keep)?;
+    let links = options.choose_link_mode(progress);
     let spec = LabSpec {
         servers: options.servers,
         clusters: options.clusters.clone(),
         envoy: options.envoy,
         trust: options.trust,
         wan: WanSpec::join(options.wan.clone()),
-        links: options.choose_link_mode(progress),
+        links,
+        nat: options.nat.clone(),
+        real_nat: options.choose_real_nat(links, progress),
+        relays: options.relay.clone(),
         ..LabSpec::default()
     };
     let lab: Arc<Lab> = tokio::select! {

@@ -99,6 +99,10 @@ fn handle_links(request: Request, wan: &Wan) -> anyhow::Result<String> {
             wan.kill_connection([&one, &other], port)?;
             serde_json::to_string(&wan.connections([&one, &other])?)?
         }
+        Request::FlushNat { cluster } => {
+            wan.flush_nat(&cluster)?;
+            format!("the NAT of {cluster} has lost its state, and drops the packets of all open connections")
+        }
         _ => bail!("this process accepts only commands for links"),
     })
 }

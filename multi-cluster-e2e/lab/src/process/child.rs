@@ -14,6 +14,9 @@ use tokio::sync::{mpsc, watch};
 
 use super::proc_stat::ProcStat;
 
+/// Not inherited: a cluster without an inbound address would send the lab's traffic to the machine's HTTP proxy.
+const PROXY_VARIABLES: [&str; 4] = ["HTTPS_PROXY", "https_proxy", "NO_PROXY", "no_proxy"];
+
 /// What to run.
 #[derive(Debug, Clone)]
 pub struct ProcessSpec {
@@ -76,7 +79,11 @@ impl Running {
             .append(true)
             .open(&spec.log)
             .with_context(|| format!("cannot open the log {}", spec.log.display()))?;
-        let child = Command::new(&spec.program)
+        let mut command = Command::new(&spec.program);
+        for variable in PROXY_VARIABLES {
+            command.env_remove(variable);
+        }
+        let child = command
             .args(&spec.args)
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use federation_model::ClusterId;
 use serde::Serialize;
 
 use crate::layout::Layout;
@@ -25,7 +26,18 @@ struct AgentConfig<'a> {
     http: Http,
     #[serde(skip_serializing_if = "Option::is_none")]
     ca: Option<Ca>,
-    gateways: [Gateway; 1],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    connectivity: Option<Connectivity<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    gateways: Option<[Gateway; 1]>,
+}
+
+#[derive(Serialize)]
+struct Connectivity<'a> {
+    inbound: bool,
+    relay: bool,
+    relays: &'a [ClusterId],
+    internal_gateways: [SocketAddr; 1],
 }
 
 #[derive(Serialize)]
@@ -81,6 +93,7 @@ pub fn agent_toml(
     let id = cluster.id.as_str();
     let ca = layout.cluster_ca(id);
     let ca = Ca { cert: ca.join("cert-chain.pem"), key: ca.join("ca-key.pem") };
+    let gateway = Gateway { address: cluster.advertised_address(), zone: cluster.zone(), weight: 1 };
     Ok(toml::to_string(&AgentConfig {
         cluster: id,
         clusterset: topology.clusterset.as_str(),
@@ -102,7 +115,13 @@ pub fn agent_toml(
         dns: Dns { listen: cluster.dns, upstream },
         http: Http { listen: cluster.agent_http },
         ca: (topology.trust == Trust::Shared).then_some(ca),
-        gateways: [Gateway { address: cluster.advertised_address(), zone: cluster.zone(), weight: 1 }],
+        connectivity: cluster.connectivity.as_ref().map(|connectivity| Connectivity {
+            inbound: connectivity.inbound,
+            relay: connectivity.relay,
+            relays: &connectivity.relays,
+            internal_gateways: [connectivity.internal],
+        }),
+        gateways: cluster.has_inbound().then_some([gateway]),
     })?)
 }
 

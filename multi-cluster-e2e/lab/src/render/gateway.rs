@@ -14,6 +14,8 @@ struct GatewayConfig {
     agent: String,
     data_dir: PathBuf,
     listen: SocketAddr,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    internal_listen: Option<SocketAddr>,
     http_listen: SocketAddr,
     egress: Egress,
 }
@@ -30,6 +32,7 @@ pub fn gateway_toml(layout: &Layout, cluster: &LabCluster) -> anyhow::Result<Str
         agent: format!("unix:{}", cluster.agent_socket.display()),
         data_dir: layout.cluster(cluster.id.as_str()).join("gateway-data"),
         listen: cluster.gateway,
+        internal_listen: cluster.connectivity.as_ref().map(|connectivity| connectivity.internal),
         http_listen: cluster.gateway_http,
         egress: Egress { enabled: true },
     })?)

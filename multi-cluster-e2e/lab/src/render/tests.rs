@@ -39,6 +39,28 @@ fn daemon_configurations_have_the_expected_keys() {
     let gateway: toml::Value =
         toml::from_str(&super::gateway::gateway_toml(&layout, &topology.clusters[0]).unwrap()).unwrap();
     assert_eq!(gateway["agent"], agent["local"]["listen"]);
+    // Earlier releases reject these keys.
+    assert_eq!((agent.get("connectivity"), gateway.get("internal_listen")), (None, None));
+}
+
+#[test]
+fn cluster_behind_nat_has_no_gateway_address_and_names_the_relay() {
+    let (_dir, layout, _) = three_clusters();
+    let (nat, relays) = (vec!["west".parse().unwrap()], vec!["south".parse().unwrap()]);
+    let spec = LabSpec { nat, relays, ports: PortChoice::Random, ..LabSpec::default() };
+    let (topology, _blocks) = plan(&spec, &layout, None).unwrap();
+    let expected = [(true, false, vec!["south"]), (false, false, vec!["south"]), (true, true, vec![])];
+    for (cluster, (inbound, relay, relays)) in topology.clusters.iter().zip(expected) {
+        let agent = super::agent::agent_toml(&layout, &topology, cluster, Vec::new()).unwrap();
+        let gateway = super::gateway::gateway_toml(&layout, cluster).unwrap();
+        let [agent, gateway] = [agent, gateway].map(|text| text.parse::<toml::Table>().unwrap());
+        let connectivity = &agent["connectivity"];
+        assert_eq!(agent.contains_key("gateways"), inbound);
+        assert_eq!(connectivity["inbound"].as_bool(), Some(inbound));
+        assert_eq!(connectivity["relay"].as_bool(), Some(relay));
+        assert_eq!(connectivity["relays"], toml::Value::from(relays));
+        assert_eq!(connectivity["internal_gateways"][0], gateway["internal_listen"]);
+    }
 }
 
 #[test]

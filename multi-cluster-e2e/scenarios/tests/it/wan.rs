@@ -16,20 +16,12 @@ use multi_cluster_e2e_lab::lab::Lab;
 use multi_cluster_e2e_lab::network::Quality;
 use multi_cluster_e2e_lab::plan::LabSpec;
 use multi_cluster_e2e_lab::ports::PortChoice;
-use multi_cluster_e2e_lab::wait::{Condition, wait_until};
 use multi_cluster_e2e_lab::wan::{LinkChange, LinkMode, QualityChange};
-use multi_cluster_e2e_scenarios::{TIMEOUT, run_isthmus};
+use multi_cluster_e2e_scenarios::{TIMEOUT, retry, run_isthmus, skip, stop_lab};
 
 /// The link from the clients to their first choice.
 const EAST_WEST: [&str; 2] = ["east", "west"];
 const THREE_CLUSTERS: [&str; 3] = ["east", "west", "south"];
-
-/// Prints why a test cannot run, or fails if `ISTHMUS_REQUIRE=all`.
-fn skip<T>(reason: &str) -> anyhow::Result<Option<T>> {
-    ensure!(std::env::var_os("ISTHMUS_REQUIRE").is_none_or(|what| what != "all"), "{reason}");
-    eprintln!("skipped: {reason}");
-    Ok(None)
-}
 
 /// `None` if the test is skipped. `wan` has the syntax of `isthmus-lab up --wan`.
 async fn start_lab(servers: usize, clusters: &[&str], wan: &str) -> anyhow::Result<Option<Arc<Lab>>> {
@@ -56,11 +48,6 @@ fn set_quality(lab: &Lab, ends: [&str; 2], quality: &str) -> anyhow::Result<()> 
     lab.wan()?.change(ends, &LinkChange::Quality(change)).map(drop)
 }
 
-/// Repeats `attempt` until it succeeds.
-async fn retry<T>(what: &str, attempt: impl AsyncFn() -> anyhow::Result<T>) -> anyhow::Result<T> {
-    Ok(wait_until(what, TIMEOUT, || async { Ok(Condition::from_result(attempt().await)) }).await?.0)
-}
-
 /// Checks an invariant every second for `time`.
 async fn hold(time: Duration, mut invariant: impl AsyncFnMut() -> anyhow::Result<()>) -> anyhow::Result<()> {
     let (started, mut ticks) = (Instant::now(), tokio::time::interval(Duration::from_secs(1)));
@@ -76,12 +63,4 @@ async fn commit(lab: &Lab) -> anyhow::Result<()> {
     let output = run_isthmus(lab, &["token", "create", "--cluster", "north"]).await?;
     ensure!(output.code == Some(0), "the write failed: {output}");
     Ok(())
-}
-
-/// Stops the lab, without waiting until its gateways have drained the test's connections.
-async fn stop_lab(lab: &Lab) -> anyhow::Result<()> {
-    for name in lab.processes().keys() {
-        lab.stop(name, true).await?;
-    }
-    lab.down().await
 }
