@@ -107,7 +107,7 @@ impl BenchResult {
 /// Formats results as a table.
 pub fn table(results: &[BenchResult]) -> String {
     let mut out = format!(
-        "{:<22} {:<18} {:<10} {:>12} {:<6} {:>8}  {:<16} {}\n",
+        "{:<22} {:<24} {:<10} {:>12} {:<6} {:>8}  {:<16} {}\n",
         "BENCHMARK", "CASE", "METRIC", "VALUE", "UNIT", "SAMPLES", "TARGET", "COMPARISON"
     );
     for result in results {
@@ -123,7 +123,7 @@ pub fn table(results: &[BenchResult]) -> String {
         // Writing to a `String` cannot fail.
         let _ = writeln!(
             out,
-            "{:<22} {:<18} {:<10} {:>12.3} {:<6} {:>8}  {target:<16} {comparison}",
+            "{:<22} {:<24} {:<10} {:>12.3} {:<6} {:>8}  {target:<16} {comparison}",
             result.bench, result.case, result.metric, result.ours, result.unit, result.samples
         );
     }

@@ -41,6 +41,7 @@ Examples:
   isthmus-bench envoy --baseline DIR    CPU time of an Envoy per remote request, compared with the build in DIR
   isthmus-bench gateway --rounds 5      resource usage of a gateway, compared with HAProxy
   isthmus-bench wan --round-trip 200ms  throughput and latency on a long link, compared with direct TCP
+  isthmus-bench wan --relays            the same through a relay and NAT, their recovery, and a relay with 200 clusters
   isthmus-bench node --ztunnel FILE     resource usage of node proxies, compared with ztunnel
   isthmus-bench dns --services 5000     queries per second of CPU time, compared with unbound and CoreDNS
   isthmus-bench raft --writers 16,256   writes to three servers, compared with etcd

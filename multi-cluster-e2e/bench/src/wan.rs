@@ -4,7 +4,9 @@
 //! has to be a release build.
 
 mod cases;
+mod fleet;
 mod http;
+mod relays;
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -24,6 +26,7 @@ use multi_cluster_e2e_lab::wan::LinkMode;
 
 use self::cases::Case;
 use self::http::{Client, HOST, SERVICE, Server};
+use self::relays::RelayCase;
 use crate::bench_result::BenchResult;
 use crate::lab::interruptible;
 
@@ -47,7 +50,16 @@ pub struct Options {
     /// Only these cases.
     #[arg(long, value_enum, value_delimiter = ',')]
     case: Vec<Case>,
+    /// Measure relays and clusters behind NAT instead, which needs nft. Without a value: all of these cases.
+    #[arg(long, value_name = "CASE", value_enum, value_delimiter = ',', num_args = 0.., conflicts_with_all = ["case", "loss"])]
+    relays: Option<Vec<RelayCase>>,
+    /// Numbers of clusters behind NAT in the case `fleet`.
+    #[arg(long, value_delimiter = ',', default_values_t = [25, 50, 100, 200], requires = "relays", value_parser = clap::value_parser!(u16).range(2..=1_000))]
+    clusters: Vec<u16>,
 }
+
+/// The addresses at which clients in east reach the server, by name: directly, through an Envoy, and through the gateways.
+type Paths = [(&'static str, SocketAddr); 3];
 
 /// Measures each case directly, through an Envoy, and through two gateways.
 ///
@@ -57,6 +69,9 @@ pub async fn measure(options: &Options) -> anyhow::Result<Vec<BenchResult>> {
     let cases = if options.case.is_empty() { Case::value_variants() } else { &options.case };
     if cfg!(debug_assertions) {
         eprintln!("the results of `wan` are still valid if isthmus-gateway is a release build");
+    }
+    if let Some(cases) = &options.relays {
+        return relays::measure(cases, options).await;
     }
     let mut results = Vec::new();
     for case in cases {
@@ -68,32 +83,47 @@ pub async fn measure(options: &Options) -> anyhow::Result<Vec<BenchResult>> {
         };
         eprintln!("{}: {quality}", case.name());
         let spec = LabSpec {
-            servers: 1,
             clusters: vec!["east".parse()?, "west".parse()?],
-            envoy: true,
             wan: format!("east-west={quality}").parse()?,
-            // The same queue on all kernels.
-            links: LinkMode::Emulator,
-            ports: PortChoice::Random,
             ..LabSpec::default()
         };
-        let lab = interruptible(Lab::temporary(spec)).await?;
-        let measured = interruptible(compare(&lab, *case, options)).await;
-        // A gateway would wait until the aborted transfers have drained.
-        for cluster in &lab.topology().clusters {
-            lab.stop(&cluster.gateway_name(), true).await?;
-        }
-        lab.down().await?;
-        results.extend(measured?);
+        results.extend(
+            in_lab(spec, async |_, server, paths| compare(*case, server, paths, options).await).await?,
+        );
     }
     Ok(results)
 }
 
-async fn compare(lab: &Lab, case: Case, options: &Options) -> anyhow::Result<Vec<BenchResult>> {
-    let server = Server::start(lab.cluster("west")?.gateway.ip()).await?;
-    let paths = export(lab, server.address).await?;
+/// Runs `benchmark` in a new lab, in which west exports the server. Direct TCP takes the link from east to the last cluster.
+async fn in_lab(
+    spec: LabSpec,
+    benchmark: impl AsyncFnOnce(&Lab, &Server, &Paths) -> anyhow::Result<Vec<BenchResult>>,
+) -> anyhow::Result<Vec<BenchResult>> {
+    // The emulator has the same queue on all kernels.
+    let spec =
+        LabSpec { servers: 1, envoy: true, links: LinkMode::Emulator, ports: PortChoice::Random, ..spec };
+    let lab = interruptible(Lab::temporary(spec)).await?;
+    let measured = interruptible(async {
+        let server = Server::start(lab.cluster("west")?.gateway.ip()).await?;
+        benchmark(&lab, &server, &export(&lab, server.address).await?).await
+    })
+    .await;
+    // A gateway would wait until the aborted transfers have drained.
+    for cluster in &lab.topology().clusters {
+        lab.stop(&cluster.gateway_name(), true).await?;
+    }
+    lab.down().await?;
+    measured
+}
+
+async fn compare(
+    case: Case,
+    server: &Server,
+    paths: &Paths,
+    options: &Options,
+) -> anyhow::Result<Vec<BenchResult>> {
     let runs = paths.iter().map(async |(path, address)| {
-        let measured = case.measure(*address, &server, options).await;
+        let measured = case.measure(*address, server, options).await;
         anyhow::Ok((*path, measured.with_context(|| format!("{} failed on the path {path}", case.name()))?))
     });
     let mut measured = Vec::new();
@@ -110,13 +140,14 @@ async fn compare(lab: &Lab, case: Case, options: &Options) -> anyhow::Result<Vec
     Ok(proxied.iter().map(|(path, ours)| case.result(path, ours, direct)).collect())
 }
 
-/// Exports the server from west. Returns the addresses at which clients in east reach it, the direct one first.
-async fn export(lab: &Lab, server: SocketAddr) -> anyhow::Result<[(&'static str, SocketAddr); 3]> {
+/// Exports the server from west.
+async fn export(lab: &Lab, server: SocketAddr) -> anyhow::Result<Paths> {
     let west = lab.cluster("west")?;
     let pod = PodEntry { name: format!("{SERVICE}-1"), address: server, ready: true };
     lab.save_manifest("west", &ServiceManifest::exported(west, SERVICE, pod))?;
     let envoy = lab.cluster("east")?.envoy.as_ref().context("east has no Envoy")?.outbound;
-    let direct = SocketAddr::new(west.advertised_address().ip(), server.port());
+    let last = lab.topology().clusters.last().context("the lab has no clusters")?;
+    let direct = SocketAddr::new(last.advertised_address().ip(), server.port());
     let call_all = async || {
         let vip = lab.dig("east", HOST, "A").await?.addresses().first().copied();
         let vip = SocketAddr::new(vip.context("the service has no address")?, SERVICE_PORT);

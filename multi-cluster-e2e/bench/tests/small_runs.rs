@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use anyhow::ensure;
-use multi_cluster_e2e_lab::wan::LinkMode;
+use multi_cluster_e2e_lab::wan::{LinkMode, check_nat_support};
 use serde_json::Value;
 
 fn run(args: &[&str]) -> anyhow::Result<()> {
@@ -97,4 +97,14 @@ fn wan() -> anyhow::Result<()> {
         return Ok(());
     }
     run(&["wan", "--case=upload,mixed", "--round-trip=2ms", "--bandwidth=20mbit", "--seconds=1"])
+}
+
+#[test]
+fn wan_relays() -> anyhow::Result<()> {
+    let is_required = std::env::var_os("ISTHMUS_REQUIRE").is_some_and(|what| what == "all");
+    if !is_required && check_nat_support().is_err() {
+        eprintln!("skipped: real NAT needs root and nft");
+        return Ok(());
+    }
+    run(&["wan", "--relays", "--clusters=2,3", "--round-trip=2ms", "--bandwidth=20mbit", "--seconds=1"])
 }

@@ -94,11 +94,21 @@ pub(crate) async fn start_gateway(
     ca: DomainCa,
     config: &GatewayConfig,
 ) -> anyhow::Result<(Program, Agent)> {
+    let listeners = format!("listen = \"{address}\"\nhttp_listen = \"{}\"", unused_address().await?);
+    start_gateway_with(directory, &listeners, ca, config).await
+}
+
+/// Starts a gateway with these lines in its configuration file.
+pub(crate) async fn start_gateway_with(
+    directory: &Path,
+    settings: &str,
+    ca: DomainCa,
+    config: &GatewayConfig,
+) -> anyhow::Result<(Program, Agent)> {
     std::fs::create_dir(directory)?;
     let agent = Agent::start(&directory.join("agent.sock"), ca, config).await?;
-    let http = unused_address().await?;
     let text = format!(
-        "name = \"gateway\"\nagent = \"unix:{0}/agent.sock\"\ndata_dir = \"{0}/data\"\nlisten = \"{address}\"\nhttp_listen = \"{http}\"\n",
+        "name = \"gateway\"\nagent = \"unix:{0}/agent.sock\"\ndata_dir = \"{0}/data\"\n{settings}\n",
         directory.display()
     );
     let file = directory.join("gateway.toml");

@@ -43,8 +43,8 @@ pub(super) enum Case {
 
 /// Mbit/s, or the median latency in milliseconds.
 pub(super) struct Measurement {
-    value: f64,
-    samples: u64,
+    pub(super) value: f64,
+    pub(super) samples: u64,
 }
 
 impl Case {
@@ -84,11 +84,7 @@ impl Case {
         server: &Server,
         options: &Options,
     ) -> anyhow::Result<Measurement> {
-        let run = Run {
-            address,
-            warm_up: options.round_trip * WARM_UP_ROUND_TRIPS,
-            time: Duration::from_secs(options.seconds),
-        };
+        let run = Run::new(address, options);
         let received = server.count_new_uploads();
         let download = async || Client::connect(address).await?.download(&received).await;
         let upload = async || Client::connect(address).await?.upload().await;
@@ -103,6 +99,11 @@ impl Case {
             Self::Sparse => run.sparse_requests().await,
         }
     }
+}
+
+/// The latency of small requests on one connection of an idle link.
+pub(super) async fn idle_latency(address: SocketAddr, options: &Options) -> anyhow::Result<Measurement> {
+    Run::new(address, options).requests(1, SMALL_BYTES).await
 }
 
 /// Measures while `count` endless transfers run.
@@ -133,6 +134,12 @@ struct Run {
 }
 
 impl Run {
+    fn new(address: SocketAddr, options: &Options) -> Self {
+        let (warm_up, time) =
+            (options.round_trip * WARM_UP_ROUND_TRIPS, Duration::from_secs(options.seconds));
+        Self { address, warm_up, time }
+    }
+
     async fn throughput(&self, received_bytes: &AtomicU64) -> anyhow::Result<Measurement> {
         sleep(self.warm_up).await;
         let (started, before) = (Instant::now(), received_bytes.load(Ordering::Relaxed));
