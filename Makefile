@@ -113,7 +113,7 @@ sim: ## Simulate the federation with many seeds: make sim SEEDS=10000; or with o
 	$(CARGO) build --locked --profile optimized -p multi-cluster-e2e-sim
 	$(TARGET)/optimized/isthmus-sim $(or $(ARGS),--seeds $(SEEDS))
 
-setup: envoy prometheus kubernetes chromium network-tools ## Check the installed tools, and install what the tests need: Envoy, Prometheus, Kubernetes, a browser, HAProxy
+setup: envoy prometheus kubernetes chromium network-tools ## Check the installed tools, and install what the tests need: Envoy, Prometheus, Kubernetes, a browser, HAProxy, Squid
 
 envoy: ## Download the pinned Envoy to the cache, and print its path
 	@deploy/setup/tools.sh
@@ -130,7 +130,7 @@ kubernetes: ## Put the pinned Kubernetes and etcd into the cache, and print thei
 chromium: ## Find or install the browser for the dashboard tests
 	@deploy/setup/chromium.sh || [ "$${ISTHMUS_REQUIRE:-}" != all ]
 
-# Without them, the tests with real packets are skipped.
+# Without them, the tests with real packets or an HTTP proxy are skipped.
 network-tools:
 	@deploy/setup/network-tools.sh || [ "$${ISTHMUS_REQUIRE:-}" != all ]
 

@@ -70,6 +70,11 @@ pub async fn connect(
     let sni = &ClusterTag::prepend(tag, PROBE_NAME);
     let target = MtlsTarget { address: peer.address, sni, trust_domain: domain, expect: &expect };
     let limit = path.timing().step_timeout(proxy.limits.dial());
+    if tag.is_some() {
+        // A forwarding gateway serves many clusters, whose repeated handshakes would keep it overloaded.
+        let stream = path.connect(peer.address, limit);
+        return Ok(dial::handshake(stream, target, proxy.credentials(), limit, &["istio"]).await?.0);
+    }
     Ok(dial::connect_mtls(path, target, proxy.credentials(), limit).await?.0)
 }
 

@@ -55,7 +55,9 @@ async fn call_back(
     let applied = proxy.current().ok_or(RefusalReason::NotReady)?;
     // It fails for all other destinations than this cluster.
     destination(&applied.config, &hello, Arrival::Callback)?;
-    let dial = |path: Arc<PeerPath>, address, limit| async move { path.connect_tcp(address, limit).await };
+    let dial = |path: Arc<PeerPath>, address, limit| async move {
+        path.hedge(|| path.connect_tcp(address, limit)).await
+    };
     let connected = Box::pin(connect_any(proxy, &peer.cluster, Some(peer.address), dial)).await;
     let (peer, mut stream) = connected.map_err(|_| RefusalReason::Unreachable)?;
     let header = Header { replica, ticket: Some(ticket), is_proxied: proxy.peers.path(&peer).is_proxied() };
@@ -85,13 +87,13 @@ pub(super) async fn connect_any<S, F: Future<Output = Result<S, DialError>>>(
     order.sort_by_cached_key(|address| {
         (proxy.health.status(None, &peer(*address)), Some(*address) != session)
     });
-    let (mut order, first_error, dial) = (order.into_iter().take(MAX_ATTEMPTS), OnceLock::new(), &dial);
+    let (mut order, first_error) = (order.into_iter().take(MAX_ATTEMPTS), OnceLock::new());
     let next =
         || order.next().map(|address| (address, proxy.peers.path(&peer(address)).timing().attempt_delay()));
-    let hedged = |address| {
+    let attempt = |address| {
         let path = proxy.peers.path(&peer(address));
         let limit = path.timing().step_timeout(proxy.limits.dial());
-        async move { path.hedge(|| dial(Arc::clone(&path), address, limit)).await }
+        dial(path, address, limit)
     };
     // The probes of these addresses record their health.
     let record = |_, outcome| {
@@ -99,7 +101,7 @@ pub(super) async fn connect_any<S, F: Future<Output = Result<S, DialError>>>(
             drop(first_error.set(error));
         }
     };
-    let connected = race(next, hedged, record).await;
+    let connected = race(next, attempt, record).await;
     connected.map(|(address, stream)| (peer(address), stream)).ok_or_else(|| {
         first_error.into_inner().unwrap_or_else(|| {
             DialError::Connect(std::io::Error::other("the cluster has no gateway address"))

@@ -38,6 +38,10 @@ const MIN_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Short, because the cluster may be unreachable in the meantime.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(2);
 
+/// A younger session that is silent suggests an overloaded gateway. So the next one waits twice as long for a response, up to this factor.
+const STABLE_AFTER: Duration = Duration::from_secs(30);
+const MAX_PATIENCE: u32 = 8;
+
 /// Why a session has ended, or has not begun.
 #[derive(Debug, thiserror::Error)]
 enum SessionError {
@@ -143,9 +147,13 @@ impl<'a> Forwarder<'a> {
     async fn keep_session(&self, replica: ReplicaId) {
         let (mut retry, mut has_failed) = (Backoff::new(MIN_RETRY_DELAY, MAX_RETRY_DELAY), false);
         let is_listed = || self.replicas.borrow().contains(&replica);
+        let mut patience = 1;
         while is_listed() {
-            let mut open = None;
-            let Err(error) = self.serve(replica, &mut open).await;
+            let (mut open, began_at) = (None, Instant::now());
+            let Err(error) = self.serve(replica, patience, &mut open).await;
+            let is_early_silence =
+                matches!(error, SessionError::Silent(_)) && began_at.elapsed() < STABLE_AFTER;
+            patience = if is_early_silence { (patience * 2).min(MAX_PATIENCE) } else { 1 };
             let (cluster, cause) = (&self.cluster, chain(&error).to_string());
             if open.take().is_some() {
                 if !matches!(error, SessionError::Silent(_)) {
@@ -185,6 +193,7 @@ impl<'a> Forwarder<'a> {
     async fn serve(
         &self,
         replica: ReplicaId,
+        patience: u32,
         open: &mut Option<Open<'a>>,
     ) -> Result<Infallible, SessionError> {
         let (peer, (stream, server)) = self.connect(replica).await?;
@@ -192,7 +201,7 @@ impl<'a> Forwarder<'a> {
             (self.proxy.peers.path(&peer), framed(stream), interval(PING_INTERVAL));
         pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
         // A new session costs little and ends no connection, so it follows a short silence.
-        let next_deadline = || Instant::now() + PING_INTERVAL + path.timing().attempt_delay();
+        let next_deadline = || Instant::now() + PING_INTERVAL + path.timing().attempt_delay() * patience;
         let mut deadline = next_deadline();
         loop {
             let message = tokio::select! {

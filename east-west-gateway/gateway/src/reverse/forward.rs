@@ -48,7 +48,12 @@ pub(crate) async fn to_reverse_session(
         .register(ConnectionKind::Forwarded(is_relayed.then(|| cluster.clone())))
         .map_err(refusal)?;
     let (hello_len, limit) = (bytes.len(), Duration::from_secs(proxy.limits.handshake_seconds));
-    let callback = timeout(limit, proxy.reverse_from.request_callback(cluster, bytes.into())).await;
+    let mut next_byte = [0];
+    let callback = tokio::select! {
+        callback = timeout(limit, proxy.reverse_from.request_callback(cluster, bytes.into())) => callback,
+        // Callbacks for clients that have given up would keep an overloaded gateway busy.
+        Ok(0) | Err(_) = client.peek(&mut next_byte) => return Err(RefusalReason::ClientClosed),
+    };
     let Callback { stream, response, is_proxied } =
         callback.ok().flatten().ok_or(RefusalReason::NoReverseSession)?;
     let server = TcpStream::from_std(stream).map_err(|_| RefusalReason::Unreachable)?;

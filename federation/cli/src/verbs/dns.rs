@@ -104,6 +104,7 @@ fn table(visible: &CatalogView, cluster: &Cluster) -> Option<Arc<DnsTable>> {
         listen_ports: None,
         namespaces: None,
         pod_access: PodAccess::default(),
+        paths: agent_imports::LocalPaths::default(),
     };
     Some(plan(&visible.view, &LocalView::default(), &config, &FailoverContext::default()).dns)
 }

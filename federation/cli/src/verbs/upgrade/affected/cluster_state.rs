@@ -162,6 +162,7 @@ impl ClusterState {
             listen_ports: None,
             namespaces: Some(self.objects.namespaces.clone()),
             pod_access: Default::default(),
+            paths: agent_imports::LocalPaths::default(),
         })
     }
 
