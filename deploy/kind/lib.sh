@@ -10,6 +10,8 @@ NAMESPACE=isthmus-system
 CLUSTERSET=lab
 
 now() { date +%s; }
+# has LIST WORD: whether the list, which is separated by spaces, contains the word.
+has() { case " $1 " in *" $2 "*) ;; *) return 1 ;; esac; }
 # done_in START TEXT: prints the seconds since START and the text.
 done_in() { printf '%4d s  %s\n' "$(($(now) - $1))" "$2" >&2; }
 
@@ -119,6 +121,15 @@ index_of() {
 }
 node_of() { printf '%s-control-plane\n' "$1"; }
 nodes_of() { docker ps --quiet --filter "label=io.x-k8s.kind.cluster=$1"; }
+# addresses_of CLUSTER: the IPv4 and IPv6 addresses of its nodes.
+addresses_of() {
+    for address in $(for node in $(nodes_of "$1"); do
+        docker inspect --format '{{with .NetworkSettings.Networks.kind}}{{.IPAddress}} {{.GlobalIPv6Address}}{{end}}' "$node"
+    done); do
+        # Some engines print "invalid IP" for a missing address.
+        case $address in *[.:]*) printf '%s\n' "$address" ;; esac
+    done
+}
 in_cluster() {
     cluster=$1
     shift

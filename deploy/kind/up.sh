@@ -4,8 +4,9 @@
 #   deploy/kind/up.sh [--clusters east,west,south] [--profile dev|release] [--from DIR] [--no-samples] [--set KEY=VALUE]
 #                     [--workers CLUSTER=N] [--dual-stack] [--shared-root] [--telemetry] [--empty] [--release DIR]
 #                     [--wan A-B=DELAY,LOSS%] [--nftables CLUSTER] [--semantics isthmus|istio] [--values FILE]
+#                     [--nat CLUSTER] [--relay CLUSTER]
 #
-#   --clusters     names of the clusters; each one also runs a federation server
+#   --clusters     names of the clusters; each one also runs a federation server, unless it is behind NAT
 #   --profile      build profile (default: dev, which builds faster)
 #   --from         use the programs in DIR instead of building them
 #   --no-samples   do not deploy the sample application
@@ -19,6 +20,8 @@
 #   --telemetry    add Prometheus, Jaeger and a sample with sidecars; requires micromamba, mamba or conda
 #   --wan          round trip, jitter, loss and bandwidth between clusters, as in east-west=80ms,+5ms,0.1%,100mbit; repeat it
 #                  for more links, and change them with deploy/kind/link.sh
+#   --nat          put a cluster behind NAT, and join it with --no-inbound; repeat it for more clusters, and see deploy/kind/nat.sh
+#   --relay        make a cluster a relay for the clusters that are no relays; repeat it for more relays
 #   --empty        only create the clusters, with the images and the CRDs of the Gateway API
 #   --release      install the chart and the debug build of another checkout with helm, for example of an earlier release
 #
@@ -30,7 +33,7 @@ here=$(cd "$(dirname "$0")" && pwd)
 . "$here/lib.sh"
 
 clusters='east west south' profile=dev from='' samples=true values='' workers='' dual_stack=false checkout='' shared_root='' empty=false
-telemetry='' wan='' nftables='' values_file='' semantics=''
+telemetry='' wan='' nftables='' values_file='' semantics='' nat='' relays=''
 while [ $# -gt 0 ]; do
     case $1 in
     --no-samples) samples=false ;;
@@ -38,7 +41,7 @@ while [ $# -gt 0 ]; do
     --empty) empty=true samples=false ;;
     --telemetry) telemetry=$here/telemetry ;;
     --dual-stack) dual_stack=true ;;
-    --clusters | --profile | --from | --set | --workers | --release | --wan | --nftables | --semantics | --values)
+    --clusters | --profile | --from | --set | --workers | --release | --wan | --nftables | --semantics | --values | --nat | --relay)
         [ $# -ge 2 ] || fail "$1 requires a value" 64
         case $1 in
         --clusters) clusters=$(printf %s "$2" | tr ',' ' ') ;;
@@ -50,6 +53,8 @@ while [ $# -gt 0 ]; do
         --nftables) nftables=$2 ;;
         --workers) workers=$2 ;;
         --wan) wan=${wan:+$wan,}$2 ;;
+        --nat) has "$nat" "$2" || nat=${nat:+$nat }$2 ;;
+        --relay) has "$relays" "$2" || relays=${relays:+$relays }$2 ;;
         --release) checkout=$2 from=$2/target/debug ;;
         esac
         shift
@@ -62,9 +67,17 @@ for name in $clusters; do
     case $name in *[!a-z0-9-]* | -* | *-) fail "$name is not a valid cluster name" 64 ;; esac
 done
 case $semantics in '' | isthmus | istio) ;; *) fail "--semantics must be isthmus or istio, not $semantics" 64 ;; esac
-for name in $nftables ${telemetry:+east west}; do
-    case " $clusters " in *" $name "*) ;; *) fail "these options require the cluster $name; add it to --clusters" 64 ;; esac
+for name in $nftables $nat $relays ${telemetry:+east west}; do
+    has "$clusters" "$name" || fail "these options require the cluster $name; add it to --clusters" 64
 done
+[ -z "$checkout" ] || [ -z "$nat$relays" ] || fail "--release installs with helm; omit --nat and --relay" 64
+for name in $relays; do
+    ! has "$nat" "$name" || fail "the relay $name needs an inbound address; omit --nat $name" 64
+done
+# The first of these gets the first federation server.
+public=$(for name in $clusters; do has "$nat" "$name" || printf '%s ' "$name"; done)
+[ -n "$public" ] || fail "the federation servers need a cluster that is not behind NAT; add one to --clusters" 64
+case $nat in *' '*) [ -n "$relays" ] || fail "clusters behind NAT reach each other only through a relay; add --relay CLUSTER" 64 ;; esac
 [ -z "$telemetry" ] || find_conda >/dev/null ||
     fail "--telemetry downloads Prometheus and Jaeger from conda-forge; install micromamba on Linux x86-64" 69
 begin=$(now)
@@ -139,7 +152,7 @@ began=$(now)
 load_images $(cat "$state/images")
 done_in "$began" "images are loaded into the nodes"
 
-# 4. The CLI and the links. The directory of the CLI is .kind, so .kind/ca has the CA of the clusterset.
+# 4. The CLI, the links and NAT. The directory of the CLI is .kind, so .kind/ca has the CA of the clusterset.
 [ "$profile" = release ] && built=release || built=debug
 binaries=$(cd "${from:-${CARGO_TARGET_DIR:-$root/target}/$built}" && pwd)
 mkdir -p "$state/bin"
@@ -158,6 +171,7 @@ if [ -n "$wan" ]; then
     start_links "$wan"
     done_in "$began" "links are simulated: $wan; deploy/kind/link.sh changes them"
 fi
+for name in $nat; do "$here/nat.sh" "$name" on; done
 [ "$empty" = false ] || exit 0
 
 # 5. A federation server, agents and gateways in each cluster.
@@ -175,19 +189,25 @@ values_of() {
 add() {
     cluster=$1
     shift
-    "$state/isthmus" "$@" --context "kind-$cluster" --server-address "$(node_of "$cluster")" --values "$here/values.yaml" \
+    has "$nat" "$cluster" || set -- "$@" --server-address "$(node_of "$cluster")"
+    if has "$relays" "$cluster"; then
+        set -- "$@" --relay
+    elif [ -n "$relays" ]; then
+        set -- "$@" --relays "$(printf %s "$relays" | tr ' ' ,)"
+    fi
+    "$state/isthmus" "$@" --context "kind-$cluster" --values "$here/values.yaml" \
         ${telemetry:+--values "$telemetry/values.yaml"} ${values_file:+--values "$values_file"} \
         --set "$(values_of "$cluster")" >"$state/$cluster.log" 2>&1 ||
         fail "isthmus $1 failed in $cluster: $(cat "$state/$cluster.log")"
 }
-join() { add "$1" join --with-server; }
+join() { if has "$nat" "$1"; then add "$1" join --no-inbound; else add "$1" join --with-server; fi; }
 # shellcheck disable=SC2086 # names
 at_once prepare $clusters
 # shellcheck disable=SC2086 # names
 if [ -n "$checkout" ]; then
     . "$here/with-helm.sh"
 else
-    set -- $clusters
+    set -- $public $nat
     add "$1" install --clusterset "$CLUSTERSET" $shared_root
     done_in "$began" "isthmus install: $1"
     began=$(now)

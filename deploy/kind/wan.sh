@@ -10,12 +10,7 @@ start_links() (
     spec=$1
     set --
     for cluster in $clusters; do
-        for address in $(for node in $(nodes_of "$cluster"); do
-            docker inspect --format '{{with .NetworkSettings.Networks.kind}}{{.IPAddress}} {{.GlobalIPv6Address}}{{end}}' "$node"
-        done); do
-            # Some engines print "invalid IP" for a missing address.
-            case $address in *[.:]*) set -- "$@" --node "$cluster=$address" ;; esac
-        done
+        for address in $(addresses_of "$cluster"); do set -- "$@" --node "$cluster=$address"; done
     done
     for cluster in $clusters; do
         for node in $(nodes_of "$cluster"); do

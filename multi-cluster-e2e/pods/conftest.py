@@ -22,6 +22,7 @@ PHASES = {
     "istio": "both semantics, and Istio's gateways and extensions",
     "disruption": "crashes, rollouts, failed nodes and a CA rotation",
     "upgrade": "an upgrade to another build, and its rollback",
+    "nat": "a cluster behind NAT, and a relay around a cut link",
     "uninstall": "`isthmus uninstall`",
     "soak": "tests that need real time, another lab or outside software",
     "cost": "measurements of CPU time and memory",
@@ -33,6 +34,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption("--binaries", type=Path, metavar="DIR", help="the build to test (default: what a running lab has)")
     group.addoption("--other-binaries", type=Path, metavar="DIR", help="another build, for the upgrade")
     group.addoption("--keep", action="store_true", help="do not remove a lab that this run creates")
+    group.addoption("--all-cases", action="store_true", help="in the phase nat, test all behaviors and all kinds of rules")
     group.addoption("--bookinfo", type=Path, metavar="DIR", help="the directory samples/bookinfo of Istio's repository")
     group.addoption("--cert-manager", type=Path, metavar="DIR", help="see soak/test_cert_manager.py")
 

@@ -3,31 +3,17 @@
 import json
 import tarfile
 import time
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 from support import kind
 from support.certificates import create_root, issuer_of_ca, secret
 from support.cli import EAST, WEST, fails, isthmus, report, start
-from support.components import AGENT, GATEWAY, pods_of
-from support.lab import DEPLOY, STATE, SYSTEM, applied, docker, kubectl, node_address, nodes, wait_for
+from support.components import AGENT, gateway_port, pods_of
+from support.lab import DEPLOY, STATE, SYSTEM, applied, kubectl, node_address, wait_for
+from support.network import firewall
 from support.resources import resource
 
 ROOT_CA = STATE / "root"
-
-
-@contextmanager
-def firewall(cluster: str, rule: str) -> Iterator[None]:
-    """Drops the matching packets of pods."""
-    chain = f"chain pods {{ type filter hook forward priority 0; {rule} drop; }}"
-    for node in nodes(cluster):
-        docker("exec", node, "nft", f"table inet fault {{ {chain}; }}")
-    try:
-        yield
-    finally:
-        for node in nodes(cluster):
-            docker("exec", node, "nft", "delete table inet fault")
 
 
 def test_two_commands_connect_the_clusters() -> None:
@@ -105,7 +91,7 @@ def test_firewall_before_the_servers() -> None:
 
 
 def test_firewall_between_the_gateways() -> None:
-    port = kubectl("-n", SYSTEM, "get", "service", GATEWAY, "-o", "jsonpath={.spec.ports[0].nodePort}")
+    port = gateway_port()
     with firewall("east", f"tcp dport {port}"):
         cause = "pods in east cannot connect to a service of west"
         fails("check", "--connectivity", "--wait=20s", cause=cause, next_step=f":{port}")

@@ -6,13 +6,12 @@ from ipaddress import ip_address
 
 import pytest
 
-from support.components import AGENT, GATEWAY
+from support.components import AGENT, gateway_port
 from support.lab import (
     HERE,
     POOL,
     STATE,
     SYSTEM,
-    applied,
     apply,
     clusters,
     host,
@@ -24,7 +23,7 @@ from support.lab import (
     wait_for,
 )
 from support.resources import resource
-from support.sample import DEMO, ECHO, FAILED, answers, dig, imported, shell
+from support.sample import DEMO, ECHO, FAILED, answers, check_udp, dig, imported, shell
 
 pytestmark = [pytest.mark.smoke, pytest.mark.usefixtures("sample_pods")]
 demo = partial(kubectl, "-n", DEMO)
@@ -61,14 +60,7 @@ def test_pod_without_a_proxy_reaches_another_cluster() -> None:
 
 
 def test_udp_reaches_another_cluster() -> None:
-    """Only the DNS server of west knows the Service `private`."""
-    expected = demo("get", "service/private", "-o", "jsonpath={.spec.clusterIP}")
-    query = f"dig -4 @{host('kube-dns', 'kube-system', 'clusterset')}. +short +tries=1 +timeout=2"
-    name = host("private", DEMO)
-    with applied(resource("ServiceExport", "kube-dns", "kube-system")):
-        wait_for(lambda: shell(f"{query} +tcp {name} || true").strip(), expected)
-        # Each query has another source port, so each is a session.
-        assert shell(f"{query} +notcp {' '.join([name] * 100)}").split() == [expected] * 100
+    check_udp(100)
 
 
 def test_export_creates_an_import_in_each_cluster() -> None:
@@ -112,10 +104,9 @@ def test_service_is_unreachable_outside_of_its_scope() -> None:
 
 
 def test_gateway_rejects_untrusted_clients() -> None:
-    port = kubectl("-n", SYSTEM, "get", "service", GATEWAY, "-o", "jsonpath={.spec.ports[0].nodePort}")
     connect = (
         r"printf 'GET / HTTP/1.0\r\n\r\n' | timeout 20 openssl s_client -quiet -verify_quiet -alpn istio"
-        f" -connect {node_address('west')}:{port} -servername outbound_.80_._.{ECHO}"
+        f" -connect {node_address('west')}:{gateway_port()} -servername outbound_.80_._.{ECHO}"
     )
     assert "alert certificate required" in shell(f"{connect} 2>&1 || true")
     identity = "-subj / -addext subjectAltName=URI:spiffe://east.lab/isthmus/gateway"

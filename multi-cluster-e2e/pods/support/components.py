@@ -53,8 +53,18 @@ def delete_leader() -> None:
     wait_for(lambda: bool(leader()), True)
 
 
-def helm(*arguments: str, cluster: str = "west") -> None:
-    run("helm", f"--kube-context=kind-{cluster}", f"--namespace={SYSTEM}", *arguments)
+def gateway_port() -> str:
+    return kubectl("-n", SYSTEM, "get", "service", GATEWAY, "-o", "jsonpath={.spec.ports[0].nodePort}")
+
+
+def gateway_metrics(cluster: str) -> str:
+    """The pages of all replicas."""
+    urls = [f"/api/v1/namespaces/{SYSTEM}/pods/{pod}:15020/proxy/metrics" for pod in pods_of(GATEWAY, cluster)]
+    return "".join(kubectl("get", "--raw", url, cluster=cluster) for url in urls)
+
+
+def helm(*arguments: str, cluster: str = "west") -> str:
+    return run("helm", f"--kube-context=kind-{cluster}", f"--namespace={SYSTEM}", *arguments).stdout
 
 
 def wait_rolled_out(cluster: str = "west") -> None:

@@ -103,13 +103,13 @@ def gateway(name: str, namespace: str, class_name: str, listeners: list[Json], *
     ]
 
 
-def ingress(namespace: str) -> list[Json]:
-    """A Gateway with the ports of the server."""
+def ingress(namespace: str, **backend_kind: str) -> list[Json]:
+    """A Gateway with the ports of the server. Without a group and a kind, the backend is its Service."""
     listeners, routes = [], []
     for port, name in {**PORTS, TERMINATED_TLS: "tls-terminated"}.items():
         kind = next((kind for kind in ("GRPC", "HTTP", "TLS") if kind.lower() in name), "TCP")
         listener: Json = {"name": name, "port": port, "protocol": "HTTP" if kind == "GRPC" else kind}
-        backend = {"name": "server", "port": GREETING if port == TERMINATED_TLS else port}
+        backend = {"name": "server", "port": GREETING if port == TERMINATED_TLS else port, **backend_kind}
         route = resource(
             f"{kind}Route",
             name,

@@ -45,6 +45,17 @@ def wait_for_new_export() -> None:
     wait_for(partial(dig, imported("private")), ["NXDOMAIN"])
 
 
+def check_udp(count: int) -> None:
+    """Sends queries from east. Only the DNS server of west knows the Service `private`."""
+    expected = kubectl("-n", DEMO, "get", "service/private", "-o", "jsonpath={.spec.clusterIP}")
+    query = f"dig -4 @{host('kube-dns', 'kube-system', 'clusterset')}. +short +tries=1 +timeout=2"
+    name = host("private", DEMO)
+    with applied(resource("ServiceExport", "kube-dns", "kube-system")):
+        wait_for(lambda: shell(f"{query} +tcp {name} || true").strip(), expected)
+        # Each query has another source port, so each is a session.
+        assert shell(f"{query} +notcp {' '.join([name] * count)}").split() == [expected] * count
+
+
 def set_up() -> None:
     """Without the cluster south, west also runs its headless Service."""
     files = [*((cluster, "common") for cluster in clusters()), ("west", "west"), (clusters()[-1], "south")]

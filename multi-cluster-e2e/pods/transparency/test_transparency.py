@@ -1,6 +1,7 @@
 """The differential test: each behavior has the same result on every path through the mesh as through a plain Service."""
 
 import re
+from collections.abc import Collection
 from typing import Any, NamedTuple
 
 import pytest
@@ -73,14 +74,9 @@ BULK_PATHS = [
 Results = dict[tuple[str, Path], Any]
 
 
-@pytest.fixture(scope="module")
-def results(request: pytest.FixtureRequest, sidecar_pods: None) -> Results:
-    """Runs all selected behaviors side by side, so that they share their quiet period."""
-    tests = [item for item in request.session.items if isinstance(item, pytest.Function) and item.module is request.module]
-    names, proxies = ({test.callspec.params[parameter] for test in tests} for parameter in ("behavior", "proxies"))
-    if "ambient" in proxies:
-        request.getfixturevalue("all_pods")
-    hosts = {path: path.host() for path in PATHS if path.proxies in proxies or path == WITHOUT_MESH}
+def observe(names: Collection[object], selected: list[Path]) -> Results:
+    """Runs the behaviors side by side, so that they share their quiet period."""
+    hosts = {path: path.host() for path in [WITHOUT_MESH, *selected]}
     long = [name for name in SOURCES if name in names and name not in QUICK]
     long_starts: dict[tuple[str, Path], float] = {}
     row_start = 0
@@ -106,6 +102,25 @@ def results(request: pytest.FixtureRequest, sidecar_pods: None) -> Results:
     return {cell: seen for run in runs for cell, seen in run.result().items()}
 
 
+def compare(behavior: str, paths: list[Path], results: Results) -> None:
+    expected = results[behavior, WITHOUT_MESH]
+    assert expected not in ("", None) and not isinstance(expected, dict), f"fails without the mesh: {expected}"
+    by_path = {path: seen for (name, path), seen in results.items() if name == behavior and path in paths}
+    different = [f"{path}: {seen!r}" for path, seen in by_path.items() if seen != expected]
+    if different:
+        pytest.fail("\n".join([f"without the mesh: {expected!r}", *different]), pytrace=False)
+
+
+@pytest.fixture(scope="module")
+def results(request: pytest.FixtureRequest, sidecar_pods: None) -> Results:
+    """Of all selected tests."""
+    tests = [item for item in request.session.items if isinstance(item, pytest.Function) and item.module is request.module]
+    names, proxies = ({test.callspec.params[parameter] for test in tests} for parameter in ("behavior", "proxies"))
+    if "ambient" in proxies:
+        request.getfixturevalue("all_pods")
+    return observe(names, [path for path in PATHS if path.proxies in proxies])
+
+
 CASES = [
     pytest.param(name, proxies, marks=[pytest.mark.smoke] if name in QUICK and proxies == "sidecars" else [])
     for name in SOURCES
@@ -115,9 +130,4 @@ CASES = [
 
 @pytest.mark.parametrize(("behavior", "proxies"), CASES)
 def test_same_result_as_without_mesh(behavior: str, proxies: str, results: Results) -> None:
-    expected = results[behavior, WITHOUT_MESH]
-    assert expected not in ("", None) and not isinstance(expected, dict), f"fails without the mesh: {expected}"
-    by_path = {path: seen for (name, path), seen in results.items() if (name, path.proxies) == (behavior, proxies)}
-    different = [f"{path}: {seen!r}" for path, seen in by_path.items() if seen != expected]
-    if different:
-        pytest.fail("\n".join([f"without the mesh: {expected!r}", *different]), pytrace=False)
+    compare(behavior, [path for path in PATHS if path.proxies == proxies], results)
