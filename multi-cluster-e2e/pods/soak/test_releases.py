@@ -59,7 +59,8 @@ def upgrade() -> str:
 
 def test_requests_continue_during_the_upgrade(release: str) -> None:
     with load() as results:
-        assert f"kind-west: {MESHED}/client" in upgrade()
+        # In west, nodes redirect the connections. So its pods differ only by their version number, which ba4e20ca shares with this build.
+        assert f"kind-east: {MESHED}/client" in upgrade()
     assert "routes" in kubectl("explain", "virtualservices.spec.hosts")
     assert images() == {"isthmus:next"}
     wait_for(direct_services, 1)
