@@ -109,10 +109,8 @@ fn egress_listener() -> impl Strategy<Value = EgressListener> {
 }
 
 fn paths() -> GatewayPaths {
-    let ([shop, south], address) = (
-        ["shop", "south"].map(|id| id.parse::<ClusterId>().unwrap()),
-        "192.0.2.2:15443".parse().unwrap(),
-    );
+    let ([shop, south], address) =
+        (["shop", "south"].map(|id| id.parse::<ClusterId>().unwrap()), "192.0.2.2:15443".parse().unwrap());
     GatewayPaths {
         internal_addresses: ["10.0.0.1:15444".parse().unwrap()].into(),
         reverse_to: [(south.clone(), [address].into())].into(),
