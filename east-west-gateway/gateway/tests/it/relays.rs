@@ -78,7 +78,7 @@ async fn client_detects_a_relay_that_sends_it_to_the_wrong_cluster() {
     let honest = Cluster::start(&pki, config, 1, Limits::default()).await;
     let misdirecting = Balancer::start(vec![honest.gateways[0].addresses.ingress], Duration::ZERO).await;
     let identity = pki.identity("spiffe://south.lab/isthmus/gateway");
-    let impostor = backends::old_gateway(identity, pki.shared_bundles()).await;
+    let impostor = backends::tls_after_end("impostor", identity, pki.shared_bundles()).await;
 
     let (east, import) =
         importer(&pki, &[misdirecting.address, impostor.address, relay.public.address]).await;
