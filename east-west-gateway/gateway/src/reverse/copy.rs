@@ -37,8 +37,8 @@ pub(crate) async fn copy_tls(
     let outcome = tokio::select! {
         outcome = relay::relay(&mut client, &mut server, bytes, &proxy.relay_limits, tracked, |_, _| ()) => outcome,
         () = abandoned(&of_server, &of_client, first_wait) => RelayOutcome::Idle,
-        // A client that has crashed sends no `close_notify`.
-        () = abandoned(&of_client, &of_server, first_wait), if is_proxied => RelayOutcome::Idle,
+        // A client that has crashed sends no `close_notify`. The server's handshake can have been read with the header of its callback.
+        () = abandoned(&of_client, &of_server, HALF_CLOSED_IDLE), if is_proxied => RelayOutcome::Idle,
     };
     if !matches!(outcome, RelayOutcome::Finished) {
         relay::reset_both(client.stream, server.stream);
