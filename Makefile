@@ -6,8 +6,8 @@ TARGET := $(or $(CARGO_TARGET_DIR),target)
 ARGS ?=
 # Number of seeds for `make sim`.
 SEEDS ?= 1000
-# The parts of `make soak`. Those in POD_PARTS are the files of multi-cluster-e2e/pods/soak.
-POD_PARTS := $(subst _,-,$(patsubst multi-cluster-e2e/pods/soak/test_%.py,%,$(wildcard multi-cluster-e2e/pods/soak/test_*.py)))
+# The parts of `make soak`. Those in POD_PARTS are the marker `slow` and the files of multi-cluster-e2e/pods/soak.
+POD_PARTS := slow $(subst _,-,$(patsubst multi-cluster-e2e/pods/soak/test_%.py,%,$(wildcard multi-cluster-e2e/pods/soak/test_*.py)))
 PARTS ?= default-failover with-telemetry wan $(POD_PARTS) conformance gateway-conformance
 # The test binaries of the two conformance suites.
 MCS_SUITE ?= $(SUITE)
@@ -85,10 +85,11 @@ wan: network-tools programs ## Test connections, leases and the leader for ten m
 pod-tests:
 	@$(PYTEST) --binaries=$(abspath $(TARGET))/debug -m smoke $(ARGS)
 
+# The slow tests of the phase `install` continue with the state of its other tests.
 $(POD_PARTS): optimized
 	@ISTHMUS_REQUIRE=all $(PYTEST) --binaries=$(abspath $(TARGET))/optimized --junitxml=$(abspath $(TARGET))/soak/$@/junit.xml \
 		$(if $(BOOKINFO),--bookinfo=$(abspath $(BOOKINFO))) $(if $(CERT_MANAGER),--cert-manager=$(abspath $(CERT_MANAGER))) \
-		-m $(subst -,_,$@) $(ARGS)
+		-m '$(if $(filter slow,$@),install or slow,$(subst -,_,$@))' $(ARGS)
 
 # Telemetry changes all filter chains, so the tests of routes and policies run with it too.
 with-telemetry: envoy

@@ -44,8 +44,12 @@ def soak_marker(file: Path) -> str:
 
 
 def pytest_configure(config: pytest.Config) -> None:
+    # A test that is named by its id runs whatever its markers are. `isthmus-lab kind-check` names tests in this way.
+    if any("::" in argument for argument in config.args):
+        config.option.markexpr = ""
     parts = {soak_marker(file): "a part of `make soak`" for file in HERE.glob("soak/test_*.py")}
-    for name, meaning in (PHASES | parts | {"smoke": "the tests of `make test`"}).items():
+    suites = {"smoke": "the tests of `make test`", "slow": "tests of a phase that `make soak` runs instead of `make e2e`"}
+    for name, meaning in (PHASES | parts | suites).items():
         config.addinivalue_line("markers", f"{name}: {meaning}")
 
 

@@ -51,6 +51,7 @@ def test_connection_fails_over_before_the_control_plane_knows() -> None:
         assert REMOTE_AMBIENT.call("pods", IMPORT) == [pod_field(AMBIENT, "server", "metadata.name")]
 
 
+@pytest.mark.slow
 def test_upgrade_refuses_no_connection_and_keeps_open_ones() -> None:
     wait_for(lambda: len(node_proxies()), 1, seconds=120)
     [old] = node_proxies()
@@ -67,6 +68,7 @@ def test_upgrade_refuses_no_connection_and_keeps_open_ones() -> None:
     assert list(load.result()) == ["200"], load.result()
 
 
+@pytest.mark.slow
 def test_descriptors_return_after_pods_have_ended() -> None:
     def namespaces() -> int:
         script = "for p in /proc/[0-9]*; do grep -qsx isthmus-node $p/comm && ls -l $p/fd; done; true"

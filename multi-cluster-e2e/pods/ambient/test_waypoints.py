@@ -74,6 +74,7 @@ def test_destination_of_a_route_applies_its_policies_to_the_real_client() -> Non
         assert (LOCAL_AMBIENT.call("status", SERVER), LOCAL.call("status", SERVER, "/", CANARY)) == (200, 200)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("canary")
 def test_pods_and_waypoints_are_replaced_without_a_failed_request() -> None:
     with LOCAL_AMBIENT.during("load", SERVER, True) as kept, LOCAL_PLAIN.during("load", host("canary", WAYPOINT), False) as new:
@@ -123,6 +124,7 @@ def test_metrics_name_the_client_and_the_pod() -> None:
     assert any(all(label in line for label in labels) for page in pages for line in page.splitlines())
 
 
+@pytest.mark.slow
 def test_service_fails_over_when_the_pods_behind_the_waypoint_are_gone() -> None:
     by_client = {"loadBalancer": {"consistentHash": {"useSourceIp": True}}}
     remote = [*waypoint(), *server("server", WAYPOINT)]

@@ -68,6 +68,7 @@ def test_all_paths_have_both_ip_families() -> None:
             assert [":" in address for address in caller.call("addresses", target)] == [False, True], (caller, target)
 
 
+@pytest.mark.slow
 def test_replaced_agents_servers_and_ca_cost_nothing(tmp_path: Path) -> None:
     """The new CA comes from a Secret in Istio's format."""
     root = uuid.uuid4().hex
@@ -88,6 +89,7 @@ def test_replaced_agents_servers_and_ca_cost_nothing(tmp_path: Path) -> None:
     wait_for(lambda: [proxies().stdout.count(name) for name in ("kube-system/isthmus-node-", "machine:one")], [2, 1])
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("few_pods")
 def test_new_agents_need_neither_servers_nor_the_issuer_of_tokens() -> None:
     samples = DEPLOY / "kind/samples"
@@ -138,6 +140,7 @@ def on_worker(name: str) -> list[str]:
     return [pod for pod in pods_of(name) if pod in pods]
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("few_pods")
 def test_frozen_node_with_the_leader_and_a_gateway() -> None:
     for name in (AGENT, GATEWAY):
@@ -170,6 +173,7 @@ def test_frozen_node_with_the_leader_and_a_gateway() -> None:
     assert not [failure for failure in results.failed("request", "lookup", "pod") if failure.seconds > frozen_at + 15]
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("few_pods")
 def test_api_server_outage_fails_no_request() -> None:
     with load(creates_pods=False) as results, without_api_servers("west"):

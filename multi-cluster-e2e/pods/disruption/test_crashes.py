@@ -56,6 +56,7 @@ def test_killed_gateways_fail_no_retried_request() -> None:
     kill_under_load(GATEWAY, ATTEMPTS)
 
 
+@pytest.mark.slow
 def test_imports_outlast_crashes_without_servers() -> None:
     with without_servers():
         kill_under_load(AGENT)

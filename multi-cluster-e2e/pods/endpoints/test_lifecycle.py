@@ -59,6 +59,7 @@ def test_probes_have_the_same_results_with_a_sidecar() -> None:
             wait_for(partial(wrong, namespace), [], seconds=90)
 
 
+@pytest.mark.slow
 def test_pod_is_ready_with_a_slow_sidecar_but_not_with_a_hung_one() -> None:
     pods = deployment("hung", MESHED, container(command=["sleep", "infinity"], securityContext={"runAsUser": 0}))
     pods["spec"]["template"]["spec"]["shareProcessNamespace"] = True
@@ -110,12 +111,14 @@ def test_sidecar_follows_topology_hints_as_kube_proxy_does() -> None:
         kubectl("label", "nodes", "--all", "topology.kubernetes.io/zone-")
 
 
+@pytest.mark.slow
 def test_slow_readers_stall_no_other_connection() -> None:
     with REMOTE_PLAIN.during("stall", IMPORTED_PLAIN, 330), REMOTE_PLAIN.during("load", IMPORTED_PLAIN, False) as requests:
         time.sleep(PAUSE_SECONDS)
     assert list(requests.result()) == ["200"], requests.result()
 
 
+@pytest.mark.slow
 def test_replaced_ingress_gateway_drains_its_connections() -> None:
     with LOCAL_PLAIN.during("load", host(INGRESS), True) as requests:
         replace_pods(MESHED, INGRESS)

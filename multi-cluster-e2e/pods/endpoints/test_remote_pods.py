@@ -116,6 +116,7 @@ def test_subset_needs_a_rule_only_in_the_cluster_of_the_caller(pods: list[str]) 
         kubectl("-n", MESHED, "label", "pod", pod, "track-")
 
 
+@pytest.mark.slow
 def test_rollout_without_federation_servers_fails_no_request(pods: list[str]) -> None:
     wait_answered_by(pods)
     wait_reachable("web")

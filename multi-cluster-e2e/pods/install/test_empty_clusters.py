@@ -58,12 +58,14 @@ def test_node_port_in_use() -> None:
         fails(*INSTALL, cause="default/web in east already uses the node port 30400", next_step="server.service.apiNodePort")
 
 
+@pytest.mark.slow
 def test_dry_run_prints_the_manifests() -> None:
     manifests = isthmus(*INSTALL, "--shared-root", "--dry-run")
     assert all(part in manifests for part in ("kind: StatefulSet", "kind: CustomResourceDefinition", "isthmus-cluster-ca"))
     assert "PRIVATE KEY" not in manifests
 
 
+@pytest.mark.slow
 def test_terminal_is_asked_about_load_balancers() -> None:
     keyboard, terminal = pty.openpty()
     with open(keyboard, "r+b", buffering=0) as user, open(terminal, "r+b", buffering=0) as device:

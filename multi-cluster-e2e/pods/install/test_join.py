@@ -5,6 +5,8 @@ import tarfile
 import time
 from pathlib import Path
 
+import pytest
+
 from support import kind
 from support.certificates import create_root, issuer_of_ca, secret
 from support.cli import EAST, WEST, fails, isthmus, report, start
@@ -60,6 +62,7 @@ def test_kubectl_explains_the_crds() -> None:
     assert "relative to the other destinations" in kubectl("explain", "virtualservices.spec.http.route.weight")
 
 
+@pytest.mark.slow
 def test_repeated_commands_replace_no_pod() -> None:
     def pods() -> list[str]:
         return [
@@ -85,11 +88,13 @@ def test_missing_image() -> None:
     fails("join", WEST, missing, cause="cannot get the image isthmus:missing", next_step="image.repository")
 
 
+@pytest.mark.slow
 def test_firewall_before_the_servers() -> None:
     with firewall("west", "tcp dport 30400 ct state new"):
         fails("join", WEST, cause="pods in west cannot reach the federation server", next_step="firewall")
 
 
+@pytest.mark.slow
 def test_firewall_between_the_gateways() -> None:
     port = gateway_port()
     with firewall("east", f"tcp dport {port}"):

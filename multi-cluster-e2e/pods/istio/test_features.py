@@ -45,6 +45,7 @@ def test_ingress_gateway_has_the_names_and_settings_of_the_operator() -> None:
         wait_for(lambda: "GET /staff" in east("-n", "istio-system", "logs", "deployment/istio-ingressgateway"), True)
 
 
+@pytest.mark.slow
 def test_gateways_of_users_and_of_the_class_istio_serve() -> None:
     with applied_file("own-gateway.yaml"):
         wait_ready(ORCHARD, "door", EAST)

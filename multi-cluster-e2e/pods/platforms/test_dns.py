@@ -39,6 +39,7 @@ def test_printed_step_is_what_the_agent_adds() -> None:
     assert block in kubectl("-n", "kube-system", "get", "configmap", "coredns", "-o", "jsonpath={.data.Corefile}")
 
 
+@pytest.mark.slow
 def test_check_reports_a_zone_that_is_not_forwarded() -> None:
     assert "dns_not_forwarded" not in problems()
     with foreign_zone():

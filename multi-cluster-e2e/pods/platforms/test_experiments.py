@@ -66,6 +66,7 @@ def filtered(hook: str, rule: str) -> Iterator[None]:
         docker("exec", NODE, "nft", "delete table inet experiment")
 
 
+@pytest.mark.slow
 def test_mesh_wide_policies_are_named_and_fail_no_check() -> None:
     deny_all = resource("AuthorizationPolicy", "deny-all", SYSTEM) | {"spec": {}}
     strict = resource("PeerAuthentication", "strict", SYSTEM, mtls={"mode": "STRICT"})
@@ -92,6 +93,7 @@ def test_socket_load_balancer_is_named_and_can_be_skipped() -> None:
         assert report["healthy"] and results["socket-lb"]["outcome"] == "skipped"
 
 
+@pytest.mark.slow
 def test_firewall_before_the_webhook_is_named() -> None:
     port = of_agent("pods", '.items[0].spec.containers[0].ports[?(@.name=="webhook")].containerPort')[0]
     # The API server uses the network of the node.
@@ -103,6 +105,7 @@ def test_firewall_before_the_webhook_is_named() -> None:
     wait_for(lambda: run_checks("webhook")[0]["healthy"], True)
 
 
+@pytest.mark.slow
 def test_import_is_tested_while_dns_is_not_forwarded() -> None:
     with filtered("forward", "meta l4proto { tcp, udp } th dport 15053 reject"):
         report, results = run_checks("dns", "import", options=(EAST, "--wait=20s"))

@@ -11,7 +11,7 @@ from support.components import AGENT, GATEWAY
 from support.lab import PLAIN, SYSTEM, Json, kubectl, replace_pods, wait_for
 from support.resources import wait_reachable
 
-pytestmark = pytest.mark.usefixtures("sidecar_pods")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("sidecar_pods")]
 
 
 @contextmanager

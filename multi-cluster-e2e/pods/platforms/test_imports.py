@@ -46,6 +46,7 @@ def test_import_needs_no_load_balancer_and_follows_the_rule_of_openshift() -> No
             assert caller.call("status", host("web-clusterset", PLAIN)) == 200
 
 
+@pytest.mark.slow
 def test_rejected_write_is_a_problem_until_it_succeeds() -> None:
     with applied(*server("rejected", PLAIN)[:2]):
         with applied(resource("ResourceQuota", "quota", PLAIN, hard={"services": "0"}), cluster="east"):
@@ -73,6 +74,7 @@ def installed_by_the_previous_release(cluster: str) -> Iterator[None]:
         store(current)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("load_pods")
 def test_existing_installation_keeps_its_vips_and_switches_without_a_failed_request() -> None:
     paths = {caller: load.BETWEEN_CLUSTERS[caller] for caller in (REMOTE_PLAIN, REMOTE)}
@@ -97,6 +99,7 @@ def test_existing_installation_keeps_its_vips_and_switches_without_a_failed_requ
         assert results.counts["request"] > 0 and not results.failures, results
 
 
+@pytest.mark.slow
 def test_network_policy_holds_for_a_client_that_keeps_using_the_vip() -> None:
     def reaches(address: str) -> bool:
         return isinstance(LOCAL_PLAIN.call("responder", address, "", "/", HTTP), str)

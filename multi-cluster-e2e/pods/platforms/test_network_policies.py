@@ -50,6 +50,7 @@ def test_policy_holds_under_both_names_and_at_the_gateway() -> None:
             assert reaches(REMOTE_PLAIN, imported) and reaches(REMOTE, imported)
 
 
+@pytest.mark.slow
 def test_leader_writes_no_direct_service_beside_an_earlier_release() -> None:
     """Only the label of a replica is that of an earlier release. `soak/test_releases.py` has real ones."""
     [follower] = set(pods_of(AGENT)) - {leader()}
@@ -68,6 +69,7 @@ def test_leader_writes_no_direct_service_beside_an_earlier_release() -> None:
     cli.isthmus("upgrade", cli.WEST, "--set=imports.keepVips=false")
 
 
+@pytest.mark.slow
 def test_isolated_service_fails_over_and_returns() -> None:
     imported = host("twice", PLAIN, "clusterset")
     policy = resource("NetworkPolicy", "twice", PLAIN, podSelector={"matchLabels": {"app": "twice"}}, ingress=[{}])

@@ -125,6 +125,7 @@ def test_pods_start_on_a_node_whose_shell_is_unusable() -> None:
     wait_for(is_plugin_chained, False)
 
 
+@pytest.mark.slow
 def test_check_names_failed_self_tests_while_the_pods_keep_working() -> None:
     with without_nft("isthmus-node", "containers", "node"), without_nft("isthmus-capture", "initContainers", "self-test"):
         wait_for(lambda: check_reports("west-", "no pod can join ambient mode", "no pod with a sidecar can start"), True)
@@ -132,6 +133,7 @@ def test_check_names_failed_self_tests_while_the_pods_keep_working() -> None:
     wait_for(check_reports, False)
 
 
+@pytest.mark.slow
 def test_unused_directory_with_all_plugins_stops_no_pod() -> None:
     """k3d has such a directory."""
     for node in nodes():
@@ -149,6 +151,7 @@ def test_unused_directory_with_all_plugins_stops_no_pod() -> None:
     wait_for(check_reports, False)
 
 
+@pytest.mark.slow
 def test_check_names_a_node_on_which_the_plugin_has_no_effect() -> None:
     on_worker("cp /etc/cni/net.d/10-bridge.conflist /etc/cni/net.d/0.conflist")
     try:

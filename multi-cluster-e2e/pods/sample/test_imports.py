@@ -130,6 +130,7 @@ def test_reference_lists_all_served_metrics() -> None:
     assert result.returncode == 0, result.stdout + result.stderr
 
 
+@pytest.mark.slow
 def test_agent_rollout_fails_no_request_and_no_admission() -> None:
     rollout = POOL.submit(replace_pods, SYSTEM, AGENT, "east")
     while not rollout.done():

@@ -9,7 +9,7 @@ from support.components import helm, wait_rolled_out
 from support.lab import WAYPOINT, applied, host, run, wait_for, wait_ready
 from support.resources import resource, server, waypoint
 
-pytestmark = pytest.mark.usefixtures("few_pods")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("few_pods")]
 OTHER_FEATURES = ("sidecars.enabled", "ingress.enabled", "ingress.istioClass", "ambient.enabled", "ambient.machines")
 
 
