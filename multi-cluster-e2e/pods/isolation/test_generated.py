@@ -7,8 +7,6 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
 
-import pytest
-
 from isolation.generator import GATEWAY_API, HOSTS, LABEL, Addresses, Generator, qualified_kind
 from isolation.team import (
     EDGE,
@@ -122,7 +120,6 @@ def admin_statuses() -> list[object]:
     return [at_gateway("", "/admin"), LOCAL.call("responder", SERVER, "", "/admin")]
 
 
-@pytest.mark.slow
 def test_neighbor_sees_no_difference() -> None:
     addresses = Addresses(address(TEAM, "team"), address(MESHED, "server"), cluster_ip("server"), cluster_ip(INGRESS))
     resources = Generator(SEED, addresses).resources()
