@@ -16,4 +16,4 @@ def test_clusters_behind_nat_reach_each_other_through_replaced_gateways_of_a_rel
     restart(SYSTEM, GATEWAY, "south")
     wait_rolled_out("south")
     wait_for(partial(sample.answers, sample.ECHO), {"west"})
-    assert counts(gateway_metrics("south"), "isthmus_gateway_forwarded_bytes_total", peer="west").total() > 0
+    wait_for(lambda: counts(gateway_metrics("south"), "isthmus_gateway_forwarded_bytes_total", peer="west").total() > 0, True)
