@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use agent_data_plane::{DETECTION_TIME, ExpectedPeer, HTTP_ALPN};
 use east_west_gateway_route::ClientKey;
-use east_west_gateway_route::decide::{PREAMBLE_ALPN, TUNNEL_ALPN};
+use east_west_gateway_route::decide::{PREAMBLE_ALPN, PROXIED_ALPN, TUNNEL_ALPN};
 use east_west_gateway_route::health::Failure;
 use federation_model::trust_domain::TrustDomain;
 use federation_trust::tls::{ClientTls, ServerAuth, client_config};
@@ -177,8 +177,8 @@ pub async fn connect_workload(
 ) -> Result<(PeerStream, VerifiedPeer), DialError> {
     let connect = || path.connect(target.address, limit);
     let key = key.map(ClientKey::to_alpn);
-    let key = key.as_deref();
-    path.hedge(|| handshake_with_workload(connect, target, credentials, limit, is_http, key.as_slice())).await
+    let further = Vec::from_iter(key.as_deref().into_iter().chain(path.is_proxied().then_some(PROXIED_ALPN)));
+    path.hedge(|| handshake_with_workload(connect, target, credentials, limit, is_http, &further)).await
 }
 
 /// The same on a connection that `connect` opens, with further ALPN protocols.

@@ -1,6 +1,7 @@
 //! What all connections to one address of another cluster learn about the network path to it.
 
 mod counters;
+mod proxy_tunnel;
 mod socket;
 
 use std::net::SocketAddr;
@@ -15,6 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::client::TlsStream;
 
 pub use self::counters::TcpCounters;
+pub use self::proxy_tunnel::ProxyTunnel;
 pub use self::socket::{LinkSocket, SocketActivity};
 use crate::dial::hedge::Hedger;
 use crate::dial::{DialError, FirstData, connect_tcp, set_socket_options};
@@ -105,7 +107,10 @@ impl PeerPath {
         address: SocketAddr,
         limit: Duration,
     ) -> Result<PrefixedIo<LinkSocket>, DialError> {
-        let mut socket = LinkSocket::new(self.connect_tcp(address, limit).await?);
+        let mut socket = LinkSocket::new(
+            self.connect_tcp(address, limit).await?,
+            self.is_proxied().then(ProxyTunnel::default),
+        );
         socket.report_to(Arc::clone(self));
         if let Some(counters) = &self.counters {
             socket.count_in(Arc::clone(counters));

@@ -24,7 +24,7 @@ pub mod preamble;
 
 pub use client_authorizer::{ClientAuthorizer, RequestedAccess};
 pub use east_west_gateway_data_path::dial::Credentials;
-use east_west_gateway_data_path::link::LinkSocket;
+use east_west_gateway_data_path::link::{LinkSocket, ProxyTunnel};
 use east_west_gateway_data_path::prefixed::PrefixedIo;
 
 use crate::applied_config::AppliedConfig;
@@ -47,6 +47,8 @@ pub struct InboundConnection {
     pub bytes: Vec<u8>,
     /// The parsed ClientHello.
     pub hello: ClientHello,
+    /// Whether the connection goes through an HTTP proxy.
+    pub is_proxied: bool,
 }
 
 /// Completes the TLS handshake if `access` allows the client. Otherwise the client gets an alert, and the connection is
@@ -73,8 +75,9 @@ pub async fn accept(
         alpn: alpn.iter().map(|name| name.as_bytes().to_vec()).collect(),
     })
     .map_err(|_| RefusalReason::NotReady)?;
+    let tunnel = inbound.is_proxied.then(|| ProxyTunnel::after(&inbound.bytes, &[]));
     let handshake = TlsAcceptor::from(config)
-        .accept(PrefixedIo::new(inbound.bytes, LinkSocket::new(inbound.stream)))
+        .accept(PrefixedIo::new(inbound.bytes, LinkSocket::new(inbound.stream, tunnel)))
         .into_fallible();
     match timeout(limit, handshake).await {
         Err(_elapsed) => Err(RefusalReason::SlowHandshake),

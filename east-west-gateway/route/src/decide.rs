@@ -25,6 +25,9 @@ pub const TUNNEL_ALPN: &str = "isthmus/3";
 /// other outside of sessions.
 pub const PREAMBLE_ALPN: &str = "isthmus/2";
 
+/// A further ALPN protocol, which no server selects. It says that the client is a gateway behind an HTTP proxy.
+pub const PROXIED_ALPN: &str = "isthmus-proxied";
+
 /// ALPN protocols accepted from mesh clients: ours and those of Istio's gateways (`allIstioMtlsALPNs`), by
 /// preference.
 pub const MESH_ALPN: [&str; 6] =
@@ -107,6 +110,11 @@ fn decide_service(
         Some(endpoints) => Decision::Relay { target, endpoints },
         None => Decision::Terminate { target, subset },
     })
+}
+
+/// Whether the client offers [`PROXIED_ALPN`].
+pub fn offers_proxied(hello: &ClientHello) -> bool {
+    offers(hello, PROXIED_ALPN)
 }
 
 /// Whether the client offers a supported ALPN protocol.

@@ -5,7 +5,7 @@
 //!
 //! Modules, in the order of a connection: [`client_hello`] parses the first TLS message, [`sni`] the service port in
 //! it; [`forward`] selects the cluster; [`decide`] chooses what to do and authorizes the client; [`health`], [`client_key`] and [`pick`] choose the
-//! target; [`client_protocol`] helps to reject a request; [`http_exchange`] finds the pauses between requests.
+//! target; [`client_protocol`] helps to reject a request; [`http_exchange`] finds the pauses between requests, and [`records`] a half-close.
 //! [`refusal`] lists all reasons for rejection. [`timing`] and [`session`] adapt timeouts and sessions to the link.
 
 pub mod client_hello;
@@ -18,6 +18,7 @@ pub mod health;
 pub mod http_exchange;
 pub mod pick;
 mod random;
+pub mod records;
 pub mod refusal;
 pub mod select;
 pub mod session;

@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 use super::counters::Meter;
-use super::{LastEvent, PeerPath, TcpCounters};
+use super::{LastEvent, PeerPath, ProxyTunnel, TcpCounters};
 
 /// Maximum number of unsent bytes of a session in the kernel. Above that queue, its connections and PINGs take turns.
 const UNSENT_BYTES: u32 = 64 * 1024;
@@ -31,14 +31,15 @@ pub struct LinkSocket {
     path: Option<Arc<PeerPath>>,
     activity: Option<Arc<SocketActivity>>,
     meter: Option<Box<Meter>>,
+    tunnel: Option<ProxyTunnel>,
     /// The last write found the socket full.
     is_blocked: bool,
 }
 
 impl LinkSocket {
     /// Reports nothing yet.
-    pub fn new(stream: TcpStream) -> Self {
-        Self { stream, path: None, activity: None, meter: None, is_blocked: false }
+    pub fn new(stream: TcpStream, tunnel: Option<ProxyTunnel>) -> Self {
+        Self { stream, path: None, activity: None, meter: None, tunnel, is_blocked: false }
     }
 
     /// Records each contact with the peer in `path`.
@@ -85,6 +86,7 @@ impl LinkSocket {
 impl Drop for LinkSocket {
     fn drop(&mut self) {
         self.meter.iter_mut().for_each(|meter| meter.read(&self.stream));
+        self.tunnel.iter().for_each(|tunnel| tunnel.linger(&self.stream));
     }
 }
 
@@ -95,7 +97,11 @@ impl AsyncRead for LinkSocket {
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
-        ready!(Pin::new(&mut self.stream).poll_read(cx, buf))?;
+        let Self { stream, tunnel, .. } = &mut *self;
+        ready!(match tunnel {
+            Some(tunnel) => tunnel.poll_read(stream, cx, buf),
+            None => Pin::new(stream).poll_read(cx, buf),
+        })?;
         if buf.filled().len() > before {
             let now = Instant::now();
             self.record_contact(now);
@@ -129,8 +135,8 @@ impl AsyncWrite for LinkSocket {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        // An HTTP proxy closes both directions at a FIN. The peer learns of the end from `close_notify`.
-        if self.path.as_ref().is_some_and(|path| path.is_proxied()) {
+        if let Some(tunnel) = &mut self.tunnel {
+            tunnel.finish();
             return Poll::Ready(Ok(()));
         }
         Pin::new(&mut self.stream).poll_shutdown(cx)

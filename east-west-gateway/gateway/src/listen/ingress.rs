@@ -27,6 +27,7 @@ use crate::metrics::{Direction, Mode};
 use crate::permits::Permit;
 use crate::probe::ping;
 use crate::proxy_state::ProxyState;
+use crate::reverse::copy::Side;
 use crate::tls::{self, ClientTlsStream, InboundConnection, RequestedAccess, preamble};
 use crate::tracker::{CloseReason, ConnectionKind, TrackedConnection};
 use crate::{proxy_header, relay, tunnel};
@@ -52,7 +53,8 @@ pub(super) async fn relay(
     let mut server = proxy.dial_endpoint(endpoints, FirstData::Ours).await?;
     server.write_all(&inbound.bytes).await.map_err(|_| RefusalReason::Unreachable)?;
     proxy.metrics.bytes(Direction::Ingress).from_client.inc_by(inbound.bytes.len() as u64);
-    Ok(Relayed::to_endpoint([inbound.stream, server], tracked, admitted))
+    let client = Side::new(inbound.stream, inbound.is_proxied, &inbound.bytes, &[]);
+    Ok(Relayed::to_endpoint([client, Side::direct(server)], tracked, admitted))
 }
 
 /// Completes the same handshake as for an accepted client, and then refuses the connection.

@@ -10,9 +10,10 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use super::copy::Side;
 use super::registry::Callback;
 use super::server;
-use super::wire::{Header, ReplicaId};
+use super::wire::{Header, ReplicaId, with_proxied};
 use crate::listen::hello;
 use crate::listen::ingress::{Relayed, refusal};
 use crate::permits::Permit;
@@ -28,6 +29,7 @@ pub(crate) struct ReverseConnection {
     pub(crate) header: Header,
     /// What was read after the header.
     pub(crate) bytes: Vec<u8>,
+    pub(crate) is_proxied: bool,
 }
 
 /// Handles the connection. If it is the callback for another replica, it is only connected.
@@ -37,7 +39,7 @@ pub(crate) async fn accept(
     connection: ReverseConnection,
     permit: &mut Permit,
 ) -> Result<Option<Box<Relayed>>, RefusalReason> {
-    let Header { replica, ticket, is_proxied } = connection.header;
+    let ReverseConnection { header: Header { replica, ticket }, is_proxied, .. } = connection;
     if let Some(client) = ticket.and_then(|ticket| proxy.reverse_from.redeem(ticket)) {
         let stream = connection.stream.into_std().map_err(|_| RefusalReason::ClientClosed)?;
         let callback = Callback { stream, response: connection.bytes, is_proxied };
@@ -76,7 +78,7 @@ pub(crate) async fn accept(
                 hello::read_rest(&mut stream, bytes),
             );
             let (hello, bytes) = hello.await.map_err(|_| RefusalReason::SlowHello)??;
-            let inbound = InboundConnection { stream, client, bytes, hello };
+            let inbound = InboundConnection { stream, client, bytes, hello, is_proxied };
             Box::pin(server::serve(proxy, applied, inbound, replica, permit)).await.map(|()| None)
         }
     }
@@ -89,13 +91,14 @@ async fn hand_over(
     address: SocketAddr,
     permit: &mut Permit,
 ) -> Result<Option<Box<Relayed>>, RefusalReason> {
-    let ReverseConnection { stream, client, header, bytes } = connection;
+    let ReverseConnection { stream, client, header, bytes, is_proxied } = connection;
     *permit = proxy.forward_permits.try_acquire(client.ip()).ok_or(RefusalReason::TooManyConnections)?;
     let mut replica = proxy.dial_endpoint(&[address], FirstData::Ours).await?;
     let first = [Header { replica: ReplicaId::of(address), ..header }.encode(), bytes].concat();
-    replica.write_all(&first).await.map_err(|_| RefusalReason::Unreachable)?;
+    replica.write_all(&with_proxied(is_proxied, &first)).await.map_err(|_| RefusalReason::Unreachable)?;
     let tracked = proxy.tracker.register(ConnectionKind::Forwarded(None)).map_err(refusal)?;
-    let mut relayed = Relayed::forwarded([stream, replica], tracked, false, None, None);
+    // The replica is the end of a tunnel, so this gateway copies the mark like other data.
+    let mut relayed = Relayed::forwarded([stream, replica].map(Side::direct), tracked, None, None);
     if header.ticket.is_some() {
         return Ok(Some(relayed));
     }

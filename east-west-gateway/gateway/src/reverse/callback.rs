@@ -16,7 +16,7 @@ use rand::seq::SliceRandom;
 use tokio::io::AsyncWriteExt;
 use tokio_util::sync::CancellationToken;
 
-use super::wire::{Header, ReplicaId, Ticket};
+use super::wire::{Header, ReplicaId, Ticket, with_proxied};
 use crate::listen::ingress::Relayed;
 use crate::listen::{self, hello};
 use crate::permits::Permit;
@@ -60,10 +60,14 @@ async fn call_back(
     };
     let connected = Box::pin(connect_any(proxy, &peer.cluster, Some(peer.address), dial)).await;
     let (peer, mut stream) = connected.map_err(|_| RefusalReason::Unreachable)?;
-    let header = Header { replica, ticket: Some(ticket), is_proxied: proxy.peers.path(&peer).is_proxied() };
-    stream.write_all(&header.encode()).await.map_err(|_| RefusalReason::Unreachable)?;
+    let (header, is_proxied) =
+        (Header { replica, ticket: Some(ticket) }, proxy.peers.path(&peer).is_proxied());
+    stream
+        .write_all(&with_proxied(is_proxied, &header.encode()))
+        .await
+        .map_err(|_| RefusalReason::Unreachable)?;
     // The forwarding gateway could name any client address, so this one is its own, as behind a load balancer with SNAT.
-    let inbound = InboundConnection { stream, client: peer.address, bytes, hello };
+    let inbound = InboundConnection { stream, client: peer.address, bytes, hello, is_proxied };
     listen::route(proxy, applied, inbound, retired, permit).await
 }
 

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use east_west_gateway_data_path::link::ProxyTunnel;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
@@ -19,29 +20,47 @@ use crate::tracker::TrackedConnection;
 /// A half-closed connection counts as abandoned after one or two of these periods without data.
 const HALF_CLOSED_IDLE: Duration = Duration::from_secs(300);
 
-/// Copies until both sides have closed, or one has abandoned the connection.
-///
-/// An HTTP proxy closes both directions at a FIN. So with `is_proxied`, the server learns of a half-close only from `close_notify`.
+/// The connection with the client or the server.
+#[derive(Debug)]
+pub(crate) struct Side {
+    pub(crate) stream: TcpStream,
+    tunnel: Option<ProxyTunnel>,
+}
+
+impl Side {
+    /// After these first bytes of TLS.
+    pub(crate) fn new(stream: TcpStream, is_proxied: bool, received: &[u8], sent: &[u8]) -> Self {
+        Self { stream, tunnel: is_proxied.then(|| ProxyTunnel::after(received, sent)) }
+    }
+
+    /// Without an HTTP proxy.
+    pub(crate) fn direct(stream: TcpStream) -> Self {
+        Self { stream, tunnel: None }
+    }
+
+    pub(crate) fn is_proxied(&self) -> bool {
+        self.tunnel.is_some()
+    }
+}
+
+/// Copies until both sides have closed, or the client has abandoned the connection.
 pub(crate) async fn copy_tls(
     proxy: &ProxyState,
-    [client, server]: [&mut TcpStream; 2],
-    is_proxied: bool,
+    [client, server]: [&mut Side; 2],
     bytes: &Bytes,
     tracked: &mut TrackedConnection,
 ) -> RelayOutcome {
     let (of_client, of_server) = (Received::default(), Received::default());
-    let mut client = Side { stream: client, received: &of_client, sends_fin: true };
-    let mut server = Side { stream: server, received: &of_server, sends_fin: !is_proxied };
+    let mut client = Watched { side: client, received: &of_client };
+    let mut server = Watched { side: server, received: &of_server };
     // A rejected client has sent nothing after its first bytes, and must not keep its connection by staying silent.
     let first_wait = Duration::from_secs(proxy.limits.handshake_seconds);
     let outcome = tokio::select! {
         outcome = relay::relay(&mut client, &mut server, bytes, &proxy.relay_limits, tracked, |_, _| ()) => outcome,
         () = abandoned(&of_server, &of_client, first_wait) => RelayOutcome::Idle,
-        // A client that has crashed sends no `close_notify`. The server's handshake can have been read with the header of its callback.
-        () = abandoned(&of_client, &of_server, HALF_CLOSED_IDLE), if is_proxied => RelayOutcome::Idle,
     };
     if !matches!(outcome, RelayOutcome::Finished) {
-        relay::reset_both(client.stream, server.stream);
+        relay::reset_both(&client.side.stream, &server.side.stream);
     }
     outcome
 }
@@ -62,20 +81,22 @@ struct Received {
     end: Notify,
 }
 
-struct Side<'a> {
-    stream: &'a mut TcpStream,
+struct Watched<'a> {
+    side: &'a mut Side,
     received: &'a Received,
-    sends_fin: bool,
 }
 
-impl AsyncRead for Side<'_> {
+impl AsyncRead for Watched<'_> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
-        ready!(Pin::new(&mut *self.stream).poll_read(cx, buf))?;
+        ready!(match &mut *self.side {
+            Side { stream, tunnel: Some(tunnel) } => tunnel.poll_read(stream, cx, buf),
+            Side { stream, tunnel: None } => Pin::new(stream).poll_read(cx, buf),
+        })?;
         if buf.filled().len() > before {
             self.received.has_data.store(true, Ordering::Relaxed);
         } else {
@@ -85,17 +106,23 @@ impl AsyncRead for Side<'_> {
     }
 }
 
-impl AsyncWrite for Side<'_> {
+impl AsyncWrite for Watched<'_> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut *self.stream).poll_write(cx, data)
+        match &mut *self.side {
+            Side { stream, tunnel: Some(tunnel) } => tunnel.poll_write(stream, cx, data),
+            Side { stream, tunnel: None } => Pin::new(stream).poll_write(cx, data),
+        }
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut *self.stream).poll_flush(cx)
+        Pin::new(&mut self.side.stream).poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if self.sends_fin { Pin::new(&mut *self.stream).poll_shutdown(cx) } else { Poll::Ready(Ok(())) }
+        match &mut *self.side {
+            Side { stream, tunnel: Some(tunnel) } => tunnel.poll_shutdown(stream, cx),
+            Side { stream, tunnel: None } => Pin::new(stream).poll_shutdown(cx),
+        }
     }
 }
 
@@ -110,30 +137,65 @@ mod tests {
     use crate::metrics::Metrics;
     use crate::tracker::ConnectionKind;
 
+    const RECORD: &[u8] = &[23, 3, 3, 0, 2, 0, 0];
+
     async fn pair() -> (TcpStream, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let near = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         (near, listener.accept().await.unwrap().0)
     }
 
-    #[tokio::test]
-    async fn half_close_of_a_client_does_not_reach_an_http_proxy() {
+    async fn forward(mut client: Side, mut server: Side) -> &'static str {
         let proxy = ProxyState::new(Limits::default(), Metrics::new(&mut Registry::default()));
-        for is_proxied in [false, true] {
-            let ((mut client, mut from_client), (mut to_server, mut server)) = (pair().await, pair().await);
-            let (mut tracked, bytes) =
-                (proxy.tracker.register(ConnectionKind::Forwarded(None)).unwrap(), Bytes::default());
-            client.write_all(b"request").await.unwrap();
-            client.shutdown().await.unwrap();
-            server.write_all(b"response").await.unwrap();
-            server.shutdown().await.unwrap();
-            let outcome =
-                copy_tls(&proxy, [&mut from_client, &mut to_server], is_proxied, &bytes, &mut tracked).await;
-            assert_eq!((outcome.label(), bytes.to_client.get()), ("finished", 8));
-            server.read_exact(&mut [0; 7]).await.unwrap();
-            let has_fin =
-                socket2::SockRef::from(&server).peek(&mut [std::mem::MaybeUninit::uninit()]).is_ok();
-            assert_eq!(has_fin, !is_proxied);
+        let mut tracked = proxy.tracker.register(ConnectionKind::Forwarded(None)).unwrap();
+        copy_tls(&proxy, [&mut client, &mut server], &Bytes::default(), &mut tracked).await.label()
+    }
+
+    /// Like Squid, it closes both directions at the first FIN.
+    async fn fake_proxy(left: TcpStream, right: TcpStream) {
+        let (mut left, mut right) = (left.into_split(), right.into_split());
+        tokio::select! {
+            _ = tokio::io::copy(&mut left.0, &mut right.1) => {}
+            _ = tokio::io::copy(&mut right.0, &mut left.1) => {}
         }
+    }
+
+    /// Sends `request` through two gateways and the proxy between them, and half-closes. Returns what the other end receives, the response
+    /// that it then sends, and the outcomes.
+    async fn exchange(request: &[u8], is_server_first: bool) -> ([Vec<u8>; 2], [&'static str; 2]) {
+        let ((client, from_client), (to_server, server)) = (pair().await, pair().await);
+        let ((to_proxy, left), (right, from_proxy)) = (pair().await, pair().await);
+        let [mut first, mut second] = if is_server_first { [server, client] } else { [client, server] };
+        let ends = async {
+            let mut received = [Vec::new(), Vec::new()];
+            first.write_all(request).await.unwrap();
+            first.shutdown().await.unwrap();
+            second.read_to_end(&mut received[0]).await.unwrap();
+            second.write_all(RECORD).await.unwrap();
+            second.shutdown().await.unwrap();
+            first.read_to_end(&mut received[1]).await.unwrap();
+            received
+        };
+        let proxied = |stream| Side::new(stream, true, &[], &[]);
+        let (received, near, far, ()) = tokio::join!(
+            ends,
+            forward(Side::direct(from_client), proxied(to_proxy)),
+            forward(proxied(from_proxy), Side::direct(to_server)),
+            fake_proxy(left, right),
+        );
+        (received, [near, far])
+    }
+
+    #[tokio::test]
+    async fn half_close_of_each_side_passes_an_http_proxy() {
+        for is_server_first in [false, true] {
+            let (received, outcomes) = exchange(RECORD, is_server_first).await;
+            assert_eq!((received, outcomes), ([RECORD.to_vec(), RECORD.to_vec()], ["finished"; 2]));
+        }
+    }
+
+    #[tokio::test]
+    async fn truncated_record_closes_the_tunnel() {
+        assert_eq!(exchange(&RECORD[..6], false).await.0, [RECORD[..6].to_vec(), Vec::new()]);
     }
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use agent_data_plane::{ClusterTag, GatewayConfig, Target};
+use bytes::Bytes;
 use east_west_gateway_route::forward::Arrival;
 use east_west_gateway_route::pick::{self, Choice, MAX_ATTEMPTS};
 use east_west_gateway_route::{RefusalReason, sni};
@@ -11,7 +12,9 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use super::copy::Side;
 use super::registry::Callback;
+use super::wire::with_proxied;
 use crate::egress::upstream::{connect_first, peer_of};
 use crate::listen::ingress::{Relayed, refusal};
 use crate::permits::Permit;
@@ -47,10 +50,10 @@ pub(crate) async fn to_reverse_session(
         .tracker
         .register(ConnectionKind::Forwarded(is_relayed.then(|| cluster.clone())))
         .map_err(refusal)?;
-    let (hello_len, limit) = (bytes.len(), Duration::from_secs(proxy.limits.handshake_seconds));
+    let (hello, limit) = (Bytes::from(bytes), Duration::from_secs(proxy.limits.handshake_seconds));
     let mut next_byte = [0];
     let callback = tokio::select! {
-        callback = timeout(limit, proxy.reverse_from.request_callback(cluster, bytes.into())) => callback,
+        callback = timeout(limit, proxy.reverse_from.request_callback(cluster, hello.clone())) => callback,
         // Callbacks for clients that have given up would keep an overloaded gateway busy.
         Ok(0) | Err(_) = client.peek(&mut next_byte) => return Err(RefusalReason::ClientClosed),
     };
@@ -59,9 +62,13 @@ pub(crate) async fn to_reverse_session(
     let server = TcpStream::from_std(stream).map_err(|_| RefusalReason::Unreachable)?;
     client.write_all(&response).await.map_err(|_| RefusalReason::ClientClosed)?;
     let counters = proxy.metrics.forwarded_bytes(cluster);
-    counters.from_client.inc_by(hello_len as u64);
+    counters.from_client.inc_by(hello.len() as u64);
     counters.to_client.inc_by(response.len() as u64);
-    Ok(Relayed::forwarded([client, server], tracked, is_proxied, admitted, Some(counters)))
+    let sides = [
+        Side::new(client, inbound.is_proxied, &hello, &response),
+        Side::new(server, is_proxied, &response, &hello),
+    ];
+    Ok(Relayed::forwarded(sides, tracked, admitted, Some(counters)))
 }
 
 /// Connects a local client that cannot use the HTTP proxy with the cluster of `tag`. It dials only the targets that it has for its own
@@ -90,10 +97,14 @@ pub(crate) async fn to_target(
     };
     let (target, mut server) =
         connect_first(proxy, &port, &mut order, dial).await.ok_or(RefusalReason::Unreachable)?;
-    server.write_all(&inbound.bytes).await.map_err(|_| RefusalReason::Unreachable)?;
+    let is_proxied = proxy.peers.path(&peer_of(target)).is_proxied();
+    server
+        .write_all(&with_proxied(is_proxied, &inbound.bytes))
+        .await
+        .map_err(|_| RefusalReason::Unreachable)?;
     let tracked = proxy.tracker.register(ConnectionKind::Forwarded(None)).map_err(refusal)?;
     let counters = proxy.metrics.forwarded_bytes(&target.cluster);
     counters.from_client.inc_by(inbound.bytes.len() as u64);
-    let is_proxied = proxy.peers.path(&peer_of(target)).is_proxied();
-    Ok(Relayed::forwarded([inbound.stream, server], tracked, is_proxied, None, Some(counters)))
+    let sides = [Side::direct(inbound.stream), Side::new(server, is_proxied, &[], &inbound.bytes)];
+    Ok(Relayed::forwarded(sides, tracked, None, Some(counters)))
 }

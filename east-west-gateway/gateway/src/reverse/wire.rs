@@ -17,7 +17,9 @@ pub(super) const PING_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The beginning of a [`Header`], with its version. No TLS record begins like this.
 const MAGIC: &str = "ISTHMUS1";
-const HEADER_LEN: usize = MAGIC.len() + 16 + 32 + 1;
+const HEADER_LEN: usize = MAGIC.len() + 16 + 32;
+/// Precedes a [`Header`] or a forwarded ClientHello in the tunnel of an HTTP proxy.
+const PROXIED: &[u8] = b"ISTHMUSP";
 /// A ClientHello with what was read after it, and the other fields.
 const MAX_MESSAGE: usize = 4 * MAX_WIRE;
 
@@ -43,26 +45,19 @@ pub(crate) struct Header {
     pub(super) replica: ReplicaId,
     /// `None` for a session.
     pub(super) ticket: Option<Ticket>,
-    /// Whether a callback comes through an HTTP proxy.
-    pub(super) is_proxied: bool,
 }
 
 impl Header {
     pub(super) fn encode(self) -> Vec<u8> {
         let (replica, ticket) = (self.replica.0, self.ticket.map_or(0, |ticket| ticket.0));
-        format!("{MAGIC}{replica:016x}{ticket:032x}{}", u8::from(self.is_proxied)).into_bytes()
+        format!("{MAGIC}{replica:016x}{ticket:032x}").into_bytes()
     }
 
     fn decode(fields: &[u8]) -> Option<Self> {
-        let (replica, rest) = str::from_utf8(fields).ok()?.split_at_checked(16)?;
-        let (ticket, proxied) = rest.split_at_checked(32)?;
+        let (replica, ticket) = str::from_utf8(fields).ok()?.split_at_checked(16)?;
         let (replica, ticket) =
             (u64::from_str_radix(replica, 16).ok()?, u128::from_str_radix(ticket, 16).ok()?);
-        Some(Self {
-            replica: ReplicaId(replica),
-            ticket: (ticket != 0).then_some(Ticket(ticket)),
-            is_proxied: proxied == "1",
-        })
+        Some(Self { replica: ReplicaId(replica), ticket: (ticket != 0).then_some(Ticket(ticket)) })
     }
 
     /// Removes the header from the first `bytes` of a connection, and reads the rest of it. `None` if they are something else.
@@ -70,18 +65,49 @@ impl Header {
         stream: &mut (impl AsyncRead + Unpin),
         bytes: &mut Vec<u8>,
     ) -> Result<Option<Self>, RefusalReason> {
-        while bytes.iter().zip(MAGIC.as_bytes()).all(|(read, magic)| read == magic) {
-            if let Some(fields) = bytes.get(MAGIC.len()..HEADER_LEN) {
-                let header = Self::decode(fields).ok_or(RefusalReason::NotTls)?;
-                bytes.drain(..HEADER_LEN);
-                return Ok(Some(header));
-            }
-            if let Ok(0) | Err(_) = stream.read_buf(bytes).await {
-                return Err(RefusalReason::NoHello);
-            }
+        if !read_if_prefixed(stream, bytes, MAGIC.as_bytes(), HEADER_LEN).await? {
+            return Ok(None);
         }
-        Ok(None)
+        let header =
+            bytes.get(MAGIC.len()..HEADER_LEN).and_then(Self::decode).ok_or(RefusalReason::NotTls)?;
+        bytes.drain(..HEADER_LEN);
+        Ok(Some(header))
     }
+}
+
+/// The first bytes of a connection, which say whether it goes through an HTTP proxy.
+pub(super) fn with_proxied(is_proxied: bool, first: &[u8]) -> Vec<u8> {
+    [if is_proxied { PROXIED } else { &[] }, first].concat()
+}
+
+/// The reverse of [`with_proxied`].
+pub(crate) async fn read_proxied(
+    stream: &mut (impl AsyncRead + Unpin),
+    bytes: &mut Vec<u8>,
+) -> Result<bool, RefusalReason> {
+    let is_proxied = read_if_prefixed(stream, bytes, PROXIED, PROXIED.len()).await?;
+    if is_proxied {
+        bytes.drain(..PROXIED.len());
+    }
+    Ok(is_proxied)
+}
+
+/// Reads until there are `length` bytes. Returns `false` as soon as they differ from `prefix`.
+async fn read_if_prefixed(
+    stream: &mut (impl AsyncRead + Unpin),
+    bytes: &mut Vec<u8>,
+    prefix: &[u8],
+    length: usize,
+) -> Result<bool, RefusalReason> {
+    while bytes.iter().zip(prefix).all(|(read, expected)| read == expected) {
+        if bytes.len() >= length {
+            return Ok(true);
+        }
+        if let Ok(0) | Err(_) = stream.read_buf(bytes).await {
+            return Err(RefusalReason::NoHello);
+        }
+    }
+    Ok(false)
 }
 
 /// A message of the forwarding gateway: the response to a ping, or a client. A ping is any message in the other direction.
@@ -123,11 +149,13 @@ mod tests {
 
     #[tokio::test]
     async fn header_is_read_in_any_parts_and_leaves_the_following_bytes() {
-        let header = Header { replica: ReplicaId(7), ticket: Some(Ticket(9)), is_proxied: true };
+        let header = Header { replica: ReplicaId(7), ticket: Some(Ticket(9)) };
         let sent = [header.encode(), b"hello".to_vec()].concat();
         assert_eq!(sent[..25], *b"ISTHMUS100000000000000070");
-        for first in 0..sent.len() {
+        for (first, is_proxied) in (0..sent.len()).flat_map(|first| [(first, false), (first, true)]) {
+            let sent = with_proxied(is_proxied, &sent);
             let (mut bytes, mut rest) = (sent[..first].to_vec(), &sent[first..]);
+            assert_eq!(read_proxied(&mut rest, &mut bytes).await, Ok(is_proxied));
             assert_eq!(Header::read(&mut rest, &mut bytes).await, Ok(Some(header)));
             assert_eq!([&bytes[..], rest].concat(), b"hello");
         }

@@ -1,23 +1,19 @@
 //! A connection whose TLS the gateway does not terminate.
 
-use tokio::net::TcpStream;
-
 use crate::admission::Admitted;
 use crate::metrics::{Bytes, Direction, Mode};
 use crate::permits::Permit;
 use crate::proxy_state::ProxyState;
 use crate::relay;
-use crate::reverse::copy::copy_tls;
+use crate::reverse::copy::{Side, copy_tls};
 use crate::tracker::TrackedConnection;
 
 /// The connection of a client, and the one that leads to the server of its TLS.
 pub(crate) struct Relayed {
     /// The client, and the server.
-    streams: [TcpStream; 2],
+    sides: [Side; 2],
     tracked: TrackedConnection,
     mode: Mode,
-    /// Whether the connection to the server goes through an HTTP proxy.
-    is_proxied: bool,
     /// Replaces the counters of ingress connections.
     bytes: Option<Bytes>,
     _admitted: Option<Admitted>,
@@ -26,16 +22,11 @@ pub(crate) struct Relayed {
 
 impl Relayed {
     /// To an endpoint of this cluster.
-    pub(super) fn to_endpoint(
-        streams: [TcpStream; 2],
-        tracked: TrackedConnection,
-        admitted: Admitted,
-    ) -> Box<Self> {
+    pub(super) fn to_endpoint(sides: [Side; 2], tracked: TrackedConnection, admitted: Admitted) -> Box<Self> {
         Box::new(Self {
-            streams,
+            sides,
             tracked,
             mode: Mode::Relay,
-            is_proxied: false,
             bytes: None,
             _admitted: Some(admitted),
             permit: None,
@@ -44,14 +35,13 @@ impl Relayed {
 
     /// To another cluster or replica. Without `bytes`, the replica counts them.
     pub(crate) fn forwarded(
-        streams: [TcpStream; 2],
+        sides: [Side; 2],
         tracked: TrackedConnection,
-        is_proxied: bool,
         _admitted: Option<Admitted>,
         bytes: Option<Bytes>,
     ) -> Box<Self> {
         let bytes = Some(bytes.unwrap_or_default());
-        Box::new(Self { streams, tracked, mode: Mode::Forward, is_proxied, bytes, _admitted, permit: None })
+        Box::new(Self { sides, tracked, mode: Mode::Forward, bytes, _admitted, permit: None })
     }
 
     /// Adds its part of the connection limit.
@@ -62,13 +52,14 @@ impl Relayed {
 
     /// Forwards data until the connection ends. A reference, because a future contains its arguments twice.
     pub(crate) async fn run(&mut self, proxy: &ProxyState) {
-        let Self { streams: [client, server], tracked, mode, is_proxied, bytes, .. } = self;
+        let Self { sides: [client, server], tracked, mode, bytes, .. } = self;
         let _open = proxy.metrics.connection_opened(Direction::Ingress, *mode);
         let bytes = bytes.get_or_insert_with(|| proxy.metrics.bytes(Direction::Ingress));
-        let outcome = if *mode == Mode::Forward {
+        let outcome = if *mode == Mode::Forward || client.is_proxied() {
             // Boxed, so that other connections do not pay for its size.
-            Box::pin(copy_tls(proxy, [client, server], *is_proxied, bytes, tracked)).await
+            Box::pin(copy_tls(proxy, [client, server], bytes, tracked)).await
         } else {
+            let (client, server) = (&mut client.stream, &mut server.stream);
             relay::relay(client, server, bytes, &proxy.relay_limits, tracked, relay::reset_both).await
         };
         proxy.metrics.connection_closed(outcome.label());

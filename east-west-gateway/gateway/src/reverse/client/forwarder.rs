@@ -132,7 +132,7 @@ impl<'a> Forwarder<'a> {
             let stream = async {
                 let mut stream = path.connect(address, limit).await?;
                 stream
-                    .write_all(&Header { replica, ticket: None, is_proxied: false }.encode())
+                    .write_all(&Header { replica, ticket: None }.encode())
                     .await
                     .map_err(DialError::Connect)?;
                 Ok(stream)
