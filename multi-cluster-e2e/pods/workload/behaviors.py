@@ -65,6 +65,16 @@ def tcp_send_and_close(host: str) -> object:
     return read_until(send(host, TCP, f"noted {note}\n"), "\n")
 
 
+def tcp_server_half_closes_first(host: str) -> object:
+    note, connection = uuid.uuid4().hex, send(host, TCP, "finish\n")
+    assert connection.recv(1) == b""
+    # Until each proxy has reacted to the FIN.
+    time.sleep(2)
+    connection.sendall(f"note {note}\n".encode())
+    time.sleep(PAUSE_SECONDS)
+    return read_until(send(host, TCP, f"noted {note}\n"), "\n")
+
+
 def tcp_half_closed(host: str) -> object:
     connection = send(host, TCP, f"count {QUIET_SECONDS}\nabc")
     connection.shutdown(socket.SHUT_WR)

@@ -117,6 +117,8 @@ class Tcp(socketserver.StreamRequestHandler):
                     self.connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
                     os.close(self.connection.detach())
                     return
+                case ["finish"]:
+                    self.connection.shutdown(socket.SHUT_WR)
                 case ["note", text]:
                     NOTES.add(text)
                 case ["noted", text]:
