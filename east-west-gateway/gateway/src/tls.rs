@@ -81,7 +81,8 @@ pub async fn accept(
         .into_fallible();
     match timeout(limit, handshake).await {
         Err(_elapsed) => Err(RefusalReason::SlowHandshake),
-        Ok(Err((error, stream))) => {
+        Ok(Err((error, mut stream))) => {
+            stream.get_mut().forget_tunnel();
             lingering_close(stream.into_inner()).await;
             Err(authorizer
                 .outcome()

@@ -52,6 +52,11 @@ impl LinkSocket {
         self.meter = Some(Box::new(Meter::new(counters)));
     }
 
+    /// Closes like a connection without an HTTP proxy. A rejected client must not hold a socket after the drop, outside of all limits.
+    pub fn forget_tunnel(&mut self) {
+        self.tunnel = None;
+    }
+
     /// Sets the options of a session, which also works without them.
     pub fn begin_session(&mut self) -> Arc<SocketActivity> {
         let socket = SockRef::from(&self.stream);

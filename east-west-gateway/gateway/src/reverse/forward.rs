@@ -6,6 +6,7 @@ use agent_data_plane::{ClusterTag, GatewayConfig, Target};
 use bytes::Bytes;
 use east_west_gateway_route::forward::Arrival;
 use east_west_gateway_route::pick::{self, Choice, MAX_ATTEMPTS};
+use east_west_gateway_route::records::RecordPosition;
 use east_west_gateway_route::{RefusalReason, sni};
 use federation_model::ClusterId;
 use tokio::io::AsyncWriteExt;
@@ -51,11 +52,10 @@ pub(crate) async fn to_reverse_session(
         .register(ConnectionKind::Forwarded(is_relayed.then(|| cluster.clone())))
         .map_err(refusal)?;
     let (hello, limit) = (Bytes::from(bytes), Duration::from_secs(proxy.limits.handshake_seconds));
-    let mut next_byte = [0];
     let callback = tokio::select! {
         callback = timeout(limit, proxy.reverse_from.request_callback(cluster, hello.clone())) => callback,
         // Callbacks for clients that have given up would keep an overloaded gateway busy.
-        Ok(0) | Err(_) = client.peek(&mut next_byte) => return Err(RefusalReason::ClientClosed),
+        true = has_closed(&client, &hello) => return Err(RefusalReason::ClientClosed),
     };
     let Callback { stream, response, is_proxied } =
         callback.ok().flatten().ok_or(RefusalReason::NoReverseSession)?;
@@ -69,6 +69,12 @@ pub(crate) async fn to_reverse_session(
         Side::new(server, is_proxied, &response, &hello),
     ];
     Ok(Relayed::forwarded(sides, tracked, admitted, Some(counters)))
+}
+
+/// Whether nothing but a FIN, or the mark that replaces it, follows the first bytes of a client.
+async fn has_closed(client: &TcpStream, first: &[u8]) -> bool {
+    let mut next = [0];
+    !matches!(client.peek(&mut next).await, Ok(1)) || RecordPosition::after(first).advance(&next) == 0
 }
 
 /// Connects a local client that cannot use the HTTP proxy with the cluster of `tag`. It dials only the targets that it has for its own
