@@ -5,6 +5,7 @@
 #
 # The arguments are directories with the binaries. The lab starts with those of PREVIOUS. Each step restarts one process with
 # the other build and its data, and checks that a new export and a changed endpoint reach the other cluster.
+# At the end, a current cluster without an inbound address runs beside a cluster of PREVIOUS.
 set -eu
 . "$(dirname "$0")/../deploy/setup/common.sh"
 [ $# -eq 2 ] || fail "usage: $0 PREVIOUS CURRENT" 2
@@ -32,7 +33,8 @@ expect() {
 }
 
 call() { lab curl east "http://step-$step.demo.svc.clusterset.local:8080/" "$@"; }
-explain() { "$current/isthmus" --servers 127.0.0.1:7400 --identity "$work/lab/admin" explain "demo/step-$step" --from east; }
+cli() { "$current/isthmus" --servers 127.0.0.1:7400 --identity "$work/lab/admin" "$@"; }
+explain() { cli explain "demo/step-$step" --from east; }
 is_current() { for name in "$@"; do echo "$upgraded" | grep -q " $name " || return 1; done; }
 
 step=0 upgraded=' '
@@ -70,6 +72,18 @@ all_combinations() {
 all_combinations
 switch west-gateway west-agent east-agent server-1 server-2 server-3 east-agent west-agent west-gateway
 all_combinations
+
+switch west-gateway west-agent
+step=nat
+sed -i '/^\[\[gateways\]\]/,$d' "$work/lab/clusters/west/agent.toml"
+printf '[connectivity]\ninbound = false\n' >>"$work/lab/clusters/west/agent.toml"
+{ lab stop west-agent && lab start west-agent; } >/dev/null 2>&1 || fail "cannot restart west-agent"
+expect 'no inbound address' cli clusters
+sed s/whoami/old/ "$work/lab/clusters/east/manifests/whoami.yaml" >"$work/lab/clusters/east/manifests/old.yaml"
+expect whoami-1 lab curl west http://old.demo.svc.clusterset.local:8080/
+expect whoami-1 lab curl west http://old.demo.svc.clusterset.local:8080/ --envoy
+expect 'reach west (no inbound address)' cli check
+say "step $step passed: $(cli check 2>&1 | grep 'reach west')"
 lab down
 trap - EXIT
 rm -r "$work"

@@ -45,6 +45,8 @@ pub struct LabSpec {
     pub environment: BTreeMap<ClusterId, Vec<(String, String)>>,
     /// Which ports to try first.
     pub ports: PortChoice,
+    /// One port for the APIs of all servers and for all gateways, each of which then has its own IP address. Not with links.
+    pub published_port: Option<u16>,
     /// The build to run, for example of another release. `None`: that of this executable.
     pub binaries: Option<Binaries>,
 }
@@ -66,6 +68,7 @@ impl Default for LabSpec {
             relays: Vec::new(),
             environment: BTreeMap::new(),
             ports: PortChoice::Defaults,
+            published_port: None,
             binaries: None,
         }
     }
@@ -87,6 +90,10 @@ impl LabSpec {
             ensure!(!self.nat.contains(id), "the relay {id} needs an inbound address: remove it from --nat");
         }
         ensure!(!self.real_nat || self.links != LinkMode::Proxy, "real NAT needs links with real packets");
+        ensure!(
+            self.published_port.is_none() || !self.has_links(),
+            "links need one IP address for all daemons"
+        );
         Ok(())
     }
 }
@@ -126,10 +133,16 @@ pub fn plan(
             Ok(Some((router_address(first_block.octet(), sites), real.port()).into()))
         }
     };
+    let mut hosts = 1;
+    let mut publish = |address: SocketAddr| {
+        hosts += 1;
+        let ip = Ipv4Addr::new(127, first_block.octet(), 253, hosts);
+        spec.published_port.map_or(address, |port| (ip, port).into())
+    };
     let mut servers = Vec::new();
     for id in 1..=u16::try_from(spec.servers)? {
         let base = 7400 + 10 * (id - 1);
-        let api = ports.pick(local, base)?;
+        let api = publish(ports.pick(local, base)?);
         servers.push(LabServer {
             id: u64::from(id),
             api,
@@ -141,6 +154,7 @@ pub fn plan(
     let mut clusters = Vec::new();
     for ((index, id), block) in spec.clusters.iter().enumerate().zip(&blocks) {
         let mut cluster = plan_cluster(&mut ports, layout, local, index, id, block.octet())?;
+        cluster.gateway = publish(cluster.gateway);
         cluster.link_proxy = link_proxy(&mut ports, cluster.gateway, shifted(15444, index))?;
         if !spec.nat.is_empty() || !spec.relays.is_empty() {
             cluster.connectivity = Some(LabConnectivity {

@@ -29,6 +29,7 @@ mod openssl;
 mod packet_loss_to_servers;
 mod partial_partition;
 mod partial_readiness;
+mod private_addresses;
 mod random_faults;
 mod rehearsal;
 mod relay;

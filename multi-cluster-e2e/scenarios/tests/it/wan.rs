@@ -1,11 +1,12 @@
 //! Long links with real packets. These tests need root.
 //!
-//! `make wan` sets `ISTHMUS_WAN_LONG`, with which the tests in `endurance` take up to ten minutes instead of seconds.
+//! `make wan` sets `ISTHMUS_WAN_LONG`, with which the tests in `endurance` and `paths` take up to ten minutes instead of seconds.
 
 mod balancer;
 mod endurance;
 mod faults;
 mod links;
+mod paths;
 mod service;
 
 use std::sync::Arc;
@@ -46,6 +47,10 @@ fn set_quality(lab: &Lab, ends: [&str; 2], quality: &str) -> anyhow::Result<()> 
     let Quality { round_trip, loss, .. } = quality.parse()?;
     let change = QualityChange { delay: Some(round_trip), loss: Some(loss), ..QualityChange::default() };
     lab.wan()?.change(ends, &LinkChange::Quality(change)).map(drop)
+}
+
+fn seconds(short: u64, long: u64) -> Duration {
+    Duration::from_secs(if std::env::var_os("ISTHMUS_WAN_LONG").is_some() { long } else { short })
 }
 
 /// Checks an invariant every second for `time`.

@@ -1,15 +1,22 @@
 //! West has no inbound address, and dials out through a real Squid: it joins, calls other clusters, and exports.
+//! As root, Squid allows only port 443.
 
 mod half_close;
 mod squid;
+
+use std::net::{Ipv4Addr, TcpListener};
+use std::sync::Arc;
 
 use anyhow::{Context, ensure};
 use multi_cluster_e2e_lab::binaries::Binaries;
 use multi_cluster_e2e_lab::client::http::get_through_envoy;
 use multi_cluster_e2e_lab::lab::Lab;
+use multi_cluster_e2e_lab::launch::add_exporter;
 use multi_cluster_e2e_lab::plan::LabSpec;
 use multi_cluster_e2e_lab::wait::{Condition, wait_until};
-use multi_cluster_e2e_scenarios::{TIMEOUT, answering_cluster, start_lab, wait_status_matches};
+use multi_cluster_e2e_scenarios::{
+    TIMEOUT, answering_cluster, skip, start_lab, stop_lab, wait_status_matches,
+};
 
 use self::squid::{PASSWORD, Squid};
 
@@ -17,6 +24,26 @@ use self::squid::{PASSWORD, Squid};
 const PAYLOAD_BYTES: usize = 300_000;
 /// Envoy limits the headers of a request to 60 KiB.
 const URL_BYTES: usize = 30_000;
+const HTTPS_PORT: u16 = 443;
+
+/// Starts `east`, `west` and `south`, of which only `west` uses Squid. `None` if the test is skipped.
+async fn start_with_squid(nat: &[&str], relays: &[&str]) -> anyhow::Result<Option<(Arc<Lab>, Squid)>> {
+    let published_port = match TcpListener::bind((Ipv4Addr::LOCALHOST, HTTPS_PORT)) {
+        Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => skip("port 443 needs root")?,
+        _ => Some(HTTPS_PORT),
+    };
+    let Some(squid) = Squid::start(published_port).await? else { return Ok(None) };
+    let ids = |names: &[&str]| names.iter().map(|id| id.parse()).collect::<Result<Vec<_>, _>>();
+    let spec = LabSpec {
+        envoy: Binaries::envoy().is_ok(),
+        nat: ids(nat)?,
+        relays: ids(relays)?,
+        environment: [("west".parse()?, vec![("HTTPS_PROXY".to_owned(), squid.url(PASSWORD))])].into(),
+        published_port,
+        ..LabSpec::default()
+    };
+    Ok(Some((start_lab(&["east", "west", "south"], spec).await?, squid)))
+}
 
 /// Sends a payload to `service` without a proxy, and another through the Envoy, if there is one. Returns the bytes.
 async fn upload(lab: &Lab, from: &str, service: &str, exporter: &str) -> anyhow::Result<usize> {
@@ -62,14 +89,7 @@ async fn run_agent(lab: &Lab, name: &str, url: &str, verb: &[&str], expected: &s
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cluster_behind_squid_joins_calls_and_exports() -> anyhow::Result<()> {
-    let Some(squid) = Squid::start().await? else { return Ok(()) };
-    let spec = LabSpec {
-        envoy: Binaries::envoy().is_ok(),
-        nat: vec!["west".parse()?],
-        environment: [("west".parse()?, vec![("HTTPS_PROXY".to_owned(), squid.url(PASSWORD))])].into(),
-        ..LabSpec::default()
-    };
-    let lab = start_lab(&["east", "west", "south"], spec).await?;
+    let Some((lab, squid)) = start_with_squid(&["west"], &[]).await? else { return Ok(()) };
     let (east, west, south) = (lab.cluster("east")?, lab.cluster("west")?, lab.cluster("south")?);
     wait_reverse_session(&lab, true).await?;
     let outbound = upload(&lab, "west", "counter", "south").await?;
@@ -106,4 +126,23 @@ async fn cluster_behind_squid_joins_calls_and_exports() -> anyhow::Result<()> {
     lab.stop(&west.agent_name(), true).await?;
     run_agent(&lab, "failing-agent", &wrong, &[], rejected).await?;
     tokio::try_join!(lab.down(), squid.stop()).map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn clusters_behind_squid_and_nat_reach_each_other_through_relay() -> anyhow::Result<()> {
+    let Some((lab, squid)) = start_with_squid(&["east", "west"], &["south"]).await? else { return Ok(()) };
+    let relay = lab.cluster("south")?.gateway;
+    add_exporter(&lab, "east", "remote")?;
+    let outbound = upload(&lab, "west", "remote", "east").await?;
+    let inbound = upload(&lab, "east", "echo", "west").await?;
+    if lab.cluster("west")?.envoy.is_some() {
+        half_close::expect_responses(&lab, "east", "west").await?;
+        half_close::expect_responses(&lab, "west", "east").await?;
+    }
+
+    tokio::try_join!(stop_lab(&lab), squid.stop())?;
+    let traffic = squid.traffic_to(relay)?;
+    assert!(traffic.sent > outbound, "outbound connections bypassed the proxy: {traffic:?}");
+    assert!(traffic.received > inbound, "callbacks bypassed the proxy: {traffic:?}");
+    Ok(())
 }

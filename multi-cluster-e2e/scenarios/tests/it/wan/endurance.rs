@@ -7,11 +7,7 @@ use multi_cluster_e2e_lab::lab::Lab;
 
 use super::balancer::start_balanced_lab;
 use super::service::{Client, Service};
-use super::{EAST_WEST, THREE_CLUSTERS, commit, hold, retry, set_quality, start_lab, stop_lab};
-
-fn seconds(short: u64, long: u64) -> Duration {
-    Duration::from_secs(if std::env::var_os("ISTHMUS_WAN_LONG").is_some() { long } else { short })
-}
+use super::{EAST_WEST, THREE_CLUSTERS, commit, hold, retry, seconds, set_quality, start_lab, stop_lab};
 
 /// Clients of west that wait for a response. The first one uses plain TCP, as a control.
 async fn waiting_clients(service: &Service) -> anyhow::Result<Vec<Client>> {

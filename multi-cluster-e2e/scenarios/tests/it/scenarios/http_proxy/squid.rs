@@ -34,8 +34,8 @@ pub(super) struct Traffic {
 }
 
 impl Squid {
-    /// `None` if Squid is not installed.
-    pub(super) async fn start() -> anyhow::Result<Option<Self>> {
+    /// `None` if Squid is not installed. With `only_port`, it denies tunnels to other ports, as its default rule does for 443.
+    pub(super) async fn start(only_port: Option<u16>) -> anyhow::Result<Option<Self>> {
         let path = std::env::var_os("PATH").unwrap_or_default();
         let dirs = std::env::split_paths(&path).chain([PathBuf::from("/usr/sbin")]);
         let Some(program) = dirs.map(|dir| dir.join(NAME)).find(|file| file.is_file()) else {
@@ -55,11 +55,14 @@ impl Squid {
         for (name, mode) in [(".", 0o755), ("auth.sh", 0o644), ("access.log", 0o666)] {
             std::fs::set_permissions(dir.path().join(name), Permissions::from_mode(mode))?;
         }
+        let ports = only_port.map_or_else(|| "1-65535".to_owned(), |port| port.to_string());
         let config = format!(
             "http_port {address}
 auth_param basic program /bin/sh {root}/auth.sh
 acl users proxy_auth REQUIRED
 acl loopback dst -n 127.0.0.0/8
+acl SSL_ports port {ports}
+http_access deny CONNECT !SSL_ports
 http_access allow CONNECT loopback users
 http_access deny all
 logformat tunnels %ru %>Hs %>st %<st
