@@ -80,7 +80,7 @@ default-failover: envoy programs
 
 wan: network-tools programs ## Test connections, leases and the leader for ten minutes on long and lossy links (requires root)
 	ISTHMUS_REQUIRE=all ISTHMUS_WAN_LONG=1 $(CARGO) test --locked -p multi-cluster-e2e-features -p multi-cluster-e2e-scenarios --test it -- \
-		--test-threads 3 wan::endurance
+		--test-threads 3 wan::endurance wan::paths
 
 pod-tests:
 	@$(PYTEST) --binaries=$(abspath $(TARGET))/debug -m smoke $(ARGS)
