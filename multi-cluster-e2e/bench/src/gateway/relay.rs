@@ -111,10 +111,14 @@ pub(crate) async fn start_gateway_with(
         "name = \"gateway\"\nagent = \"unix:{0}/agent.sock\"\ndata_dir = \"{0}/data\"\n{settings}\n",
         directory.display()
     );
-    let file = directory.join("gateway.toml");
-    std::fs::write(&file, text)?;
+    std::fs::write(directory.join("gateway.toml"), text)?;
+    Ok((run_gateway(directory)?, agent))
+}
+
+/// Starts the gateway whose configuration file is in `directory`.
+pub(crate) fn run_gateway(directory: &Path) -> anyhow::Result<Program> {
     let program = Binaries::locate()?.program("isthmus-gateway")?;
-    Ok((Program::start(Command::new(program).arg("--config").arg(file))?, agent))
+    Ok(Program::start(Command::new(program).arg("--config").arg(directory.join("gateway.toml")))?)
 }
 
 fn service() -> anyhow::Result<ServicePortId> {

@@ -1,4 +1,4 @@
-//! Memory and CPU of one relay gateway, with many idle clusters behind NAT.
+//! Memory, CPU and the restart of one relay gateway, with many idle clusters behind NAT.
 //!
 //! Each cluster is a real gateway with a fixed configuration instead of an agent, on loopback. It keeps a reverse session, and probes
 //! the relay and, through the relay, one other cluster. The relay probes each cluster.
@@ -13,12 +13,14 @@ use federation_trust::DomainCa;
 use multi_cluster_e2e_lab::observe::Observer;
 use multi_cluster_e2e_lab::ports::{PortChoice, Ports};
 use multi_cluster_e2e_lab::wait::{Condition, wait_until};
+use tokio::net::TcpListener;
 use tokio::time::sleep;
 
 use super::Options;
 use crate::bench_result::BenchResult;
 use crate::gateway::agent::{config, new_ca};
-use crate::gateway::relay::start_gateway_with;
+use crate::gateway::relay::{run_gateway, start_gateway_with};
+use crate::samples::millis;
 
 const RELAY: &str = "relay";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(120);
@@ -27,7 +29,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(120);
 pub(super) async fn measure(options: &Options) -> anyhow::Result<Vec<BenchResult>> {
     let (mut results, mut first) = (Vec::new(), None);
     for &count in &options.clusters {
-        let usage = relay_usage(count, Duration::from_secs(options.seconds)).await?;
+        let (usage, restart) = relay_usage(count, Duration::from_secs(options.seconds)).await?;
         let [memory, cpu] = usage;
         eprintln!("  {count} clusters: {memory:.1} MB, {cpu:.1} % CPU");
         let (first_count, first_usage) = *first.get_or_insert((count, usage));
@@ -43,12 +45,20 @@ pub(super) async fn measure(options: &Options) -> anyhow::Result<Vec<BenchResult
                 result
             });
         }
+        results.push(BenchResult::lower_is_better(
+            "wan",
+            format!("fleet/{count}"),
+            "restart",
+            "ms",
+            millis(restart),
+            1,
+        ));
     }
     Ok(results)
 }
 
-/// Resident memory in MB, and CPU in percent of one core.
-async fn relay_usage(count: u16, time: Duration) -> anyhow::Result<[f64; 2]> {
+/// Resident memory in MB, and CPU in percent of one core; and the time until a new process reaches all clusters.
+async fn relay_usage(count: u16, time: Duration) -> anyhow::Result<([f64; 2], Duration)> {
     let (directory, mut ports) = (tempfile::tempdir()?, Ports::new(PortChoice::Random));
     let mut pick = || ports.pick(Ipv4Addr::LOCALHOST.into(), 0);
     let (public, internal, http) = (pick()?, pick()?, pick()?);
@@ -78,7 +88,15 @@ async fn relay_usage(count: u16, time: Duration) -> anyhow::Result<[f64; 2]> {
     let cpu = cpu_time(relay.pid())?.saturating_sub(before).div_duration_f64(start.elapsed());
     let memory = relay.memory();
     expect_all_reachable(&observer, http, count).await?;
-    Ok([memory / 1e6, cpu * 100.0])
+
+    drop(relay);
+    let closed = || async {
+        Ok(Condition::from_result(TcpListener::bind(public).await.map(drop).context("it listens")))
+    };
+    wait_until("the relay to end", CONNECT_TIMEOUT, closed).await?;
+    let (start, _relay) = (Instant::now(), run_gateway(&directory.path().join(RELAY))?);
+    wait_until("the new relay to reach all clusters", CONNECT_TIMEOUT, poll).await?;
+    Ok(([memory / 1e6, cpu * 100.0], start.elapsed()))
 }
 
 fn relay_config(
