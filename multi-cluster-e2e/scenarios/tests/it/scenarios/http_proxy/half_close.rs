@@ -1,4 +1,4 @@
-//! A client that closes its direction and then reads the response. Squid closes both directions of a tunnel at the first FIN.
+//! A client or a server that closes its direction, and then reads. Squid closes both directions of a tunnel at the first FIN.
 
 use std::sync::Arc;
 
@@ -18,6 +18,9 @@ use tokio::net::{TcpListener, TcpStream};
 
 /// One response can arrive before the proxy has seen the FIN.
 const CALLS: usize = 10;
+/// The first byte of a connection says who closes first.
+const CLIENT_FIRST: u8 = 1;
+const SERVER_FIRST: u8 = 2;
 
 /// Exports a TCP service in `EndToEnd` mode, whose connections have their own tunnels, and calls it. Needs Envoy.
 pub(super) async fn expect_responses(lab: &Lab, from: &str, exporter: &str) -> anyhow::Result<()> {
@@ -61,30 +64,46 @@ pub(super) async fn expect_responses(lab: &Lab, from: &str, exporter: &str) -> a
     let what = format!("{service} to respond to half-closed connections from {from}");
     tokio::select! {
         responded = wait_until(&what, TIMEOUT, calls) => responded.map(drop),
-        failed = echo_at_end(listener) => failed,
+        failed = serve(listener) => failed,
     }
 }
 
 async fn call(lab: &Lab, from: &str, service: &str) -> anyhow::Result<()> {
     let answer = lab.dig(from, &format!("{service}.{NAMESPACE}.svc.clusterset.local"), "A").await?;
     let vip = *answer.addresses().first().context("the service has no address")?;
-    for _ in 0..CALLS {
-        let (mut stream, mut response) = (TcpStream::connect((vip, SERVICE_PORT)).await?, String::new());
-        stream.write_all(b"request").await?;
+    for call in 0..CALLS {
+        let (request, mut response) = (format!("request {call}"), String::new());
+        let mut stream = TcpStream::connect((vip, SERVICE_PORT)).await?;
+        stream.write_u8(SERVER_FIRST).await?;
+        stream.read_to_end(&mut Vec::new()).await?;
+        stream.write_all(request.as_bytes()).await?;
+        stream.shutdown().await?;
+
+        let mut stream = TcpStream::connect((vip, SERVICE_PORT)).await?;
+        stream.write_u8(CLIENT_FIRST).await?;
         stream.shutdown().await?;
         stream.read_to_string(&mut response).await?;
-        ensure!(response == "request", "the response is {response:?}");
+        ensure!(response == request, "the response to {request:?} is {response:?}");
     }
     Ok(())
 }
 
-/// Returns each request after the client has closed its direction.
-async fn echo_at_end(listener: TcpListener) -> anyhow::Result<()> {
+/// Closes first and stores what the client then sends, or returns the stored data after the client has closed.
+async fn serve(listener: TcpListener) -> anyhow::Result<()> {
+    let mut stored = Vec::new();
     loop {
-        let (mut stream, mut request) = (listener.accept().await?.0, Vec::new());
-        if stream.read_to_end(&mut request).await.is_ok() {
-            // The client reports a lost response.
-            let _ = stream.write_all(&request).await;
-        }
+        let mut stream = listener.accept().await?.0;
+        let exchange = async {
+            if stream.read_u8().await? == SERVER_FIRST {
+                stored.clear();
+                stream.shutdown().await?;
+                stream.read_to_end(&mut stored).await.map(drop)
+            } else {
+                stream.read_to_end(&mut Vec::new()).await?;
+                stream.write_all(&stored).await
+            }
+        };
+        // The client reports lost data.
+        let _ = exchange.await;
     }
 }
