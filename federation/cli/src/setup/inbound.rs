@@ -6,11 +6,11 @@ use std::mem::discriminant;
 use std::time::Duration;
 
 use federation_model::Cluster;
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
-use self::evidence::{Observation, may_be_starting, may_detect};
-pub(crate) use self::evidence::{outdated, unusable_relays};
+use self::evidence::{Observation, may_be_starting, may_detect, outdated, without_inbound};
+pub(crate) use self::evidence::{needs_inbound, unusable_relays};
 use super::checks::{Check, warn};
 use super::helm::has_inbound;
 use super::rollout::{self, Until};
@@ -51,8 +51,9 @@ pub(super) async fn establish(
             ),
         ));
         let (release, _) = releases(helm, cluster).await?;
-        helm.apply(cluster, &release, &merged([values, &json!({"connectivity": {"inbound": false}})]))
-            .await?;
+        let services = cluster.get(&["service", GATEWAY]).await?;
+        let detected = without_inbound(target.agent.version.is_some(), &services);
+        helm.apply(cluster, &release, &merged([values, &detected])).await?;
         rollout::wait(cluster, AGENT, Until::Replaced, progress).await?;
         is_inbound = false;
     }

@@ -15,7 +15,6 @@ use crate::json::{Fields, merged};
 use crate::output::{Report, note, print};
 use crate::setup::checks::Check;
 use crate::setup::cluster_ca::ClusterCa;
-use crate::setup::helm::has_inbound;
 use crate::setup::probes::{self, Probe};
 use crate::setup::server::{self, Server};
 use crate::setup::target::TargetCluster;
@@ -72,13 +71,7 @@ pub(super) async fn run(
     let (mut problems, deployment) =
         tokio::try_join!(target.problems(clusterset), target.agent_deployment(clusterset))?;
     problems.extend(conflict(&target, &federation).await?);
-    if !has_inbound(&target.given)
-        && let Some(cause) = inbound::outdated(&target.name, &federation.view)
-    {
-        let cause =
-            format!("other clusters could not reach {} without an inbound address: {cause}", target.name);
-        problems.push(problem(cause, "run isthmus upgrade first"));
-    }
+    problems.extend(inbound::needs_inbound(&target.name, &target.given, &federation.view));
     report_all(problems)?;
     let cluster_ca = ClusterCa::plan(&target, clusterset, target.saved.root_ca.as_deref()).await?;
     let addresses: Vec<String> = federation.group.iter().map(|member| member.api.clone()).collect();

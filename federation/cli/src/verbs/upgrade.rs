@@ -1,6 +1,7 @@
 //! `upgrade`: brings servers, CRDs, agents and gateways to the release of this binary, in this order.
 
 mod affected;
+mod paths;
 mod sidecars;
 mod versions;
 
@@ -85,6 +86,7 @@ pub(super) async fn run(
     };
     let given = upgrade.helm.given_values(&arguments.chart).await?;
     let (servers, agents) = upgrade.plan(&clusters, &given).await?;
+    paths::check(connection, &given, &agents).await?;
     let contexts = clusters.iter().map(|cluster| cluster.context.clone()).collect();
     let mut upgraded = Upgraded { version: VERSION, contexts, ..Upgraded::default() };
     // This also validates all values before the first change.

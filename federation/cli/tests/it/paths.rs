@@ -5,7 +5,7 @@ use std::sync::Arc;
 use federation_cli::catalog::CatalogView;
 use federation_cli::failure::Kind;
 use federation_cli::output::Report;
-use federation_cli::verbs::explain::{self, Explanation, Outcome};
+use federation_cli::verbs::explain::{self, Explanation, Outcome, PathState};
 use federation_cli::verbs::{clusters, drain, simulate};
 use federation_model::failover::scenario::Scenario;
 use federation_model::testing::{self, parse};
@@ -68,6 +68,15 @@ fn explain_shows_each_path_with_its_addresses_and_figures() {
     let tables = reports.each_ref().map(|report| report.to_text().rsplit_once("\n\n").unwrap().1.to_owned());
     let route = serde_json::to_string_pretty(&reports[3].ports[0].order[0]).unwrap();
     insta::assert_snapshot!("explain", format!("{}\n{route}", tables.join("\n")));
+}
+
+#[test]
+fn explain_offers_no_unreachable_relay_as_standby() {
+    for cut in ["cut(east,south)", "cut(west,south)"] {
+        let report = explain(&after(catalog(), cut), "demo/echo", "east");
+        let states = Vec::from_iter(report.ports[0].order[0].paths.iter().map(|row| row.state));
+        assert_eq!(states, [PathState::Active, PathState::Down], "{cut}");
+    }
 }
 
 #[test]

@@ -1,12 +1,13 @@
 //! What the catalog, the values and the Service of the gateways say about the paths to a new cluster. Pure.
 
 use federation_model::{Cluster, ClusterId, FederationView, Lease, Link};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::catalog::CatalogView;
 use crate::failure::Failure;
 use crate::json::Fields;
 use crate::setup::facts::Facts;
+use crate::setup::helm::has_inbound;
 use crate::setup::{GATEWAY, abbreviate, problem};
 
 /// What the probes of all east-west gateways show about one cluster.
@@ -64,6 +65,14 @@ pub(super) fn may_detect(values: &Value) -> bool {
             .all(|list| values.list(list).is_empty())
 }
 
+/// The values after a detection. For a member, the cause can be an outage, and a deleted load balancer would not get its address back.
+pub(super) fn without_inbound(is_member: bool, services: &[Value]) -> Value {
+    if is_member && services.iter().any(|service| !service.list("/status/loadBalancer/ingress").is_empty()) {
+        return json!({"connectivity": {"inbound": false, "keepServiceType": true}});
+    }
+    json!({"connectivity": {"inbound": false}})
+}
+
 /// Whether a controller may still be creating a load balancer. Those of the clouds add a finalizer first. So does ServiceLB of k3s,
 /// which works as soon as it lists the nodes.
 pub(super) fn may_be_starting(service: &Value, facts: &Facts) -> bool {
@@ -73,8 +82,20 @@ pub(super) fn may_be_starting(service: &Value, facts: &Facts) -> bool {
         && !service.list("/status/loadBalancer/ingress").iter().any(is_node)
 }
 
+/// Why the cluster `name` must keep its inbound address, if these `given` values remove it.
+pub(crate) fn needs_inbound(name: &ClusterId, given: &Value, view: &FederationView) -> Option<Failure> {
+    if has_inbound(given) {
+        return None;
+    }
+    let cause = outdated(name, view)?;
+    Some(problem(
+        format!("other clusters could not reach {name} without an inbound address: {cause}"),
+        "run isthmus upgrade first, for all clusters and without this change",
+    ))
+}
+
 /// Why no cluster could reach the cluster `name` through a reverse session, if earlier releases are the cause.
-pub(crate) fn outdated(name: &ClusterId, view: &FederationView) -> Option<&'static str> {
+pub(super) fn outdated(name: &ClusterId, view: &FederationView) -> Option<&'static str> {
     let is_outdated = |cluster: &Cluster| cluster.connectivity.is_none();
     let others = || view.clusters.values().filter(|other| other.id != *name);
     let is_outdated = match others().next() {

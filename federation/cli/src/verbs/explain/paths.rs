@@ -34,21 +34,35 @@ pub enum PathState {
 }
 
 pub(super) fn rows(catalog: &CatalogView, from: &ClusterId, exporter: &RankedExporter) -> Vec<PathRow> {
-    let link = catalog.failover_inputs.get(from).and_then(|inputs| inputs.links.get(&exporter.cluster));
-    let row = |(index, path): (usize, &Path)| PathRow {
-        path: path.to_string(),
-        state: match index {
-            _ if link.is_some_and(|link| !link.is_reachable() || !link.may_use(path)) => PathState::Down,
-            0 => PathState::Active,
-            _ => PathState::Standby,
-        },
-        addresses: addresses(
-            catalog,
-            from,
-            catalog.view.clusters.get(path.relay().unwrap_or(&exporter.cluster)),
-        ),
+    let link = |from: &ClusterId, to: &ClusterId| catalog.failover_inputs.get(from)?.links.get(to);
+    let fails = |from, to, path: &Path| {
+        link(from, to).is_some_and(|link| !link.is_reachable() || !link.may_use(path))
     };
-    exporter.paths.iter().enumerate().map(row).collect()
+    // The link to the exporter says nothing about the relays while another path works.
+    let is_relay_down =
+        |relay| fails(from, relay, &Path::Direct) || fails(&exporter.cluster, relay, &Path::Direct);
+    let mut rows = Vec::new();
+    for path in &exporter.paths {
+        let state = match path.relay() {
+            _ if fails(from, &exporter.cluster, path) => PathState::Down,
+            _ if rows.is_empty() => PathState::Active,
+            Some(relay) if is_relay_down(relay) => PathState::Down,
+            _ => PathState::Standby,
+        };
+        let to = catalog.view.clusters.get(path.relay().unwrap_or(&exporter.cluster));
+        rows.push(PathRow { path: path.to_string(), state, addresses: host_ports(catalog, from, to) });
+    }
+    rows
+}
+
+/// Like [`addresses`], with the host names of public gateways.
+fn host_ports(catalog: &CatalogView, from: &ClusterId, to: Option<&Cluster>) -> Vec<String> {
+    match to.zip(catalog.view.clusters.get(from)) {
+        Some((to, caller)) if !to.has_no_inbound() && to.gateways_for(caller) == Some(&to.gateways) => {
+            to.gateway_host_ports()
+        }
+        _ => addresses(catalog, from, to),
+    }
 }
 
 /// The addresses at which `from` reaches the gateways of `to`.

@@ -124,3 +124,11 @@ fn relay_that_does_not_relay_gives_a_warning() {
     assert_eq!(warnings.len(), expected.len(), "{warnings:?}");
     assert!(warnings.iter().zip(expected).all(|(it, text)| it.cause().contains(text)), "{warnings:?}");
 }
+
+#[test]
+fn member_keeps_the_address_of_its_load_balancer() {
+    let balancer = [json!({"status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}}})];
+    let keeps =
+        |is_member, services| without_inbound(is_member, services).is_true("/connectivity/keepServiceType");
+    assert_eq!([keeps(true, &balancer), keeps(false, &balancer), keeps(true, &[])], [true, false, false]);
+}

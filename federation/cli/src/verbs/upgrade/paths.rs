@@ -1,0 +1,30 @@
+//! Checks changes of the values `connectivity` against the catalog, as `join` does.
+
+use serde_json::Value;
+
+use super::Change;
+use crate::arguments::ConnectionArgs;
+use crate::client::Client;
+use crate::failure::Failure;
+use crate::json::Fields;
+use crate::setup::checks::warn;
+use crate::setup::inbound::{needs_inbound, unusable_relays};
+use crate::setup::report_all;
+
+/// Other upgrades do not read the catalog, because they can be the repair of servers that are down.
+pub(super) async fn check(
+    connection: &ConnectionArgs,
+    given: &Value,
+    agents: &[Change<'_>],
+) -> Result<(), Failure> {
+    if given.at("/connectivity").is_null() {
+        return Ok(());
+    }
+    let view = Client::connect(connection).await?.catalog(None).await?.view;
+    let mut problems = Vec::new();
+    for name in agents.iter().filter_map(|change| change.values.text("/cluster").parse().ok()) {
+        unusable_relays(&name, given, &view).iter().for_each(warn);
+        problems.extend(needs_inbound(&name, given, &view));
+    }
+    report_all(problems)
+}
