@@ -42,7 +42,7 @@ def test_policy_holds_under_both_names_and_at_the_gateway() -> None:
             apply(admit(SYSTEM, PLAIN))
             wait_for(partial(reaches, LOCAL_PLAIN, address, port), False)
         with applied(admit(SYSTEM, PLAIN)), enforced(PLAIN, "west"):
-            assert list(results.result()) == ["200"], "a new policy fails no request of an allowed client"
+            assert list(results.result()) == ["200"], f"a new policy has failed requests of an allowed client: {results.result()}"
             assert reaches(LOCAL_PLAIN, imported) and not reaches(LOCAL, imported)
         with applied(admit(SYSTEM)), enforced(PLAIN, "west"):
             wait_for(partial(reaches, LOCAL_PLAIN, address, port), False)

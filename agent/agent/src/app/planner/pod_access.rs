@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use agent_dns::record::TTL_SECONDS;
 use agent_exports::LocalView;
 use agent_imports::VipView;
 use agent_imports::pod_access::{AddressMode, LocalPath, PodAccess, ServiceAccess, Withheld};
@@ -12,8 +13,9 @@ use agent_objects::{Kind, LocalObjects, NetworkPolicy, ObjectKey};
 use federation_model::{IpFamily, ServiceId};
 use tokio::time::Instant;
 
-/// How long kube-proxy may need to apply a changed EndpointSlice.
-const KUBE_PROXY_SYNC: Duration = Duration::from_secs(5);
+/// How long clients may still connect to the gateways. kube-proxy must apply the changed EndpointSlice, and a cached address of an IP
+/// family that the pods lack must expire. The margin is for another replica, which can change its answers later.
+const SWITCH_TIME: Duration = Duration::from_secs(TTL_SECONDS as u64 + 2);
 /// How many isolated imports keep their VIPs, in a namespace and in all. Each takes one of 2,768 node ports, which no quota counts.
 const MAX_VIPS: (usize, usize) = (100, 500);
 /// In a namespace with more NetworkPolicies, each export counts as isolated. This limits the work for each plan.
@@ -52,7 +54,7 @@ impl PodAccessTracker {
             if !derived.is_direct {
                 self.forwarded_until.insert(import.clone(), None);
             } else if let Some(until) =
-                before.get(&import).map(|until| until.unwrap_or(now + KUBE_PROXY_SYNC))
+                before.get(&import).map(|until| until.unwrap_or(now + SWITCH_TIME))
                 && now < until
             {
                 self.forwarded_until.insert(import.clone(), Some(until));
@@ -180,15 +182,15 @@ mod tests {
     }
 
     #[test]
-    fn gateways_forward_to_local_pods_until_kube_proxy_has_had_time() {
+    fn gateways_forward_to_local_pods_until_clients_have_had_time() {
         let (tracker, start) = (&mut PodAccessTracker::new(AddressMode::Vip, false), Instant::now());
         assert_eq!(path(tracker, &objects("other", Some(false)), start), LocalPath::Gateway);
         // A leader of the previous release never makes the Service direct.
-        let later = start + 10 * KUBE_PROXY_SYNC;
+        let later = start + 10 * SWITCH_TIME;
         assert_eq!(path(tracker, &objects("demo", Some(false)), later), LocalPath::BecomingDirect);
         assert_eq!(path(tracker, &objects("demo", Some(true)), later), LocalPath::BecomingDirect);
         let end = tracker.next_change().unwrap();
-        assert_eq!(end, later + KUBE_PROXY_SYNC);
+        assert_eq!(end, later + SWITCH_TIME);
         assert_eq!(path(tracker, &objects("demo", Some(true)), end), LocalPath::Direct);
         assert_eq!(tracker.next_change(), None);
     }
