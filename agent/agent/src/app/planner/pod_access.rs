@@ -53,8 +53,7 @@ impl PodAccessTracker {
             }
             if !derived.is_direct {
                 self.forwarded_until.insert(import.clone(), None);
-            } else if let Some(until) =
-                before.get(&import).map(|until| until.unwrap_or(now + SWITCH_TIME))
+            } else if let Some(until) = before.get(&import).map(|until| until.unwrap_or(now + SWITCH_TIME))
                 && now < until
             {
                 self.forwarded_until.insert(import.clone(), Some(until));
