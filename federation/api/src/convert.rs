@@ -4,17 +4,21 @@
 //! sender's identity is not converted: it comes from its certificate.
 //!
 //! Reading order: [`ConvertError`] and `field` → [`service_id`], [`gateway`] → [`cluster`], [`bundle`], [`vip`],
-//! [`export`], [`item`] → [`registration`], [`failover_inputs`], [`policy`] → [`measurements`], [`traffic`], [`request_counts`], [`health`].
+//! [`export`], [`item`], [`drain`], [`global_host`] → [`registration`], [`failover_inputs`], [`policy`] → [`measurements`], [`traffic`], [`request_counts`], [`capacity`],
+//! [`health`].
 
 pub mod bundle;
+pub mod capacity;
 pub mod cluster;
 mod connectivity;
+pub mod drain;
 mod endpoint_list;
 mod error;
 pub mod export;
 pub mod failover_inputs;
 pub mod field;
 pub mod gateway;
+pub mod global_host;
 pub mod health;
 pub mod item;
 pub mod measurements;

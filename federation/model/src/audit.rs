@@ -6,7 +6,8 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::drain::Traffic;
+use crate::drain::{DrainScope, Traffic};
+use crate::global_host::GlobalHost;
 use crate::ids::{ClusterId, Revision, ServerId, ServiceId, UnixMillis};
 use crate::revocation::Revoked;
 use crate::trust_domain::TrustDomain;
@@ -168,6 +169,33 @@ pub enum Change {
         /// Its traffic at the end.
         to: Traffic,
     },
+    /// An operator drained or undrained a service or zone of a cluster.
+    PartialDrainRequested {
+        /// The cluster.
+        cluster: ClusterId,
+        /// The service or zone.
+        scope: DrainScope,
+        /// Its traffic at the end.
+        to: Traffic,
+    },
+    /// The servers ended a drain, because it caused errors.
+    DrainAborted {
+        /// The cluster.
+        cluster: ClusterId,
+        /// What the drain covered.
+        scope: DrainScope,
+        /// The service that failed.
+        service: ServiceId,
+        /// Its failed calls, in thousandths.
+        failed_share: u32,
+    },
+    /// An operator granted a global host, or revoked its grants.
+    HostGranted {
+        /// The host.
+        host: GlobalHost,
+        /// The clusters that may serve it from now on.
+        clusters: Vec<ClusterId>,
+    },
     /// An operator drained or undrained a gateway.
     #[serde(rename = "GatewayDrainAsked")]
     GatewayDrainRequested {
@@ -243,7 +271,10 @@ impl Change {
             Self::Revoked { lifted: true, .. } => "revocation_lifted",
             Self::Federated { .. } => "federated",
             Self::FederationEnded { .. } => "federation_ended",
-            Self::DrainRequested { .. } => "drain_asked",
+            Self::DrainRequested { .. } | Self::PartialDrainRequested { .. } => "drain_asked",
+            Self::DrainAborted { .. } => "drain_aborted",
+            Self::HostGranted { clusters, .. } if clusters.is_empty() => "host_revoked",
+            Self::HostGranted { .. } => "host_granted",
             Self::GatewayDrainRequested { .. } => "gateway_drain_asked",
             Self::ClusterRemoved { .. } => "cluster_removed",
             Self::ServerOperation(Operation::BackupSaved) => "backup_saved",
@@ -270,6 +301,16 @@ impl Change {
             }
             Self::TrustDomainAssigned { cluster, trust_domain } => format!("{trust_domain} to {cluster}"),
             Self::DrainRequested { cluster, to } => format!("{cluster} to {to}"),
+            Self::PartialDrainRequested { cluster, scope, to } => format!("{} to {to}", scope.describe(cluster)),
+            Self::DrainAborted { cluster, scope, service, failed_share } => {
+                let percent = f64::from(*failed_share) / 10.0;
+                format!("{}: {percent} % of the calls to {service} failed", scope.describe(cluster))
+            }
+            Self::HostGranted { host, clusters } if clusters.is_empty() => host.to_string(),
+            Self::HostGranted { host, clusters } => {
+                let clusters: Vec<&str> = clusters.iter().map(ClusterId::as_str).collect();
+                format!("{host} to {}", clusters.join(", "))
+            }
             Self::GatewayDrainRequested { cluster, gateway, to } => format!("{gateway} of {cluster} to {to}"),
             Self::RotationAdvanced { trust_domain, step } => format!("{trust_domain}: {step}"),
             // A serial number is ambiguous without the trust domain.

@@ -1,13 +1,14 @@
 //! Clusters, their gateways and leases.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
 use crate::connectivity::Connectivity;
-use crate::drain::Traffic;
-use crate::ids::{ClusterId, InstanceId, NetworkId, Region, UnixMillis, Zone};
+use crate::drain::{DrainScope, Traffic};
+use crate::global_host::{GlobalHost, HostGrant, IngressHosts};
+use crate::ids::{ClusterId, InstanceId, NetworkId, Region, ServiceId, UnixMillis, Zone};
 use crate::named_gateway::NamedGateway;
 use crate::trust_domain::TrustDomain;
 
@@ -47,6 +48,18 @@ pub struct Cluster {
     /// The share of normal traffic of each drained gateway. Set by the servers.
     #[serde(default)]
     pub gateway_traffic: BTreeMap<SocketAddr, Traffic>,
+    /// The share of normal traffic of each drained service and zone. Set by the servers.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub partial_traffic: BTreeMap<DrainScope, Traffic>,
+    /// The drains whose remaining connections its gateways close. Set by the servers.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub closing: BTreeSet<DrainScope>,
+    /// The global hosts of its ingress gateways.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub ingress_hosts: IngressHosts,
+    /// The global hosts that it may serve. Set by operators.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub host_grants: BTreeMap<GlobalHost, HostGrant>,
 }
 
 /// An east-west gateway.
@@ -78,6 +91,22 @@ pub enum Lease {
 }
 
 impl Cluster {
+    /// The share of normal traffic that the drain of exactly this scope leaves.
+    pub fn traffic_in(&self, scope: &DrainScope) -> Traffic {
+        match scope {
+            DrainScope::Cluster => self.traffic,
+            part => self.partial_traffic.get(part).copied().unwrap_or_default(),
+        }
+    }
+
+    /// The share of normal traffic that the drains of the cluster and of `service` leave to its export.
+    pub fn traffic_of(&self, service: &ServiceId) -> Traffic {
+        if self.partial_traffic.is_empty() {
+            return self.traffic;
+        }
+        self.traffic.min(self.traffic_in(&DrainScope::Service(service.clone())))
+    }
+
     /// Its public and its private gateways.
     pub fn all_gateways(&self) -> impl Iterator<Item = &Gateway> + Clone {
         self.gateways.iter().chain(self.private_gateways())

@@ -1,6 +1,6 @@
 //! Commands that change the replicated state. Each Raft log entry contains one [`Batch`].
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -10,10 +10,11 @@ use crate::audit::{Operation, Operator};
 use crate::bundle::Bundle;
 use crate::cluster::Gateway;
 use crate::connectivity::Connectivity;
-use crate::drain::Traffic;
+use crate::drain::{DrainOptions, DrainScope, Traffic};
 use crate::endpoint_list::ExportPatch;
 use crate::export::Export;
 use crate::failover_inputs::FailoverInputs;
+use crate::global_host::{GlobalHost, HostGrant, IngressHosts};
 use crate::ids::{
     ClusterId, Generation, InstanceId, NetworkId, Region, Revision, ServiceId, SessionNumber, StreamId,
     UnixMillis, Zone,
@@ -207,7 +208,7 @@ pub enum Command {
         /// The bundle.
         bundle: Bundle,
     },
-    /// Drains or undrains a cluster.
+    /// Drains or undrains a cluster, while a server lacks [`Self::StartDrain`].
     Drain {
         /// The cluster.
         cluster: ClusterId,
@@ -218,6 +219,45 @@ pub enum Command {
         duration_ms: u64,
         /// Whether to drain it even if it has the last healthy endpoints of a service.
         force: bool,
+        /// The operator.
+        by: Operator,
+    },
+    /// Drains or undrains a cluster or a part of it. Since [`GEO_FAILOVER_COMMAND_SET`].
+    StartDrain {
+        /// The cluster.
+        cluster: ClusterId,
+        /// What the drain covers.
+        scope: DrainScope,
+        /// Its traffic at the end.
+        to: Traffic,
+        /// The duration in milliseconds.
+        duration_ms: u64,
+        /// What happens later.
+        options: DrainOptions,
+        /// The `drain_sequence` of the state in which the server checked the drain. Rejected if another drain has started since.
+        checked_at: Option<u64>,
+        /// The operator.
+        by: Operator,
+    },
+    /// Ends a drain at once, because it causes errors. Proposed by the leader. Since [`GEO_FAILOVER_COMMAND_SET`].
+    AbortDrain {
+        /// The cluster.
+        cluster: ClusterId,
+        /// What the drain covers.
+        scope: DrainScope,
+        /// When the drain started. A later drain of the same scope continues.
+        started_at: UnixMillis,
+        /// The service that fails.
+        service: ServiceId,
+        /// Its failed calls, in thousandths.
+        failed_share: u32,
+    },
+    /// Sets the clusters that may serve a global host. Since [`GEO_FAILOVER_COMMAND_SET`].
+    GrantHost {
+        /// The host, or a wildcard.
+        host: GlobalHost,
+        /// Replaces all grants of exactly this host; empty to revoke them.
+        grants: BTreeMap<ClusterId, HostGrant>,
         /// The operator.
         by: Operator,
     },
@@ -282,7 +322,7 @@ pub enum Command {
 
 /// The newest set of commands that this release can apply. Servers propose a command only when all members know it,
 /// because the others could not read the log entry.
-pub const COMMAND_SET: u32 = 5;
+pub const COMMAND_SET: u32 = 6;
 /// The first set whose servers store endpoint lists. Earlier ones would drop them, and have another catalog.
 pub const ENDPOINT_LISTS_COMMAND_SET: u32 = 2;
 /// The first set whose servers store the host names of gateways.
@@ -291,6 +331,8 @@ pub const NAMED_GATEWAYS_COMMAND_SET: u32 = 3;
 pub const ASSIGNED_DOMAINS_COMMAND_SET: u32 = 4;
 /// The first set whose servers store the [`Connectivity`] of clusters.
 pub const CONNECTIVITY_COMMAND_SET: u32 = 5;
+/// The first set whose servers store the options and scopes of drains, the capacity of exports, and global hosts.
+pub const GEO_FAILOVER_COMMAND_SET: u32 = 6;
 
 impl Command {
     /// The cluster whose agent sends this command; `None` if an operator, a joining cluster or a server sends it.
@@ -343,12 +385,18 @@ pub struct Registration {
     /// Its other paths. Since [`CONNECTIVITY_COMMAND_SET`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connectivity: Option<Connectivity>,
+    /// The global hosts of its ingress gateways. Since [`GEO_FAILOVER_COMMAND_SET`].
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub ingress_hosts: IngressHosts,
 }
 
 impl Registration {
     /// Removes the fields that servers with this command set do not store. Returns the first set that stores one of them.
     pub fn restrict_to(&mut self, command_set: u32) -> Option<u32> {
         let mut needed = None;
+        if command_set < GEO_FAILOVER_COMMAND_SET && !std::mem::take(&mut self.ingress_hosts).is_empty() {
+            needed = Some(GEO_FAILOVER_COMMAND_SET);
+        }
         if command_set < CONNECTIVITY_COMMAND_SET && self.connectivity.take().is_some() {
             needed = Some(CONNECTIVITY_COMMAND_SET);
         }

@@ -1,13 +1,19 @@
-//! Drains: gradual changes of the traffic of a cluster or gateway, requested by operators.
+//! Drains: gradual changes of the traffic of a cluster, a part of it or a gateway, requested by operators.
+
+pub mod error_watch;
+mod scope;
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::scope::{DrainScope, InvalidDrainScope};
 use crate::ids::UnixMillis;
 
 /// Longest duration of a drain in milliseconds: one day.
 pub const MAX_OVER_MILLIS: u64 = 24 * 3_600 * 1_000;
+/// Maximum number of drained services and zones of one cluster. Each is part of the record that all clusters receive.
+pub const MAX_PARTIAL_DRAINS: usize = 256;
 /// Smallest change of traffic, in percentage points. Each change is sent to all clusters.
 const STEP: u64 = 5;
 
@@ -64,9 +70,56 @@ pub struct Drain {
     pub from: Traffic,
     /// Traffic at the end.
     pub to: Traffic,
+    /// What happens later.
+    #[serde(default, skip_serializing_if = "DrainOptions::is_default")]
+    pub options: DrainOptions,
+}
+
+/// What happens after the start of a drain. Since [`GEO_FAILOVER_COMMAND_SET`](crate::command::GEO_FAILOVER_COMMAND_SET).
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct DrainOptions {
+    /// The traffic begins to return this long after the start, and takes as long as it took to leave.
+    pub expires_after_ms: Option<u64>,
+    /// The drain is aborted if the failed calls of a service rise by more than this, in thousandths of its calls.
+    pub max_error_increase: Option<u32>,
+    /// The east-west gateways close the remaining connections this long after the last step.
+    pub close_after_ms: Option<u64>,
+}
+
+impl DrainOptions {
+    /// Whether no option is set.
+    pub fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 impl Drain {
+    /// A drain without options.
+    pub fn new(at: UnixMillis, duration_ms: u64, from: Traffic, to: Traffic) -> Self {
+        Self { at, duration_ms, from, to, options: DrainOptions::default() }
+    }
+
+    /// When the traffic begins to return.
+    pub fn expires_at(&self) -> Option<UnixMillis> {
+        Some(self.at.plus(self.options.expires_after_ms?))
+    }
+
+    /// When the remaining connections are closed. Only a full drain closes them.
+    pub fn closes_at(&self) -> Option<UnixMillis> {
+        let delay = self.options.close_after_ms?;
+        (self.to == Traffic::NONE).then(|| self.at.plus(self.duration_ms).plus(delay))
+    }
+
+    /// The drain itself, or the return of the traffic if the drain has expired at `now`.
+    #[must_use]
+    pub fn current(self, now: UnixMillis) -> Self {
+        match self.expires_at() {
+            Some(at) if at <= now => Self::new(at, self.duration_ms, self.traffic(at), Traffic::ALL),
+            _ => self,
+        }
+    }
+
     /// The traffic at `now`.
     pub fn traffic(&self, now: UnixMillis) -> Traffic {
         let elapsed = now.since(self.at);
@@ -86,8 +139,7 @@ mod tests {
 
     #[test]
     fn traffic_changes_in_steps_to_the_target() {
-        let drain =
-            Drain { at: UnixMillis(1_000), duration_ms: 10_000, from: Traffic::ALL, to: Traffic::NONE };
+        let drain = Drain::new(UnixMillis(1_000), 10_000, Traffic::ALL, Traffic::NONE);
         let undrain = Drain { from: Traffic::percent(30), to: Traffic::ALL, ..drain };
         let immediate = Drain { duration_ms: 0, ..drain };
         // Time, remaining traffic of the drain, traffic of the undrain.
@@ -105,6 +157,16 @@ mod tests {
             assert_eq!((drain.traffic(now).get(), undrain.traffic(now).get()), (drained, undrained), "{now}");
         }
         assert_eq!(immediate.traffic(UnixMillis(1_000)), Traffic::NONE);
+    }
+
+    #[test]
+    fn expired_drain_returns_the_traffic_at_the_same_speed() {
+        let options = DrainOptions { expires_after_ms: Some(60_000), ..DrainOptions::default() };
+        let drain = Drain { options, ..Drain::new(UnixMillis(0), 10_000, Traffic::ALL, Traffic::NONE) };
+        for (now, expected) in [(5_000, 50), (59_999, 0), (60_000, 0), (65_000, 50), (70_000, 100)] {
+            let now = UnixMillis(now);
+            assert_eq!(drain.current(now).traffic(now).get(), expected, "{now}");
+        }
     }
 
     #[test]

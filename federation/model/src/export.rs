@@ -5,6 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::capacity::Rate;
 use crate::endpoint::{Endpoint, MAX_ENDPOINTS};
 use crate::endpoint_list::{EndpointList, MAX_LISTED_ENDPOINTS};
 use crate::ids::{ClusterId, Generation, PortName, ServiceId, UnixMillis, Zone};
@@ -83,6 +84,9 @@ pub struct Export {
     /// Policies about its pods in all clusters.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub policies: Vec<SharedPolicy>,
+    /// What one ready endpoint can take. Since [`GEO_FAILOVER_COMMAND_SET`](crate::command::GEO_FAILOVER_COMMAND_SET).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub capacity: Option<Rate>,
 }
 
 /// An AuthorizationPolicy that holds in all clusters, for the pods of an exported service.
@@ -253,6 +257,11 @@ impl Export {
         self.localities.iter().fold(0, |sum, l| sum.saturating_add(l.ready))
     }
 
+    /// What the ready endpoints can take together; `None` if the service declares no capacity.
+    pub fn total_capacity(&self) -> Option<Rate> {
+        Some(self.capacity?.scale(self.ready(), 1))
+    }
+
     /// All endpoints in all zones.
     pub fn total(&self) -> u32 {
         self.localities.iter().fold(0, |sum, l| sum.saturating_add(l.total))
@@ -333,6 +342,7 @@ impl Export {
             endpoint_list: _,
             recovery: _,
             policies,
+            capacity,
         } = self;
         cluster == &other.cluster
             && service == &other.service
@@ -347,6 +357,7 @@ impl Export {
             && scope == &other.scope
             && mtls == &other.mtls
             && policies == &other.policies
+            && capacity == &other.capacity
     }
 
     /// Rejects lists that exceed their limits.

@@ -1,17 +1,28 @@
 //! Failover: ranks the exporters of a service for one client cluster and divides its traffic among them. Used by the
-//! agent's plan, `isthmus explain` and `isthmus failover simulate`.
+//! agent's plan, `isthmus explain`, `isthmus failover simulate`, the check of a drain and the answers for global hosts.
+//!
+//! Reading order: `candidate` (tiers) → `share` → `spill` (capacities) → [`routing`] (all client clusters) → [`scenario`] → `guard` → `hosts`.
 
 mod candidate;
+mod guard;
+mod hosts;
 mod reason;
+pub mod routing;
 pub mod scenario;
 mod share;
+mod spill;
 
 use std::num::NonZeroU16;
 
 use self::candidate::{Candidate, Evaluator, assign_tiers};
+pub use self::guard::Stranded;
+pub use self::hosts::{HostState, HostTarget, global_hosts};
 pub use self::reason::RankReason;
+pub use self::routing::Routing;
 pub use self::share::TOTAL_SHARE;
 use self::share::{Offer, Rules, shares};
+use self::spill::Limit;
+use crate::capacity::{ClientLoads, Utilization};
 use crate::cluster::Cluster;
 use crate::connectivity::Path;
 use crate::drain::Traffic;
@@ -33,6 +44,8 @@ pub struct Caller<'a> {
     pub clusters: &'a SharedMap<ClusterId, Cluster>,
     /// Its links and policies.
     pub inputs: &'a FailoverInputs,
+    /// Its load on the services that declare a capacity. Other services do not spill over.
+    pub loads: &'a ClientLoads,
     /// The present time.
     pub now: UnixMillis,
 }
@@ -58,6 +71,8 @@ pub struct RankedExporter {
     /// Its share of traffic in thousandths; the sum over all exporters is [`TOTAL_SHARE`] or zero. Exporters without a
     /// share are tried in the order of their tiers if all others are unreachable.
     pub share: u32,
+    /// The share that it would have if no exporter declared a capacity.
+    pub preferred_share: u32,
     /// The reason for its tier.
     pub reason: RankReason,
     /// The paths to it that the policy allows, the one in use first. Empty for the client cluster itself.
@@ -70,6 +85,22 @@ pub struct RankedExporter {
     pub panic_mode: bool,
     /// When its lease expired, if its gateways are still reachable.
     pub lease_expired_at: Option<UnixMillis>,
+}
+
+/// The exporters of one port before the traffic is divided. Both lists have the same order.
+struct Evaluation<'e> {
+    candidates: Vec<(u8, Candidate<'e>)>,
+    offers: Vec<Offer>,
+    rules: Rules,
+    scope: Option<Scope>,
+    panic_mode: bool,
+}
+
+impl Ranking {
+    /// Whether a capacity changes any share.
+    pub fn spills_over(&self) -> bool {
+        self.exporters.iter().any(|exporter| exporter.share != exporter.preferred_share)
+    }
 }
 
 impl Caller<'_> {
@@ -91,24 +122,28 @@ impl Caller<'_> {
         exports: impl IntoIterator<Item = &'e Export>,
         port: &ImportPort,
     ) -> Ranking {
-        let (scope, policy) = self.inputs.policy(service).unzip();
-        let evaluator = Evaluator::new(self, policy);
-        let exports = exports.into_iter().filter(|export| port.clusters.contains(&export.cluster));
-        let candidates: Vec<Candidate<'_>> = exports.map(|export| evaluator.evaluate(export)).collect();
-        let next_change_at = candidates.iter().filter_map(|candidate| candidate.next_change_at).min();
-        let candidates = assign_tiers(candidates);
-
-        let healthy = candidates.iter().filter(|(_, candidate)| candidate.is_healthy()).count();
-        let panic_mode = healthy < usize::from(evaluator.policy().min_clusters);
-        let offer = |(tier, candidate): &(u8, Candidate<'_>)| {
-            if panic_mode { candidate.offer_in_panic_mode() } else { candidate.offer(*tier) }
-        };
-        let offers: Vec<Offer> = candidates.iter().map(offer).collect();
-        let shares = shares(&offers, Rules::of(evaluator.policy()));
-        let exporters = candidates.into_iter().zip(shares).map(|((tier, candidate), share)| RankedExporter {
+        let Evaluation { candidates, offers, rules, scope, panic_mode } = self.evaluate(service, exports, port);
+        let next_change_at = candidates.iter().filter_map(|(_, candidate)| candidate.next_change_at).min();
+        let preferred = shares(&offers, rules);
+        let spilled = self.loads.get(service).and_then(|load| {
+            let limit = |(_, candidate): &(u8, Candidate<'_>)| {
+                let id = &candidate.export.cluster;
+                let room = load.room.get(id).copied().unwrap_or(Utilization::TARGET);
+                // Local clients come first, also before the servers have told the other clusters.
+                let room = if id == self.cluster { room.max(Utilization::TARGET) } else { room };
+                Some(Limit { capacity: candidate.capacity()?, room })
+            };
+            if candidates.iter().any(|(_, candidate)| candidate.export.session_affinity.is_client_ip()) {
+                return None;
+            }
+            spill::spill_over(load.demand, &offers, rules, &Vec::from_iter(candidates.iter().map(limit)))
+        });
+        let shares = spilled.unwrap_or_else(|| preferred.clone()).into_iter().zip(preferred);
+        let exporters = candidates.into_iter().zip(shares).map(|((tier, candidate), (share, preferred_share))| RankedExporter {
             cluster: candidate.export.cluster.clone(),
             tier,
             share,
+            preferred_share,
             panic_mode: panic_mode && candidate.reason.is_last_resort(),
             reason: candidate.reason,
             paths: candidate.paths,
@@ -119,10 +154,29 @@ impl Caller<'_> {
         Ranking { exporters: exporters.collect(), policy: scope, next_change_at }
     }
 
+    fn evaluate<'e>(
+        &self,
+        service: &ServiceId,
+        exports: impl IntoIterator<Item = &'e Export>,
+        port: &ImportPort,
+    ) -> Evaluation<'e> {
+        let (scope, policy) = self.inputs.policy(service).unzip();
+        let evaluator = Evaluator::new(self, policy);
+        let exports = exports.into_iter().filter(|export| port.clusters.contains(&export.cluster));
+        let candidates = assign_tiers(exports.map(|export| evaluator.evaluate(export)).collect());
+        let healthy = candidates.iter().filter(|(_, candidate)| candidate.is_healthy()).count();
+        let panic_mode = healthy < usize::from(evaluator.policy().min_clusters);
+        let offer = |(tier, candidate): &(u8, Candidate<'_>)| {
+            if panic_mode { candidate.offer_in_panic_mode() } else { candidate.offer(*tier) }
+        };
+        let offers = candidates.iter().map(offer).collect();
+        Evaluation { candidates, offers, rules: Rules::of(evaluator.policy()), scope, panic_mode }
+    }
+
     /// Whether drains and policies allow calls to `service` in `exporter`, regardless of its health.
     pub fn may_call(&self, service: &ServiceId, exporter: &ClusterId) -> bool {
         let cluster = self.clusters.get(exporter);
-        let drained = cluster.is_some_and(|cluster| cluster.traffic == Traffic::NONE);
+        let drained = cluster.is_some_and(|cluster| cluster.traffic_of(service) == Traffic::NONE);
         let policy = self.inputs.policy(service).map(|(_, policy)| policy);
         let region = cluster.and_then(|cluster| cluster.region.as_ref());
         !drained && (exporter == self.cluster || Evaluator::new(self, policy).allows(region))

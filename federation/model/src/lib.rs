@@ -10,7 +10,8 @@
 //! | trust | [`bundle`], [`rotation`], [`revocation`], [`relationship`] (SPIFFE Federation) |
 //! | replicated state | [`command`] → [`state`] or a [`rejection`]; [`session`], [`audit`], [`backup`] |
 //! | what one cluster sees | [`item`], [`view`] |
-//! | importing services | [`import`] merges exports, [`failover`] chooses exporters by [`failover_inputs`]: [`link`], [`round_trip`], [`recovery`], [`policy`] |
+//! | importing services | [`import`] merges exports, [`failover`] chooses exporters by [`failover_inputs`]: [`link`], [`round_trip`], [`recovery`], [`policy`], and by [`capacity`] |
+//! | public names for several clusters | [`global_host`] |
 //! | limits for several clusters | [`request_counts`] |
 //! | service graph | [`edge`] → [`graph`] |
 //! | health | [`measurements`] and [`traffic`] → [`health`], [`link_traffic`] |
@@ -24,6 +25,7 @@ mod app_protocol;
 pub mod audit;
 pub mod backup;
 pub mod bundle;
+pub mod capacity;
 pub mod cluster;
 pub mod command;
 pub mod connectivity;
@@ -34,6 +36,7 @@ pub mod endpoint_list;
 pub mod export;
 pub mod failover;
 pub mod failover_inputs;
+pub mod global_host;
 pub mod graph;
 pub mod health;
 pub mod ids;
@@ -70,14 +73,16 @@ pub use app_protocol::AppProtocol;
 pub use audit::{Audit, Operator};
 pub use backup::Backup;
 pub use bundle::{Bundle, CaId};
+pub use capacity::Rate;
 pub use cluster::{Cluster, Gateway, Lease};
 pub use command::{Batch, Command};
 pub use connectivity::{Connectivity, Path};
-pub use drain::{Drain, Traffic};
+pub use drain::{Drain, DrainOptions, DrainScope, Traffic};
 pub use endpoint::Endpoint;
 pub use endpoint_list::{EndpointId, EndpointList, ExportPatch};
 pub use export::{Export, ExportKind, ExportScope, MtlsMode, ServicePort};
 pub use failover_inputs::FailoverInputs;
+pub use global_host::GlobalHost;
 pub use ids::{
     ClusterId, Generation, Incarnation, InstanceId, Namespace, NetworkId, PortName, Region, Revision,
     ServerId, ServiceId, ServiceName, SessionNumber, StreamId, UnixMillis, Zone,

@@ -7,6 +7,8 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
+use crate::capacity::Rate;
+use crate::drain::DrainScope;
 use crate::failover_inputs::FailoverInputs;
 use crate::health::LocalFailures;
 use crate::ids::{ClusterId, ServiceId, UnixMillis};
@@ -56,6 +58,11 @@ pub struct Measurements {
     pub rules: BTreeMap<(ServiceId, NonZeroU16), Vec<RouteRule>>,
     /// The authorization policies for the pods of exported services. At most [`MAX_RULES`].
     pub access: BTreeMap<ServiceId, Vec<RouteRule>>,
+    /// The calls of its clients to each service with a capacity, as its agent uses them for spill-over. At most
+    /// [`MAX_DEMANDS`](crate::capacity::MAX_DEMANDS).
+    pub demand: BTreeMap<ServiceId, Rate>,
+    /// The connections that its east-west gateways still have to the endpoints of each completed drain.
+    pub drained_connections: BTreeMap<DrainScope, u32>,
 }
 
 /// A replica of the agent.

@@ -178,6 +178,15 @@ pub enum Rejection {
         /// One of them.
         first: ServiceId,
     },
+    /// Another drain started after the server had checked this one.
+    #[error("another drain has started in the meantime; try again")]
+    DrainsChanged,
+    /// The drain has ended, or another one has replaced it.
+    #[error("this drain of {cluster} has ended")]
+    NoDrain {
+        /// The cluster.
+        cluster: ClusterId,
+    },
     /// A list exceeds its limit.
     #[error("{what}: {given} given, at most {max} allowed")]
     TooMany {
@@ -226,6 +235,8 @@ impl Rejection {
             Self::UnknownGateway { .. } => "unknown_gateway",
             Self::LastGateway { .. } => "last_gateway",
             Self::LastExporter { .. } => "last_place",
+            Self::DrainsChanged => "drains_changed",
+            Self::NoDrain { .. } => "no_drain",
             Self::TooMany { .. } => "too_many",
         }
     }

@@ -51,6 +51,7 @@ mod tests {
     fn description_includes_age_and_drain() {
         let describe = |reason, traffic| {
             let exporter = RankedExporter {
+                preferred_share: 0,
                 cluster: "west".parse().unwrap(),
                 tier: 0,
                 share: 0,

@@ -7,6 +7,8 @@ mod bundles;
 pub mod changes;
 mod drains;
 mod exports;
+mod gateway_drains;
+mod host_grants;
 pub mod invariants;
 mod leases;
 mod query;
@@ -26,7 +28,7 @@ pub use trust::RemovedCluster;
 use crate::audit::Audit;
 use crate::bundle::Bundle;
 use crate::cluster::Cluster;
-use crate::drain::Drain;
+use crate::drain::{Drain, DrainScope};
 use crate::export::Export;
 use crate::failover_inputs::FailoverInputs;
 use crate::ids::{ClusterId, Incarnation, Revision, ServiceId, UnixMillis};
@@ -76,6 +78,12 @@ pub struct State {
     /// Drains of clusters with less than normal traffic.
     #[serde(default)]
     drains: BTreeMap<ClusterId, Drain>,
+    /// Drains of services and zones with less than normal traffic.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    partial_drains: BTreeMap<ClusterId, BTreeMap<DrainScope, Drain>>,
+    /// Counts the accepted `StartDrain` commands.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    drain_sequence: u64,
     /// Drains of gateways with less than normal traffic.
     #[serde(default)]
     gateway_drains: BTreeMap<ClusterId, BTreeMap<SocketAddr, Drain>>,
@@ -103,6 +111,10 @@ impl State {
     pub fn command_set(&self) -> u32 {
         self.command_set
     }
+}
+
+fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 /// Serializes values as a list, because keys that are not strings are not possible in every format.

@@ -3,7 +3,7 @@
 //!
 //! Not behind a feature: with one, Cargo would build this crate and its dependents twice.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::num::NonZeroU16;
 use std::str::FromStr;
@@ -50,6 +50,10 @@ pub fn cluster(id: &str) -> Cluster {
         lease: Lease::Held { instance: instance(1), until: UnixMillis(10_000) },
         traffic: Traffic::ALL,
         gateway_traffic: BTreeMap::new(),
+        partial_traffic: BTreeMap::new(),
+        closing: BTreeSet::new(),
+        ingress_hosts: BTreeMap::new(),
+        host_grants: BTreeMap::new(),
     }
 }
 
@@ -65,6 +69,7 @@ pub fn registration(cluster: &str, agent: u8) -> Registration {
         gateways: Vec::new(),
         named_gateways: Vec::new(),
         connectivity: None,
+        ingress_hosts: BTreeMap::new(),
     }
 }
 
@@ -117,6 +122,7 @@ pub fn export(cluster: &str, service: &str) -> Export {
         endpoint_list: None,
         recovery: Recovery::Stable,
         policies: Vec::new(),
+        capacity: None,
     }
 }
 

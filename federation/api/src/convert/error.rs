@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::fmt;
 
+use federation_model::drain::InvalidDrainScope;
 use federation_model::ids::{InvalidId, InvalidServiceId};
 use federation_model::revocation::InvalidSerial;
 use federation_model::spiffe_id::InvalidSpiffeId;
@@ -37,6 +38,9 @@ pub enum Problem {
     /// Not a service or namespace.
     #[error(transparent)]
     Service(#[from] InvalidServiceId),
+    /// Not a cluster, service or zone to drain.
+    #[error(transparent)]
+    DrainScope(#[from] InvalidDrainScope),
     /// Not a SHA-256 that identifies a CA.
     #[error("has {0} bytes instead of 32")]
     CaId(usize),

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use federation_model::IpFamily;
+use federation_model::{IpFamily, Rate};
 use federation_model::endpoint::{Endpoint, MAX_ENDPOINTS};
 use federation_model::export::{
     Export, ExportKind, ExportScope, InternalTrafficPolicy, Locality, MAX_ANNOTATION_VALUE, MAX_LABEL_VALUE,
@@ -79,6 +79,7 @@ impl TryFrom<wire::Export> for Export {
                 .transpose()?,
             recovery: recovery::from_wire(from.recovery),
             policies: field::list("policies", from.policies, MAX_POLICIES, policy)?,
+            capacity: (from.capacity_millis > 0).then(|| Rate::from_millis(from.capacity_millis)),
         })
     }
 }
@@ -208,6 +209,7 @@ impl From<&Export> for wire::Export {
             endpoints: from.endpoints.iter().map(Into::into).collect(),
             endpoint_list: from.endpoint_list.as_ref().map(Into::into),
             recovery: recovery::to_wire(from.recovery),
+            capacity_millis: from.capacity.map_or(0, Rate::millis),
             policies: from
                 .policies
                 .iter()

@@ -3,6 +3,8 @@
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
+use federation_model::capacity::MAX_DEMANDS;
+use federation_model::drain::MAX_PARTIAL_DRAINS;
 use federation_model::failover_inputs::MAX_LINKS;
 use federation_model::link_traffic::LinkCounters;
 use federation_model::measurements::{
@@ -14,7 +16,7 @@ use federation_model::{ClusterId, ServiceId};
 
 use super::health::{failures_from_wire, failures_to_wire};
 use super::traffic::{edges_to_wire, import_to_wire, report_from_wire};
-use super::{ConvertError, field};
+use super::{ConvertError, capacity, field};
 use crate::federation as wire;
 
 /// Maximum length of a gateway's name, version or problem, in bytes.
@@ -44,6 +46,13 @@ impl TryFrom<wire::Measurements> for Measurements {
                 Ok((field::bounded("name", proxy.name, MAX_TEXT_BYTES)?, state))
             })?,
             failures: failures_from_wire(from.failures),
+            demand: capacity::demand_from_wire("demand", from.demand, MAX_DEMANDS)?,
+            drained_connections: field::map(
+                "drained_connections",
+                Vec::from_iter(from.drained_connections),
+                MAX_PARTIAL_DRAINS + 1,
+                |(scope, count)| Ok((field::parse("scope", &scope)?, count)),
+            )?,
             policy_problems: field::list("policy_problems", from.policy_problems, MAX_PODS, |policy| {
                 field::bounded("", policy, MAX_TEXT_BYTES)
             })?,
@@ -100,6 +109,8 @@ impl From<&Measurements> for wire::Measurements {
             outlook: Some(from.inputs.as_ref().into()),
             links: from.links.iter().map(link_to_wire).collect(),
             gateways: from.gateways.iter().map(gateway).collect(),
+            demand: capacity::demand_to_wire(&from.demand),
+            drained_connections: from.drained_connections.iter().map(|(scope, count)| (scope.to_string(), *count)).collect(),
             envoys: from.envoys,
             interval_millis: from.traffic.interval_ms,
             calls: from.traffic.imports.iter().map(import_to_wire).collect(),

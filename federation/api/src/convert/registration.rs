@@ -4,7 +4,7 @@
 use federation_model::ClusterId;
 use federation_model::command::Registration;
 
-use super::{ConvertError, connectivity, field, gateway};
+use super::{ConvertError, connectivity, field, gateway, global_host};
 use crate::federation as wire;
 
 /// Maximum length of an agent's version in bytes.
@@ -23,6 +23,7 @@ pub fn registration(cluster: ClusterId, from: wire::Registration) -> Result<Regi
         gateways: gateway::gateways(from.gateways)?,
         named_gateways: gateway::named_gateways(from.named_gateways)?,
         connectivity: connectivity::from_wire(from.connectivity)?,
+        ingress_hosts: global_host::hosts_from_wire(from.ingress_hosts)?,
     })
 }
 
@@ -38,6 +39,7 @@ impl From<&Registration> for wire::Registration {
             gateways: from.gateways.iter().map(Into::into).collect(),
             named_gateways: from.named_gateways.iter().map(Into::into).collect(),
             connectivity: from.connectivity.as_ref().map(Into::into),
+            ingress_hosts: global_host::hosts_to_wire(&from.ingress_hosts),
             version: String::new(),
         }
     }

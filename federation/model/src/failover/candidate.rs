@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use super::share::Offer;
 use super::{Caller, RankReason};
+use crate::capacity::Rate;
 use crate::cluster::{Cluster, Lease};
 use crate::connectivity::Path;
 use crate::drain::Traffic;
@@ -76,7 +77,7 @@ impl<'a> Evaluator<'a> {
             },
             ramp_up,
             next_change_at,
-            traffic: cluster.map(|cluster| cluster.traffic).unwrap_or_default(),
+            traffic: cluster.map(|cluster| cluster.traffic_of(&export.service)).unwrap_or_default(),
             weight: match &self.policy.order {
                 Order::Weights(weights) => weights.get(id).copied(),
                 Order::Region | Order::Latency | Order::Clusters(_) => None,
@@ -122,7 +123,7 @@ impl<'a> Evaluator<'a> {
         if ready == 0 {
             return RankReason::NotReady { total: export.total() };
         }
-        if cluster.is_some_and(|cluster| cluster.traffic == Traffic::NONE) {
+        if cluster.is_some_and(|cluster| cluster.traffic_of(&export.service) == Traffic::NONE) {
             return RankReason::Drained;
         }
         let local = id == self.caller.cluster;
@@ -178,6 +179,11 @@ impl Candidate<'_> {
     /// Whether it is healthy and may get traffic.
     pub(super) fn is_healthy(&self) -> bool {
         self.reason.ready_endpoints().is_some() && !self.reason.is_last_resort()
+    }
+
+    /// The part of its declared capacity that drains leave.
+    pub(super) fn capacity(&self) -> Option<Rate> {
+        Some(self.export.total_capacity()?.scale(self.traffic.get().into(), 100))
     }
 
     /// Its offer in panic mode: all exporters are in one tier.

@@ -1,16 +1,17 @@
 //! What-if scenarios: change a copy of the catalog as if something had happened.
 
 mod cuts;
+mod text;
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::str::FromStr;
 use std::sync::Arc;
 
 use self::cuts::Cuts;
-use crate::drain::Traffic;
+pub use self::text::InvalidScenario;
+use crate::drain::{DrainScope, Traffic};
 use crate::failover_inputs::FailoverInputs;
-use crate::ids::{ClusterId, InvalidId, InvalidServiceId, ServiceId};
+use crate::ids::{ClusterId, ServiceId, Zone};
+use crate::item::Item;
 use crate::link::Percentiles;
 use crate::round_trip::RoundTrip;
 use crate::view::FederationView;
@@ -24,8 +25,8 @@ pub struct Scenario(Vec<Event>);
 pub enum Event {
     /// No endpoint of the cluster is ready.
     Down(ClusterId),
-    /// The cluster is drained.
-    Drained(ClusterId),
+    /// The cluster, or one of its services or zones, is drained.
+    Drained(ClusterId, DrainScope),
     /// This percentage of endpoints is ready: of one service, or of all services that the cluster exports.
     Ready(ClusterId, Option<ServiceId>, u8),
     /// The round trip between two clusters takes this many milliseconds, in both directions.
@@ -37,22 +38,6 @@ pub enum Event {
 /// The failover inputs of each cluster.
 pub type FailoverInputsByCluster = BTreeMap<ClusterId, Arc<FailoverInputs>>;
 
-/// An error in the text of a scenario.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum InvalidScenario {
-    /// The event is unknown or has invalid arguments.
-    #[error(
-        "unknown event `{0}`; use down(CLUSTER), drained(CLUSTER), ready(CLUSTER)=N%, ready(CLUSTER/NAMESPACE/SERVICE)=N%, rtt(CLUSTER,CLUSTER)=Nms or cut(CLUSTER,CLUSTER)"
-    )]
-    Event(String),
-    /// A cluster id is invalid.
-    #[error(transparent)]
-    Cluster(#[from] InvalidId),
-    /// A service is invalid.
-    #[error(transparent)]
-    Service(#[from] InvalidServiceId),
-}
-
 /// The scenario refers to something that does not exist.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum UnknownTarget {
@@ -62,6 +47,15 @@ pub enum UnknownTarget {
     /// The cluster does not export the service.
     #[error("{0} does not export {1}")]
     Export(ClusterId, ServiceId),
+    /// The cluster exports no endpoint in the zone.
+    #[error("{0} exports no endpoint in zone {1}")]
+    Zone(ClusterId, Zone),
+}
+
+impl From<Event> for Scenario {
+    fn from(event: Event) -> Self {
+        Self(vec![event])
+    }
 }
 
 impl Scenario {
@@ -80,10 +74,9 @@ impl Scenario {
                 Event::Ready(cluster, service, percent) => {
                     set_ready(&mut after, cluster, service.as_ref(), *percent)?;
                 }
-                Event::Drained(id) => {
-                    let cluster =
-                        after.clusters.get_mut(id).ok_or_else(|| UnknownTarget::Cluster(id.clone()))?;
-                    cluster.traffic = Traffic::NONE;
+                Event::Drained(cluster, scope) => {
+                    check_scope(view, cluster, scope)?;
+                    drain(&mut after, cluster, scope);
                 }
                 Event::RoundTrip(from, to, millis) => {
                     known(from).and_then(|_| known(to))?;
@@ -96,6 +89,35 @@ impl Scenario {
         // Cuts come last, because a path through a relay depends on two other links.
         cuts.apply(&after.clusters, &mut inputs);
         Ok((after, inputs))
+    }
+}
+
+/// Checks that a cluster exists, and that it exports the service or endpoints in the zone.
+pub fn check_scope(view: &FederationView, cluster: &ClusterId, scope: &DrainScope) -> Result<(), UnknownTarget> {
+    let mut exports = view.exports.values().filter_map(|exporters| exporters.get(cluster));
+    match scope {
+        _ if !view.clusters.contains_key(cluster) => Err(UnknownTarget::Cluster(cluster.clone())),
+        DrainScope::Cluster => Ok(()),
+        _ if exports.any(|export| scope.affects(export)) => Ok(()),
+        DrainScope::Service(service) => Err(UnknownTarget::Export(cluster.clone(), service.clone())),
+        DrainScope::Zone(zone) => Err(UnknownTarget::Zone(cluster.clone(), zone.clone())),
+    }
+}
+
+/// Changes the catalog as a completed drain does.
+pub(super) fn drain(view: &mut FederationView, id: &ClusterId, scope: &DrainScope) {
+    let Some(cluster) = view.clusters.get_mut(id) else { return };
+    match scope {
+        DrainScope::Cluster => cluster.traffic = Traffic::NONE,
+        DrainScope::Service(_) => drop(cluster.partial_traffic.insert(scope.clone(), Traffic::NONE)),
+        DrainScope::Zone(zone) => {
+            let exports = view.exports.values().filter_map(|exporters| exporters.get(id));
+            for mut export in Vec::from_iter(exports.filter(|export| scope.affects(export)).cloned()) {
+                let localities = Arc::make_mut(&mut export).localities.iter_mut();
+                localities.filter(|it| it.zone.as_ref() == Some(zone)).for_each(|it| it.ready = 0);
+                view.upsert(Item::Export(export));
+            }
+        }
     }
 }
 
@@ -132,98 +154,4 @@ fn set_ready(
         }
     }
     Ok(())
-}
-
-impl FromStr for Scenario {
-    type Err = InvalidScenario;
-    fn from_str(text: &str) -> Result<Self, InvalidScenario> {
-        // Split at commas outside of parentheses.
-        let mut inside = false;
-        let separator = |c: char| {
-            inside = c == '(' || (inside && c != ')');
-            c == ',' && !inside
-        };
-        text.split(separator).map(|event| event.trim().parse()).collect::<Result<_, _>>().map(Self)
-    }
-}
-
-impl FromStr for Event {
-    type Err = InvalidScenario;
-    fn from_str(text: &str) -> Result<Self, InvalidScenario> {
-        let unknown = || InvalidScenario::Event(text.to_owned());
-        let (what, rest) = text.split_once('(').ok_or_else(unknown)?;
-        let (target, rest) = rest.split_once(')').ok_or_else(unknown)?;
-        match (what, rest) {
-            ("down", "") => Ok(Self::Down(target.parse()?)),
-            ("drained", "") => Ok(Self::Drained(target.parse()?)),
-            ("rtt", millis) => {
-                let millis = millis.strip_prefix('=').and_then(|text| text.strip_suffix("ms"));
-                let millis = millis.and_then(|text| text.parse().ok()).ok_or_else(unknown)?;
-                let (from, to) = target.split_once(',').ok_or_else(unknown)?;
-                Ok(Self::RoundTrip(from.trim().parse()?, to.trim().parse()?, millis))
-            }
-            ("cut", "") => {
-                let pair = target.split_once(',').filter(|(from, to)| from.trim() != to.trim());
-                let (from, to) = pair.ok_or_else(unknown)?;
-                Ok(Self::Cut(from.trim().parse()?, to.trim().parse()?))
-            }
-            ("ready", percent) => {
-                let percent = percent.strip_prefix('=').and_then(|text| text.strip_suffix('%'));
-                let percent = percent.and_then(|text| text.parse().ok()).filter(|percent| *percent <= 100);
-                let (cluster, service) = match target.split_once('/') {
-                    Some((cluster, service)) => (cluster, Some(service.parse()?)),
-                    None => (target, None),
-                };
-                Ok(Self::Ready(cluster.parse()?, service, percent.ok_or_else(unknown)?))
-            }
-            _ => Err(unknown()),
-        }
-    }
-}
-
-impl fmt::Display for Scenario {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (at, event) in self.0.iter().enumerate() {
-            let separator = if at == 0 { "" } else { ", " };
-            match event {
-                Event::Down(cluster) => write!(f, "{separator}down({cluster})")?,
-                Event::Drained(cluster) => write!(f, "{separator}drained({cluster})")?,
-                Event::RoundTrip(from, to, millis) => write!(f, "{separator}rtt({from},{to})={millis}ms")?,
-                Event::Cut(from, to) => write!(f, "{separator}cut({from},{to})")?,
-                Event::Ready(cluster, None, percent) => write!(f, "{separator}ready({cluster})={percent}%")?,
-                Event::Ready(cluster, Some(service), percent) => {
-                    write!(f, "{separator}ready({cluster}/{service})={percent}%")?;
-                }
-            }
-        }
-        Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn scenario_survives_formatting_and_parsing() {
-        let text = "down(west), drained(south), ready(east)=0%, ready(east/demo/echo)=40%, rtt(east,south)=180ms, cut(east,west)";
-        assert_eq!(text.parse::<Scenario>().unwrap().to_string(), text);
-        for wrong in [
-            "",
-            "down",
-            "down()",
-            "down(West)",
-            "up(west)",
-            "ready(east)",
-            "ready(east)=101%",
-            "ready(east/demo)=4%",
-            "down(a)x",
-            "rtt(a)=4ms",
-            "rtt(a,b)=4s",
-            "cut(a)",
-            "cut(a, a)",
-        ] {
-            assert!(wrong.parse::<Scenario>().is_err(), "{wrong}");
-        }
-    }
 }

@@ -141,7 +141,7 @@ fn divide(room: u64, mut takers: Vec<(&mut u64, &Offer)>, most: u64) -> u64 {
 }
 
 /// Rounds so that the sum is [`TOTAL_SHARE`] and no used exporter gets zero.
-fn thousandths(sums: &[u64]) -> Vec<u32> {
+pub(super) fn thousandths(sums: &[u64]) -> Vec<u32> {
     let whole: u64 = sums.iter().sum();
     if whole == 0 {
         return vec![0; sums.len()];

@@ -2,6 +2,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::*;
+use crate::capacity::NO_LOADS;
 use crate::cluster::Lease;
 use crate::export::ServicePort;
 use crate::link::{Link, LinkMeasurement, Percentiles};
@@ -66,7 +67,7 @@ fn remove_export(view: &mut FederationView, id: &str) {
 
 fn ranking(from: &str, view: &FederationView, inputs: &FailoverInputs, now: u64) -> Ranking {
     let (cluster, now) = (&from.parse().unwrap(), UnixMillis(now));
-    Caller { cluster, clusters: &view.clusters, inputs, now }.rank(view, &service(), PORT)
+    Caller { cluster, clusters: &view.clusters, inputs, loads: &NO_LOADS, now }.rank(view, &service(), PORT)
 }
 
 /// Tier, cluster and reason of each exporter.
@@ -171,7 +172,7 @@ fn exporter_with_conflicting_port_is_left_out() {
     assert_eq!(order("north", &view), expected);
     let absent = NonZeroU16::new(443).unwrap();
     let (inputs, north) = (FailoverInputs::default(), "north".parse().unwrap());
-    let caller = Caller { cluster: &north, clusters: &view.clusters, inputs: &inputs, now: UnixMillis(9) };
+    let caller = Caller { cluster: &north, clusters: &view.clusters, inputs: &inputs, loads: &NO_LOADS, now: UnixMillis(9) };
     assert_eq!(caller.rank(&view, &service(), absent), Ranking::default());
     assert_eq!(caller.rank(&view, &"demo/none".parse().unwrap(), PORT), Ranking::default());
 }

@@ -5,6 +5,7 @@ use std::fmt;
 
 use serde::Serialize;
 
+use crate::capacity::NO_LOADS;
 use crate::cluster::Cluster;
 use crate::drain::Traffic;
 use crate::export::Export;
@@ -297,7 +298,7 @@ impl CallerView<'_> {
         let cluster = self.clusters.get(&export.cluster);
         export.ready() > 0
             && self.weakness(export).is_none()
-            && cluster.is_none_or(|cluster| cluster.traffic != Traffic::NONE)
+            && cluster.is_none_or(|cluster| cluster.traffic_of(&export.service) != Traffic::NONE)
             && signals.is_none_or(|signals| !signals.gateways_stopped)
     }
 
@@ -317,7 +318,7 @@ impl CallerView<'_> {
             return obstacle(Cause::NoReadyEndpoints, since);
         }
         let cluster = self.clusters.get(&export.cluster);
-        if cluster.is_some_and(|cluster| cluster.traffic == Traffic::NONE) {
+        if cluster.is_some_and(|cluster| cluster.traffic_of(service) == Traffic::NONE) {
             return obstacle(Cause::Drained, None);
         }
         let failing = || {
@@ -328,7 +329,7 @@ impl CallerView<'_> {
             return failing();
         }
         let inputs = &self.own.inputs;
-        let caller = Caller { cluster: self.cluster, clusters: self.clusters, inputs, now: self.now };
+        let caller = Caller { cluster: self.cluster, clusters: self.clusters, inputs, loads: &NO_LOADS, now: self.now };
         if !inputs.policies.is_empty() && !caller.may_call(service, &export.cluster) {
             return obstacle(Cause::NotAllowed, None);
         }

@@ -8,8 +8,10 @@ use super::audit_record::PendingRecord;
 use crate::cluster::{Cluster, Lease, MAX_GATEWAYS};
 use crate::command::{Batch, Command, Registration};
 use crate::connectivity::MAX_RELAYS;
+use crate::drain::{Drain, Traffic};
 use crate::endpoint_list::EndpointId;
 use crate::export::Export;
+use crate::global_host::{MAX_GLOBAL_HOSTS, MAX_HOST_ADDRESSES};
 use crate::ids::{ClusterId, Incarnation, InstanceId, Revision, SessionNumber, StreamId, UnixMillis};
 use crate::item::ItemKey;
 use crate::named_gateway::MAX_NAMED_GATEWAYS;
@@ -66,6 +68,7 @@ impl State {
         }
         self.advance_rotations(at, &mut changed);
         self.advance_drains(at, &mut changed);
+        self.advance_gateway_drains(at, &mut changed);
         Applied { outcomes, changed, previous_exports, changed_endpoints }
     }
 
@@ -166,6 +169,12 @@ impl State {
             Command::Drain { cluster, to, duration_ms, force, by: _ } => {
                 self.drain(at, cluster, *to, *duration_ms, *force)
             }
+            Command::StartDrain { cluster, scope, to, duration_ms, options, checked_at, by: _ } => {
+                let drain = Drain { options: *options, ..Drain::new(at, *duration_ms, Traffic::ALL, *to) };
+                self.start_drain(cluster, scope, drain, *checked_at)
+            }
+            Command::AbortDrain { cluster, scope, started_at, .. } => self.abort_drain(at, cluster, scope, *started_at),
+            Command::GrantHost { host, grants, by: _ } => self.grant_host(host, grants, changed),
             Command::DrainGateway { cluster, gateway, to, duration_ms, by: _ } => {
                 self.drain_gateway(at, cluster, *gateway, *to, *duration_ms)
             }
@@ -192,11 +201,14 @@ impl State {
 
     fn register(&mut self, at: UnixMillis, new: &Registration, changed: &mut Vec<ItemKey>) -> Outcome {
         let connectivity = new.connectivity.as_ref();
+        let most_addresses = new.ingress_hosts.values().map(|host| host.addresses.len()).max().unwrap_or(0);
         check_limits(&[
             ("gateways", new.gateways.len(), MAX_GATEWAYS),
             ("host names of gateways", new.named_gateways.len(), MAX_NAMED_GATEWAYS),
             ("private gateways", connectivity.map_or(0, |it| it.private_gateways.len()), MAX_GATEWAYS),
             ("relays", connectivity.map_or(0, |it| it.relays.len()), MAX_RELAYS),
+            ("global hosts", new.ingress_hosts.len(), MAX_GLOBAL_HOSTS),
+            ("addresses of a global host", most_addresses, MAX_HOST_ADDRESSES),
         ])?;
         self.check_domain_is_free(&new.cluster, &new.trust_domain)?;
         self.check_domain_change(&new.cluster, &new.trust_domain)?;
@@ -217,6 +229,10 @@ impl State {
             lease: Lease::Held { instance: new.instance.clone(), until },
             traffic: present.map(|present| present.traffic).unwrap_or_default(),
             gateway_traffic: present.map(|present| present.gateway_traffic.clone()).unwrap_or_default(),
+            partial_traffic: present.map(|present| present.partial_traffic.clone()).unwrap_or_default(),
+            closing: present.map(|present| present.closing.clone()).unwrap_or_default(),
+            ingress_hosts: new.ingress_hosts.clone(),
+            host_grants: present.map(|present| present.host_grants.clone()).unwrap_or_default(),
         };
         // A cluster that changes its trust domain loses the old bundle.
         let is_visible = present.is_none_or(|present| !present.same_for_watchers(&cluster));

@@ -4,6 +4,7 @@
 use super::State;
 use crate::audit::{Actor, Change, Operation};
 use crate::command::{Command, Registration};
+use crate::drain::DrainScope;
 use crate::export::Export;
 use crate::ids::{ClusterId, Revision, UnixMillis};
 use crate::item::ItemKey;
@@ -111,9 +112,23 @@ impl PendingRecord {
                 let (trust_domain, sequence) = (bundle.trust_domain.clone(), bundle.sequence);
                 Self::IfChanged(Actor::Servers, Change::BundlePublished { trust_domain, sequence })
             }
-            Command::Drain { cluster, to, by, .. } => {
+            Command::Drain { cluster, to, by, .. }
+            | Command::StartDrain { cluster, scope: DrainScope::Cluster, to, by, .. } => {
                 let change = Change::DrainRequested { cluster: cluster.clone(), to: *to };
                 Self::IfAccepted(Actor::Operator(by.clone()), change)
+            }
+            Command::StartDrain { cluster, scope, to, by, .. } => {
+                let change = Change::PartialDrainRequested { cluster: cluster.clone(), scope: scope.clone(), to: *to };
+                Self::IfAccepted(Actor::Operator(by.clone()), change)
+            }
+            Command::AbortDrain { cluster, scope, service, failed_share, .. } => {
+                let (cluster, scope, service) = (cluster.clone(), scope.clone(), service.clone());
+                let change = Change::DrainAborted { cluster, scope, service, failed_share: *failed_share };
+                Self::IfAccepted(Actor::Servers, change)
+            }
+            Command::GrantHost { host, grants, by } => {
+                let change = Change::HostGranted { host: host.clone(), clusters: grants.keys().cloned().collect() };
+                Self::IfChanged(Actor::Operator(by.clone()), change)
             }
             Command::DrainGateway { cluster, gateway, to, by, .. } => {
                 let change =

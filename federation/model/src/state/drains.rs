@@ -1,18 +1,87 @@
-//! Drains of clusters and gateways.
+//! Drains of clusters, and of their services and zones.
 
-use std::net::SocketAddr;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::State;
 use super::apply::Outcome;
-use crate::cluster::{Cluster, MAX_GATEWAYS};
-use crate::drain::{Drain, Traffic};
+use crate::cluster::Cluster;
+use crate::drain::{Drain, DrainScope, MAX_PARTIAL_DRAINS, Traffic};
 use crate::ids::{ClusterId, ServiceId, UnixMillis};
 use crate::item::ItemKey;
-use crate::rejection::Rejection;
+use crate::rejection::{Rejection, check_limits};
 use crate::shared_map::SharedMap;
 
 impl State {
-    /// Starts to change the traffic of a cluster to `to`.
+    /// The drains of clusters, and then those of services and zones.
+    pub fn all_drains(&self) -> impl Iterator<Item = (&ClusterId, &DrainScope, &Drain)> {
+        let whole = self.drains.iter().map(|(cluster, drain)| (cluster, &DrainScope::Cluster, drain));
+        let partial = self.partial_drains.iter().flat_map(|(cluster, drains)| {
+            drains.iter().map(move |(scope, drain)| (cluster, scope, drain))
+        });
+        whole.chain(partial)
+    }
+
+    /// Changes with each drain that starts. A server names it in the drain that it has checked in this state.
+    pub fn drain_sequence(&self) -> u64 {
+        self.drain_sequence
+    }
+
+    fn find_drain(&self, cluster: &ClusterId, scope: &DrainScope) -> Option<&Drain> {
+        match scope {
+            DrainScope::Cluster => self.drains.get(cluster),
+            part => self.partial_drains.get(cluster)?.get(part),
+        }
+    }
+
+    /// Starts `drain` from the present traffic of the scope.
+    fn put_drain(&mut self, cluster: &ClusterId, scope: &DrainScope, mut drain: Drain) -> Outcome {
+        if !self.clusters.contains_key(cluster) {
+            return Err(Rejection::UnknownCluster { cluster: cluster.clone() });
+        }
+        let present = self.find_drain(cluster, scope);
+        // The traffic in the cluster's record is as old as the last log entry.
+        drain.from = present.map(|present| present.current(drain.at).traffic(drain.at)).unwrap_or_default();
+        if *scope == DrainScope::Cluster {
+            self.drains.insert(cluster.clone(), drain);
+            return Ok(());
+        }
+        let count = self.partial_drains.get(cluster).map_or(0, BTreeMap::len) + usize::from(present.is_none());
+        check_limits(&[("drained services and zones", count, MAX_PARTIAL_DRAINS)])?;
+        self.partial_drains.entry(cluster.clone()).or_default().insert(scope.clone(), drain);
+        Ok(())
+    }
+
+    /// Starts a drain that a server has checked with `Routing::stranded_by`. That check is not part of `apply`, because the ranking
+    /// differs between releases.
+    pub(super) fn start_drain(
+        &mut self,
+        cluster: &ClusterId,
+        scope: &DrainScope,
+        drain: Drain,
+        checked_at: Option<u64>,
+    ) -> Outcome {
+        if checked_at.is_some_and(|sequence| sequence != self.drain_sequence) {
+            return Err(Rejection::DrainsChanged);
+        }
+        self.put_drain(cluster, scope, drain)?;
+        self.drain_sequence = self.drain_sequence.wrapping_add(1);
+        Ok(())
+    }
+
+    pub(super) fn abort_drain(
+        &mut self,
+        at: UnixMillis,
+        cluster: &ClusterId,
+        scope: &DrainScope,
+        started_at: UnixMillis,
+    ) -> Outcome {
+        if !self.find_drain(cluster, scope).is_some_and(|drain| drain.at == started_at && drain.to != Traffic::ALL) {
+            return Err(Rejection::NoDrain { cluster: cluster.clone() });
+        }
+        self.put_drain(cluster, scope, Drain::new(at, 0, Traffic::ALL, Traffic::ALL))
+    }
+
+    /// Applies `Command::Drain`. Its check must stay as it is, so that old log entries keep their result.
     pub(super) fn drain(
         &mut self,
         at: UnixMillis,
@@ -21,11 +90,6 @@ impl State {
         duration_ms: u64,
         force: bool,
     ) -> Outcome {
-        if !self.clusters.contains_key(cluster) {
-            return Err(Rejection::UnknownCluster { cluster: cluster.clone() });
-        }
-        // Start from the computed traffic; the stored value is as old as the last log entry.
-        let from = self.drains.get(cluster).map(|drain| drain.traffic(at)).unwrap_or_default();
         if to == Traffic::NONE && !force {
             let mut services = self.services_only_in(cluster);
             if let Some(first) = services.next().cloned() {
@@ -33,44 +97,7 @@ impl State {
                 return Err(Rejection::LastExporter { cluster, services, first });
             }
         }
-        self.drains.insert(cluster.clone(), Drain { at, duration_ms, from, to });
-        Ok(())
-    }
-
-    /// Starts to change the traffic of one gateway to `to`. The drain persists if the gateway disappears and comes
-    /// back.
-    pub(super) fn drain_gateway(
-        &mut self,
-        at: UnixMillis,
-        cluster: &ClusterId,
-        gateway: SocketAddr,
-        to: Traffic,
-        duration_ms: u64,
-    ) -> Outcome {
-        let Some(found) = self.clusters.get(cluster) else {
-            return Err(Rejection::UnknownCluster { cluster: cluster.clone() });
-        };
-        let present = self.gateway_drains.get(cluster);
-        let drain = |address: &SocketAddr| present.and_then(|drains| drains.get(address));
-        // Callers dial either the private or the public addresses, so one of the same list must remain.
-        let is_private = found.private_gateways().iter().any(|private| private.address == gateway);
-        let list = if is_private { found.private_gateways() } else { &found.gateways };
-        let mut announced = list.iter().map(|gateway| &gateway.address);
-        if drain(&gateway).is_none() && !announced.clone().any(|address| *address == gateway) {
-            return Err(Rejection::UnknownGateway { cluster: cluster.clone(), gateway });
-        }
-        let remains = |address: &SocketAddr| drain(address).is_none_or(|drain| drain.to != Traffic::NONE);
-        if to == Traffic::NONE && !announced.any(|address| *address != gateway && remains(address)) {
-            return Err(Rejection::LastGateway { cluster: cluster.clone(), gateway });
-        }
-        let from = drain(&gateway).map(|drain| drain.traffic(at)).unwrap_or_default();
-        let drains = self.gateway_drains.entry(cluster.clone()).or_default();
-        if drains.len() >= MAX_GATEWAYS {
-            // Most of that many drains belong to addresses that are gone.
-            drains.retain(|address, _| found.all_gateways().any(|gateway| gateway.address == *address));
-        }
-        drains.insert(gateway, Drain { at, duration_ms, from, to });
-        Ok(())
+        self.put_drain(cluster, &DrainScope::Cluster, Drain::new(at, duration_ms, Traffic::ALL, to))
     }
 
     /// Services that a caller reaches only in `cluster`. Disconnected and drained clusters are ignored.
@@ -98,34 +125,37 @@ impl State {
         })
     }
 
-    /// Updates the traffic of all drained clusters and gateways. It runs after each log entry; lease renewals are
-    /// frequent enough that no timer is needed.
+    /// Updates the records of all drained clusters. It runs after each log entry; lease renewals are frequent enough that no timer is
+    /// needed.
     pub(super) fn advance_drains(&mut self, at: UnixMillis, changed: &mut Vec<ItemKey>) {
-        self.drains.retain(|id, drain| {
-            let Some(cluster) = self.clusters.get_mut(id) else { return false };
-            let traffic = drain.traffic(at);
-            if cluster.traffic != traffic {
-                cluster.traffic = traffic;
-                changed.push(ItemKey::Cluster(id.clone()));
-            }
-            is_active(traffic, drain)
-        });
-        self.gateway_drains.retain(|id, drains| {
-            let Some(cluster) = self.clusters.get_mut(id) else { return false };
-            drains.retain(|_, drain| is_active(drain.traffic(at), drain));
-            let drained =
-                cluster.all_gateways().filter_map(|it| drains.get_key_value(&it.address)).take(MAX_GATEWAYS);
-            let traffic = drained.map(|(address, drain)| (*address, drain.traffic(at))).collect();
-            if cluster.gateway_traffic != traffic {
-                cluster.gateway_traffic = traffic;
-                changed.push(ItemKey::Cluster(id.clone()));
-            }
+        let advance = |drain: &mut Drain| {
+            *drain = drain.current(at);
+            is_active(drain, at)
+        };
+        let drained: BTreeSet<ClusterId> = self.drains.keys().chain(self.partial_drains.keys()).cloned().collect();
+        self.drains.retain(|_, drain| advance(drain));
+        self.partial_drains.retain(|_, drains| {
+            drains.retain(|_, drain| advance(drain));
             !drains.is_empty()
         });
+        for id in drained {
+            let Some(cluster) = self.clusters.get_mut(&id) else { continue };
+            let whole = self.drains.get(&id);
+            let partial = self.partial_drains.get(&id).into_iter().flatten();
+            let all = whole.map(|drain| (&DrainScope::Cluster, drain)).into_iter().chain(partial.clone());
+            let closing = all.filter(|(_, drain)| drain.closes_at().is_some_and(|time| time <= at));
+            let closing: BTreeSet<_> = closing.map(|(scope, _)| scope.clone()).collect();
+            let traffic = whole.map(|drain| drain.traffic(at)).unwrap_or_default();
+            let parts: BTreeMap<_, _> = partial.map(|(scope, drain)| (scope.clone(), drain.traffic(at))).collect();
+            if (traffic, &parts, &closing) != (cluster.traffic, &cluster.partial_traffic, &cluster.closing) {
+                (cluster.traffic, cluster.partial_traffic, cluster.closing) = (traffic, parts, closing);
+                changed.push(ItemKey::Cluster(id));
+            }
+        }
     }
 }
 
 /// Whether a drain must be kept: it is removed once traffic is back to normal.
-fn is_active(traffic: Traffic, drain: &Drain) -> bool {
-    traffic != Traffic::ALL || drain.to != Traffic::ALL
+pub(super) fn is_active(drain: &Drain, now: UnixMillis) -> bool {
+    drain.traffic(now) != Traffic::ALL || drain.to != Traffic::ALL
 }

@@ -62,7 +62,7 @@ impl State {
         for domain in self.rotations.keys().filter(|d| !domains.contains(d)) {
             violations.push(format!("the rotation of {domain} has no cluster"));
         }
-        let drains = self.drains.keys().chain(self.gateway_drains.keys());
+        let drains = self.drains.keys().chain(self.partial_drains.keys()).chain(self.gateway_drains.keys());
         for cluster in drains.filter(|cluster| !self.clusters.contains_key(cluster)) {
             violations.push(format!("the drained cluster {cluster} does not exist"));
         }

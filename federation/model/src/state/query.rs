@@ -19,6 +19,7 @@ use crate::rotation::Rotation;
 use crate::session::Session;
 use crate::token::{JoinToken, TokenHash};
 use crate::trust_domain::TrustDomain;
+use crate::view::FederationView;
 use crate::vip::{Vip, VipRanges};
 
 impl State {
@@ -242,6 +243,18 @@ impl State {
     /// The exports of one service, by exporter.
     pub fn exports_of(&self, service: &ServiceId) -> impl Iterator<Item = &Export> {
         self.exports.get(service).into_iter().flat_map(|exporters| exporters.values().map(AsRef::as_ref))
+    }
+
+    /// All clusters and bundles, with the exports of `services`.
+    pub fn view_of<'a>(&self, services: impl IntoIterator<Item = &'a ServiceId>) -> FederationView {
+        let exporters = |service: &ServiceId| Some((service.clone(), Arc::new(self.exports.get(service)?.clone())));
+        FederationView {
+            revision: self.revision,
+            clusters: self.clusters.clone().into_iter().collect(),
+            bundles: self.bundles().map(|bundle| (bundle.trust_domain.clone(), bundle)).collect(),
+            exports: services.into_iter().filter_map(exporters).collect(),
+            ..FederationView::default()
+        }
     }
 
     fn service_visible(&self, cluster: &ClusterId, service: &ServiceId) -> bool {

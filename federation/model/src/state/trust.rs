@@ -200,6 +200,7 @@ impl State {
         self.sessions.remove(cluster);
         self.assigned_domains.remove(cluster);
         self.drains.remove(cluster);
+        self.partial_drains.remove(cluster);
         self.gateway_drains.remove(cluster);
         self.failover_inputs.remove(cluster);
         self.removed_clusters.insert(cluster.clone(), RemovedCluster { at, rejoined: false, session });

@@ -42,7 +42,7 @@ fn undrain_starts_from_the_present_traffic() {
     machine.now += 6_000;
     machine.accept(drain("west", 100, 10_000, false));
     let undrain =
-        Drain { at: machine.state.now(), duration_ms: 10_000, from: Traffic::percent(40), to: Traffic::ALL };
+        Drain::new(machine.state.now(), 10_000, Traffic::percent(40), Traffic::ALL);
     assert_eq!(machine.state.drains()[&cluster("west")], undrain);
     assert_eq!(traffic(&machine, "west"), 40);
 }

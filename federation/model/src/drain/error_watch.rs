@@ -1,0 +1,1 @@
+//! Detects that a drain causes errors.

@@ -1,0 +1,119 @@
+//! The check of a drain: which clients would it leave without a target?
+//!
+//! It knows scopes, ports, policies, links, paths, gateways, revocations and other drains. It does not know the subsets that routes select.
+
+use super::scenario::drain;
+use super::{RankReason, RankedExporter, Routing};
+use crate::capacity::NO_LOADS;
+use crate::cluster::Cluster;
+use crate::connectivity::Path;
+use crate::drain::{Drain, DrainScope, Traffic};
+use crate::export::{Export, ExportKind, MtlsMode, Protocol};
+use crate::ids::{ClusterId, ServiceId};
+use crate::import::ImportPort;
+use crate::revocation::Revoked;
+use crate::spiffe_id::SpiffeId;
+
+/// A client cluster that would lose its last target for a port of a service.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Stranded {
+    /// The service.
+    pub service: ServiceId,
+    /// The client cluster.
+    pub client: ClusterId,
+}
+
+/// How sure it is that a client reaches an exporter.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Target {
+    None,
+    /// The agent of the exporter is disconnected, so its endpoints may be gone.
+    Doubtful,
+    Reliable,
+}
+
+impl Routing {
+    /// Lets the drains that are under way take their full effect.
+    pub fn complete_drains<'a>(&mut self, drains: impl IntoIterator<Item = (&'a ClusterId, &'a DrainScope, &'a Drain)>) {
+        for (cluster, scope, _) in drains.into_iter().filter(|(_, _, drain)| drain.to == Traffic::NONE) {
+            drain(&mut self.view, cluster, scope);
+        }
+    }
+
+    /// The clients that a full drain would leave without a target, sorted. Call [`Self::complete_drains`] first.
+    pub fn stranded_by(&self, cluster: &ClusterId, scope: &DrainScope) -> Vec<Stranded> {
+        let mut after = Self { view: self.view.clone(), inputs: self.inputs.clone(), now: self.now, ..Self::default() };
+        drain(&mut after.view, cluster, scope);
+        let exports = self.view.exports.values().filter_map(|exporters| exporters.get(cluster));
+        let mut stranded = Vec::new();
+        for export in exports.filter(|export| scope.affects(export)) {
+            let service = &export.service;
+            for client in self.view.clusters.values() {
+                let (before, after) = (self.targets(service, client), after.targets(service, client));
+                if before.iter().zip(&after).any(|(before, after)| after < before) {
+                    stranded.push(Stranded { service: service.clone(), client: client.id.clone() });
+                }
+            }
+        }
+        stranded
+    }
+
+    /// The best target of `client` for each port of `service`. A headless service has one entry.
+    fn targets(&self, service: &ServiceId, client: &Cluster) -> Vec<Target> {
+        let Some(import) = self.import(service, &client.id) else { return Vec::new() };
+        let caller = self.caller(&client.id, &NO_LOADS);
+        let target = |exporter: &ClusterId| match self.view.clusters.get(exporter) {
+            Some(cluster) if cluster.id == client.id || cluster.lease.is_held() => Target::Reliable,
+            Some(_) => Target::Doubtful,
+            None => Target::None,
+        };
+        if import.kind == ExportKind::Headless {
+            let is_listed = |export: &&Export| {
+                import.clusters.contains(&export.cluster) && export.ready() > 0 && caller.may_call(service, &export.cluster)
+            };
+            let best = self.exports(service).filter(is_listed).map(|export| target(&export.cluster)).max();
+            return vec![best.unwrap_or(Target::None)];
+        }
+        let best = |port: &ImportPort| {
+            let ranking = caller.rank_port(service, self.exports(service), port);
+            let usable = ranking.exporters.iter().filter(|it| self.is_usable(service, client, it, port.port.protocol));
+            usable.map(|exporter| target(&exporter.cluster)).max().unwrap_or(Target::None)
+        };
+        import.ports.iter().filter(|port| port.port.protocol != Protocol::Sctp).map(best).collect()
+    }
+
+    fn is_usable(&self, service: &ServiceId, client: &Cluster, ranked: &RankedExporter, protocol: Protocol) -> bool {
+        let is_cut = matches!(ranked.reason, RankReason::Unreachable { .. } | RankReason::NoPath { .. });
+        if is_cut || ranked.reason.ready_endpoints().is_none() {
+            return false;
+        }
+        if ranked.cluster == client.id {
+            return true;
+        }
+        let export = self.exports(service).find(|export| export.cluster == ranked.cluster);
+        let Some((export, exporter)) = export.zip(self.view.clusters.get(&ranked.cluster)) else { return false };
+        let has_gateway = |cluster: &Cluster| cluster.gateways_for(client).is_some_and(|all| !all.is_empty());
+        let is_open = |path: &Path| match path {
+            Path::Direct => has_gateway(exporter),
+            Path::Reverse => true,
+            Path::Relay(relay) => self.view.clusters.get(relay).is_some_and(has_gateway),
+        };
+        let link = self.inputs.get(&client.id).and_then(|inputs| inputs.links.get(&ranked.cluster));
+        let mut working = ranked.paths.iter().filter(|path| link.is_none_or(|link| link.may_use(path)));
+        working.any(is_open) && self.has_valid_identity(export, exporter, protocol)
+    }
+
+    /// Whether clients accept any identity with which the exporter answers.
+    fn has_valid_identity(&self, export: &Export, exporter: &Cluster, protocol: Protocol) -> bool {
+        let is_valid = |id: &SpiffeId| {
+            let bundle = self.view.bundles.get(id.trust_domain());
+            bundle.is_none_or(|bundle| !bundle.revoked.contains(&Revoked::Identity(id.clone())))
+        };
+        let Some(gateway) = SpiffeId::gateway(&exporter.trust_domain) else { return false };
+        match &export.mtls {
+            _ if protocol == Protocol::Udp => export.has_datagrams_from(&gateway) && is_valid(&gateway),
+            MtlsMode::Gateway => is_valid(&gateway),
+            MtlsMode::EndToEnd { identities } => identities.is_empty() || identities.iter().any(is_valid),
+        }
+    }
+}
