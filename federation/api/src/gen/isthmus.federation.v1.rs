@@ -58,6 +58,17 @@ pub struct Cluster {
     /// Absent if its agent has an earlier release, which connects only directly.
     #[prost(message, optional, tag = "12")]
     pub connectivity: ::core::option::Option<Connectivity>,
+    /// The drained services and zones. Set by the servers.
+    #[prost(message, repeated, tag = "13")]
+    pub withheld_from_parts: ::prost::alloc::vec::Vec<WithheldFromPart>,
+    /// The scopes of the drains whose remaining connections its gateways close. Set by the servers.
+    #[prost(string, repeated, tag = "14")]
+    pub closing: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "15")]
+    pub ingress_hosts: ::prost::alloc::vec::Vec<IngressHost>,
+    /// Set by operators.
+    #[prost(message, repeated, tag = "16")]
+    pub granted_hosts: ::prost::alloc::vec::Vec<GrantedHost>,
     #[prost(oneof = "cluster::Lease", tags = "7, 8")]
     pub lease: ::core::option::Option<cluster::Lease>,
 }
@@ -70,6 +81,47 @@ pub mod cluster {
         #[prost(message, tag = "8")]
         Expired(super::LeaseExpired),
     }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WithheldFromPart {
+    /// The scope of the drain: `namespace/service` or `zone=NAME`.
+    #[prost(string, tag = "1")]
+    pub scope: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "2")]
+    pub percent: u32,
+}
+/// A global host, as the ingress gateways of one cluster serve it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct IngressHost {
+    /// A DNS name, or a wildcard such as `*.example.com`.
+    #[prost(string, tag = "1")]
+    pub host: ::prost::alloc::string::String,
+    /// Public IP addresses; at most 8.
+    #[prost(string, repeated, tag = "2")]
+    pub addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The name of a load balancer that has no fixed addresses.
+    #[prost(string, tag = "3")]
+    pub alias: ::prost::alloc::string::String,
+    /// A gateway runs, and a route of the host has a backend.
+    #[prost(bool, tag = "4")]
+    pub is_ready: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GrantedHost {
+    #[prost(string, tag = "1")]
+    pub host: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub grant: ::core::option::Option<HostGrant>,
+}
+/// Allows a cluster to serve a global host.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HostGrant {
+    /// At most 255. The clusters with the lowest number are used while any of them is healthy.
+    #[prost(uint32, tag = "1")]
+    pub priority: u32,
+    /// Its part of the answers within its priority. Absent: the nearest cluster gets all answers.
+    #[prost(uint32, optional, tag = "2")]
+    pub weight: ::core::option::Option<u32>,
 }
 /// How other clusters reach a cluster, besides the addresses of its gateways.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -266,6 +318,10 @@ pub struct Export {
     /// The endpoints behind the east-west gateways. Absent: clients know only their number, and the gateways select one.
     #[prost(message, optional, tag = "22")]
     pub endpoint_list: ::core::option::Option<EndpointList>,
+    /// The calls per 1,000 seconds that one ready endpoint can take; zero if the service declares no capacity. Ignored until all servers
+    /// can store it.
+    #[prost(uint64, tag = "23")]
+    pub capacity_millis: u64,
     #[prost(oneof = "export::Scope", tags = "10, 11")]
     pub scope: ::core::option::Option<export::Scope>,
     #[prost(oneof = "export::Mtls", tags = "12, 13")]
@@ -689,6 +745,23 @@ pub struct Measurements {
     /// The failures that the agent knows of.
     #[prost(message, repeated, tag = "18")]
     pub failures: ::prost::alloc::vec::Vec<LocalFailure>,
+    /// The calls of the cluster's clients to each service with a capacity.
+    #[prost(message, repeated, tag = "19")]
+    pub demand: ::prost::alloc::vec::Vec<ServiceDemand>,
+    /// The connections that the east-west gateways still have to the endpoints of each completed drain, by its scope.
+    #[prost(btree_map = "string, uint32", tag = "20")]
+    pub drained_connections: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u32,
+    >,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ServiceDemand {
+    #[prost(message, optional, tag = "1")]
+    pub service: ::core::option::Option<ServiceId>,
+    /// Calls per 1,000 seconds.
+    #[prost(uint64, tag = "2")]
+    pub rate_millis: u64,
 }
 /// One kind of failure in a cluster.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1133,6 +1206,9 @@ pub struct Registration {
     /// Ignored until all servers can store it.
     #[prost(message, optional, tag = "9")]
     pub connectivity: ::core::option::Option<Connectivity>,
+    /// Ignored until all servers can store them.
+    #[prost(message, repeated, tag = "10")]
+    pub ingress_hosts: ::prost::alloc::vec::Vec<IngressHost>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PublishRequest {
@@ -1374,8 +1450,22 @@ pub struct MeasureRequest {
     #[prost(message, optional, tag = "2")]
     pub measurements: ::core::option::Option<Measurements>,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct MeasureResponse {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct MeasureResponse {
+    /// For spill-over: what the other clusters leave to the client's cluster.
+    #[prost(message, repeated, tag = "1")]
+    pub rooms: ::prost::alloc::vec::Vec<Room>,
+}
+/// The part of an exporter's capacity that one client cluster may use. Left out if it is the usual 85 %.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Room {
+    #[prost(message, optional, tag = "1")]
+    pub service: ::core::option::Option<ServiceId>,
+    #[prost(string, tag = "2")]
+    pub exporter: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "3")]
+    pub millionths: u32,
+}
 /// Protocol features of a server that early versions do not support. Clients ignore unknown values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -2556,12 +2646,113 @@ pub struct DrainRequest {
     /// Duration of the change; at most one day.
     #[prost(uint64, tag = "3")]
     pub over_seconds: u64,
-    /// Drains the cluster even if it is the only exporter of a service.
+    /// Drains the cluster even if that leaves a client without a target.
     #[prost(bool, tag = "4")]
     pub force: bool,
     /// "ip:port": drains only this gateway, which must not be the last one. Empty: drains the cluster.
     #[prost(string, tag = "5")]
     pub gateway: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StartDrainRequest {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    /// `*` for the whole cluster, `namespace/service` or `zone=NAME`.
+    #[prost(string, tag = "2")]
+    pub scope: ::prost::alloc::string::String,
+    /// These three are as in DrainRequest.
+    #[prost(uint32, tag = "3")]
+    pub percent: u32,
+    #[prost(uint64, tag = "4")]
+    pub over_seconds: u64,
+    #[prost(bool, tag = "5")]
+    pub force: bool,
+    #[prost(message, optional, tag = "6")]
+    pub options: ::core::option::Option<DrainOptions>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DrainOptions {
+    /// The traffic begins to return this long after the start.
+    #[prost(uint64, optional, tag = "1")]
+    pub expires_after_millis: ::core::option::Option<u64>,
+    /// The drain is aborted if the failed calls of a service rise by more than this, in thousandths of its calls.
+    #[prost(uint32, optional, tag = "2")]
+    pub max_error_increase: ::core::option::Option<u32>,
+    /// The east-west gateways close the remaining connections this long after the last step.
+    #[prost(uint64, optional, tag = "3")]
+    pub close_after_millis: ::core::option::Option<u64>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DrainsRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DrainsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub drains: ::prost::alloc::vec::Vec<ActiveDrain>,
+    /// The leader's clock.
+    #[prost(uint64, tag = "2")]
+    pub leader_unix_millis: u64,
+    /// The revision that the list belongs to.
+    #[prost(uint64, tag = "3")]
+    pub revision: u64,
+}
+/// A drain, or the return of the traffic after one.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ActiveDrain {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    /// As in StartDrainRequest.
+    #[prost(string, tag = "2")]
+    pub scope: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub started_unix_millis: u64,
+    #[prost(uint64, tag = "4")]
+    pub duration_millis: u64,
+    #[prost(uint32, tag = "5")]
+    pub from_percent: u32,
+    #[prost(uint32, tag = "6")]
+    pub to_percent: u32,
+    #[prost(message, optional, tag = "7")]
+    pub options: ::core::option::Option<DrainOptions>,
+    /// The connections that the east-west gateways of the cluster still have to the drained endpoints. Absent until its agent reports them.
+    #[prost(uint32, optional, tag = "8")]
+    pub open_connections: ::core::option::Option<u32>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DemandRequest {
+    /// Absent: all services.
+    #[prost(message, optional, tag = "1")]
+    pub service: ::core::option::Option<ServiceId>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DemandResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub clients: ::prost::alloc::vec::Vec<ClientDemand>,
+}
+/// For a service with a capacity, the demand by which the cluster's agent spills over. Otherwise, the calls within the last minute.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ClientDemand {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub services: ::prost::alloc::vec::Vec<ServiceDemand>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GrantHostRequest {
+    /// A DNS name, or a wildcard such as `*.example.com`.
+    #[prost(string, tag = "1")]
+    pub host: ::prost::alloc::string::String,
+    /// By cluster. Replaces all grants of exactly this host; empty to revoke them.
+    #[prost(btree_map = "string, message", tag = "2")]
+    pub grants: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        HostGrant,
+    >,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GrantHostResponse {
+    /// The revision that contains the change.
+    #[prost(uint64, tag = "1")]
+    pub revision: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DrainResponse {
@@ -3251,6 +3442,97 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("isthmus.federation.v1.Admin", "Drain"));
             self.inner.unary(req, path, codec).await
         }
+        /// Like Drain, with a scope and options. It is a separate call, because an earlier server would ignore them and drain the whole cluster.
+        pub async fn start_drain(
+            &mut self,
+            request: impl tonic::IntoRequest<super::StartDrainRequest>,
+        ) -> std::result::Result<tonic::Response<super::DrainResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/isthmus.federation.v1.Admin/StartDrain",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("isthmus.federation.v1.Admin", "StartDrain"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists the drains of clusters, services and zones.
+        pub async fn drains(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DrainsRequest>,
+        ) -> std::result::Result<tonic::Response<super::DrainsResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/isthmus.federation.v1.Admin/Drains",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("isthmus.federation.v1.Admin", "Drains"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the calls of each cluster's clients to each service.
+        pub async fn demand(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DemandRequest>,
+        ) -> std::result::Result<tonic::Response<super::DemandResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/isthmus.federation.v1.Admin/Demand",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("isthmus.federation.v1.Admin", "Demand"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Sets the clusters that may serve a global host.
+        pub async fn grant_host(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GrantHostRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GrantHostResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/isthmus.federation.v1.Admin/GrantHost",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("isthmus.federation.v1.Admin", "GrantHost"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Removes a cluster and everything that it published. It can join again with a new token.
         pub async fn remove_cluster(
             &mut self,
@@ -3538,6 +3820,29 @@ pub mod admin_server {
             &self,
             request: tonic::Request<super::DrainRequest>,
         ) -> std::result::Result<tonic::Response<super::DrainResponse>, tonic::Status>;
+        /// Like Drain, with a scope and options. It is a separate call, because an earlier server would ignore them and drain the whole cluster.
+        async fn start_drain(
+            &self,
+            request: tonic::Request<super::StartDrainRequest>,
+        ) -> std::result::Result<tonic::Response<super::DrainResponse>, tonic::Status>;
+        /// Lists the drains of clusters, services and zones.
+        async fn drains(
+            &self,
+            request: tonic::Request<super::DrainsRequest>,
+        ) -> std::result::Result<tonic::Response<super::DrainsResponse>, tonic::Status>;
+        /// Returns the calls of each cluster's clients to each service.
+        async fn demand(
+            &self,
+            request: tonic::Request<super::DemandRequest>,
+        ) -> std::result::Result<tonic::Response<super::DemandResponse>, tonic::Status>;
+        /// Sets the clusters that may serve a global host.
+        async fn grant_host(
+            &self,
+            request: tonic::Request<super::GrantHostRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GrantHostResponse>,
+            tonic::Status,
+        >;
         /// Removes a cluster and everything that it published. It can join again with a new token.
         async fn remove_cluster(
             &self,
@@ -4444,6 +4749,178 @@ pub mod admin_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DrainSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/isthmus.federation.v1.Admin/StartDrain" => {
+                    #[allow(non_camel_case_types)]
+                    struct StartDrainSvc<T: Admin>(pub Arc<T>);
+                    impl<T: Admin> tonic::server::UnaryService<super::StartDrainRequest>
+                    for StartDrainSvc<T> {
+                        type Response = super::DrainResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::StartDrainRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::start_drain(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = StartDrainSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/isthmus.federation.v1.Admin/Drains" => {
+                    #[allow(non_camel_case_types)]
+                    struct DrainsSvc<T: Admin>(pub Arc<T>);
+                    impl<T: Admin> tonic::server::UnaryService<super::DrainsRequest>
+                    for DrainsSvc<T> {
+                        type Response = super::DrainsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DrainsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::drains(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DrainsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/isthmus.federation.v1.Admin/Demand" => {
+                    #[allow(non_camel_case_types)]
+                    struct DemandSvc<T: Admin>(pub Arc<T>);
+                    impl<T: Admin> tonic::server::UnaryService<super::DemandRequest>
+                    for DemandSvc<T> {
+                        type Response = super::DemandResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DemandRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::demand(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DemandSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/isthmus.federation.v1.Admin/GrantHost" => {
+                    #[allow(non_camel_case_types)]
+                    struct GrantHostSvc<T: Admin>(pub Arc<T>);
+                    impl<T: Admin> tonic::server::UnaryService<super::GrantHostRequest>
+                    for GrantHostSvc<T> {
+                        type Response = super::GrantHostResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GrantHostRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::grant_host(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GrantHostSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -110,9 +110,10 @@ impl Routing {
                 let capacity = limits.get(*index)?.as_ref()?.capacity;
                 let (own, total) = (*accepted.get(*index)?, *totals.get(*index)?);
                 let free = Utilization::TARGET.apply(capacity).millis().saturating_sub(total);
-                let room = Utilization::of(Rate::from_millis(own + free), capacity);
-                // Without other clients, the client cluster computes the same alone.
-                (total > own).then(|| Some(((*exporters.get(*index)?).clone(), room)))?
+                if own + free == Utilization::TARGET.apply(capacity).millis() {
+                    return None;
+                }
+                Some(((*exporters.get(*index)?).clone(), Utilization::of(Rate::from_millis(own + free), capacity)))
             };
             ClientLoad { demand: client.demand, room: client.offers.iter().filter_map(room).collect() }
         };

@@ -8,7 +8,7 @@ use super::share::{Offer, Rules, TOTAL_SHARE, shares, thousandths};
 use crate::capacity::{Rate, Utilization};
 use crate::drain::Traffic;
 
-/// Under overload, each round raises the utilization of all exporters by a twentieth.
+/// Under overload, each round raises the utilization of all exporters by a twentieth, and at least by 5 points: one round ends at 100 %.
 const STEP_DIVISOR: u32 = 20;
 /// The last round fills exporters to six times their capacity. More demand does not change the shares.
 const MAX_ROUNDS: usize = 40;
@@ -65,7 +65,7 @@ pub(super) fn allocate(clients: &[Client], limits: &[Option<Limit>]) -> Vec<Vec<
         if allocation.waiting.iter().all(|waiting| *waiting == 0) {
             break;
         }
-        let step = Utilization(level / STEP_DIVISOR);
+        let step = Utilization(level.max(Utilization::FULL.0) / STEP_DIVISOR);
         level += step.0;
         for (free, limit) in allocation.free.iter_mut().zip(limits) {
             *free = free.saturating_add(limit.map_or(0, |limit| step.apply(limit.capacity).millis()));

@@ -10,7 +10,10 @@ use crate::policy::{FailoverPolicy, Order};
 use crate::recovery::{RampUp, Recovery};
 use crate::testing;
 
+mod guard;
+mod hosts;
 mod paths;
+mod spill;
 
 const PORT: NonZeroU16 = NonZeroU16::new(80).unwrap();
 
