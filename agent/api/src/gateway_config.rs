@@ -2,6 +2,7 @@
 //! ([`crate::MAX_LOCAL_MESSAGE_BYTES`]), because it comes from the gateway's own agent.
 
 mod clients;
+pub mod drains;
 mod egress;
 mod ingress;
 pub mod patch;
@@ -38,6 +39,8 @@ impl TryFrom<wire::GatewayConfig> for GatewayConfig {
             egress: field::map("egress", from.egress, usize::MAX, egress_listener)?,
             udp_ingress: field::map("udp_ingress", from.udp_ingress, usize::MAX, ingress_route)?,
             udp_egress: field::map("udp_egress", from.udp_egress, usize::MAX, egress_listener)?,
+            drains: drains::from_wire(from.drains)?,
+            withheld_endpoints: drains::addresses("withheld_endpoints", from.withheld_endpoints)?,
         })
     }
 }
@@ -57,6 +60,8 @@ impl From<&GatewayConfig> for wire::GatewayConfig {
             udp_egress: from.udp_egress.iter().map(Into::into).collect(),
             peers: peers_to_wire(&from.peers),
             paths: paths::to_wire(&from.paths),
+            drains: drains::to_wire(&from.drains),
+            withheld_endpoints: from.withheld_endpoints.iter().map(ToString::to_string).collect(),
             cluster_domains: from
                 .trust
                 .cluster_domains

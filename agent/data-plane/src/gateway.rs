@@ -1,17 +1,18 @@
 //! The configuration of the east-west gateways of one cluster. It is complete: a gateway keeps serving without the agent.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use federation_model::SpiffeId;
+use federation_model::drain::DrainScope;
 use federation_model::export::ExportScope;
 use federation_model::ids::ClusterId;
 use serde::{Deserialize, Serialize};
 
 use crate::client_rules::ClientRules;
 use crate::endpoint_selector::TraitsByAddress;
-use crate::{Admission, Denial, EgressListener, GatewayPaths, ServicePortId, Trust};
+use crate::{Admission, CompletedDrain, Denial, EgressListener, GatewayPaths, ServicePortId, Trust};
 
 /// The configuration of a gateway.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,6 +36,12 @@ pub struct GatewayConfig {
     /// Like `egress`, for UDP. The application protocol and the connect timeout have no meaning.
     #[serde(default)]
     pub udp_egress: BTreeMap<ServicePortId, EgressListener>,
+    /// The drains of the local cluster that have reached 0 %.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub drains: BTreeMap<DrainScope, CompletedDrain>,
+    /// Ready endpoints that the drain of a zone has removed from the UDP ports, also before it reaches 0 %. Their flows continue.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub withheld_endpoints: BTreeSet<IpAddr>,
 }
 
 /// A port of a local service that other clusters may call through the gateway.

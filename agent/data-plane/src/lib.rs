@@ -1,10 +1,11 @@
 //! What an agent and its proxies share. Pure. The federation servers do not use it.
 //!
 //! Reading order: [`ServicePortId`] → [`Trust`] → [`GatewayConfig`] with [`client_rules`] and [`endpoint_selector`] → [`Target`] →
-//! [`GatewayPaths`] with [`ClusterTag`] → [`sidecars`] → [`workload_info`] → [`machine`].
+//! [`GatewayPaths`] with [`ClusterTag`] → [`CompletedDrain`] → [`sidecars`] → [`workload_info`] → [`machine`].
 
 pub mod client_rules;
 mod cluster_tag;
+mod drain;
 pub mod endpoint_selector;
 mod gateway;
 pub mod machine;
@@ -19,6 +20,7 @@ mod trust;
 pub mod workload_info;
 
 pub use cluster_tag::ClusterTag;
+pub use drain::CompletedDrain;
 pub use gateway::{ExportedPort, GatewayConfig};
 pub use paths::{GatewayPaths, ReverseCluster};
 pub use protocol::{DETECTION_TIME, HTTP_ALPN, HTTP_DETECTION, HTTP_POOL_ALPN, UNREACHED_HEADER};

@@ -1,6 +1,6 @@
 //! Sample values for tests.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use federation_model::testing::parse;
 
@@ -16,5 +16,7 @@ pub fn gateway_config(cluster: &str) -> GatewayConfig {
         egress: BTreeMap::new(),
         udp_ingress: BTreeMap::new(),
         udp_egress: BTreeMap::new(),
+        drains: BTreeMap::new(),
+        withheld_endpoints: BTreeSet::new(),
     }
 }

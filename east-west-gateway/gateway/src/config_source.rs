@@ -3,10 +3,12 @@
 //! Each configuration is validated, written to disk, and then applied. The last good one stays active while the agent
 //! is unavailable, also after a restart of the gateway.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use agent_api::gateway::gateway_control_client::GatewayControlClient;
+use agent_api::gateway_config::drains::connections_to_wire;
 use agent_api::{MAX_LOCAL_MESSAGE_BYTES, gateway as wire};
 use agent_data_plane::proxy_timing::GATEWAY_CONNECTION_DURATION;
 use east_west_gateway_data_path::agent::AgentChannel;
@@ -17,6 +19,7 @@ use federation_kit::build_info;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::chain;
 use federation_kit::readiness::ReadinessGate;
+use federation_model::drain::DrainScope;
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
@@ -66,6 +69,8 @@ pub struct ConfigSource {
     gates: ReadinessGates,
     schedule: RenewalSchedule,
     last_result: Option<ApplyResult>,
+    /// Counted with each traffic report, and when a drain appears or ends.
+    drained_connections: BTreeMap<DrainScope, u32>,
 }
 
 /// Result of the last configuration that was received.
@@ -111,6 +116,7 @@ impl ConfigSource {
             gates,
             schedule: RenewalSchedule::new(),
             last_result: None,
+            drained_connections: BTreeMap::new(),
         };
         source.restore_identity();
         source.restore_configuration();
@@ -204,7 +210,9 @@ impl ConfigSource {
                 () = probe_reporter.changed() => probe_reporter.report(&mut client).await,
                 _ = traffic_reports.tick() => {
                     report_traffic(&self.proxy, &mut client).await;
-                    continue;
+                    if !self.count_drained_connections() {
+                        continue;
+                    }
                 }
             }
             self.renew_if_due(&mut client).await;
@@ -212,8 +220,15 @@ impl ConfigSource {
         }
     }
 
+    /// Returns whether a count has changed.
+    fn count_drained_connections(&mut self) -> bool {
+        let Some(applied) = self.proxy.current() else { return false };
+        let counts = self.proxy.tracker.count_drained(&applied.config);
+        std::mem::replace(&mut self.drained_connections, counts) != self.drained_connections
+    }
+
     /// Reports the result of the last configuration after the egress listeners have been updated, and again when the
-    /// result or the signing CA changes.
+    /// result, the signing CA or the number of drained connections changes.
     async fn report(
         &self,
         client: &mut AgentClient,
@@ -230,8 +245,13 @@ impl ConfigSource {
             }
             problems.extend(egress.problems());
         }
-        let request =
-            wire::ReportRequest { gateway: self.name.clone(), version, problems, authority: self.signer() };
+        let request = wire::ReportRequest {
+            gateway: self.name.clone(),
+            version,
+            problems,
+            authority: self.signer(),
+            drained_connections: connections_to_wire(&self.drained_connections),
+        };
         if reported.as_ref() == Some(&request) {
             return Ok(());
         }

@@ -4,8 +4,8 @@
 //! It keeps running with its last good configuration while the agent is unavailable.
 //!
 //! Start with [`app`]. An ingress connection passes through [`listen`], [`mod@tls`], `dial` of the data path and [`relay`], and
-//! [`tracker`] closes it if a later configuration forbids it. [`reverse`] serves clusters behind NAT, and relays. The tests in `tests/it/` run complete gateways in one
-//! process with a simulated agent.
+//! [`tracker`] closes it if a later configuration forbids it, or a drain asks for that. [`reverse`] serves clusters behind NAT, and relays.
+//! The tests in `tests/it/` run complete gateways in one process with a simulated agent.
 
 pub mod admission;
 pub mod app;

@@ -117,7 +117,7 @@ impl MachineAccess {
         } else {
             Vec::new()
         };
-        let mut server = proxy
+        let (_, mut server) = proxy
             .dial_endpoint(&[endpoint], if is_tls { FirstData::Ours } else { FirstData::Unknown })
             .await?;
         // The relay notices if one side has disconnected.

@@ -162,7 +162,10 @@ impl ProxyState {
         self.peers.retain(&applied.config);
         self.replicas.update(&applied.config.paths.internal_addresses);
         tracing::info!(version = applied.version, closed, "configuration applied");
-        self.current.send_replace(Some(applied));
+        // Last, so that clients that reconnect at once do not get a drained endpoint again.
+        if let Some(previous) = self.current.send_replace(Some(Arc::clone(&applied))) {
+            self.tracker.close_drained(&previous.config, &applied.config);
+        }
     }
 
     /// The current configuration.
@@ -208,7 +211,7 @@ impl ProxyState {
         &self,
         endpoints: &[SocketAddr],
         first: FirstData,
-    ) -> Result<TcpStream, RefusalReason> {
+    ) -> Result<(SocketAddr, TcpStream), RefusalReason> {
         if endpoints.is_empty() {
             return Err(RefusalReason::NoEndpoint);
         }
@@ -232,7 +235,6 @@ impl ProxyState {
             }
         };
         let dial = |endpoint| dial::connect_tcp(endpoint, first, self.limits.dial());
-        let connected = race(next, dial, record).await;
-        connected.map(|(_, stream)| stream).ok_or(RefusalReason::Unreachable)
+        race(next, dial, record).await.ok_or(RefusalReason::Unreachable)
     }
 }

@@ -4,6 +4,7 @@
 //! configuration at its registration and against every later one.
 
 use std::collections::HashMap;
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use east_west_gateway_data_path::standard_metrics::CountedConnection;
@@ -12,9 +13,11 @@ use federation_trust::BundleSet;
 use tokio::sync::oneshot;
 
 pub mod connection_kind;
+mod drains;
 pub mod peer_activity;
 
 pub use connection_kind::{CloseReason, ConnectionKind, DatagramSession};
+pub use drains::EndpointRecorder;
 pub use peer_activity::{PeerActivity, PeerConnection};
 
 use crate::applied_config::AppliedConfig;
@@ -36,6 +39,8 @@ struct Inner {
 #[derive(Debug)]
 struct Entry {
     kind: ConnectionKind,
+    /// The local endpoint of a TCP connection.
+    endpoint: Option<IpAddr>,
     /// Taken when the connection is closed.
     close: Option<oneshot::Sender<CloseReason>>,
 }
@@ -57,7 +62,7 @@ impl ConnectionTracker {
         let key = inner.next;
         inner.next = inner.next.wrapping_add(1);
         let (close, closed) = oneshot::channel();
-        inner.tracked.insert(key, Entry { kind, close: Some(close) });
+        inner.tracked.insert(key, Entry { kind, endpoint: None, close: Some(close) });
         Ok(TrackedConnection { key, closed, tracker: self.clone(), peer: None, traffic: None, counted: None })
     }
 

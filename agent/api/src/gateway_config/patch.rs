@@ -17,8 +17,19 @@ pub fn is_possible(base: &GatewayConfig, next: &GatewayConfig) -> bool {
         base.keys().all(|port| ports.any(|kept| kept == port))
     }
     // Without `..`, so that a new field cannot be forgotten.
-    let GatewayConfig { trust, peers, paths, ingress, egress, udp_ingress, udp_egress } = base;
+    let GatewayConfig {
+        trust,
+        peers,
+        paths,
+        ingress,
+        egress,
+        udp_ingress,
+        udp_egress,
+        drains,
+        withheld_endpoints,
+    } = base;
     (trust, peers, paths) == (&next.trust, &next.peers, &next.paths)
+        && (drains, withheld_endpoints) == (&next.drains, &next.withheld_endpoints)
         && keeps_all(ingress, &next.ingress)
         && keeps_all(egress, &next.egress)
         && keeps_all(udp_ingress, &next.udp_ingress)

@@ -64,6 +64,24 @@ pub struct GatewayConfig {
     /// Absent if the gateway connects only directly.
     #[prost(message, optional, tag = "12")]
     pub paths: ::core::option::Option<Paths>,
+    /// The drains of this cluster that have reached 0 %. Older gateways ignore them.
+    #[prost(message, repeated, tag = "13")]
+    pub drains: ::prost::alloc::vec::Vec<CompletedDrain>,
+    /// IP addresses of ready endpoints that the drain of a zone has removed from the UDP ports. Their flows continue.
+    #[prost(string, repeated, tag = "14")]
+    pub withheld_endpoints: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CompletedDrain {
+    /// "\*", "namespace/service" or "zone=name".
+    #[prost(string, tag = "1")]
+    pub scope: ::prost::alloc::string::String,
+    /// When this becomes true, the gateway closes the connections that are open at that time.
+    #[prost(bool, tag = "2")]
+    pub closes: bool,
+    /// For a zone, the IP addresses of its endpoints.
+    #[prost(string, repeated, tag = "3")]
+    pub endpoints: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The gateway's part in reverse sessions, relays and HTTP proxies.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -334,7 +352,7 @@ pub struct PeerIdentities {
     #[prost(string, repeated, tag = "1")]
     pub identities: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReportRequest {
     #[prost(string, tag = "1")]
     pub gateway: ::prost::alloc::string::String,
@@ -346,6 +364,18 @@ pub struct ReportRequest {
     /// The CA that issued the gateway's current certificate, as SHA-256 of its name and key. Empty without a certificate.
     #[prost(bytes = "vec", tag = "4")]
     pub authority: ::prost::alloc::vec::Vec<u8>,
+    /// One entry for each of `GatewayConfig.drains`. Empty from earlier releases. A change alone causes at most one report per second.
+    #[prost(message, repeated, tag = "5")]
+    pub drained_connections: ::prost::alloc::vec::Vec<DrainedConnections>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DrainedConnections {
+    /// As in `CompletedDrain`.
+    #[prost(string, tag = "1")]
+    pub scope: ::prost::alloc::string::String,
+    /// The TCP connections and UDP flows that still end at a drained endpoint.
+    #[prost(uint32, tag = "2")]
+    pub open: u32,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReportResponse {}
@@ -587,7 +617,7 @@ pub mod gateway_control_client {
                 .insert(GrpcMethod::new("isthmus.gateway.v1.GatewayControl", "Watch"));
             self.inner.server_streaming(req, path, codec).await
         }
-        /// Reports whether the gateway has applied a configuration.
+        /// Reports whether the gateway has applied a configuration, and its connections to drained endpoints.
         pub async fn report(
             &mut self,
             request: impl tonic::IntoRequest<super::ReportRequest>,
@@ -684,7 +714,7 @@ pub mod gateway_control_server {
             &self,
             request: tonic::Request<super::WatchRequest>,
         ) -> std::result::Result<tonic::Response<Self::WatchStream>, tonic::Status>;
-        /// Reports whether the gateway has applied a configuration.
+        /// Reports whether the gateway has applied a configuration, and its connections to drained endpoints.
         async fn report(
             &self,
             request: tonic::Request<super::ReportRequest>,

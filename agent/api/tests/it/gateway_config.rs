@@ -1,6 +1,7 @@
 //! A configuration does not change when it is sent or stored. Invalid ones are rejected with the path of the field.
 
 use agent_api::gateway;
+use agent_api::gateway_config::patch;
 use agent_data_plane::GatewayConfig;
 use proptest::prelude::*;
 use prost::Message;
@@ -112,5 +113,43 @@ fn valid_config() -> gateway::GatewayConfig {
             ..gateway::EgressListener::default()
         }],
         ..gateway::GatewayConfig::default()
+    }
+}
+
+fn drain(scope: &str, endpoints: &[&str]) -> gateway::CompletedDrain {
+    let endpoints = endpoints.iter().map(ToString::to_string).collect();
+    gateway::CompletedDrain { scope: scope.to_owned(), closes: true, endpoints }
+}
+
+#[test]
+fn drains_survive_protobuf_and_json_and_are_not_sent_as_a_patch() {
+    let base = GatewayConfig::try_from(valid_config()).unwrap();
+    assert!(!serde_json::to_string(&base).unwrap().contains("drains"));
+    let drains = vec![drain("*", &[]), drain("demo/echo", &[]), drain("zone=a", &["10.0.0.1", "fd00::1"])];
+    for message in [
+        gateway::GatewayConfig { drains, ..valid_config() },
+        gateway::GatewayConfig { withheld_endpoints: vec!["10.0.0.1".to_owned()], ..valid_config() },
+    ] {
+        let config = GatewayConfig::try_from(message.clone()).unwrap();
+        assert_eq!(gateway::GatewayConfig::from(&config), message);
+        assert_eq!(
+            serde_json::from_str::<GatewayConfig>(&serde_json::to_string(&config).unwrap()).unwrap(),
+            config
+        );
+        assert!(!patch::is_possible(&base, &config) && !patch::is_possible(&config, &base));
+    }
+}
+
+#[test]
+fn invalid_drains_are_rejected_with_the_field() {
+    for (drains, expected) in [
+        (vec![drain("*", &[]); 2], "drains[1]: duplicate of a previous element"),
+        (vec![drain("*", &[]); 258], "drains: has 258 elements, more than 257"),
+        (vec![drain("echo", &[])], "drains[0].scope: "),
+        (vec![drain("*", &["10.0.0.1"])], "drains[0].endpoints: must be empty unless the scope is a zone"),
+        (vec![drain("zone=a", &["10.0.0.1:80"])], "drains[0].endpoints[0]: "),
+    ] {
+        let error = GatewayConfig::try_from(gateway::GatewayConfig { drains, ..valid_config() }).unwrap_err();
+        assert!(error.to_string().starts_with(expected), "{error}");
     }
 }

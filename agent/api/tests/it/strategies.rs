@@ -1,5 +1,6 @@
 //! Random configurations of east-west gateways.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
@@ -142,6 +143,8 @@ pub(crate) fn gateway_config() -> impl Strategy<Value = GatewayConfig> {
             egress,
             udp_ingress,
             udp_egress,
+            drains: BTreeMap::new(),
+            withheld_endpoints: BTreeSet::new(),
         },
     )
 }

@@ -57,6 +57,12 @@ impl LinkSocket {
         self.tunnel = None;
     }
 
+    /// Makes the drop send a reset.
+    pub fn reset(&mut self) {
+        self.forget_tunnel();
+        crate::copy::reset(&self.stream);
+    }
+
     /// Sets the options of a session, which also works without them.
     pub fn begin_session(&mut self) -> Arc<SocketActivity> {
         let socket = SockRef::from(&self.stream);

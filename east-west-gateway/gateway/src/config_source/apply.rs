@@ -71,7 +71,11 @@ impl ConfigSource {
             tracing::warn!(problem, "ignoring invalid part of the configuration");
         }
         self.last_result = Some(ApplyResult { version: applied.version.clone(), applied: true, problems });
+        let has_same_drains = applied.config.drains.keys().eq(self.drained_connections.keys());
         self.proxy.apply(applied, bundles);
+        if !has_same_drains {
+            self.count_drained_connections();
+        }
         self.proxy.metrics.record_configuration(true);
         self.gates.configuration = None;
     }

@@ -83,6 +83,9 @@ async fn connect(
             Err(CloseReason::TrustWithdrawn) => continue,
             Err(_) => return Err(RefusalReason::UnknownName),
         };
+        if target.cluster == applied.config.trust.cluster {
+            tracked.endpoint_recorder().record(Some(target.address.ip()));
+        }
         // Without another target, the client gains nothing from a reset, and its connection can outlast a short outage.
         let can_fail_over = outbound
             .targets()

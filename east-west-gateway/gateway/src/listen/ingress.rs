@@ -27,9 +27,10 @@ use crate::metrics::{Direction, Mode};
 use crate::permits::Permit;
 use crate::probe::ping;
 use crate::proxy_state::ProxyState;
+use crate::relay::RelayOutcome;
 use crate::reverse::copy::Side;
 use crate::tls::{self, ClientTlsStream, InboundConnection, RequestedAccess, preamble};
-use crate::tracker::{CloseReason, ConnectionKind, TrackedConnection};
+use crate::tracker::{CloseReason, ConnectionKind, EndpointRecorder, TrackedConnection};
 use crate::{proxy_header, relay, tunnel};
 
 /// The endpoints to try after mTLS was terminated, in order of preference.
@@ -50,7 +51,8 @@ pub(super) async fn relay(
 ) -> Result<Box<Relayed>, RefusalReason> {
     let admitted = proxy.admission.admit(&target, None)?;
     let tracked = proxy.tracker.register(ConnectionKind::Relayed { target }).map_err(refusal)?;
-    let mut server = proxy.dial_endpoint(endpoints, FirstData::Ours).await?;
+    let (endpoint, mut server) = proxy.dial_endpoint(endpoints, FirstData::Ours).await?;
+    tracked.endpoint_recorder().record(Some(endpoint.ip()));
     server.write_all(&inbound.bytes).await.map_err(|_| RefusalReason::Unreachable)?;
     proxy.metrics.bytes(Direction::Ingress).from_client.inc_by(inbound.bytes.len() as u64);
     let client = Side::new(inbound.stream, inbound.is_proxied, &inbound.bytes, &[]);
@@ -118,13 +120,17 @@ pub(super) async fn terminate(
     };
     let (mut client, mut server) = preamble::send_reply(client, server).await?;
     let Terminated { call, tracked, .. } = &mut terminated;
-    if is_http_pool {
+    let outcome = if is_http_pool {
         let count_refusal = |reason: &RefusalReason| proxy.metrics.connection_refused(*reason);
         let connect = || call.connect(proxy, &subset, from, client_key).inspect_err(count_refusal).boxed();
-        let mut server = HttpUpstream::new(server, &connect);
-        call.relay(proxy, tracked, &mut client, &mut server, |server| server.reset()).await;
+        let mut server = HttpUpstream::new(server, &connect, &call.endpoint);
+        call.relay(proxy, tracked, &mut client, &mut server, |server| server.reset()).await
     } else {
-        call.relay(proxy, tracked, &mut client, &mut server, relay::reset).await;
+        call.relay(proxy, tracked, &mut client, &mut server, relay::reset).await
+    };
+    // Some clients take a FIN without `close_notify` for the end of the response.
+    if matches!(outcome, RelayOutcome::Closed(CloseReason::Drained)) {
+        client.get_mut().0.get_mut().reset();
     }
     Ok(())
 }
@@ -171,7 +177,7 @@ impl Terminated {
         let cluster =
             current.as_ref().and_then(|it| it.config.trust.cluster_domains.get(caller.id.trust_domain()));
         let _admitted = proxy.admission.admit(&target, cluster)?;
-        Ok(Self { call: Call { target, caller }, tracked, _admitted })
+        Ok(Self { call: Call { target, caller, endpoint: tracked.endpoint_recorder() }, tracked, _admitted })
     }
 
     /// Connects to an endpoint of the subset, and names the client to it if the service wants that.
@@ -201,6 +207,7 @@ impl Terminated {
 struct Call {
     target: ServicePortId,
     caller: VerifiedPeer,
+    endpoint: EndpointRecorder,
 }
 
 impl Call {
@@ -214,9 +221,11 @@ impl Call {
         let now = proxy.current().ok_or(RefusalReason::NotReady)?;
         let route = authorize(&now.config, &self.target, &self.caller.id)?.service;
         let order = order(route, subset, if route.sticky { key } else { None })?;
-        let mut server = proxy.dial_endpoint(&order, FirstData::Unknown).await.inspect_err(|reason| {
-            proxy.count(|| self.series().failed(*reason));
-        })?;
+        let (endpoint, mut server) =
+            proxy.dial_endpoint(&order, FirstData::Unknown).await.inspect_err(|reason| {
+                proxy.count(|| self.series().failed(*reason));
+            })?;
+        self.endpoint.record(Some(endpoint.ip()));
         if route.proxy_protocol {
             let name_client = async {
                 let header = proxy_header::encode(client, server.peer_addr()?, &self.caller.id)?;
@@ -238,15 +247,16 @@ impl Call {
         client: &mut (impl AsyncRead + AsyncWrite + Unpin),
         server: &mut S,
         reset: impl Fn(&S),
-    ) {
+    ) -> RelayOutcome {
         let bytes = proxy.metrics.bytes(Direction::Ingress);
         let _open = proxy.metrics.connection_opened(Direction::Ingress, Mode::Terminate);
         tracked.counted = proxy.count(|| self.series());
         let reset = |_client: &_, server: &_| reset(server);
         let outcome = relay::relay(client, server, &bytes, &proxy.relay_limits, tracked, reset).await;
         proxy.metrics.connection_closed(outcome.label());
-        let Self { target, caller } = self;
+        let Self { target, caller, .. } = self;
         tracing::debug!(caller = %caller.id, service = %target.service, port = target.port, outcome = outcome.label(), "connection closed");
+        outcome
     }
 }
 
@@ -256,7 +266,7 @@ pub(crate) fn refusal(reason: CloseReason) -> RefusalReason {
         CloseReason::NoLongerAllowed(reason) => reason,
         CloseReason::TrustWithdrawn => RefusalReason::UnknownIssuer,
         CloseReason::NoLongerImported => RefusalReason::UnknownName,
-        CloseReason::TargetGone => RefusalReason::NoEndpoint,
+        CloseReason::TargetGone | CloseReason::Drained => RefusalReason::NoEndpoint,
         CloseReason::Silent => RefusalReason::Unreachable,
         CloseReason::Draining => RefusalReason::NotReady,
     }

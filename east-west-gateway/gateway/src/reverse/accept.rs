@@ -93,7 +93,7 @@ async fn hand_over(
 ) -> Result<Option<Box<Relayed>>, RefusalReason> {
     let ReverseConnection { stream, client, header, bytes, is_proxied } = connection;
     *permit = proxy.forward_permits.try_acquire(client.ip()).ok_or(RefusalReason::TooManyConnections)?;
-    let mut replica = proxy.dial_endpoint(&[address], FirstData::Ours).await?;
+    let (_, mut replica) = proxy.dial_endpoint(&[address], FirstData::Ours).await?;
     let first = [Header { replica: ReplicaId::of(address), ..header }.encode(), bytes].concat();
     replica.write_all(&with_proxied(is_proxied, &first)).await.map_err(|_| RefusalReason::Unreachable)?;
     let tracked = proxy.tracker.register(ConnectionKind::Forwarded(None)).map_err(refusal)?;

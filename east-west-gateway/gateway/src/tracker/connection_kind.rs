@@ -42,7 +42,8 @@ pub enum ConnectionKind {
     Datagrams(Box<DatagramSession>),
 }
 
-/// A session of datagrams. Clients do not notice when it is replaced, so it ends as soon as its address is no longer in use.
+/// A session of datagrams. Clients do not notice when it is replaced, so it ends as soon as its address is no longer in use,
+/// unless the reason is a drain of the local cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DatagramSession {
     /// The direction.
@@ -71,6 +72,8 @@ pub enum CloseReason {
     Silent,
     /// The gateway shuts down, and the drain deadline has passed.
     Draining,
+    /// An operator has drained the local endpoint, with the option to close the remaining connections.
+    Drained,
 }
 
 impl CloseReason {
@@ -87,6 +90,7 @@ impl CloseReason {
             Self::NoLongerImported => "no_longer_imported",
             Self::Silent => "silent",
             Self::Draining => "draining",
+            Self::Drained => "drained",
         }
     }
 }
@@ -139,15 +143,26 @@ impl ConnectionKind {
 }
 
 impl DatagramSession {
+    /// Whether the local endpoint is ready, and only a drain keeps new clients from it.
+    fn is_withheld(&self, config: &GatewayConfig) -> bool {
+        let is_ready =
+            config.udp_ingress.get(&self.port).is_some_and(|port| port.endpoints.contains(&self.to));
+        config.withheld_endpoints.contains(&self.to.ip())
+            || (is_ready && config.drains_covering(&self.port.service, None).next().is_some())
+    }
+
     fn is_target_used(&self, config: &GatewayConfig) -> Result<bool, CloseReason> {
         match (self.direction, &self.peer) {
             (Direction::Ingress, Some(caller)) => {
                 let route = authorize_datagrams(config, &self.port, &caller.id);
                 let route = route.map_err(CloseReason::NoLongerAllowed)?;
-                Ok(route.service.endpoints.contains(&self.to))
+                Ok(route.service.endpoints.contains(&self.to) || self.is_withheld(config))
             }
             _ => {
                 let import = config.udp_egress.get(&self.port).ok_or(CloseReason::NoLongerImported)?;
+                if self.peer.is_none() && self.is_withheld(config) {
+                    return Ok(true);
+                }
                 // The address of a relay leads to several clusters.
                 let domain = self.peer.as_ref().map(|peer| peer.id.trust_domain());
                 let cluster = domain.and_then(|domain| config.trust.cluster_domains.get(domain));

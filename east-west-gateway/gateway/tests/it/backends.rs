@@ -66,12 +66,27 @@ pub(crate) async fn tls_after_end(name: &'static str, identity: Identity, bundle
     tls(name, identity, bundles, "istio").await
 }
 
+/// Like [`echo`], with mTLS.
+pub(crate) async fn tls_echo(identity: Identity, bundles: SharedBundles) -> Backend {
+    let (acceptor, (listener, address)) = (acceptor(identity, bundles, "istio"), any().await);
+    let accepting = tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            let handshake = acceptor.accept(stream);
+            tokio::spawn(async move {
+                let (mut read, mut write) = tokio::io::split(handshake.await?);
+                tokio::io::copy(&mut read, &mut write).await
+            });
+        }
+    });
+    Backend { address, accepting }
+}
+
 /// Stands for a gateway of an older release with a backend: it reads a client key, and answers that it has connected.
 pub(crate) async fn old_gateway(identity: Identity, bundles: SharedBundles) -> Backend {
     tls("old", identity, bundles, PREAMBLE_ALPN).await
 }
 
-async fn tls(name: &'static str, identity: Identity, bundles: SharedBundles, alpn: &'static str) -> Backend {
+fn acceptor(identity: Identity, bundles: SharedBundles, alpn: &str) -> TlsAcceptor {
     let config = server_config(ServerTls {
         identity: crate::fixture::shared(identity),
         bundles,
@@ -79,7 +94,11 @@ async fn tls(name: &'static str, identity: Identity, bundles: SharedBundles, alp
         authorize: Arc::new(AllowAll),
         alpn: vec![alpn.as_bytes().to_vec()],
     });
-    let acceptor = TlsAcceptor::from(config.unwrap());
+    TlsAcceptor::from(config.unwrap())
+}
+
+async fn tls(name: &'static str, identity: Identity, bundles: SharedBundles, alpn: &'static str) -> Backend {
+    let acceptor = acceptor(identity, bundles, alpn);
     let (listener, address) = any().await;
     let accepting = tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
@@ -110,7 +129,13 @@ async fn answer_at_end(name: &str, mut stream: impl AsyncRead + AsyncWrite + Unp
 
 /// Starts an echo server.
 pub(crate) async fn echo() -> Backend {
-    let (listener, address) = any().await;
+    echo_at("127.0.0.1").await
+}
+
+/// Starts an echo server at this loopback address.
+pub(crate) async fn echo_at(ip: &str) -> Backend {
+    let listener = TcpListener::bind((ip, 0)).await.unwrap();
+    let address = listener.local_addr().unwrap();
     let accepting = tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
             tokio::spawn(async move {

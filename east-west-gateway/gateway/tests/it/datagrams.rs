@@ -10,6 +10,7 @@ use tokio::net::UdpSocket;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+use crate::drains::drain;
 use crate::fake_agent::FakeAgent;
 use crate::fixture::{DEADLINE, TestGateway, TestPki, local, outbound, port, route, through_gateway, vip};
 
@@ -208,4 +209,40 @@ async fn only_allowed_clusters_send_datagrams() {
     Client::connect((vip, 7_000)).await.0.send(b"hello").await.unwrap();
     west.gateway.wait_for_metric("isthmus_gateway_refused_total{reason=\"not_exported_to_caller\"} 1").await;
     east.gateway.wait_for_metric("isthmus_gateway_refused_total{reason=\"unreachable\"} 1").await;
+}
+
+#[tokio::test]
+async fn drain_keeps_flows_to_local_endpoints_until_it_closes_them() {
+    for scope in ["*", "demo/game", "zone=a"] {
+        let (pki, endpoint, game) = (TestPki::new(), Endpoint::start().await, port("demo/game", 7_000));
+        let [of_east, of_west] = [vip(), vip()];
+        let mut config = exporting(&pki, "east", &[endpoint.address]);
+        config.udp_egress.insert(game.clone(), outbound(of_east, vec![vec![local(endpoint.address)]]));
+        let east = start(&pki, &config, Limits::default()).await;
+        let mut importing = pki.config("west");
+        let target = through_gateway(east.gateway.addresses.ingress, "east", &game);
+        importing.udp_egress.insert(game.clone(), outbound(of_west, vec![vec![target]]));
+        // The drain of a client's cluster does not concern its flows to other clusters.
+        let west = start(&pki, &importing, Limits::default()).await;
+        let clients = [Client::connect((of_east, 7_000)).await, Client::connect((of_west, 7_000)).await];
+        let flows = async || [clients[0].call(b"x").await, clients[1].call(b"x").await];
+        let before = flows().await;
+        drain(&mut importing, scope, true);
+        west.agent.send_config("v2", &importing);
+        west.agent.wait_for_drained(&[(scope, 0)]).await;
+
+        config.udp_egress.insert(game.clone(), outbound(of_east, vec![]));
+        if scope == "zone=a" {
+            config.udp_ingress.insert(game, route(&["*"], false, &[]));
+            config.withheld_endpoints.insert(endpoint.address.ip());
+        }
+        drain(&mut config, scope, false);
+        east.agent.send_config("v2", &config);
+        east.agent.wait_for_drained(&[(scope, 2)]).await;
+        assert_eq!(flows().await, before, "{scope}");
+
+        drain(&mut config, scope, true);
+        east.agent.send_config("v3", &config);
+        east.gateway.wait_for_metric("isthmus_gateway_ended_total{reason=\"drained\"} 2").await;
+    }
 }

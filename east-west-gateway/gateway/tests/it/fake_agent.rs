@@ -1,5 +1,6 @@
 //! A simulated agent with the real protocol. The tests control its configuration.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -9,6 +10,7 @@ use agent_api::gateway as wire;
 use agent_api::gateway::gateway_control_server::{GatewayControl, GatewayControlServer};
 use agent_data_plane::GatewayConfig;
 use federation_kit::grpc::{HandshakeMetrics, LocalAddr, LocalIncoming, TlsIncoming};
+use federation_model::traffic::TrafficReport;
 use federation_trust::authorize::DenyAll;
 use federation_trust::tls::{ClientAuth, ServerTls, server_config};
 use federation_trust::{DomainCa, Identity, Lifetime, SharedBundles, SharedIdentity, infra};
@@ -26,6 +28,8 @@ pub(crate) struct FakeAgent {
     config: watch::Sender<wire::GatewayConfig>,
     reports: watch::Receiver<Vec<wire::ReportRequest>>,
     probed: watch::Receiver<Vec<wire::ProbedRequest>>,
+    /// All traffic reports.
+    pub(crate) traffic: watch::Receiver<Vec<TrafficReport>>,
     stop: Option<oneshot::Sender<()>>,
     server: tokio::task::JoinHandle<()>,
 }
@@ -35,6 +39,7 @@ struct Service {
     config: watch::Receiver<wire::GatewayConfig>,
     reports: watch::Sender<Vec<wire::ReportRequest>>,
     probed: watch::Sender<Vec<wire::ProbedRequest>>,
+    called: watch::Sender<Vec<TrafficReport>>,
     token: Option<watch::Receiver<String>>,
     lifetime: Duration,
 }
@@ -125,11 +130,13 @@ impl FakeAgent {
         let config = watch::Sender::new(message(version, config));
         let (reports, seen) = watch::channel(Vec::new());
         let (probed, probes) = watch::channel(Vec::new());
+        let (called, traffic) = watch::channel(Vec::new());
         let service = Service {
             ca,
             config: config.subscribe(),
             reports,
             probed,
+            called,
             token,
             lifetime: pki.gateway_lifetime,
         };
@@ -143,7 +150,7 @@ impl FakeAgent {
                 _ = stopped => {}
             }
         });
-        Self { address, config, reports: seen, probed: probes, stop: Some(stop), server }
+        Self { address, config, reports: seen, probed: probes, traffic, stop: Some(stop), server }
     }
 
     pub(crate) fn send_config(&self, version: &str, config: &GatewayConfig) {
@@ -163,6 +170,18 @@ impl FakeAgent {
         let seen = reports.wait_for(|reports| reports.iter().any(&expected));
         let reports = tokio::time::timeout(DEADLINE, seen).await.unwrap().unwrap();
         reports.iter().find(|report| expected(report)).unwrap().clone()
+    }
+
+    /// Waits until the last report has exactly these scopes and numbers of drained connections.
+    pub(crate) async fn wait_for_drained(&self, expected: &[(&str, u32)]) {
+        let expected: BTreeMap<_, _> = expected.iter().copied().collect();
+        let matches = |last: &wire::ReportRequest| {
+            expected == last.drained_connections.iter().map(|entry| (&*entry.scope, entry.open)).collect()
+        };
+        let mut reports = self.reports.clone();
+        let seen = reports.wait_for(|reports| reports.last().is_some_and(matches));
+        let is_seen = tokio::time::timeout(DEADLINE, seen).await.is_ok();
+        assert!(is_seen, "expected {expected:?}, not {:?}", self.reports.borrow().last());
     }
 
     /// Waits until the gateway reports `cluster` as reachable or unreachable.
@@ -240,6 +259,7 @@ impl GatewayControl for Service {
         request: Request<wire::CalledRequest>,
     ) -> Result<Response<wire::CalledResponse>, Status> {
         self.authenticate(&request)?;
+        self.called.send_modify(|reports| reports.push(request.into_inner().try_into().unwrap()));
         Ok(Response::new(wire::CalledResponse {}))
     }
 

@@ -1,6 +1,8 @@
 //! The connection of a distant Envoy outlives the gateway's connections to the application.
 
-use agent_data_plane::{HTTP_POOL_ALPN, UNREACHED_HEADER};
+use std::io::ErrorKind;
+
+use agent_data_plane::{GatewayConfig, HTTP_POOL_ALPN, UNREACHED_HEADER};
 use tempfile::TempDir;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -8,6 +10,7 @@ use tokio::time::timeout;
 use tokio_rustls::client::TlsStream;
 
 use crate::clients::{RecordedStream, TestClient};
+use crate::drains::drain;
 use crate::fake_agent::FakeAgent;
 use crate::fixture::{DEADLINE, TestGateway, TestPki, port, route};
 
@@ -19,7 +22,9 @@ struct Setup {
     client: TlsStream<RecordedStream>,
     application: TcpListener,
     gateway: TestGateway,
-    _running: (FakeAgent, TempDir),
+    config: GatewayConfig,
+    agent: FakeAgent,
+    _directory: TempDir,
 }
 
 impl Setup {
@@ -34,7 +39,14 @@ impl Setup {
         let client =
             TestClient { alpn: alpn.into(), ..TestClient::new(&pki, "spiffe://east.lab/ns/demo/sa/web") };
         let client = client.connect(gateway.addresses.ingress, &echo.sni()).await.unwrap();
-        Self { client, application, gateway, _running: (agent, directory) }
+        Self { client, application, gateway, config, agent, _directory: directory }
+    }
+
+    async fn drain(&mut self, scope: &str, closes: bool) {
+        drain(&mut self.config, scope, closes);
+        let version = format!("{scope} {closes}");
+        self.agent.send_config(&version, &self.config);
+        self.gateway.wait_applied(&version).await;
     }
 
     /// Sends a request, which must arrive on a new connection. Returns the application's side after the response.
@@ -94,4 +106,27 @@ async fn gateway_forwards_a_close_within_an_exchange_and_to_other_clients() {
         drop(setup.exchange(response).await);
         assert_eq!(read_all(setup.client).await, "");
     }
+}
+
+#[tokio::test]
+async fn drain_of_a_zone_covers_a_kept_connection_only_while_it_uses_the_endpoint() {
+    let mut setup = Setup::start(&POOL).await;
+    close(setup.exchange(OK).await).await;
+    setup.drain("demo/echo", false).await;
+    setup.drain("zone=a", true).await;
+    setup.agent.wait_for_drained(&[("demo/echo", 1), ("zone=a", 0)]).await;
+    // The end of this response is the end of the connection.
+    let _server = setup.exchange("HTTP/1.1 200 OK\r\n\r\npart").await;
+    setup.agent.wait_for_drained(&[("demo/echo", 1), ("zone=a", 1)]).await;
+    setup.drain("demo/echo", true).await;
+    let end = timeout(DEADLINE, setup.client.read(&mut [0])).await.unwrap();
+    assert_eq!(end.unwrap_err().kind(), ErrorKind::ConnectionReset);
+}
+
+#[tokio::test]
+async fn drain_of_the_cluster_closes_an_idle_kept_connection() {
+    let mut setup = Setup::start(&POOL).await;
+    close(setup.exchange(OK).await).await;
+    setup.drain("*", true).await;
+    timeout(DEADLINE, setup.client.read(&mut [0])).await.unwrap().unwrap_err();
 }

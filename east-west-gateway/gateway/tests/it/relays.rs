@@ -19,6 +19,7 @@ use self::fixture::{Cluster, Relay, echo, importer, name_in_west};
 use crate::backends;
 use crate::balancer::Balancer;
 use crate::clients::{TestClient, send_and_read};
+use crate::drains::drain;
 use crate::fixture::{DEADLINE, TestPki, outbound, route, through_gateway, vip};
 
 const CLIENT: &str = "spiffe://east.lab/ns/demo/sa/client";
@@ -27,7 +28,7 @@ async fn call(address: SocketAddr, text: &str) -> std::io::Result<String> {
     send_and_read(&mut TcpStream::connect(address).await?, text).await
 }
 
-async fn is_echoed(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> bool {
+pub(crate) async fn is_echoed(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> bool {
     let exchange = async {
         stream.write_all(b"x").await?;
         stream.flush().await?;
@@ -190,4 +191,21 @@ async fn silent_client_does_not_keep_its_connection() {
     let mut silent = TcpStream::connect(relay.south.gateways[0].addresses.ingress).await.unwrap();
     silent.write_all(format!("ISTHMUS1{other:016x}{:032x}0", 1).as_bytes()).await.unwrap();
     relay.south.gateways[0].wait_for_metric("isthmus_gateway_ended_total{reason=\"idle\"} 1").await;
+}
+
+#[tokio::test]
+async fn drain_of_the_exporter_closes_a_relayed_connection_and_drain_of_the_relay_does_not() {
+    let (pki, backend) = (TestPki::new(), backends::echo().await);
+    let mut relay = Relay::start(&pki, backend.address, 1, Limits::default()).await;
+    let (_east, import) = importer(&pki, &[relay.public.address]).await;
+    let mut stream = TcpStream::connect(import).await.unwrap();
+    assert!(is_echoed(&mut stream).await);
+    relay.south.change("v2", |config| drain(config, "*", true)).await;
+    assert!(is_echoed(&mut stream).await);
+    relay.west.change("v1", |config| drain(config, "*", true)).await;
+    timeout(DEADLINE, stream.read(&mut [0])).await.unwrap().unwrap_err();
+    // The reverse session, the session of east and its probes remain.
+    assert_eq!(call(import, "x").await.unwrap(), "x");
+    relay.west.gateways[0].wait_for_metric("isthmus_gateway_ended_total{reason=\"drained\"} 1").await;
+    assert!(!relay.south.gateways[0].page("/metrics").await.contains("reason=\"drained\""));
 }

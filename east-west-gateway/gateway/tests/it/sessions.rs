@@ -23,7 +23,7 @@ const GATEWAY: &str = "spiffe://east.lab/isthmus/gateway";
 /// A gateway with its agent.
 pub(crate) struct Running {
     pub(crate) gateway: TestGateway,
-    agent: FakeAgent,
+    pub(crate) agent: FakeAgent,
     _directory: tempfile::TempDir,
 }
 

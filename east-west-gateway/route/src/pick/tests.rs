@@ -101,6 +101,25 @@ fn first_target_is_chosen_by_weight() {
 }
 
 #[test]
+fn shares_of_a_spill_over_hold_for_connections_and_for_flows() {
+    // 567:433 between three local endpoints and two gateways.
+    let first = [(1, 378), (2, 378), (3, 378), (4, 433), (5, 433)];
+    let port = listener(&[&first, &[(6, 1_000)]]);
+    let flow = |number| Choice::Client(ClientKey::of_port(([10, 0, 0, 1], number).into()));
+    let choices: [fn(u16) -> Choice; 2] = [|number| at_random(number.into()), flow];
+    for choice in choices {
+        let mut counts = BTreeMap::new();
+        for number in 0..20_000 {
+            *counts.entry(ports(&targets(&port, choice(number), 1, healthy))[0]).or_insert(0_u32) += 1;
+        }
+        assert_eq!(counts.len(), first.len());
+        for (port, weight) in first {
+            assert!(counts[&port].abs_diff(weight * 10) < 200, "{counts:?}");
+        }
+    }
+}
+
+#[test]
 fn client_keeps_its_target_while_it_is_healthy() {
     let both = listener(&[&[(1, 1), (2, 1)], &[(3, 1)]]);
     for last in 0..50 {

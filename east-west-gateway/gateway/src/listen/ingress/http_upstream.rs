@@ -18,6 +18,7 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use crate::relay;
 use crate::tls::http_rejection::http_response;
+use crate::tracker::EndpointRecorder;
 
 /// Time until an idle connection to an endpoint is closed. It is below the shortest usual timeout of servers, 1 s, and above the pause
 /// between successive requests of a distant client.
@@ -28,6 +29,7 @@ type Connecting<'a> = BoxFuture<'a, Result<TcpStream, RefusalReason>>;
 /// The endpoint's side of a connection. One task must both read and write it.
 pub(super) struct HttpUpstream<'a> {
     connect: &'a (dyn Fn() -> Connecting<'a> + Sync),
+    endpoint: &'a EndpointRecorder,
     state: State<'a>,
     exchange: HttpExchange,
     has_client_sent: bool,
@@ -44,10 +46,15 @@ enum State<'a> {
 }
 
 impl<'a> HttpUpstream<'a> {
-    /// `connect` opens the connections after `first`.
-    pub(super) fn new(first: TcpStream, connect: &'a (dyn Fn() -> Connecting<'a> + Sync)) -> Self {
+    /// `connect` opens the connections after `first`, and records their endpoints.
+    pub(super) fn new(
+        first: TcpStream,
+        connect: &'a (dyn Fn() -> Connecting<'a> + Sync),
+        endpoint: &'a EndpointRecorder,
+    ) -> Self {
         Self {
             connect,
+            endpoint,
             state: State::Connected(first),
             exchange: HttpExchange::default(),
             has_client_sent: false,
@@ -79,6 +86,7 @@ impl<'a> HttpUpstream<'a> {
         };
         if is_stale {
             self.state = State::Disconnected;
+            self.endpoint.record(None);
         }
     }
 
