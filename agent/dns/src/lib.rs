@@ -7,6 +7,8 @@
 //! Reading order: [`name`] (parses the question's name) → [`answer`] (looks it up; pure) → [`record`] → [`table`] →
 //! [`wire`] (packet to packet) → [`prepared`] (reuses responses) → [`forward`] → [`server`] (sockets) → [`metrics`]. [`probe`] checks other servers.
 //!
+//! [`authoritative`] is a second, public listener for global hosts. It shares only the socket loops and the wire format.
+//!
 //! `hickory-proto` and `hickory-resolver` implement the wire format and the upstream side. The socket loops are our
 //! own, because hickory's server does not report undecodable packets and bounds neither tasks nor connections.
 //!
@@ -15,6 +17,7 @@
 //! [`DnsTable`]: agent_ir::dns::DnsTable
 
 pub mod answer;
+pub mod authoritative;
 pub mod forward;
 pub mod metrics;
 pub mod name;
@@ -22,6 +25,7 @@ pub mod prepared;
 pub mod probe;
 pub mod record;
 pub mod server;
+mod sockets;
 pub mod table;
 mod tcp;
 mod threads;

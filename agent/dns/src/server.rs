@@ -1,28 +1,25 @@
 //! Binds the sockets of the DNS server, and runs it.
 
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, SocketAddr};
 use std::num::NonZero;
 use std::sync::Arc;
 use std::time::Duration;
-use std::{io, iter, thread};
+use std::{io, thread};
 
 use federation_kit::connection_limit::ConnectionLimit;
-use federation_kit::udp::DatagramSocket;
 use hickory_proto::op::ResponseCode;
 use prometheus_client::registry::Registry;
-use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::TcpListener;
 
 use super::forward::Forwarder;
 use super::metrics::{DnsMetrics, Zone};
+use super::sockets::{self, DnsSocket};
 use super::table::SharedTable;
 use super::wire::{Question, Responder, Sections};
 use super::{tcp, threads};
 
 /// Maximum number of queries that wait for upstream servers. Each client address has a fair share. Further ones are answered with SERVFAIL.
 pub(super) const MAX_FORWARDS: usize = 1_024;
-/// Attempts to find a port that is free for both UDP and TCP, if the system chooses it.
-const PORT_ATTEMPTS: usize = 16;
 
 /// Options of the DNS server.
 #[derive(Debug, Clone)]
@@ -96,7 +93,8 @@ impl DnsServer {
                 Some(forwarder.map_err(|error| DnsError::Upstream(Box::new(error)))?)
             }
         };
-        let bound = bind_all(options.listen).await;
+        let cores = thread::available_parallelism().map_or(1, NonZero::get);
+        let bound = sockets::bind(options.listen, cores).await;
         let (udp, tcp) = bound.map_err(|source| DnsError::Bind { address: options.listen, source })?;
         let address = tcp.local_addr().map_err(DnsError::Socket)?;
         let metrics = DnsMetrics::register(registry);
@@ -124,36 +122,6 @@ impl DnsServer {
             () = stop => Ok(()),
             result = threads::run(self.udp, &self.shared) => result.map_err(DnsError::Socket),
             () = tcp::serve(&self.tcp, &self.shared) => Ok(()),
-        }
-    }
-}
-
-/// A UDP socket of the server.
-pub(super) type DnsSocket = DatagramSocket<UdpSocket>;
-
-/// Binds a socket that shares its address with others of this process. The kernel distributes the clients.
-fn bind(address: SocketAddr) -> io::Result<DnsSocket> {
-    let socket = Socket::new(Domain::for_address(address), Type::DGRAM, Some(Protocol::UDP))?;
-    socket.set_reuse_port(true)?;
-    socket.bind(&address.into())?;
-    DatagramSocket::new(socket.into())
-}
-
-/// Binds a socket for each core, and a TCP listener. Another process could share the address with the sockets, but not with the
-/// listener.
-async fn bind_all(listen: SocketAddr) -> io::Result<(Vec<DnsSocket>, TcpListener)> {
-    let mut attempts = if listen.port() == 0 { PORT_ATTEMPTS } else { 1 };
-    loop {
-        let first = bind(listen)?;
-        let address = first.socket.local_addr()?;
-        match TcpListener::bind(address).await {
-            Ok(tcp) => {
-                let cores = thread::available_parallelism().map_or(1, NonZero::get);
-                let others = (1..cores).map(|_| bind(address));
-                return Ok((iter::once(Ok(first)).chain(others).collect::<io::Result<_>>()?, tcp));
-            }
-            Err(error) if attempts <= 1 => return Err(error),
-            Err(_) => attempts -= 1,
         }
     }
 }

@@ -5,48 +5,28 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use federation_kit::connection_limit::{Activity, ConnectionLimit};
+use federation_kit::connection_limit::Activity;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, SinkExt, StreamExt};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_util::codec::{Framed, LengthDelimitedCodec};
 
 use super::server::Shared;
+use super::sockets;
 use super::wire::{Action, Transport};
 
-/// Maximum number of open connections. A further one replaces an idle connection of the address with the most.
-const MAX_CONNECTIONS: usize = 256;
 /// Maximum number of queries of one connection that wait for upstream servers. Further ones are not read yet.
 const MAX_PIPELINED: usize = 32;
 /// Time limit for a query, including the wait for it, and for a response.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) async fn serve(listener: &TcpListener, shared: &Arc<Shared>) {
-    let slots = ConnectionLimit::new(MAX_CONNECTIONS);
-    let mut connections = JoinSet::new();
-    loop {
-        while connections.try_join_next().is_some() {}
-        match listener.accept().await {
-            Ok((stream, client)) => {
-                let Some(slot) = slots.admit(client.ip()) else { continue };
-                let shared = Arc::clone(shared);
-                connections.spawn(async move {
-                    tokio::select! {
-                        biased;
-                        () = serve_connection(stream, client.ip(), &shared, slot.activity()) => {}
-                        () = slot.evicted() => {}
-                    }
-                });
-            }
-            // The client disconnected, or the process has no free file descriptors. The pause prevents a busy loop.
-            Err(error) => {
-                tracing::warn!(%error, "DNS connection not accepted");
-                sleep(Duration::from_millis(50)).await;
-            }
-        }
-    }
+    let serve = |stream, client, activity| {
+        let shared = Arc::clone(shared);
+        async move { serve_connection(stream, client, &shared, &activity).await }
+    };
+    sockets::accept(listener, |client| client, serve).await;
 }
 
 /// Answers the queries of one connection. A query that is forwarded does not delay later ones.

@@ -59,6 +59,26 @@ pub struct Sections {
     pub additionals: Vec<Record>,
 }
 
+/// A packet without a question.
+#[derive(Debug)]
+pub(crate) struct InvalidPacket {
+    /// Absent for another operation than a query.
+    reason: Option<Malformed>,
+    /// Absent if the packet must be ignored.
+    pub(crate) response: Option<Vec<u8>>,
+}
+
+/// The flags of a response.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Flags {
+    pub(crate) authoritative: bool,
+    pub(crate) recursion_available: bool,
+    /// Sets the TC bit, also if the response fits.
+    pub(crate) truncated: bool,
+    /// Copies the DO bit of the query (RFC 3225).
+    pub(crate) echoes_dnssec_ok: bool,
+}
+
 /// Answers queries about `clusterset.local`.
 #[derive(Debug, Clone)]
 pub struct Responder {
@@ -73,39 +93,16 @@ pub struct Responder {
 impl Responder {
     /// Handles one packet. Any input is safe: no panic, and no allocation out of proportion to the packet.
     pub fn handle(&self, packet: &[u8], transport: Transport) -> Action {
-        let Ok(header) = Header::read(&mut BinDecoder::new(packet)) else {
-            self.metrics.count_malformed(Malformed::short);
-            return Action::Drop;
-        };
-        if header.metadata.message_type == MessageType::Response {
-            self.metrics.count_malformed(Malformed::response);
-            return Action::Drop;
+        match Question::decode(packet, transport) {
+            Ok(question) => self.answer(question),
+            Err(InvalidPacket { reason, response }) => {
+                match reason {
+                    Some(reason) => self.metrics.count_malformed(reason),
+                    None => self.metrics.count_response(Zone::forwarded, ResponseCode::NotImp),
+                }
+                response.map_or(Action::Drop, Action::Reply)
+            }
         }
-        let error = |code| Action::Reply(error_response(&header.metadata, code));
-        if header.metadata.op_code != OpCode::Query {
-            self.metrics.count_response(Zone::forwarded, ResponseCode::NotImp);
-            return error(ResponseCode::NotImp);
-        }
-        // Checked before decoding, because the decoder allocates by these counts.
-        let counts = header.counts;
-        if counts.queries != 1
-            || counts.answers != 0
-            || counts.authorities != 0
-            || counts.additionals > MAX_ADDITIONALS
-        {
-            self.metrics.count_malformed(Malformed::counts);
-            return error(ResponseCode::FormErr);
-        }
-        let Ok(message) = Message::from_vec(packet) else {
-            self.metrics.count_malformed(Malformed::undecodable);
-            return error(ResponseCode::FormErr);
-        };
-        let Message { queries, edns, .. } = message;
-        let Some(query) = queries.into_iter().next() else {
-            self.metrics.count_malformed(Malformed::counts);
-            return error(ResponseCode::FormErr);
-        };
-        self.answer(Question { request: header.metadata, query, edns, transport })
     }
 
     fn answer(&self, question: Question) -> Action {
@@ -115,12 +112,8 @@ impl Responder {
             Action::Reply(question.response(code, sections, zone))
         };
         let refuse = |question, code| reply(question, code, Sections::default(), Zone::forwarded);
-        if question.edns.as_ref().is_some_and(|edns| edns.version() > 0) {
-            return refuse(question, ResponseCode::BADVERS);
-        }
-        let is_transfer = matches!(kind, RecordType::AXFR | RecordType::IXFR);
-        if question.query.query_class() != DNSClass::IN || is_transfer {
-            return refuse(question, ResponseCode::Refused);
+        if let Some(code) = question.unsupported() {
+            return refuse(question, code);
         }
         let table = self.table.load();
         let Some(answer) = answer::look_up(table.as_deref(), question.query.name(), kind) else {
@@ -147,6 +140,40 @@ impl Responder {
 }
 
 impl Question {
+    pub(crate) fn decode(packet: &[u8], transport: Transport) -> Result<Self, InvalidPacket> {
+        let ignore = |reason| InvalidPacket { reason: Some(reason), response: None };
+        let header = Header::read(&mut BinDecoder::new(packet)).map_err(|_| ignore(Malformed::short))?;
+        let Header { metadata: request, counts } = header;
+        if request.message_type == MessageType::Response {
+            return Err(ignore(Malformed::response));
+        }
+        let reject = |reason, code| InvalidPacket { reason, response: Some(error_response(&request, code)) };
+        if request.op_code != OpCode::Query {
+            return Err(reject(None, ResponseCode::NotImp));
+        }
+        let malformed = |reason| reject(Some(reason), ResponseCode::FormErr);
+        // Checked before decoding, because the decoder allocates by these counts.
+        if counts.queries != 1
+            || counts.answers != 0
+            || counts.authorities != 0
+            || counts.additionals > MAX_ADDITIONALS
+        {
+            return Err(malformed(Malformed::counts));
+        }
+        let message = Message::from_vec(packet).map_err(|_| malformed(Malformed::undecodable))?;
+        let query = message.queries.into_iter().next().ok_or_else(|| malformed(Malformed::counts))?;
+        Ok(Self { request, query, edns: message.edns, transport })
+    }
+
+    /// The response code for a later EDNS version, another class than IN, or a zone transfer.
+    pub(crate) fn unsupported(&self) -> Option<ResponseCode> {
+        if self.edns.as_ref().is_some_and(|edns| edns.version() > 0) {
+            return Some(ResponseCode::BADVERS);
+        }
+        let is_transfer = matches!(self.query.query_type(), RecordType::AXFR | RecordType::IXFR);
+        (self.query.query_class() != DNSClass::IN || is_transfer).then_some(ResponseCode::Refused)
+    }
+
     /// The name, type and class.
     pub fn query(&self) -> &Query {
         &self.query
@@ -154,10 +181,20 @@ impl Question {
 
     /// Encodes the response.
     pub fn response(self, code: ResponseCode, sections: Sections, zone: Zone) -> Vec<u8> {
+        let flags = Flags {
+            authoritative: zone == Zone::clusterset && code != ResponseCode::ServFail,
+            recursion_available: zone == Zone::forwarded && code != ResponseCode::Refused,
+            ..Flags::default()
+        };
+        self.encode(code, sections, flags)
+    }
+
+    pub(crate) fn encode(self, code: ResponseCode, sections: Sections, flags: Flags) -> Vec<u8> {
         let mut metadata = Metadata::response_from_request(&self.request);
         metadata.response_code = code;
-        metadata.authoritative = zone == Zone::clusterset && code != ResponseCode::ServFail;
-        metadata.recursion_available = zone == Zone::forwarded && code != ResponseCode::Refused;
+        metadata.authoritative = flags.authoritative;
+        metadata.recursion_available = flags.recursion_available;
+        metadata.truncation = flags.truncated;
         let client_limit = self.edns.as_ref().map_or(MIN_UDP_BYTES, Edns::max_payload);
         let limit = match self.transport {
             Transport::Tcp => u16::MAX,
@@ -169,9 +206,10 @@ impl Question {
         message.answers = sections.answers;
         message.authorities = sections.authorities;
         message.additionals = sections.additionals;
-        message.edns = self.edns.map(|_| {
+        message.edns = self.edns.map(|asked| {
             let mut edns = Edns::new();
             edns.set_max_payload(MAX_UDP_BYTES).set_version(0);
+            edns.set_dnssec_ok(flags.echoes_dnssec_ok && asked.flags().dnssec_ok);
             edns
         });
         encode_within(message, limit).unwrap_or_else(|| error_response(&self.request, ResponseCode::ServFail))
