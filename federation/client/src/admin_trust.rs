@@ -10,7 +10,7 @@ use crate::admin_client::AdminClient;
 use crate::error::ClientError;
 
 /// Timeout of a change, which may have to wait for a leader election.
-const COMMIT_TIMEOUT: Duration = Duration::from_secs(25);
+pub(crate) const COMMIT_TIMEOUT: Duration = Duration::from_secs(25);
 
 impl AdminClient {
     /// Lists the CA rotations in progress, with the clusters that they wait for.

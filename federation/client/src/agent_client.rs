@@ -15,7 +15,7 @@ use crate::connect::{ChannelFactory, Connector, mutual_tls};
 use crate::counts::{CountExchange, RequestCounts};
 use crate::error::ClientError;
 use crate::last_known_good::Store;
-use crate::measure::Measurer;
+use crate::measure::{Measurer, ReceivedRooms};
 use crate::publish::{Publication, PublishStatus, Publisher};
 use crate::renew::{RenewedIdentity, Renewer};
 use crate::report::{LeaseStatus, Reporter};
@@ -75,6 +75,8 @@ pub struct AgentHandle {
     pub lease: watch::Receiver<LeaseStatus>,
     /// The last renewed certificate, for saving it to disk.
     pub renewed: watch::Receiver<Option<Arc<RenewedIdentity>>>,
+    /// The last rooms for spill-over. They arrive only while this replica sends the measurements.
+    pub rooms: watch::Receiver<Option<Arc<ReceivedRooms>>>,
 }
 
 /// The agent's connection to the federation.
@@ -85,6 +87,7 @@ pub struct AgentClient {
     reporter: Reporter,
     renewer: Renewer,
     measurer: Option<Measurer>,
+    rooms: watch::Sender<Option<Arc<ReceivedRooms>>>,
     counts: Option<CountExchange>,
     saver: Option<Saver>,
     is_leader: watch::Receiver<bool>,
@@ -132,6 +135,7 @@ impl AgentClient {
         let (publish_sender, publish) = watch::channel(PublishStatus::default());
         let (lease_sender, lease) = watch::channel(LeaseStatus::default());
         let (renewed_sender, renewed) = watch::channel(None);
+        let (rooms_sender, rooms) = watch::channel(None);
         let client = Self {
             publisher: Publisher {
                 connector: connector.clone(),
@@ -161,10 +165,11 @@ impl AgentClient {
                 renewed: renewed_sender,
             },
             measurer: None,
+            rooms: rooms_sender,
             counts: None,
             is_leader: watch::channel(true).1,
         };
-        (client, AgentHandle { view, watch, publish, lease, renewed })
+        (client, AgentHandle { view, watch, publish, lease, renewed, rooms })
     }
 
     /// Also sends the cluster's measurements to the servers.
@@ -172,7 +177,7 @@ impl AgentClient {
     pub fn with_measurements(mut self, measurements: mpsc::Receiver<Measurements>) -> Self {
         let Reporter { connector, publication, .. } = &self.reporter;
         let (connector, publication) = (connector.clone(), publication.clone());
-        self.measurer = Some(Measurer { connector, publication, measurements });
+        self.measurer = Some(Measurer { connector, publication, measurements, rooms: self.rooms.clone() });
         self
     }
 

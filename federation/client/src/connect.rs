@@ -119,12 +119,13 @@ pub(crate) async fn first_response<T, F: Future<Output = Result<T, ClientError>>
     servers: &[String],
     mut request: impl FnMut(String) -> F,
 ) -> Result<T, ClientError> {
-    let mut last = None;
+    let mut last: Option<Box<ClientError>> = None;
     for server in servers {
         match request(server.clone()).await {
             Err(error) if !error.is_final() => {
                 tracing::debug!(server, error = error.chain(), "request failed, trying the next server");
-                last = Some(Box::new(error));
+                // Callers fall back to an earlier call, also while another server is down.
+                last = last.filter(|last| last.is_unimplemented()).or(Some(Box::new(error)));
             }
             response => return response,
         }

@@ -19,7 +19,7 @@ pub enum ClientError {
     Unreachable {
         /// The tried addresses.
         tried: Vec<String>,
-        /// The error of the last one.
+        /// The error of the last one, unless an earlier server lacks the call.
         #[source]
         last: Box<Self>,
     },
@@ -124,6 +124,15 @@ impl ClientError {
     /// Whether all servers would give the same result.
     pub fn is_final(&self) -> bool {
         matches!(self, Self::Refused { .. } | Self::Trust(_) | Self::Servers(_))
+    }
+
+    /// Whether the call failed because a server has an earlier release that lacks it.
+    pub fn is_unimplemented(&self) -> bool {
+        match self {
+            Self::Unreachable { last, .. } => last.is_unimplemented(),
+            Self::Unavailable { status, .. } => status.code() == Code::Unimplemented,
+            _ => false,
+        }
     }
 
     /// The gRPC code of a rejection.

@@ -12,6 +12,7 @@
 //! Tests: ledger, assembler and file format next to the code; against in-process servers with real TLS in `tests/it`.
 
 pub mod admin_client;
+mod admin_failover;
 pub mod admin_streams;
 mod admin_trust;
 pub mod agent_client;
@@ -34,6 +35,7 @@ pub use connect::ChannelFactory;
 pub use counts::RequestCounts;
 pub use error::ClientError;
 pub use join::{JoinedCluster, join};
+pub use measure::ReceivedRooms;
 pub use publish::{ItemState, Publication, PublishStatus};
 pub use renew::RenewedIdentity;
 pub use servers::Servers;

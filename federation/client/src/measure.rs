@@ -1,21 +1,33 @@
-//! Sends the cluster's measurements to a federation server.
+//! Sends the cluster's measurements to a federation server, and receives its rooms for spill-over.
 
 use std::sync::Arc;
 
+use federation_api::convert::capacity::{Rooms, rooms_from_wire};
 use federation_api::federation as wire;
 use federation_kit::long_link::{MAX_ROUND_TRIP, transfer_time};
 use federation_model::measurements::Measurements;
 use prost::Message;
 use tokio::sync::{mpsc, watch};
+use tokio::time::Instant;
 
 use crate::connect::{Connection, Connector, call};
 use crate::publish::Publication;
+
+/// What the other clusters leave to this cluster, from the response to its last measurements.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReceivedRooms {
+    /// Empty if the server has an earlier release.
+    pub rooms: Rooms,
+    /// When the response arrived.
+    pub received_at: Instant,
+}
 
 #[derive(Debug)]
 pub(crate) struct Measurer {
     pub(crate) connector: Connector,
     pub(crate) publication: watch::Receiver<Arc<Publication>>,
     pub(crate) measurements: mpsc::Receiver<Measurements>,
+    pub(crate) rooms: watch::Sender<Option<Arc<ReceivedRooms>>>,
 }
 
 impl Measurer {
@@ -35,12 +47,20 @@ impl Measurer {
                 };
                 let limit = self.connector.timing.response_timeout
                     + transfer_time(MAX_ROUND_TRIP, request.encoded_len());
-                if let Err(error) = call(&server, &activity, limit, stub.measure(request)).await {
-                    tracing::debug!(
-                        error = error.chain(),
-                        "measurements not accepted, trying the next server"
-                    );
-                    break;
+                let response = match call(&server, &activity, limit, stub.measure(request)).await {
+                    Ok(response) => response,
+                    Err(error) => {
+                        let error = error.chain();
+                        tracing::debug!(error, "measurements not accepted, trying the next server");
+                        break;
+                    }
+                };
+                match rooms_from_wire(response.rooms) {
+                    Ok(rooms) => {
+                        let received = ReceivedRooms { rooms, received_at: Instant::now() };
+                        self.rooms.send_replace(Some(Arc::new(received)));
+                    }
+                    Err(error) => tracing::debug!(server, %error, "ignoring invalid rooms"),
                 }
                 succeeded = true;
             }

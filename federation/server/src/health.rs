@@ -2,12 +2,16 @@
 //!
 //! Reading order: [`live`] (current measurements, exchanged between the servers) → [`catalog`] (summary of the exports)
 //! → [`report`] (pure evaluation) → [`monitor`] (evaluates after each change) → [`metrics`].
+//! The same measurements steer traffic: [`routing`] → [`rooms`] (spill-over) and [`drain_aborts`].
 
 pub(crate) mod catalog;
+mod drain_aborts;
 pub(crate) mod live;
 pub(crate) mod metrics;
 pub(crate) mod monitor;
 pub(crate) mod report;
+mod rooms;
+mod routing;
 
 pub use live::LiveMeasurements;
 pub use monitor::HealthMonitor;

@@ -1,7 +1,8 @@
 //! What happened within the last day: problems, links and calls. Each server records it by itself.
 //!
-//! Reading order: [`window`], [`rates`], [`incidents`], [`links`], [`failovers`] and [`traffic`] (pure, limited in size) → [`files`].
+//! Reading order: [`window`], [`rates`], [`demand`], [`incidents`], [`links`], [`failovers`] and [`traffic`] (pure, limited in size) → [`files`].
 
+mod demand;
 pub(crate) mod failovers;
 pub(crate) mod files;
 pub(crate) mod flows;
@@ -11,15 +12,17 @@ pub(crate) mod rates;
 pub(crate) mod traffic;
 mod window;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use federation_model::drain::error_watch::ErrorWatch;
 use federation_model::measurements::Measurements;
-use federation_model::{ClusterId, UnixMillis};
+use federation_model::{ClusterId, DrainScope, UnixMillis};
 use tokio::time::{MissedTickBehavior, interval};
 
+use self::demand::DemandWindows;
 use self::failovers::Failovers;
 use self::files::HistoryFiles;
 use self::incidents::Incidents;
@@ -34,6 +37,9 @@ const MINUTE_MILLIS: u64 = 60_000;
 /// How long links and failovers are kept.
 const DAY_MILLIS: u64 = 86_400_000;
 
+/// The watch of each drain with a limit for errors.
+type ErrorWatches = BTreeMap<(ClusterId, DrainScope), ErrorWatch>;
+
 /// Clones share the history.
 #[derive(Debug, Clone, Default)]
 pub struct History(Arc<Shared>);
@@ -43,6 +49,8 @@ struct Shared {
     incidents: Mutex<Incidents>,
     links: Mutex<LinkHistory>,
     rates: Mutex<RateWindows>,
+    demand: Mutex<DemandWindows>,
+    error_watches: Mutex<ErrorWatches>,
     failovers: Mutex<Failovers>,
     recent_calls: Mutex<RecentCalls>,
     traffic: Mutex<TrafficHistory>,
@@ -53,6 +61,8 @@ impl History {
     pub(crate) fn add(&self, cluster: &ClusterId, measurements: &Measurements, now: UnixMillis) {
         self.links().add(cluster, measurements, now);
         self.rates().add(cluster, &measurements.traffic, now);
+        self.demand().add(cluster, &measurements.traffic, now);
+        self.error_watches().values_mut().for_each(|watch| watch.record(cluster, &measurements.traffic, now));
         self.failovers().add(cluster, measurements, now);
         self.recent_calls().add(cluster, measurements);
     }
@@ -74,6 +84,16 @@ impl History {
     /// The current rates, and the service graph.
     pub(crate) fn rates(&self) -> MutexGuard<'_, RateWindows> {
         self.0.rates.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The present rates of calls.
+    pub(crate) fn demand(&self) -> MutexGuard<'_, DemandWindows> {
+        self.0.demand.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The errors during drains.
+    pub(crate) fn error_watches(&self) -> MutexGuard<'_, ErrorWatches> {
+        self.0.error_watches.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// When traffic moved between clusters.
@@ -115,6 +135,7 @@ impl History {
                     let periods = history.traffic().close_minute(calls, now);
                     files.append_traffic(&periods, now);
                     history.rates().expire(now);
+                    history.demand().expire(now);
                     history.failovers().expire(now);
                 })
                 .await;

@@ -7,6 +7,7 @@ mod backup;
 mod count;
 mod dashboard;
 pub(crate) mod drain;
+mod host_grants;
 mod join;
 mod measure;
 mod membership;
@@ -309,7 +310,7 @@ impl Federation for FederationService {
         request: Request<wire::MeasureRequest>,
     ) -> Result<Response<wire::MeasureResponse>, Status> {
         let (cluster, _) = authz::require_agent(&self.0, request.extensions())?;
-        measure::measure(&self.0, &cluster, request.into_inner()).map(Response::new)
+        measure::measure(&self.0, &cluster, request.into_inner()).await.map(Response::new)
     }
 
     type CountStream = ResponseStream<wire::CountResponse>;

@@ -224,6 +224,7 @@ pub fn registration(cluster: &ClusterId, instance: InstanceId) -> Option<Registr
         gateways: Vec::new(),
         named_gateways: Vec::new(),
         connectivity: None,
+        ingress_hosts: Default::default(),
     })
 }
 

@@ -121,6 +121,7 @@ async fn simulate(options: RunOptions, plan: Plan, certificates: Certificates) -
             tokio::select! {
                 never = workload::change_exports(&simulation, plan.pace) => never,
                 never = workload::create_tokens(&simulation) => never,
+                never = workload::steer_traffic(&simulation) => never,
             }
         };
         tokio::select! {

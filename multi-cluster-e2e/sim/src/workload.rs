@@ -1,13 +1,18 @@
-//! The load of a run: clusters change their exports, and an operator creates join tokens.
+//! The load of a run: clusters change their exports, and an operator creates join tokens, drains clusters and grants hosts.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use federation_model::{ClusterId, Command, ExportScope, ServiceId, TokenHash, UnixMillis};
+use federation_model::global_host::HostGrant;
+use federation_model::{
+    ClusterId, Command, DrainOptions, DrainScope, ExportScope, Operator, ServiceId, State, TokenHash,
+    Traffic, UnixMillis,
+};
 
 use crate::agent;
+use crate::random::Random;
 use crate::simulation::Simulation;
 
 /// The services that clusters export. All clusters use the same names, so that they share VIPs.
@@ -78,4 +83,43 @@ pub async fn create_tokens(simulation: &Simulation) -> Infallible {
             simulation.oracle.token_acknowledged(hash, committed.revision);
         }
     }
+}
+
+/// Drains, aborts drains and grants a host at random servers until the run ends.
+pub async fn steer_traffic(simulation: &Simulation) -> Infallible {
+    loop {
+        tokio::time::sleep(simulation.random.millis(200, 3_000)).await;
+        let nodes: Vec<_> = simulation.nodes().values().cloned().collect();
+        let Some(node) = simulation.random.pick(&nodes) else { continue };
+        if let Some(command) = node.read(|state, _| random_steering(&simulation.random, state)) {
+            let _ = tokio::time::timeout(Duration::from_secs(5), node.propose(vec![command])).await;
+        }
+    }
+}
+
+/// Drains neither expire nor take time, because a run ends when the catalog stops changing.
+fn random_steering(random: &Random, state: &State) -> Option<Command> {
+    let cluster = random.pick(&Vec::from_iter(state.clusters()))?.id.clone();
+    let by = Operator::from_certificate("sim");
+    Some(match random.number(0, 3) {
+        0 => {
+            let grants = [(cluster, HostGrant::default())].into();
+            Command::GrantHost { host: "www.example.com".parse().ok()?, grants, by }
+        }
+        1 => {
+            let (cluster, scope, drain) = random.pick(&Vec::from_iter(state.all_drains()))?;
+            let (cluster, scope, service) =
+                (cluster.clone(), scope.clone(), random.pick(&SERVICES)?.parse().ok()?);
+            Command::AbortDrain { cluster, scope, started_at: drain.at, service, failed_share: 500 }
+        }
+        _ => Command::StartDrain {
+            cluster,
+            scope: random.pick(&["*", "demo/a", "zone=a"])?.parse::<DrainScope>().ok()?,
+            to: random.pick(&[Traffic::NONE, Traffic::percent(50), Traffic::ALL])?,
+            duration_ms: 0,
+            options: DrainOptions { close_after_ms: Some(0), ..DrainOptions::default() },
+            checked_at: Some(state.drain_sequence()),
+            by,
+        },
+    })
 }

@@ -1,6 +1,8 @@
 //! Model values do not change when they are sent.
 
 use federation_api::content_hash::ContentHash;
+use federation_api::convert::capacity::{rooms_from_wire, rooms_to_wire};
+use federation_api::convert::drain::ActiveDrain;
 use federation_api::convert::registration::registration;
 use federation_api::federation;
 use federation_model::measurements::Measurements;
@@ -41,7 +43,7 @@ proptest! {
         let hash = ContentHash::of_export(&value);
         let again = Export { generation: federation_model::Generation(generation), ..received };
         prop_assert!(ContentHash::of_export(&again).is(&hash.to_vec()));
-        for part in 0..8 {
+        for part in 0..9 {
             let mut changed = value.clone();
             match part {
                 0 => changed.ports = other.ports.clone(),
@@ -51,6 +53,7 @@ proptest! {
                 4 => changed.mtls = other.mtls.clone(),
                 5 => changed.localities = other.localities.clone(),
                 6 => changed.endpoints = other.endpoints.clone(),
+                7 => changed.capacity = other.capacity,
                 _ => changed.kind = other.kind,
             }
             prop_assert_eq!(ContentHash::of_export(&changed) == hash, changed.same_content(&value));
@@ -93,6 +96,18 @@ proptest! {
     #[test]
     fn json(item in strategies::item()) {
         prop_assert_eq!(serde_json::from_str::<Item>(&serde_json::to_string(&item).unwrap()).unwrap(), item);
+    }
+
+    #[test]
+    fn active_drain(value in strategies::active_drain()) {
+        let received = transfer(&federation::ActiveDrain::from(&value));
+        prop_assert_eq!(ActiveDrain::try_from(received), Ok(value));
+    }
+
+    #[test]
+    fn rooms(value in strategies::rooms()) {
+        let received = transfer(&federation::MeasureResponse { rooms: rooms_to_wire(&value) });
+        prop_assert_eq!(rooms_from_wire(received.rooms), Ok(value));
     }
 
     #[test]

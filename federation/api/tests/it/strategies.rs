@@ -5,10 +5,14 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
+use federation_api::convert::capacity::Rooms;
+use federation_api::convert::drain::ActiveDrain;
 use federation_model::bundle::CaCertificate;
+use federation_model::capacity::Utilization;
 use federation_model::command::Registration;
 use federation_model::endpoint_list::{EndpointClass, EndpointState, ListedEndpoint};
 use federation_model::export::{InternalTrafficPolicy, Locality, Protocol, SessionAffinity, SharedPolicy};
+use federation_model::global_host::{HostGrant, IngressHost};
 use federation_model::health::FailureKind;
 use federation_model::link::{Link, Percentiles};
 use federation_model::link_traffic::LinkCounters;
@@ -91,10 +95,55 @@ fn lease() -> impl Strategy<Value = Lease> {
     ]
 }
 
+fn drain_scope() -> impl Strategy<Value = DrainScope> {
+    prop_oneof![service_id().prop_map(DrainScope::Service), topology().prop_map(DrainScope::Zone)]
+}
+
+fn rate() -> impl Strategy<Value = Rate> {
+    (1..=Rate::MAX.millis()).prop_map(Rate::from_millis)
+}
+
+fn global_host() -> impl Strategy<Value = GlobalHost> {
+    r"(\*\.)?[a-z]{1,9}\.example".prop_map(|text| text.parse().unwrap())
+}
+
+fn ingress_host() -> impl Strategy<Value = IngressHost> {
+    (btree_set(ip(), 0..3), option::of(Just("lb.example".parse().unwrap())), any::<bool>())
+        .prop_map(|(addresses, alias, is_ready)| IngressHost { addresses, alias, is_ready })
+}
+
+fn host_grant() -> impl Strategy<Value = HostGrant> {
+    (any::<u8>(), option::of(1..=1_000_u32)).prop_map(|(priority, weight)| HostGrant { priority, weight })
+}
+
+pub(crate) fn active_drain() -> impl Strategy<Value = ActiveDrain> {
+    let scope = prop_oneof![Just(DrainScope::Cluster), drain_scope()];
+    let options = any::<(Option<u64>, Option<u32>, Option<u64>)>().prop_map(
+        |(expires_after_ms, max_error_increase, close_after_ms)| DrainOptions {
+            expires_after_ms,
+            max_error_increase,
+            close_after_ms,
+        },
+    );
+    let drain = (any::<(u64, u64, u8, u8)>(), options).prop_map(|((at, duration_ms, from, to), options)| {
+        Drain { at: UnixMillis(at), duration_ms, from: from.into(), to: to.into(), options }
+    });
+    (label(), scope, drain, any::<Option<u32>>()).prop_map(|(cluster, scope, drain, open_connections)| {
+        ActiveDrain { cluster, scope, drain, open_connections }
+    })
+}
+
+pub(crate) fn rooms() -> impl Strategy<Value = Rooms> {
+    btree_map(service_id(), btree_map(label(), any::<u32>().prop_map(Utilization), 1..3), 0..3)
+}
+
 pub(crate) fn cluster() -> impl Strategy<Value = Cluster> {
     let place = (label(), option::of(topology()), option::of(topology()));
-    (label(), place, trust_domain(), vec(gateway(), 0..4), lease()).prop_map(
-        |(id, (network, region, zone), trust_domain, gateways, lease)| Cluster {
+    let drains = btree_map(drain_scope(), any::<u8>().prop_map(Traffic::percent), 0..3);
+    let hosts =
+        (btree_map(global_host(), ingress_host(), 0..3), btree_map(global_host(), host_grant(), 0..3));
+    (label(), place, trust_domain(), vec(gateway(), 0..4), lease(), drains, hosts).prop_map(
+        |(id, (network, region, zone), trust_domain, gateways, lease, partial_traffic, hosts)| Cluster {
             id,
             network,
             region,
@@ -112,6 +161,10 @@ pub(crate) fn cluster() -> impl Strategy<Value = Cluster> {
             lease,
             traffic: Traffic::percent(40),
             gateway_traffic: [(([192, 0, 2, 7], 15443).into(), Traffic::percent(70))].into(),
+            closing: partial_traffic.keys().skip(1).cloned().chain([DrainScope::Cluster]).collect(),
+            partial_traffic,
+            ingress_hosts: hosts.0,
+            host_grants: hosts.1,
         },
     )
 }
@@ -127,6 +180,7 @@ pub(crate) fn registration() -> impl Strategy<Value = Registration> {
         gateways: cluster.gateways,
         named_gateways: cluster.named_gateways,
         connectivity: cluster.connectivity,
+        ingress_hosts: cluster.ingress_hosts,
     })
 }
 
@@ -306,13 +360,13 @@ pub(crate) fn failover_inputs() -> impl Strategy<Value = FailoverInputs> {
 }
 
 pub(crate) fn export() -> impl Strategy<Value = Export> {
-    let identity = (label(), service_id(), any::<u64>(), any::<u64>());
+    let identity = (label(), service_id(), any::<u64>(), any::<u64>(), option::of(rate()));
     let kind = prop_oneof![Just(ExportKind::ClusterSetIp), Just(ExportKind::Headless)];
     let content = (kind, ports(), session_affinity(), behavior(), metadata(), metadata(), scope(), mtls());
     (identity, content, vec(locality(), 0..4), vec(endpoint(), 0..6), option::of(endpoint_list()), recovery())
         .prop_map(
             |(
-                (cluster, service, first_seen, generation),
+                (cluster, service, first_seen, generation, capacity),
                 content,
                 localities,
                 endpoints,
@@ -341,6 +395,7 @@ pub(crate) fn export() -> impl Strategy<Value = Export> {
                     endpoint_list,
                     policies: vec![SharedPolicy { name: "a".to_owned(), spec: "{}".to_owned() }],
                     recovery,
+                    capacity,
                 }
             },
         )
@@ -416,8 +471,9 @@ pub(crate) fn measurements() -> impl Strategy<Value = Measurements> {
     });
     let rules = btree_map((service_id(), any::<NonZeroU16>()), vec(rule, 1..3), 0..3);
     let proxies = (btree_map("[a-z]{1,9}", proxy, 0..3), btree_set("[a-z]{1,9}", 0..3), rules);
-    (failover_inputs(), (gateways, proxies), (calls, failing), links, any::<[u32; 2]>()).prop_map(
-        |(inputs, (gateways, proxies), (calls, failing_targets), links, [envoys, interval_ms])| {
+    let load = (btree_map(service_id(), rate(), 0..3), btree_map(drain_scope(), any::<u32>(), 0..3));
+    (failover_inputs(), (gateways, proxies), (calls, failing), links, any::<[u32; 2]>(), load).prop_map(
+        |(inputs, (gateways, proxies), (calls, failing_targets), links, [envoys, interval_ms], load)| {
             let edge = testing::edge("demo/a@east", "b.demo.svc.cluster.local", "@west");
             Measurements {
                 traffic: TrafficReport {
@@ -440,6 +496,8 @@ pub(crate) fn measurements() -> impl Strategy<Value = Measurements> {
                 pods_without_sidecar: proxies.1,
                 access: [("demo/a".parse().unwrap(), vec![RouteRule::default()])].into(),
                 rules: proxies.2,
+                demand: load.0,
+                drained_connections: load.1,
             }
         },
     )

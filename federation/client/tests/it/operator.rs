@@ -55,6 +55,17 @@ async fn operator_calls_are_answered_by_any_running_server() {
 }
 
 #[tokio::test]
+async fn earlier_server_is_recognized_while_another_one_is_down() {
+    let federation = Federation::new();
+    let (one, two) = (federation.start(1).await, federation.start(2).await);
+    let client = client(&federation, servers(&[&one, &two]), operator(&federation));
+    let stopped = two.address.clone();
+    drop(two);
+    assert!(client.drains().await.unwrap_err().is_unimplemented());
+    assert!(!client.status_of(&stopped).await.unwrap_err().is_unimplemented());
+}
+
+#[tokio::test]
 async fn servers_reject_agents_and_unknown_clients() {
     let federation = Federation::new();
     let server = federation.start(1).await;

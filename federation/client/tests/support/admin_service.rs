@@ -171,6 +171,34 @@ impl Admin for Service {
         Ok(Response::new(wire::DrainResponse { revision: self.id }))
     }
 
+    async fn start_drain(
+        &self,
+        _: Request<wire::StartDrainRequest>,
+    ) -> Result<Response<wire::DrainResponse>, Status> {
+        Err(Status::unimplemented("as servers of earlier releases"))
+    }
+
+    async fn drains(
+        &self,
+        _: Request<wire::DrainsRequest>,
+    ) -> Result<Response<wire::DrainsResponse>, Status> {
+        Err(Status::unimplemented("as servers of earlier releases"))
+    }
+
+    async fn demand(
+        &self,
+        _: Request<wire::DemandRequest>,
+    ) -> Result<Response<wire::DemandResponse>, Status> {
+        Err(Status::unimplemented("as servers of earlier releases"))
+    }
+
+    async fn grant_host(
+        &self,
+        _: Request<wire::GrantHostRequest>,
+    ) -> Result<Response<wire::GrantHostResponse>, Status> {
+        Err(Status::unimplemented("as servers of earlier releases"))
+    }
+
     async fn remove_cluster(
         &self,
         request: Request<wire::RemoveClusterRequest>,

@@ -102,7 +102,7 @@ impl FederationApi for Service {
         request: Request<wire::MeasureRequest>,
     ) -> Result<Response<wire::MeasureResponse>, Status> {
         authorize(&request)?;
-        Ok(Response::new(wire::MeasureResponse {}))
+        Ok(Response::new(wire::MeasureResponse::default()))
     }
 
     async fn count(

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a failed test may panic")]
 
 mod disk_space;
+mod geo_failover;
 mod harness;
 mod members;
 mod replication;

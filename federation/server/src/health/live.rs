@@ -11,14 +11,14 @@ use std::time::Duration;
 
 use federation_api::federation as wire;
 use federation_model::measurements::{ClusterSignals, Measurements};
-use federation_model::{Cluster, ClusterId, FailoverInputs, ServerId, State, UnixMillis};
+use federation_model::{Cluster, ClusterId, FailoverInputs, Rate, ServerId, ServiceId, State, UnixMillis};
 use federation_raft::Node;
 use prost::Message;
 use tokio::sync::{broadcast, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use self::state::{Live, SERVER_LIFETIME};
+use self::state::{Live, LiveCluster, SERVER_LIFETIME};
 use crate::history::History;
 use crate::request_counts::RequestCounts;
 
@@ -93,6 +93,20 @@ impl LiveMeasurements {
     /// The last measurements of `cluster`, unless they are outdated.
     pub(crate) fn of(&self, cluster: &ClusterId) -> Option<Arc<Measurements>> {
         Some(Arc::clone(&self.live.borrow().current(cluster)?.measurements))
+    }
+
+    /// The demand by which the agent of `cluster` spills over, unless it is outdated.
+    pub(super) fn reported_demand(&self, cluster: &ClusterId) -> BTreeMap<ServiceId, Rate> {
+        self.live.borrow().clusters.get(cluster).and_then(LiveCluster::demand).cloned().unwrap_or_default()
+    }
+
+    /// Whether any cluster has a [`Self::reported_demand`].
+    pub(super) fn has_reported_demand(&self) -> bool {
+        self.live.borrow().clusters.values().filter_map(LiveCluster::demand).any(|demand| !demand.is_empty())
+    }
+
+    pub(super) fn history(&self) -> &History {
+        &self.history
     }
 
     /// Links and policies: as measured, or else as replicated.

@@ -8,8 +8,10 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use super::catalog::CatalogSummary;
+use super::drain_aborts;
 use super::live::LiveMeasurements;
 use super::report::{HealthInputs, HealthReport, ServerFacts};
+use super::rooms::RoomCache;
 use crate::expiry;
 use crate::history::History;
 use crate::services::Context;
@@ -19,7 +21,7 @@ const INTERVAL: Duration = Duration::from_millis(500);
 /// Minimum time between two evaluations.
 const MIN_PAUSE: Duration = Duration::from_millis(250);
 /// How much longer than an evaluation the pause after it is at least. Limits the CPU usage with many services.
-const PAUSE_FACTOR: u32 = 9;
+pub(super) const PAUSE_FACTOR: u32 = 9;
 
 /// The latest health report. Clones share it.
 #[derive(Debug, Clone)]
@@ -28,6 +30,8 @@ pub struct HealthMonitor {
     pub live: LiveMeasurements,
     /// Problems and calls of the last day.
     pub(crate) history: History,
+    /// The room of each client cluster for spill-over.
+    pub(crate) rooms: RoomCache,
     report: watch::Sender<Arc<HealthReport>>,
 }
 
@@ -35,7 +39,7 @@ impl Default for HealthMonitor {
     fn default() -> Self {
         let history = History::default();
         let live = LiveMeasurements::new(history.clone());
-        Self { live, history, report: watch::Sender::default() }
+        Self { live, history, rooms: RoomCache::default(), report: watch::Sender::default() }
     }
 }
 
@@ -50,12 +54,13 @@ impl HealthMonitor {
         self.report.subscribe()
     }
 
-    /// Keeps the report current and the history in `directory`, forever.
+    /// Keeps the report current and the history in `directory`, and aborts drains that cause errors, forever.
     pub(crate) async fn run(&self, context: &Arc<Context>, directory: PathBuf) {
         tokio::join!(
             self.history.keep(directory, || context.node.now()),
             self.live.exchange(&context.node),
-            self.evaluate_changes(context)
+            self.evaluate_changes(context),
+            drain_aborts::run(context)
         );
     }
 

@@ -12,8 +12,8 @@ use federation_trust::JoinTokenText;
 use tonic::{Code, Request, Response, Status};
 
 use super::{
-    Context, ResponseStream, audit, backup, dashboard, drain, membership, relationships, tokens, traffic,
-    trust, trust_domains,
+    Context, ResponseStream, audit, backup, dashboard, drain, host_grants, membership, relationships, tokens,
+    traffic, trust, trust_domains,
 };
 use crate::trust::clusters_with_shared_ca;
 use crate::{authz, expiry};
@@ -274,6 +274,38 @@ impl Admin for AdminService {
     ) -> Result<Response<wire::DrainResponse>, Status> {
         let operator = self.operator(&request)?;
         drain::drain(&self.0, &operator, request.get_ref()).await
+    }
+
+    async fn start_drain(
+        &self,
+        request: Request<wire::StartDrainRequest>,
+    ) -> Result<Response<wire::DrainResponse>, Status> {
+        let operator = self.operator(&request)?;
+        drain::start_drain(&self.0, &operator, request.get_ref()).await
+    }
+
+    async fn drains(
+        &self,
+        request: Request<wire::DrainsRequest>,
+    ) -> Result<Response<wire::DrainsResponse>, Status> {
+        self.operator(&request)?;
+        Ok(Response::new(drain::list(&self.0)))
+    }
+
+    async fn demand(
+        &self,
+        request: Request<wire::DemandRequest>,
+    ) -> Result<Response<wire::DemandResponse>, Status> {
+        self.operator(&request)?;
+        traffic::demand(&self.0, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn grant_host(
+        &self,
+        request: Request<wire::GrantHostRequest>,
+    ) -> Result<Response<wire::GrantHostResponse>, Status> {
+        let operator = self.operator(&request)?;
+        host_grants::grant(&self.0, &operator, request.into_inner()).await.map(Response::new)
     }
 
     async fn remove_cluster(

@@ -1,39 +1,123 @@
-//! `Drain`: moves traffic away from a cluster or gateway, or back. The caller has been authorized.
+//! `Drain`, `StartDrain` and `Drains`: move traffic away from a cluster, service, zone or gateway, or back. The caller has been authorized.
 
+mod guard;
+mod request;
+
+use federation_api::convert::drain::ActiveDrain;
 use federation_api::federation as wire;
-use federation_model::drain::MAX_OVER_MILLIS;
-use federation_model::{ClusterId, Command, Operator, Traffic};
+use federation_model::command::GEO_FAILOVER_COMMAND_SET;
+use federation_model::{Command, DrainScope, Operator, Rejection, State, Traffic};
 use tonic::{Code, Response, Status};
 
-use super::Context;
+use self::request::DrainRequest;
+use super::{CATCH_UP_TIMEOUT, Context};
+use crate::health::LiveMeasurements;
+
+/// How often a drain is checked. It is checked again if another drain has started in the meantime.
+const MAX_ATTEMPTS: usize = 8;
+/// The catalog is too old for the guard if it has not changed for this time, although agents renew their leases every few seconds.
+const MAX_CATALOG_AGE_MILLIS: u64 = 15_000;
 
 pub(crate) async fn drain(
     context: &Context,
     operator: &str,
     request: &wire::DrainRequest,
 ) -> Result<Response<wire::DrainResponse>, Status> {
-    let cluster: ClusterId =
-        request.cluster.parse().map_err(|error| context.refuse_invalid("bad_cluster", &error))?;
-    let to = u8::try_from(request.percent).ok().filter(|percent| *percent <= 100);
-    let Some(to) = to.map(Traffic::percent) else {
-        let message = format!("{} is not a percentage from 0 to 100", request.percent);
-        return Err(context.refuse(Code::InvalidArgument, "bad_percent", message));
-    };
-    let over = request.over_seconds.saturating_mul(1_000);
-    if over > MAX_OVER_MILLIS {
-        let message = format!("a drain takes at most {} seconds", MAX_OVER_MILLIS / 1_000);
-        return Err(context.refuse(Code::InvalidArgument, "bad_time", message));
+    let wire::DrainRequest { cluster, percent, over_seconds, force, gateway } = request.clone();
+    let scope = DrainScope::Cluster.to_string();
+    let request = wire::StartDrainRequest { cluster, scope, percent, over_seconds, force, options: None };
+    if gateway.is_empty() {
+        return start_drain(context, operator, &request).await;
     }
-    let (gateway, seconds) = (&request.gateway, request.over_seconds);
-    tracing::info!(operator, %cluster, %gateway, %to, seconds, "drain requested");
-    let (force, by) = (request.force, Operator::from_certificate(operator));
-    let command = match request.gateway.as_str() {
-        "" => Command::Drain { cluster, to, duration_ms: over, force, by },
-        gateway => {
-            let gateway = gateway.parse().map_err(|error| context.refuse_invalid("bad_gateway", &error))?;
-            Command::DrainGateway { cluster, gateway, to, duration_ms: over, by }
-        }
-    };
-    let revision = context.commit(command).await?.0;
+    let DrainRequest { cluster, to, duration_ms, .. } = parse(context, &request)?;
+    tracing::info!(operator, %cluster, %gateway, %to, seconds = over_seconds, "drain requested");
+    let gateway = gateway.parse().map_err(|error| context.refuse_invalid("bad_gateway", &error))?;
+    let by = Operator::from_certificate(operator);
+    let revision = context.commit(Command::DrainGateway { cluster, gateway, to, duration_ms, by }).await?.0;
     Ok(Response::new(wire::DrainResponse { revision }))
+}
+
+pub(crate) async fn start_drain(
+    context: &Context,
+    operator: &str,
+    request: &wire::StartDrainRequest,
+) -> Result<Response<wire::DrainResponse>, Status> {
+    let (seconds, request) = (request.over_seconds, parse(context, request)?);
+    let DrainRequest { cluster, scope, to, options, force, .. } = &request;
+    tracing::info!(operator, %cluster, %scope, %to, seconds, ?options, force, "drain requested");
+    if !request.is_plain() {
+        context.check_all_upgraded(GEO_FAILOVER_COMMAND_SET).await?;
+    }
+    for _ in 0..MAX_ATTEMPTS {
+        let command = checked_command(context, operator, request.clone()).await?;
+        context.metrics.commands.inc();
+        let committed = context.node.propose(vec![command]).await;
+        let committed = committed.map_err(|error| context.refuse_uncommitted(&error))?;
+        let is_applied = context.node.wait_applied(committed.revision, CATCH_UP_TIMEOUT).await;
+        match committed.outcomes.into_iter().find_map(Result::err) {
+            None => return Ok(Response::new(wire::DrainResponse { revision: committed.revision.0 })),
+            Some(Rejection::DrainsChanged) if is_applied => {}
+            Some(Rejection::DrainsChanged) => return Err(refuse_lagging(context)),
+            Some(rejection) => return Err(context.refuse_rejected(&rejection)),
+        }
+    }
+    Err(context.refuse_rejected(&Rejection::DrainsChanged))
+}
+
+fn parse(context: &Context, request: &wire::StartDrainRequest) -> Result<DrainRequest, Status> {
+    DrainRequest::parse(request)
+        .map_err(|(reason, message)| context.refuse(Code::InvalidArgument, reason, message))
+}
+
+/// Checks the drain in this server's state, and returns the command that starts it.
+async fn checked_command(
+    context: &Context,
+    operator: &str,
+    request: DrainRequest,
+) -> Result<Command, Status> {
+    let (state, now) = (context.node.read(|state, _| state.clone()), context.node.now());
+    let is_outdated = state.next_lease_due().is_some() && now.since(state.now()) > MAX_CATALOG_AGE_MILLIS;
+    if request.is_guarded() && is_outdated {
+        return Err(refuse_lagging(context));
+    }
+    let (live, by) = (context.health.live.clone(), Operator::from_certificate(operator));
+    let checked = tokio::task::spawn_blocking(move || {
+        guard::check(&request, &state, &live, now).map(|()| to_command(request, &state, by))
+    });
+    let checked = checked.await.map_err(|_| Status::internal("the check of the drain failed"))?;
+    checked.map_err(|(reason, message)| context.refuse(Code::FailedPrecondition, reason, message))
+}
+
+fn to_command(request: DrainRequest, state: &State, by: Operator) -> Command {
+    let (is_plain, checked_at) = (request.is_plain(), request.is_guarded().then(|| state.drain_sequence()));
+    let DrainRequest { cluster, scope, to, duration_ms, options, force } = request;
+    if is_plain && state.command_set() < GEO_FAILOVER_COMMAND_SET {
+        // This command has no `checked_at`. Its own check finds a concurrent drain of the only other exporter.
+        return Command::Drain { cluster, to, duration_ms, force, by };
+    }
+    Command::StartDrain { cluster, scope, to, duration_ms, options, checked_at, by }
+}
+
+fn refuse_lagging(context: &Context) -> Status {
+    let message = "cannot check the drain: this server lags behind, or the servers have no quorum; see `isthmus status`";
+    context.refuse(Code::Unavailable, "lagging", message)
+}
+
+pub(super) fn list(context: &Context) -> wire::DrainsResponse {
+    let (revision, drains) =
+        context.node.read(|state, _| (state.revision().0, active_drains(state, &context.health.live)));
+    let leader_unix_millis = context.node.last_batch_at().0;
+    wire::DrainsResponse { drains: drains.iter().map(Into::into).collect(), leader_unix_millis, revision }
+}
+
+/// The drains of clusters, services and zones, with their remaining connections.
+pub(crate) fn active_drains(state: &State, live: &LiveMeasurements) -> Vec<ActiveDrain> {
+    let drains = state.all_drains().map(|(cluster, scope, drain)| {
+        // The last report may be about an earlier drain of the same scope.
+        let is_complete = drain.to == Traffic::NONE && drain.traffic(state.now()) == Traffic::NONE;
+        let measured = if is_complete { live.of(cluster) } else { None };
+        let open_connections = measured.and_then(|measured| measured.drained_connections.get(scope).copied());
+        ActiveDrain { cluster: cluster.clone(), scope: scope.clone(), drain: *drain, open_connections }
+    });
+    drains.collect()
 }

@@ -1,4 +1,4 @@
-//! `Measure`: receives the measurements of a cluster's agent. They are not replicated.
+//! `Measure`: receives the measurements of a cluster's agent, and answers with its rooms for spill-over. Neither is replicated.
 
 use federation_api::federation as wire;
 use federation_model::measurements::Measurements;
@@ -7,7 +7,7 @@ use tonic::{Code, Status};
 
 use super::Context;
 
-pub(super) fn measure(
+pub(super) async fn measure(
     context: &Context,
     cluster: &ClusterId,
     request: wire::MeasureRequest,
@@ -21,5 +21,6 @@ pub(super) fn measure(
     let measurements =
         Measurements::try_from(measurements).map_err(|error| context.refuse_invalid("invalid", &error))?;
     context.health.live.record(cluster, measurements, context.node.now());
-    Ok(wire::MeasureResponse {})
+    let rooms = context.health.rooms.of(cluster, &context.node, &context.health.live).await;
+    Ok(wire::MeasureResponse { rooms })
 }

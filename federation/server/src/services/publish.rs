@@ -18,7 +18,7 @@ use federation_api::federation as wire;
 use federation_api::federation::publish_request::Message as Request;
 use federation_api::federation::publish_response::Message as Response;
 use federation_api::federation::subject::Subject;
-use federation_model::command::{ENDPOINT_LISTS_COMMAND_SET, Registration};
+use federation_model::command::{ENDPOINT_LISTS_COMMAND_SET, GEO_FAILOVER_COMMAND_SET, Registration};
 use federation_model::state::Outcome;
 use federation_model::{ClusterId, Command, Rejection, Revision, ServiceId, State, StreamId};
 use futures::{FutureExt, stream};
@@ -69,6 +69,8 @@ struct Publish {
     versions: Versions,
     /// Whether an export lost its endpoint list, because a server could not store it.
     has_dropped_lists: bool,
+    /// Whether an export lost its capacity for the same reason.
+    has_dropped_capacities: bool,
     /// The command set that stores a field which the registration lost for the same reason.
     awaited_command_set: Option<u32>,
     /// Revision of the last commit of this stream.
@@ -98,6 +100,7 @@ pub(super) fn publish(
         listed: BTreeSet::new(),
         versions: Versions::default(),
         has_dropped_lists: false,
+        has_dropped_capacities: false,
         awaited_command_set: None,
         committed: Revision(0),
         responses: VecDeque::new(),
@@ -123,6 +126,9 @@ impl Publish {
             }
             if self.has_dropped_lists && self.stores_lists() {
                 return Err(Status::unavailable("all servers store endpoint lists now; publish again"));
+            }
+            if self.has_dropped_capacities && self.command_set() >= GEO_FAILOVER_COMMAND_SET {
+                return Err(Status::unavailable("all servers store capacities now; publish again"));
             }
             if self.awaited_command_set.is_some_and(|awaited| self.command_set() >= awaited) {
                 return Err(Status::unavailable(
@@ -244,6 +250,9 @@ impl Publish {
     fn admit_export(&mut self, mut action: Action) -> Action {
         if !self.stores_lists() {
             self.has_dropped_lists |= action.drop_endpoint_list();
+        }
+        if self.command_set() < GEO_FAILOVER_COMMAND_SET {
+            self.has_dropped_capacities |= action.drop_capacity();
         }
         let action = self.check_limits(action);
         self.listed.extend(action.service().filter(|service| self.usage.contains(service)));

@@ -1,4 +1,6 @@
-//! `Traffic` and `Graph`: the figures of the dashboard, for `isthmus traffic` and `isthmus top`.
+//! `Traffic`, `Graph` and `Demand`: the figures of the dashboard, for `isthmus traffic`, `top` and `failover simulate`.
+
+use std::collections::BTreeMap;
 
 use federation_api::convert::traffic::import_to_wire;
 use federation_api::federation as wire;
@@ -7,7 +9,7 @@ use tonic::{Code, Status};
 
 use super::{Context, ResponseStream};
 use crate::history::flows;
-use federation_model::traffic::ImportKey;
+use federation_model::traffic::{ImportKey, MAX_IMPORTS};
 
 pub(super) fn traffic(
     context: &Context,
@@ -50,6 +52,32 @@ fn list_flows(context: &Context, clusters: &[ClusterId], caller: Option<&Cluster
             retransmitted_ppm: flow.retransmitted_ppm,
         })
         .collect()
+}
+
+pub(super) async fn demand(
+    context: &Context,
+    request: wire::DemandRequest,
+) -> Result<wire::DemandResponse, Status> {
+    let service = request.service.map(ServiceId::try_from).transpose();
+    let service = service.map_err(|error| context.refuse_invalid("bad_service", &error))?;
+    let (state, now) = (context.node.read(|state, _| state.clone()), context.node.now());
+    let live = context.health.live.clone();
+    let response = tokio::task::spawn_blocking(move || {
+        let mut clients: BTreeMap<ClusterId, Vec<wire::ServiceDemand>> = BTreeMap::new();
+        for (service, rates) in live.demand(&state, service.as_ref(), now) {
+            for (client, rate) in rates {
+                let demand =
+                    wire::ServiceDemand { service: Some((&service).into()), rate_millis: rate.millis() };
+                clients.entry(client).or_default().push(demand);
+            }
+        }
+        let clients = clients.into_iter().map(|(cluster, mut services)| {
+            services.truncate(MAX_IMPORTS);
+            wire::ClientDemand { cluster: cluster.to_string(), services }
+        });
+        wire::DemandResponse { clients: clients.collect() }
+    });
+    response.await.map_err(|_| Status::internal("cannot add up the demand"))
 }
 
 pub(super) fn graph(

@@ -1,12 +1,17 @@
 //! The gRPC services of three servers over TLS.
 
+mod agents;
 mod backup;
 mod bundle_endpoint;
 mod connections;
+mod demand;
+mod drains;
 mod endpoint_lists;
 mod federated_bundles;
+mod host_grants;
 mod limits;
 mod membership;
+mod mixed_releases;
 mod partner;
 mod publish;
 mod request_counts;

@@ -13,7 +13,7 @@ use federation_kit::drain::DrainTrigger;
 use federation_kit::grpc::connect_tls;
 use federation_kit::testing::eventually;
 use federation_model::command::COMMAND_SET;
-use federation_model::{Bundle, ClusterId, ServerId, SpiffeId, TrustDomain};
+use federation_model::{Bundle, ClusterId, Command, ServerId, SpiffeId, State, TrustDomain};
 use federation_raft::{Node, Timing};
 use federation_server::config::{CaFiles, MemberConfig, VipConfig};
 use federation_server::https::HttpsConfig;
@@ -94,6 +94,11 @@ impl Federation {
     }
 
     pub(crate) async fn start_configured(configure: impl Fn(Config) -> Config) -> Self {
+        Self::start_at(COMMAND_SET, configure).await
+    }
+
+    /// With an earlier `command_set`, one of the servers is down, so that the others do not raise it.
+    pub(crate) async fn start_at(command_set: u32, configure: impl Fn(Config) -> Config) -> Self {
         let clusterset: TrustDomain = "lab".parse().unwrap();
         let ca = DomainCa::create(&clusterset, lifetime()).unwrap();
         let dir = tempfile::tempdir().unwrap();
@@ -115,7 +120,7 @@ impl Federation {
                 raft: listeners.raft_addr().to_string(),
             })
             .collect();
-        let mut servers = Vec::new();
+        let (mut servers, mut apps) = (Vec::new(), Vec::new());
         for (mut config, listeners, trigger, process) in bound {
             config.members = members.clone();
             let (id, api) = (config.id, listeners.api_addr().to_string());
@@ -124,7 +129,7 @@ impl Federation {
             let dashboard = listeners.dashboard_addr().unwrap();
             let app = App::build(config, listeners, &process).await.unwrap();
             let (node, metrics) = (app.node(), app.metrics());
-            app.run(&process);
+            apps.push(app);
             servers.push(RunningServer {
                 id,
                 api,
@@ -139,13 +144,30 @@ impl Federation {
         }
         let bundle = Bundle::new(clusterset.clone(), vec![ca.ca_certificate()], 1, 0);
         let bundles = SharedBundles::new(BundleSet::from_bundles([&bundle]).0);
-        let federation = Self { clusterset, ca, servers, bundles, _dir: dir };
+        let mut federation = Self { clusterset, ca, servers, bundles, _dir: dir };
+        if command_set < COMMAND_SET {
+            federation.raise_command_set(command_set).await;
+            let follower = federation.follower().await;
+            federation.servers.remove(follower).node.shutdown().await;
+            apps.remove(follower);
+        }
+        apps.into_iter().zip(&federation.servers).for_each(|(app, server)| app.run(&server.process));
         federation.leader().await;
         // Otherwise, this log entry could come between those of a test.
-        let is_raised =
-            |server: &RunningServer| server.node.read(|state, _| state.command_set()) == COMMAND_SET;
-        eventually(LONG, async || federation.servers.iter().all(is_raised)).await.unwrap();
+        federation.wait_for_state(|state| state.command_set() == command_set).await;
         federation
+    }
+
+    pub(crate) async fn raise_command_set(&self, to: u32) {
+        let raise =
+            async || self.servers[0].node.propose(vec![Command::RaiseCommandSet { to }]).await.is_ok();
+        eventually(LONG, raise).await.unwrap();
+    }
+
+    /// Waits until the state of each server fulfills `condition`.
+    pub(crate) async fn wait_for_state(&self, condition: impl Fn(&State) -> bool) {
+        let is_reached = |server: &RunningServer| server.node.read(|state, _| condition(state));
+        eventually(LONG, async || self.servers.iter().all(is_reached)).await.unwrap();
     }
 
     /// The index of the leader, once all servers agree on it.

@@ -38,6 +38,7 @@ impl Objects {
             gateways: Vec::new(),
             named_gateways: Vec::new(),
             connectivity: None,
+            ingress_hosts: Default::default(),
             cluster: cluster.clone(),
         };
         let desired = Publication { registration, bundle: None, exports: BTreeMap::new() };

@@ -8,11 +8,15 @@ use federation_kit::long_link::stall_time;
 use federation_model::measurements::{ClusterSignals, Measurements};
 use federation_model::traffic::TrafficStats;
 use federation_model::traffic::failure::FAILURE_LIFETIME;
-use federation_model::{Cluster, ClusterId, FailoverInputs, Lease, ServerId, ServiceId, State, UnixMillis};
+use federation_model::{
+    Cluster, ClusterId, FailoverInputs, Lease, Rate, ServerId, ServiceId, State, UnixMillis,
+};
 use tokio::time::Instant;
 
 /// Measurements are ignored after this time. Agents report at least every 5 seconds.
 const MEASUREMENT_LIFETIME: Duration = Duration::from_secs(20);
+/// The demand in a report is ignored after this time, so that a lost cluster frees its room.
+const DEMAND_LIFETIME: Duration = Duration::from_secs(15);
 /// A target that accepts connections again within this time is not reported: its endpoints were replaced.
 const TARGET_GRACE: Duration = Duration::from_secs(1);
 /// On a LAN, an agent may be disconnected for this time without being reported, because it changes to another server.
@@ -39,6 +43,13 @@ pub(super) struct LiveCluster {
     pub(super) received_at: Instant,
     /// The last calls to each service, if they had failures.
     pub(super) failing_calls: BTreeMap<ServiceId, (TrafficStats, Instant)>,
+}
+
+impl LiveCluster {
+    /// `None` if it is outdated.
+    pub(super) fn demand(&self) -> Option<&BTreeMap<ServiceId, Rate>> {
+        (self.received_at.elapsed() < DEMAND_LIFETIME).then_some(&self.measurements.demand)
+    }
 }
 
 impl Live {

@@ -128,3 +128,14 @@ async fn other_servers_receive_each_report_once() {
     there.receive(b"\xff", UnixMillis(0));
     assert_eq!(there.sharing_servers().len(), 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn reported_demand_expires() {
+    let (live, west) = (LiveMeasurements::new(History::default()), testing::parse("west"));
+    let demand = BTreeMap::from([(testing::parse("demo/a"), Rate::per_second(7))]);
+    live.record(&west, Measurements { demand: demand.clone(), ..Measurements::default() }, UnixMillis(0));
+    tokio::time::advance(Duration::from_secs(14)).await;
+    assert_eq!((live.has_reported_demand(), live.reported_demand(&west)), (true, demand));
+    tokio::time::advance(Duration::from_secs(1)).await;
+    assert_eq!((live.has_reported_demand(), live.reported_demand(&west)), (false, BTreeMap::new()));
+}

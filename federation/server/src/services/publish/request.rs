@@ -113,6 +113,12 @@ impl Action {
         export.endpoint_list.take().is_some()
     }
 
+    /// Removes the capacity of an export. Returns whether it had one.
+    pub(super) fn drop_capacity(&mut self) -> bool {
+        let Self::Command { command: Command::PutExport { export, .. }, .. } = self else { return false };
+        export.capacity.take().is_some()
+    }
+
     fn of<E: std::error::Error + 'static>(item: Item, command: Result<Command, E>) -> Self {
         match command {
             Ok(command) => Self::Command { item, command, patch: None },

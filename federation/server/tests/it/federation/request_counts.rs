@@ -3,15 +3,14 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use federation_client::{
-    AgentClient, AgentConfig, AppliedRevisions, Publication, RequestCounts, Servers, Timing,
-};
+use federation_client::{AgentClient, AppliedRevisions, Publication, RequestCounts};
 use federation_kit::drain::{self, DrainTrigger};
 use federation_kit::testing::eventually;
 use federation_model::request_counts::{Counted, Counter, MAX_INTERVAL_MS};
-use federation_model::{FederationView, Revision, UnixMillis, testing};
+use federation_model::{Revision, UnixMillis, testing};
 use tokio::sync::watch;
 
+use super::agents;
 use crate::harness::{Federation, LONG};
 
 /// An agent that is connected to one server.
@@ -22,20 +21,7 @@ struct Agent {
 
 impl Agent {
     async fn start(federation: &Federation, server: usize, cluster: &str) -> Self {
-        let config = AgentConfig {
-            servers: Servers::new(vec![federation.servers[server].api.clone()]).unwrap(),
-            identity: federation.identity(&federation_trust::infra::agent_id(
-                &federation.clusterset,
-                &cluster.parse().unwrap(),
-            )),
-            bundles: federation.bundles.clone(),
-            clusterset: federation.clusterset.clone(),
-            store: None,
-            view: FederationView::default(),
-            version: "test".to_owned(),
-            failover_inputs: watch::channel(Arc::default()).1,
-            timing: Timing::default(),
-        };
+        let config = agents::config(federation, server, cluster);
         let registration = testing::registration(cluster, 1);
         let publication = Publication { registration, bundle: None, exports: Default::default() };
         let applied = AppliedRevisions::without_proxies(watch::channel(Revision(0)).1);

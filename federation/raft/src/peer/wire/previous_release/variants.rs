@@ -86,7 +86,7 @@ fn commands() -> Vec<Command> {
         RaiseCommandSet { to: 2 },
         PutFederatedBundle { bundle: values::bundle() },
         RecordOperation { by: by(), operation: Operation::BackupSaved };
-        added: AssignTrustDomain
+        added: AssignTrustDomain, StartDrain, AbortDrain, GrantHost
     };
     let operations = samples! { Operation:
         BackupSaved,
@@ -139,7 +139,8 @@ fn all_outcomes_keep_their_encoding() {
         UnknownGateway { cluster: east(), gateway },
         LastGateway { cluster: east(), gateway },
         LastExporter { cluster: east(), services: 8, first: service() },
-        TooMany { what: "ports".into(), given: 10, max: 9 },
+        TooMany { what: "ports".into(), given: 10, max: 9 };
+        added: DrainsChanged, NoDrain
     };
     let outcomes = rejections.into_iter().map(Err).chain([Ok(())]).collect();
     let refusals = samples! { ProposeRefusal: NotLeader, Busy, TooLarge, DiskFull };

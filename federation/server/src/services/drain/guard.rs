@@ -1,0 +1,62 @@
+//! Checks a drain against the catalog and the current measurements.
+
+use std::collections::BTreeSet;
+
+use federation_model::capacity::Demand;
+use federation_model::failover::Stranded;
+use federation_model::failover::scenario::check_scope;
+use federation_model::{DrainScope, Rejection, State, Traffic, UnixMillis};
+
+use super::request::{DrainRequest, Problem};
+use crate::health::LiveMeasurements;
+
+/// Ranks each export of the cluster for each client, which takes long in a large clusterset.
+pub(super) fn check(
+    request: &DrainRequest,
+    state: &State,
+    live: &LiveMeasurements,
+    now: UnixMillis,
+) -> Result<(), Problem> {
+    let DrainRequest { cluster, scope, .. } = request;
+    // The service or zone of a drain may be gone by the time of the undrain.
+    if request.to == Traffic::ALL {
+        return Ok(());
+    }
+    let Some(drained) = state.cluster(cluster) else {
+        let rejection = Rejection::UnknownCluster { cluster: cluster.clone() };
+        return Err((rejection.reason(), rejection.to_string()));
+    };
+    let affected = state.exports().filter(|export| export.cluster == *cluster && scope.affects(export));
+    let mut routing = live.routing(state, affected.map(|export| &export.service), Demand::new(), now);
+    check_scope(&routing.view, cluster, scope).map_err(|error| ("unknown_scope", error.to_string()))?;
+    if drained.connectivity.is_none()
+        && let Some(task) = task_of_agent(request)
+    {
+        let message = format!(
+            "the agent of {cluster} has an earlier release, which cannot {task}; upgrade it, and retry"
+        );
+        return Err(("agent_not_upgraded", message));
+    }
+    if !request.is_guarded() {
+        return Ok(());
+    }
+    routing.complete_drains(state.all_drains());
+    let stranded = routing.stranded_by(cluster, scope);
+    let Some(Stranded { service, client }) = stranded.first() else { return Ok(()) };
+    let count = BTreeSet::from_iter(stranded.iter().map(|stranded| &stranded.service)).len();
+    let message = format!(
+        "no other cluster serves {count} of the services of {cluster}, for example {service} to the clients in {client}; to drain {} \
+         anyway, use --force",
+        scope.describe(cluster)
+    );
+    Err(("last_place", message))
+}
+
+/// What the agent of the drained cluster must do for this drain.
+fn task_of_agent(request: &DrainRequest) -> Option<&'static str> {
+    match request.scope {
+        DrainScope::Zone(_) => Some("drain a zone"),
+        _ if request.options.close_after_ms.is_some() => Some("close the remaining connections"),
+        _ => None,
+    }
+}
