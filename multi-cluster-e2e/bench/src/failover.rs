@@ -4,6 +4,7 @@
 //! each. Failover is complete when the last request that had a failed attempt or was slow has finished. Requests have
 //! moved when the last of these was sent. Proxies restart before each trial, because they remember earlier failures.
 
+pub mod geo;
 mod lab;
 mod trial;
 
@@ -12,8 +13,9 @@ use std::time::Duration;
 use anyhow::ensure;
 use clap::ValueEnum;
 use multi_cluster_e2e_lab::binaries::Binaries;
+use multi_cluster_e2e_lab::client::proxy::Proxy;
 
-use self::lab::{FailoverLab, Proxy};
+use self::lab::FailoverLab;
 pub use self::trial::Fault;
 use self::trial::Trial;
 use crate::bench_result::BenchResult;

@@ -38,6 +38,7 @@ Examples:
                                         the same, compared with istiod
   isthmus-bench plan                    time to plan one change in a clusterset of 250 clusters
   isthmus-bench failover -n 50          failover time and failed requests
+  isthmus-bench failover --geo          spill-over, evacuation and global DNS at a round trip of 80 ms
   isthmus-bench envoy --baseline DIR    CPU time of an Envoy per remote request, compared with the build in DIR
   isthmus-bench gateway --rounds 5      resource usage of a gateway, compared with HAProxy
   isthmus-bench wan --round-trip 200ms  throughput and latency on a long link, compared with direct TCP
@@ -102,6 +103,9 @@ enum Benchmark {
         /// Only these faults.
         #[arg(long, value_enum, value_delimiter = ',')]
         fault: Vec<failover::Fault>,
+        /// Measure spill-over, evacuation and global DNS at a round trip of 80 ms instead: all parts, or these. Needs Envoy.
+        #[arg(long, value_enum, value_name = "PART", value_delimiter = ',', num_args = 0..=1, conflicts_with_all = ["trials", "rate", "fault"])]
+        geo: Option<Vec<failover::geo::Part>>,
     },
     /// CPU time of a client's Envoy for each request to another cluster.
     Envoy {
@@ -254,7 +258,10 @@ fn run(arguments: &Arguments) -> anyhow::Result<()> {
                 kubernetes::measure(&Options { services, endpoints, samples, burst, istiod }).await
             }
             &Benchmark::Plan { clusters, services, samples } => plan::measure(clusters, services, samples),
-            Benchmark::Failover { trials, rate, fault } => failover::measure(*trials, *rate, fault).await,
+            Benchmark::Failover { geo: Some(parts), .. } => failover::geo::measure(parts).await,
+            Benchmark::Failover { trials, rate, fault, geo: None } => {
+                failover::measure(*trials, *rate, fault).await
+            }
             Benchmark::Envoy { rounds, requests, baseline } => {
                 envoy::measure(*rounds, *requests, baseline.clone()).await
             }

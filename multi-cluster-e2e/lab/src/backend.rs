@@ -3,6 +3,7 @@
 //! While the file `/tmp/not-ready` exists, the path `/ready` returns status 503, so that Kubernetes sends no traffic.
 
 mod behavior;
+mod workers;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -7,3 +7,4 @@ pub mod http;
 pub mod journal;
 pub mod load;
 pub mod mtls;
+pub mod proxy;

@@ -18,7 +18,7 @@ use crate::observe::Observer;
 use crate::plan::{LabSpec, plan};
 use crate::process::reaper::Reaper;
 use crate::process::{ProcessSpec, Status, Supervisor, log_tail};
-use crate::render::manifests::ServiceManifest;
+use crate::render::manifests::{ServiceManifest, service_failover_yaml};
 use crate::state::{LabState, ProcessState, write_atomically};
 use crate::topology::{LabCluster, Topology};
 use crate::wait::{Condition, wait_until};
@@ -226,6 +226,15 @@ impl Lab {
     /// Writes any file to a cluster's YAML directory, atomically.
     pub fn save_manifest_text(&self, cluster: &str, file: &str, text: &str) -> anyhow::Result<()> {
         write_atomically(&self.cluster(cluster)?.manifests.join(file), text.as_bytes())
+    }
+
+    /// Writes a FailoverPolicy for one service to a cluster. `settings` are fields of its `spec` in YAML's flow style.
+    pub fn save_failover_policy(&self, cluster: &str, service: &str, settings: &str) -> anyhow::Result<()> {
+        self.save_manifest_text(
+            cluster,
+            &format!("{service}-failover.yaml"),
+            &service_failover_yaml(service, settings),
+        )
     }
 
     /// The original manifest of a sample service.

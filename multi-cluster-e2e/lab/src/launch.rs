@@ -2,6 +2,7 @@
 //! next one can start, and the last step waits until the example commands work.
 
 use std::ffi::OsString;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -16,7 +17,7 @@ use crate::plan::LabSpec;
 use crate::ports::{PortChoice, Ports};
 use crate::render::agent::{agent_toml, system_name_servers};
 use crate::render::gateway::gateway_toml;
-use crate::render::manifests::{PodEntry, ServiceManifest, sample_files};
+use crate::render::manifests::{PodEntry, ServiceManifest, common_files, sample_files};
 use crate::render::prometheus::prometheus_yml;
 use crate::render::server::server_toml;
 use crate::samples::{ExportTo, NAMESPACE, samples};
@@ -54,7 +55,7 @@ pub(crate) async fn start_all(lab: &Lab, spec: &LabSpec, progress: &Progress) ->
     create_join_tokens(lab).await?;
     progress(&format!("starting the agents and sample backends of {}", cluster_names(lab)));
     for (index, cluster) in topology.clusters.iter().enumerate() {
-        write_sample_manifests(lab, cluster, index)?;
+        write_manifests(lab, cluster, index, spec.samples)?;
         start_sample_backends(lab, cluster)?;
         let config = agent_toml(lab.layout(), topology, cluster, system_name_servers())?;
         let path = cluster_file(lab, cluster, "agent.toml");
@@ -81,8 +82,10 @@ pub(crate) async fn start_all(lab: &Lab, spec: &LabSpec, progress: &Progress) ->
             envoy::wait_ready(lab, cluster).await?;
         }
     }
-    progress("waiting until every cluster can call the services exported to it");
-    wait_samples_callable(lab).await?;
+    if spec.samples {
+        progress("waiting until every cluster can call the services exported to it");
+        wait_samples_callable(lab).await?;
+    }
     lab.save()
 }
 
@@ -138,14 +141,15 @@ async fn create_join_tokens(lab: &Lab) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Writes the sample manifests, unless the directory exists: then it holds the user's files from an earlier lab.
-fn write_sample_manifests(lab: &Lab, cluster: &LabCluster, index: usize) -> anyhow::Result<()> {
+/// Writes the initial manifests, unless the directory exists: then it holds the user's files from an earlier lab.
+fn write_manifests(lab: &Lab, cluster: &LabCluster, index: usize, samples: bool) -> anyhow::Result<()> {
     let kept = cluster.manifests.exists();
     create_private_dir(&cluster.manifests)?;
     if kept {
         return Ok(());
     }
-    for (name, text) in sample_files(cluster, index, &lab.cluster_ids()) {
+    let files = if samples { sample_files(cluster, index, &lab.cluster_ids()) } else { common_files() };
+    for (name, text) in files {
         let path = cluster.manifests.join(name);
         std::fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
     }
@@ -166,22 +170,22 @@ pub fn start_backend(
     cluster: &LabCluster,
     service: &str,
     pod: &str,
-    listen: std::net::SocketAddr,
+    listen: SocketAddr,
 ) -> anyhow::Result<()> {
-    let listen = listen.to_string();
-    let args = [
-        "backend",
-        "--listen",
-        &listen,
-        "--cluster",
-        cluster.id.as_str(),
-        "--service",
-        service,
-        "--pod",
-        pod,
-    ];
-    let args = args.into_iter().map(OsString::from).collect();
-    lab.launch(name, lab.binaries().program("isthmus-lab")?, args).map(drop)
+    lab.launch(name, lab.binaries().program("isthmus-lab")?, backend_args(cluster, service, pod, listen))
+        .map(drop)
+}
+
+/// The arguments of `isthmus-lab` for a sample backend.
+pub(crate) fn backend_args(
+    cluster: &LabCluster,
+    service: &str,
+    pod: &str,
+    listen: SocketAddr,
+) -> Vec<OsString> {
+    let (listen, cluster) = (listen.to_string(), cluster.id.as_str());
+    let args = ["backend", "--listen", &listen, "--cluster", cluster, "--service", service, "--pod", pod];
+    args.into_iter().map(OsString::from).collect()
 }
 
 /// Adds a pod of `service` to a cluster, and exports the service from there to all clusters.

@@ -29,6 +29,10 @@ pub struct LabSpec {
     pub clusters: Vec<ClusterId>,
     /// Whether to run an Envoy in each cluster.
     pub envoy: bool,
+    /// Whether to run and export the sample services. Some have only one exporter, so a drain of their cluster is rejected.
+    pub samples: bool,
+    /// Whether each agent is an authoritative name server for global hosts.
+    pub global_dns: bool,
     /// Where the CAs of the clusters come from.
     pub trust: Trust,
     /// The simulated links between clusters.
@@ -60,6 +64,8 @@ impl Default for LabSpec {
             servers: 3,
             clusters,
             envoy: false,
+            samples: true,
+            global_dns: false,
             trust,
             wan,
             links: LinkMode::Proxy,
@@ -165,8 +171,10 @@ pub fn plan(
             });
         }
         cluster.envoy = if spec.envoy { Some(plan_envoy(&mut ports, local, index)?) } else { None };
+        cluster.global_dns = spec.global_dns.then(|| ports.pick(local, shifted(15054, index))).transpose()?;
         cluster.backends = match previous.and_then(|previous| previous.clusters.iter().find(|c| &c.id == id))
         {
+            _ if !spec.samples => Vec::new(),
             Some(earlier) => earlier.backends.clone(),
             None => plan_backends(&mut ports, index, id, block.octet(), &spec.clusters)?,
         };
@@ -203,6 +211,7 @@ fn plan_cluster(
         octet,
         manifests: layout.manifests(id.as_str()),
         dns: ports.pick(local, shifted(15053, index))?,
+        global_dns: None,
         agent_http: ports.pick(local, shifted(15014, index))?,
         agent_socket: layout.agent_socket(id.as_str()),
         gateway: ports.pick(local, shifted(15443, index))?,

@@ -16,6 +16,9 @@ pub const VIP_RANGE_V6: &str = "fd69:7374:686d::/48";
 /// The port of every sample service. Above 1023, so that it needs no root.
 pub const SERVICE_PORT: u16 = 8080;
 
+/// The zone of the global hosts.
+pub const GLOBAL_ZONE: &str = "global.example.com";
+
 /// The address behind which the packet router has the site with this number, in the loopback block `octet`.
 pub(crate) fn router_address(octet: u8, site: u8) -> Ipv4Addr {
     Ipv4Addr::new(127, octet, 252, site)
@@ -90,6 +93,9 @@ pub struct LabCluster {
     pub manifests: PathBuf,
     /// The DNS address of its agent, UDP and TCP.
     pub dns: SocketAddr,
+    /// The address of its agent's authoritative DNS listener, if the lab serves [`GLOBAL_ZONE`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub global_dns: Option<SocketAddr>,
     /// The admin HTTP address of its agent.
     pub agent_http: SocketAddr,
     /// The agent's Unix socket for xDS and gateway configuration.
@@ -142,6 +148,11 @@ impl LabCluster {
         format!("{}-envoy", self.id)
     }
 
+    /// The DNS name of its authoritative DNS listener.
+    pub fn name_server(&self) -> String {
+        format!("ns-{}.example.com", self.id)
+    }
+
     /// The loopback block that this cluster's agent maps the federation's VIPs to.
     pub fn vip_view(&self) -> String {
         format!("127.{}.0.0/16", self.octet)
@@ -153,7 +164,7 @@ impl LabCluster {
         Ipv4Addr::new(127, octet, 254, index.saturating_add(1)).into()
     }
 
-    /// The zone of all its endpoints.
+    /// The default zone of its endpoints.
     pub fn zone(&self) -> String {
         format!("{}-a", self.id)
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use multi_cluster_e2e_lab::client::journal::{RequestJournal, RequestJournalSpec, RequestRecord};
+pub use multi_cluster_e2e_lab::client::proxy::Proxy;
 use multi_cluster_e2e_lab::lab::Lab;
 use multi_cluster_e2e_lab::launch::add_exporter;
 use multi_cluster_e2e_lab::plan::LabSpec;
@@ -24,15 +25,6 @@ pub const CLIENTS: u32 = 10;
 pub const SAMPLE: usize = 400;
 /// Number of consecutive requests after which traffic counts as stable.
 const STABLE: usize = 100;
-
-/// The proxy that clients use.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Proxy {
-    /// The egress gateway, for pods without a sidecar.
-    Gateway,
-    /// An Envoy.
-    Envoy,
-}
 
 /// For tests on a busy machine. It delays answers of gateways, so that an exporter would count as more distant. It also
 /// prolongs outages, after which an exporter gets no requests for 30 s by default, as long as tests wait.

@@ -4,6 +4,7 @@
 
 pub mod failover;
 pub mod paths;
+pub mod shares;
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -35,6 +36,11 @@ pub async fn start_lab(clusters: &[&str], spec: LabSpec) -> anyhow::Result<Arc<L
 /// Starts a lab with one server and the clusters `east` and `west`.
 pub async fn start_small_lab() -> anyhow::Result<Arc<Lab>> {
     start_lab(&["east", "west"], LabSpec::default()).await
+}
+
+/// Starts a lab with one server, these clusters and their Envoys, but without services.
+pub async fn start_empty_lab(clusters: &[&str]) -> anyhow::Result<Arc<Lab>> {
+    start_lab(clusters, LabSpec { envoy: true, samples: false, ..LabSpec::default() }).await
 }
 
 /// Stops a lab, without waiting until its gateways have drained the test's connections.
@@ -99,6 +105,13 @@ pub async fn run_isthmus(lab: &Lab, args: &[&str]) -> anyhow::Result<ProgramOutp
     let servers: Vec<String> = lab.topology().api_addresses().iter().map(ToString::to_string).collect();
     let (servers, identity) = (servers.join(","), lab.layout().admin().display().to_string());
     run("isthmus", &[&["--servers", &servers, "--identity", &identity], args].concat()).await
+}
+
+/// Runs `isthmus -o json` as the operator of a lab, and parses its output. An error unless it succeeds.
+pub async fn isthmus_json(lab: &Lab, args: &[&str]) -> anyhow::Result<serde_json::Value> {
+    let output = run_isthmus(lab, &[&["-o", "json"], args].concat()).await?;
+    ensure!(output.code == Some(0), "isthmus {args:?}: {output}");
+    serde_json::from_str(&output.stdout).with_context(|| output.to_string())
 }
 
 /// Waits until `find` returns a value for the `/status` of the daemon at `address`, and returns it.

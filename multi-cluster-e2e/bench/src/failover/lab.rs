@@ -1,6 +1,5 @@
 //! The lab for failover trials: `west` and `south` export the same service, and clients are in `east`.
 
-use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,6 +7,7 @@ use std::time::Duration;
 use anyhow::Context;
 use multi_cluster_e2e_lab::client::http;
 use multi_cluster_e2e_lab::client::journal::{RequestJournal, RequestJournalSpec};
+use multi_cluster_e2e_lab::client::proxy::Proxy;
 use multi_cluster_e2e_lab::lab::Lab;
 use multi_cluster_e2e_lab::launch::add_exporter;
 use multi_cluster_e2e_lab::plan::LabSpec;
@@ -24,22 +24,6 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 const HOST: &str = "echo.demo.svc.clusterset.local";
 /// Number of clients of each kind.
 pub(super) const CLIENTS: u32 = 25;
-
-/// The proxy that clients use.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Proxy {
-    Gateway,
-    Envoy,
-}
-
-impl fmt::Display for Proxy {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Gateway => "gateway",
-            Self::Envoy => "envoy",
-        })
-    }
-}
 
 pub(super) struct FailoverLab {
     pub(super) lab: Arc<Lab>,

@@ -7,11 +7,12 @@ use std::time::{Duration, Instant};
 use clap::ValueEnum;
 use federation_api::federation::DrainRequest;
 use multi_cluster_e2e_lab::client::journal::{RequestJournal, RequestRecord};
+use multi_cluster_e2e_lab::client::proxy::Proxy;
 use multi_cluster_e2e_lab::lab::Lab;
 use multi_cluster_e2e_lab::wait::{Condition, wait_until};
 
 use super::SLOW;
-use super::lab::{CLIENTS, FailoverLab, Proxy};
+use super::lab::{CLIENTS, FailoverLab};
 
 /// Maximum duration of a failover.
 const TIMEOUT: Duration = Duration::from_secs(60);

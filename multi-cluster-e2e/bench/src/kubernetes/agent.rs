@@ -54,6 +54,7 @@ fn plan_cluster(
         octet: existing.octet,
         manifests: lab.layout().manifests(name),
         dns: pick()?,
+        global_dns: None,
         agent_http: pick()?,
         agent_socket: lab.layout().agent_socket(name),
         gateway: SocketAddr::new(ip, GATEWAY_PORT),

@@ -81,6 +81,7 @@ impl Member {
                 gateways: Vec::new(),
                 named_gateways: Vec::new(),
                 connectivity: None,
+                ingress_hosts: Default::default(),
             },
             bundle: None,
             exports: exports.collect::<anyhow::Result<_>>()?,

@@ -12,6 +12,18 @@ use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 
+use crate::backend::BackendResponse;
+
+/// Timeout of each step of [`call`].
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Sends one request to a sample backend on a new connection.
+pub async fn call(dial: SocketAddr, host: &str) -> anyhow::Result<BackendResponse> {
+    let connected = tokio::time::timeout(CALL_TIMEOUT, Connection::open(dial)).await;
+    let body = connected.context("the connection timed out")??.get(host, CALL_TIMEOUT).await?;
+    Ok(serde_json::from_slice(&body)?)
+}
+
 /// An open connection and the task that drives it.
 #[derive(Debug)]
 pub struct Connection {

@@ -1,5 +1,7 @@
 //! A load generator that records every request: its duration, its failed attempts, and the cluster that answered.
 
+mod open_loop;
+
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -36,7 +38,7 @@ pub struct RequestJournalSpec {
 pub struct RequestRecord {
     /// The number of the client.
     pub client: u32,
-    /// When the first attempt started.
+    /// When the first attempt started. In an open loop, when it was due.
     pub started: Instant,
     /// When it was answered or given up.
     pub ended: Instant,
@@ -87,6 +89,11 @@ impl RequestJournal {
     pub fn since(&self, skip: usize) -> Vec<RequestRecord> {
         let entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
         entries.get(skip..).unwrap_or_default().to_vec()
+    }
+
+    /// The last `count` finished requests, or all if there are fewer.
+    pub fn last(&self, count: usize) -> Vec<RequestRecord> {
+        self.since(self.len().saturating_sub(count))
     }
 
     /// Waits for the open requests, stops the clients and returns all finished requests.

@@ -7,7 +7,7 @@ use federation_model::ClusterId;
 use serde::Serialize;
 
 use crate::layout::Layout;
-use crate::topology::{LabCluster, LabServer, Topology, Trust};
+use crate::topology::{GLOBAL_ZONE, LabCluster, LabServer, Topology, Trust};
 
 #[derive(Serialize)]
 struct AgentConfig<'a> {
@@ -23,6 +23,8 @@ struct AgentConfig<'a> {
     source: Source<'a>,
     local: Local,
     dns: Dns,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    global_dns: Option<GlobalDns>,
     http: Http,
     #[serde(skip_serializing_if = "Option::is_none")]
     ca: Option<Ca>,
@@ -62,12 +64,22 @@ struct Local {
     listen: String,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     mesh: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    ingress: bool,
 }
 
 #[derive(Serialize)]
 struct Dns {
     listen: SocketAddr,
     upstream: Vec<SocketAddr>,
+}
+
+#[derive(Serialize)]
+struct GlobalDns {
+    listen: SocketAddr,
+    zone: &'static str,
+    name_servers: Vec<String>,
+    ttl_seconds: u32,
 }
 
 #[derive(Serialize)]
@@ -110,9 +122,16 @@ pub fn agent_toml(
         source: Source { files: &cluster.manifests },
         local: Local {
             listen: format!("unix:{}", cluster.agent_socket.display()),
-            mesh: cluster.envoy.is_some(),
+            mesh: cluster.envoy.is_some() || cluster.global_dns.is_some(),
+            ingress: cluster.global_dns.is_some(),
         },
         dns: Dns { listen: cluster.dns, upstream },
+        global_dns: cluster.global_dns.map(|listen| GlobalDns {
+            listen,
+            zone: GLOBAL_ZONE,
+            name_servers: topology.clusters.iter().map(LabCluster::name_server).collect(),
+            ttl_seconds: 1,
+        }),
         http: Http { listen: cluster.agent_http },
         ca: (topology.trust == Trust::Shared).then_some(ca),
         connectivity: cluster.connectivity.as_ref().map(|connectivity| Connectivity {

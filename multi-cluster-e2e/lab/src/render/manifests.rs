@@ -1,5 +1,6 @@
 //! Renders the Kubernetes manifests of the clusters, one file per service, for the user to edit.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use federation_model::ClusterId;
@@ -33,6 +34,8 @@ pub struct ServiceManifest {
     pub pods: Vec<PodEntry>,
     /// The zone of its endpoints.
     pub zone: String,
+    /// The zones of the endpoints that are in another zone, by pod name.
+    pub pod_zones: BTreeMap<String, String>,
 }
 
 impl ServiceManifest {
@@ -50,18 +53,25 @@ impl ServiceManifest {
             annotations: Vec::new(),
             pods: pods.collect(),
             zone: cluster.zone(),
+            pod_zones: BTreeMap::new(),
         }
     }
 
     /// A service with one pod, exported to all clusters.
     pub fn exported(cluster: &LabCluster, name: &str, pod: PodEntry) -> Self {
+        Self { pods: vec![pod], ..Self::without_pods(cluster, name) }
+    }
+
+    /// A service without pods, exported to all clusters.
+    pub fn without_pods(cluster: &LabCluster, name: &str) -> Self {
         Self {
             name: name.to_owned(),
             headless: false,
             export_to: ExportTo::AllClusters,
             annotations: Vec::new(),
-            pods: vec![pod],
+            pods: Vec::new(),
             zone: cluster.zone(),
+            pod_zones: BTreeMap::new(),
         }
     }
 
@@ -104,6 +114,7 @@ impl ServiceManifest {
         yaml.push_str(if self.pods.is_empty() { "endpoints: []\n" } else { "endpoints:\n" });
         for pod in &self.pods {
             let (ip, ready, host) = (pod.address.ip(), pod.ready, &pod.name);
+            let zone = self.pod_zones.get(host).unwrap_or(zone);
             yaml += &format!(
                 "  - addresses: [\"{ip}\"]\n    hostname: {host}\n    zone: {zone}\n    conditions:\n      ready: {ready}\n"
             );
@@ -146,18 +157,25 @@ pub fn failover_yaml() -> String {
     )
 }
 
-/// The initial manifest files of a cluster, with their names.
+/// Like [`failover_yaml`], for one service and with further settings.
+pub(crate) fn service_failover_yaml(service: &str, settings: &str) -> String {
+    format!(
+        "apiVersion: isthmus.dev/v1alpha1\nkind: FailoverPolicy\nmetadata: {{name: {service}, namespace: {NAMESPACE}}}\n\
+         spec: {{services: [{service}], return: {{afterSeconds: 1, overSeconds: 2}}, {settings}}}\n"
+    )
+}
+
+/// The manifest files of every cluster, with their names.
+pub fn common_files() -> Vec<(String, String)> {
+    vec![("namespace.yaml".to_owned(), namespace_yaml()), ("failover.yaml".to_owned(), failover_yaml())]
+}
+
+/// The initial manifest files of a cluster with sample services, with their names.
 pub fn sample_files(cluster: &LabCluster, index: usize, clusters: &[ClusterId]) -> Vec<(String, String)> {
     let services = crate::samples::samples(index, clusters);
     let services = services.iter().map(|sample| ServiceManifest::of_sample(cluster, sample));
     let files = services.map(|service| (service.file_name(), service.to_yaml()));
-    let common = [("namespace.yaml", namespace_yaml()), ("failover.yaml", failover_yaml())];
-    common
-        .into_iter()
-        .map(|(name, text)| (name.to_owned(), text))
-        .chain(files)
-        .chain(mesh_files(cluster, index, clusters))
-        .collect()
+    common_files().into_iter().chain(files).chain(mesh_files(cluster, index, clusters)).collect()
 }
 
 /// With Envoys: a canary and a fault injection in the first cluster, and an authorization policy in the second.

@@ -41,6 +41,7 @@ fn daemon_configurations_have_the_expected_keys() {
     assert_eq!(gateway["agent"], agent["local"]["listen"]);
     // Earlier releases reject these keys.
     assert_eq!((agent.get("connectivity"), gateway.get("internal_listen")), (None, None));
+    assert_eq!((agent.get("global_dns"), agent["local"].get("ingress")), (None, None));
 }
 
 #[test]
