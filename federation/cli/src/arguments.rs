@@ -5,6 +5,7 @@ mod authz;
 mod ca;
 mod dashboard;
 mod dns;
+mod drain;
 mod drain_target;
 mod explain;
 mod failover;
@@ -29,7 +30,8 @@ pub use self::analyze::AnalyzeArgs;
 pub use self::authz::AuthzCommand;
 pub use self::ca::{BundleFormat, CaCommand, CaOwnerArgs, OutputArgs};
 pub use self::dashboard::DashboardArgs;
-pub use self::dns::DnsCommand;
+pub use self::dns::{DnsCommand, GrantArgs, NameServerArg, ZoneArgs};
+pub use self::drain::{DrainArgs, ScopeArgs, UndrainArgs};
 pub use self::drain_target::DrainTarget;
 pub use self::explain::RequestArgs;
 pub use self::failover::{FailoverCommand, RehearseArgs};
@@ -118,16 +120,6 @@ Examples:
 
   # The same for a client outside of the mesh, which connects to a Gateway
   isthmus explain shop.example.com --gateway shop/edge --path /cart";
-
-const DRAIN_EXAMPLES: &str = "\
-Examples:
-  isthmus drain west --over 5m
-  isthmus drain 192.0.2.7:15443";
-
-const UNDRAIN_EXAMPLES: &str = "\
-Examples:
-  isthmus undrain west --over 5m
-  isthmus undrain 192.0.2.7:15443";
 
 const AUDIT_EXAMPLES: &str = "\
 Examples:
@@ -316,40 +308,24 @@ pub enum Verb {
         #[command(flatten)]
         cluster: KubectlArgs,
     },
-    /// Explain answers to DNS queries.
+    /// Explain DNS answers, and manage global hosts: public names that several clusters serve.
     #[command(subcommand)]
     Dns(DnsCommand),
-    /// Move traffic away from a cluster or from one of its gateways.
+    /// Move traffic away from a cluster, or from one of its services, zones or gateways.
     ///
-    /// New requests from all clusters, including the drained one, go to other clusters. Open connections may continue.
-    #[command(after_help = DRAIN_EXAMPLES)]
-    Drain {
-        /// Cluster name, or gateway address as shown by `isthmus clusters`. If clusters share a private address: CLUSTER/ADDRESS.
-        #[arg(value_name = "CLUSTER|GATEWAY")]
-        target: DrainTarget,
-        /// Time over which traffic is moved, in even steps.
-        #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = parse_seconds)]
-        over: u64,
-        /// Drain even if a service has no other exporting cluster and becomes unavailable.
-        #[arg(long)]
-        force: bool,
-        /// Return immediately instead of waiting until the drain is complete.
-        #[arg(long)]
-        detach: bool,
-    },
-    /// Restore normal traffic to a cluster or gateway.
-    #[command(after_help = UNDRAIN_EXAMPLES)]
-    Undrain {
-        /// Cluster name or gateway address.
-        #[arg(value_name = "CLUSTER|GATEWAY")]
-        target: DrainTarget,
-        /// Time over which traffic is restored, in even steps.
-        #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = parse_seconds)]
-        over: u64,
-        /// Return immediately instead of waiting until traffic is restored.
-        #[arg(long)]
-        detach: bool,
-    },
+    /// New requests from all clusters, including the drained one, go to other clusters. Open connections may continue, unless
+    /// --close-after is given. The servers reject a drain that would leave a client without a target. The command fails if the
+    /// drain is aborted or replaced while it waits. A gateway takes only --over and --detach.
+    #[command(after_help = drain::DRAIN_EXAMPLES)]
+    Drain(DrainArgs),
+    /// Restore normal traffic to a cluster, or to one of its services, zones or gateways.
+    ///
+    /// Each drain ends separately: undraining a cluster leaves its drained services, zones and gateways as they are.
+    #[command(after_help = drain::UNDRAIN_EXAMPLES)]
+    Undrain(UndrainArgs),
+    /// List the drains, with their traffic, expiry and remaining connections.
+    #[command(after_help = drain::DRAINS_EXAMPLES)]
+    Drains,
     /// Explain, simulate or rehearse failover between clusters.
     #[command(subcommand)]
     Failover(FailoverCommand),

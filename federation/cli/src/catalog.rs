@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
 
+use federation_api::convert::drain::ActiveDrain;
+use federation_model::capacity::{ClientLoads, Demand, NO_LOADS};
 use federation_model::failover::scenario::FailoverInputsByCluster;
-use federation_model::failover::{Caller, Ranking};
+use federation_model::failover::{Caller, Ranking, Routing};
 use federation_model::health::CallHealth;
 use federation_model::{ClusterId, FederationView, ServiceId, UnixMillis};
 
@@ -21,25 +23,35 @@ pub struct CatalogView {
     pub unhealthy_calls: BTreeMap<ServiceId, CallHealth>,
     /// Bytes per second within the last minute, by sending and receiving cluster. Only commands that show them read them.
     pub throughput: BTreeMap<(ClusterId, ClusterId), u64>,
+    /// The calls of each cluster's clients. Only commands that use them read them.
+    pub demand: Demand,
+    /// The drains of clusters, services and zones. Absent if they were not read, or if the servers have an earlier release.
+    pub drains: Option<Vec<ActiveDrain>>,
 }
 
 impl CatalogView {
-    /// Ranks the clusters that serve requests of cluster `from` to a port of `service`.
+    /// Ranks the clusters that serve requests of cluster `from` to a port of `service`, regardless of their capacity.
     pub fn rank(&self, from: &ClusterId, service: &ServiceId, port: NonZeroU16) -> Ranking {
-        self.rank_in(&self.view, from, service, port)
+        self.rank_with(&NO_LOADS, from, service, port)
     }
 
-    /// Same as [`Self::rank`], with the clusters and exports of `view`.
-    pub fn rank_in(
+    /// Same as [`Self::rank`], with spill-over.
+    pub fn rank_with(
         &self,
-        view: &FederationView,
+        loads: &ClientLoads,
         from: &ClusterId,
         service: &ServiceId,
         port: NonZeroU16,
     ) -> Ranking {
         let inputs = self.failover_inputs.get(from).cloned().unwrap_or_default();
-        Caller { cluster: from, clusters: &view.clusters, inputs: &inputs, now: self.now }
-            .rank(view, service, port)
+        Caller { cluster: from, clusters: &self.view.clusters, inputs: &inputs, loads, now: self.now }
+            .rank(&self.view, service, port)
+    }
+
+    /// The routing of all clusters. It needs the whole catalog.
+    pub fn routing(&self) -> Routing {
+        let (view, inputs) = (self.view.clone(), self.failover_inputs.clone());
+        Routing { view, inputs, demand: self.demand.clone(), now: self.now }
     }
 
     /// Bytes per second from `from` to `to`, if measured.
@@ -51,4 +63,9 @@ impl CatalogView {
     pub fn services(&self) -> BTreeSet<&ServiceId> {
         self.view.exports.keys().chain(self.view.vips.keys()).collect()
     }
+}
+
+/// Whether any exporter of `service` declares a capacity.
+pub(crate) fn declares_capacity(view: &FederationView, service: &ServiceId) -> bool {
+    view.exports.get(service).is_some_and(|exporters| exporters.values().any(|it| it.capacity.is_some()))
 }

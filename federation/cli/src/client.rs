@@ -1,12 +1,12 @@
 //! Calls the federation servers and turns errors into failures with a next step.
 
-use std::collections::BTreeMap;
+mod failover;
+
 use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use federation_api::federation::{Flow, TrafficRequest};
 use federation_client::admin_streams::StreamError;
 use federation_client::{AdminClient, ClientError, Servers, Timing};
 use federation_model::ClusterId;
@@ -22,6 +22,7 @@ use tokio::time::timeout;
 use tonic::Code;
 use zeroize::Zeroizing;
 
+pub use self::failover::demand_from_traffic;
 use crate::arguments::ConnectionArgs;
 use crate::catalog::CatalogView;
 use crate::diagnose::{self, OperatorCertificate};
@@ -31,6 +32,8 @@ use crate::kubectl::{Cluster, ForwardedPort};
 
 /// The pod of the federation server in a cluster.
 pub(crate) const SERVER_POD: &str = "isthmus-server-0";
+/// The reason of a failure if a server has an earlier release.
+pub(crate) const NOT_UPGRADED: &str = "not_upgraded";
 /// A saved server that accepts no connection within this time is reached through a forwarded port.
 const DIRECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Limits the delay that an unavailable API server adds to each command.
@@ -142,23 +145,14 @@ impl Client {
             now: catalog.leader_time,
             failover_inputs: catalog.failover_inputs,
             unhealthy_calls: catalog.unhealthy_calls,
-            throughput: BTreeMap::new(),
+            ..CatalogView::default()
         })
     }
 
-    /// Reads [`CatalogView::throughput`] from and to `cluster`, or between all clusters. Empty after an error, because servers of
-    /// earlier releases lack the method.
-    pub async fn throughput(&self, cluster: Option<&ClusterId>) -> BTreeMap<(ClusterId, ClusterId), u64> {
-        let request =
-            TrafficRequest { service: None, caller: cluster.map(ToString::to_string).unwrap_or_default() };
-        let flows = self.admin.traffic(request).await.unwrap_or_default().flows;
-        let entry =
-            |flow: Flow| Some(((flow.from.parse().ok()?, flow.to.parse().ok()?), flow.bytes_per_second));
-        flows.into_iter().filter_map(entry).collect()
-    }
-
     async fn explain(&self, error: &ClientError) -> Failure {
-        if matches!(error, ClientError::Unreachable { .. } | ClientError::Unavailable { .. }) {
+        let is_unavailable =
+            matches!(error, ClientError::Unreachable { .. } | ClientError::Unavailable { .. });
+        if is_unavailable && !error.is_unimplemented() {
             let (servers, tls) = (self.admin.servers(), Arc::clone(&self.tls));
             let diagnosis = tokio::task::spawn_blocking(move || diagnose::tls_error(&servers, &tls)).await;
             if let Ok(Some(error)) = diagnosis {
@@ -194,6 +188,9 @@ fn read(dir: &Path, name: &str) -> Result<Zeroizing<String>, Failure> {
 
 /// Chooses the exit code and hint for an error of the gRPC client.
 pub fn client_failure(error: &ClientError) -> Failure {
+    if error.is_unimplemented() {
+        return outdated_servers();
+    }
     let cause = error.chain();
     let failure = match error.refusal() {
         Some(Code::Unauthenticated | Code::PermissionDenied) => Failure::new(Kind::NotAuthorized, cause)
@@ -214,6 +211,16 @@ pub fn client_failure(error: &ClientError) -> Failure {
         Some(reason) => failure.with_reason(reason),
         None => failure,
     }
+}
+
+/// The servers lack a call.
+pub(crate) fn outdated_servers() -> Failure {
+    Failure::new(
+        Kind::Refused,
+        "the federation servers have an earlier release, which lacks this command or option",
+    )
+    .hint("upgrade the servers: isthmus upgrade")
+    .with_reason(NOT_UPGRADED)
 }
 
 /// An error and its causes in one line.

@@ -3,9 +3,10 @@
 use std::fmt::Display;
 use std::io::Write;
 
+use federation_model::Rate;
 pub use federation_model::ids::format_unix_seconds;
 pub use federation_model::reported_status::format_age;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 use crate::arguments::Format;
 use crate::failure::{Failure, Kind};
@@ -14,6 +15,16 @@ use crate::failure::{Failure, Kind};
 pub trait Report: Serialize {
     /// Human-readable text that ends with a newline.
     fn to_text(&self) -> String;
+}
+
+/// A rate, which JSON shows as a decimal number of calls per second.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PerSecond(pub Rate);
+
+impl Serialize for PerSecond {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_f64(self.0.as_f64())
+    }
 }
 
 /// Prints a report to standard output.

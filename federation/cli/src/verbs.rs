@@ -11,6 +11,7 @@ pub mod connectivity;
 pub mod dashboard;
 pub mod dns;
 pub mod drain;
+pub mod drains;
 pub mod explain;
 pub mod explain_gateway;
 pub mod explain_pod;
@@ -41,10 +42,8 @@ pub mod version;
 
 use std::time::Duration;
 
-use federation_model::Traffic;
-
 use crate::arguments::{
-    Arguments, ClustersCommand, DnsCommand, FailoverCommand, Format, MachineCommand, SnapshotCommand,
+    Arguments, ClustersCommand, FailoverCommand, Format, MachineCommand, SnapshotCommand,
     TokenCommand, TokenFormat, Verb,
 };
 use crate::client::Client;
@@ -101,31 +100,10 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             let pod = pod.unwrap_or_default();
             print(&explain_pod::fetch(&cluster, &service, &pod, &request).await?, output)
         }
-        Verb::Dns(DnsCommand::Explain { name, from, record_type }) => {
-            let report = dns::fetch(&connect().await?, &name, &record_type, &from).await?;
-            print(&report, output)?;
-            report.to_result()
-        }
-        Verb::Drain { target, over, force, detach } => {
-            let client = connect().await?;
-            let (cluster, gateway) = &drain::resolve(&client, target).await?;
-            let options =
-                drain::Options { cluster, gateway: *gateway, traffic: Traffic::NONE, over, force, detach };
-            print(&drain::drain(&client, options).await?, output)
-        }
-        Verb::Undrain { target, over, detach } => {
-            let client = connect().await?;
-            let (cluster, gateway) = &drain::resolve(&client, target).await?;
-            let options = drain::Options {
-                cluster,
-                gateway: *gateway,
-                traffic: Traffic::ALL,
-                over,
-                force: false,
-                detach,
-            };
-            print(&drain::drain(&client, options).await?, output)
-        }
+        Verb::Dns(command) => dns::run(&connection, command, output).await,
+        Verb::Drain(arguments) => drain::drain(&connect().await?, &arguments, output).await,
+        Verb::Undrain(arguments) => drain::undrain(&connect().await?, &arguments, output).await,
+        Verb::Drains => print(&drains::fetch(&connect().await?).await?, output),
         Verb::Failover(FailoverCommand::Simulate { scenario, service }) => {
             let simulation = simulate::fetch(&connect().await?, &scenario, service.as_ref()).await?;
             print(&simulation, output)?;

@@ -20,6 +20,7 @@ const SIMULATE_EXAMPLES: &str = "\
 Examples:
   isthmus failover simulate 'down(east)'
   isthmus failover simulate 'drained(south), ready(east/demo/whoami)=0%' --service demo/whoami
+  isthmus failover simulate 'drained(west/demo/whoami), drained(east/zone=eu-west-1a)'
   isthmus failover simulate 'rtt(east,south)=180ms'
   isthmus failover simulate 'cut(east,west)'";
 
@@ -45,10 +46,12 @@ pub enum FailoverCommand {
     },
     /// Show how traffic and load would shift in a scenario, without changing anything.
     ///
-    /// Fails if a service would have no healthy endpoints for a client cluster.
+    /// Uses the measured traffic, or assumes equal traffic if there is none. Fails if a service would have no healthy endpoints
+    /// for a client cluster. A cluster that would exceed its capacity is only a warning.
     #[command(after_help = SIMULATE_EXAMPLES)]
     Simulate {
-        /// Events that happen at the same time: down, drained, ready, rtt or cut.
+        /// Events that happen at the same time: down(C), drained(C), drained(C/NS/NAME), drained(C/zone=Z), ready(C)=N%,
+        /// ready(C/NS/NAME)=N%, rtt(C,C)=Nms or cut(C,C). C is a cluster.
         #[arg(value_name = "SCENARIO")]
         scenario: Scenario,
         /// Simulate this service only.
@@ -57,7 +60,8 @@ pub enum FailoverCommand {
     },
     /// Drain a cluster while a check runs, then undrain it.
     ///
-    /// Undrains the cluster immediately if the check fails or is too slow, or on Ctrl-C.
+    /// Undrains the cluster immediately if the check fails or is too slow, or on Ctrl-C. If the command is killed, the drain
+    /// expires one minute after its planned end.
     #[command(after_help = REHEARSE_EXAMPLE)]
     Rehearse(RehearseArgs),
 }

@@ -69,6 +69,23 @@ pub(super) fn parse_seconds(text: &str) -> Result<u64, String> {
     }
 }
 
+/// Parses a percentage like `1%` or `0.5%` into thousandths: 1 to 999.
+pub(super) fn parse_thousandths(text: &str) -> Result<u32, String> {
+    let parse = |number: &str| {
+        let (whole, tenths) = number.split_once('.').unwrap_or((number, "0"));
+        let digits = format!("{whole}{tenths}");
+        if tenths.len() == 1 && digits.bytes().all(|byte| byte.is_ascii_digit()) {
+            digits.parse().ok()
+        } else {
+            None
+        }
+    };
+    let thousandths = text.strip_suffix('%').map(str::trim_end).and_then(parse);
+    thousandths
+        .filter(|thousandths| (1..1_000).contains(thousandths))
+        .ok_or_else(|| "use a percentage from 0.1% to 99.9%, for example 1%".to_owned())
+}
+
 /// Checks that a value is `HOST:PORT`.
 pub(super) fn parse_host_port(text: &str) -> Result<String, String> {
     is_host_port(text)
@@ -107,6 +124,16 @@ mod tests {
         }
         for invalid in ["", "-a", "a-", "A", "a.b", "a\nb", "a: b", &"a".repeat(64)] {
             assert!(parse_dns_label(invalid).is_err(), "{invalid:?}");
+        }
+    }
+
+    #[test]
+    fn percentages_need_their_sign_and_have_bounds() {
+        for (text, thousandths) in [("1%", 10), ("0.1%", 1), (".5%", 5), ("12.5 %", 125), ("99.9%", 999)] {
+            assert_eq!(parse_thousandths(text), Ok(thousandths), "{text:?}");
+        }
+        for text in ["", "%", "1", "0.01", "0%", "0.05%", "1.%", "100%", "-1%", "+1%", "99999999999%"] {
+            assert!(parse_thousandths(text).is_err(), "{text:?}");
         }
     }
 

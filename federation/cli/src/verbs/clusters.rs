@@ -62,6 +62,9 @@ pub struct ClusterRow {
     /// Share of its normal traffic that a gateway receives, in percent, for gateways that are drained.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub gateway_traffic: BTreeMap<SocketAddr, u8>,
+    /// Share of its normal traffic that a service (`namespace/name`) or zone (`zone=NAME`) receives, in percent, if it is drained.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub partial_traffic: BTreeMap<String, u8>,
     /// Number of services that the cluster exports.
     pub exports: usize,
 }
@@ -112,6 +115,11 @@ pub fn report(catalog: &CatalogView) -> ClusterList {
             relay: cluster.is_relay(),
             relays: cluster.named_relays().map(ToString::to_string).collect(),
             gateway_traffic: cluster.gateway_traffic.iter().map(|(at, part)| (*at, part.get())).collect(),
+            partial_traffic: cluster
+                .partial_traffic
+                .iter()
+                .map(|(scope, part)| (scope.to_string(), part.get()))
+                .collect(),
             exports: view.exports.values().filter(|exporters| exporters.contains_key(&cluster.id)).count(),
         }
     };
@@ -119,6 +127,15 @@ pub fn report(catalog: &CatalogView) -> ClusterList {
 }
 
 impl ClusterRow {
+    /// `isthmus drains` lists the services and zones if there are several.
+    fn traffic_text(&self) -> String {
+        match Vec::from_iter(&self.partial_traffic).as_slice() {
+            [] => format!("{} %", self.traffic),
+            [(scope, percent)] => format!("{} % ({scope}: {percent} %)", self.traffic),
+            parts => format!("{} % ({} partial drains)", self.traffic, parts.len()),
+        }
+    }
+
     fn gateway_text(&self, gateway: &SocketAddr) -> String {
         match self.gateway_traffic.get(gateway) {
             None => gateway.to_string(),
@@ -165,7 +182,7 @@ impl Report for ClusterList {
             let cells = [
                 row.id.clone(),
                 if row.alive { format!("valid for {lease}") } else { format!("expired {lease} ago") },
-                format!("{} %", row.traffic),
+                row.traffic_text(),
                 row.region.clone().unwrap_or_default(),
                 row.zone.clone().unwrap_or_default(),
                 row.trust_domain.clone(),

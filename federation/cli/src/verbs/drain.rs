@@ -1,61 +1,115 @@
-//! `drain` and `undrain`: moves traffic away from a cluster or gateway, and back.
+//! `drain` and `undrain`: moves traffic away from a cluster, a part of it or a gateway, and back.
+//!
+//! Reading order: `request` → `progress` (when the command ends) → `status` → `preview` (`--dry-run`).
+
+mod preview;
+mod progress;
+mod request;
+mod status;
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use federation_api::federation::DrainRequest;
-use federation_model::{Cluster, ClusterId, FederationView, Gateway, Traffic};
-use serde::Serialize;
+use federation_api::federation::{DrainRequest, StartDrainRequest};
+use federation_model::{Cluster, ClusterId, DrainOptions, DrainScope, FederationView, Gateway, Traffic};
+use tokio::time::{Instant, sleep};
 
-use crate::arguments::DrainTarget;
-use crate::client::Client;
+pub use self::preview::Preview;
+pub use self::progress::{Progress, Step};
+pub use self::request::Request;
+pub use self::status::{DrainStatus, Drained};
+use super::{audit, simulate};
+use crate::arguments::{DrainArgs, DrainTarget, Format, UndrainArgs};
+use crate::client::{Client, outdated_servers};
 use crate::failure::{Failure, Kind};
-use crate::output::Report;
+use crate::output::{note, print};
 
 /// How often the progress is read.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// A drain or undrain.
-#[derive(Debug, Clone, Copy)]
-pub struct Options<'a> {
-    /// The cluster to drain.
-    pub cluster: &'a ClusterId,
-    /// Drains this gateway only.
-    pub gateway: Option<SocketAddr>,
-    /// Target share of the normal traffic.
-    pub traffic: Traffic,
-    /// Duration in seconds.
-    pub over: u64,
-    /// Whether to drain the only exporter of a service.
-    pub force: bool,
-    /// Whether to return before the target is reached.
-    pub detach: bool,
+/// How long a command waits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Wait {
+    /// Until the servers have stored the request.
+    Accepted,
+    /// Until the traffic has reached its target.
+    Moved,
+    /// Also for an abort after the last step, and for the remaining connections.
+    Settled,
 }
 
-/// Traffic of a cluster or gateway after a drain or undrain.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct DrainStatus {
-    /// Name of the cluster.
-    pub cluster: String,
-    /// Address of the gateway, if only one is drained.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub gateway: Option<SocketAddr>,
-    /// Current share of the normal traffic, in percent.
-    pub percent: u8,
-    /// Revision that contains the request.
-    pub revision: u64,
+/// Runs `drain`.
+pub async fn drain(client: &Client, arguments: &DrainArgs, format: Format) -> Result<(), Failure> {
+    let options = options(arguments)?;
+    let (cluster, gateway) = resolve(client, &arguments.target).await?;
+    let scope = arguments.scope.to_scope();
+    let request = Request::new(cluster, Traffic::NONE, arguments.over);
+    let request = Request { gateway, scope, options, force: arguments.force, ..request };
+    if !arguments.dry_run {
+        return run(client, &request, arguments.detach, format).await;
+    }
+    let catalog = simulate::inputs(client, None).await?;
+    if catalog.drains.is_none() && request.needs_start_drain() {
+        return Err(outdated_servers());
+    }
+    let preview = Preview::new(&catalog, &request)?;
+    request.warning(&catalog.view).into_iter().for_each(note);
+    print(&preview, format)?;
+    preview.to_result()
+}
+
+/// Runs `undrain`.
+pub async fn undrain(client: &Client, arguments: &UndrainArgs, format: Format) -> Result<(), Failure> {
+    let scope = arguments.scope.to_scope();
+    if scope != DrainScope::Cluster {
+        require_cluster(&arguments.target, "--service and --zone")?;
+    }
+    let (cluster, gateway) = resolve(client, &arguments.target).await?;
+    let request = Request { gateway, scope, ..Request::new(cluster, Traffic::ALL, arguments.over) };
+    run(client, &request, arguments.detach, format).await
+}
+
+async fn run(client: &Client, request: &Request, detach: bool, format: Format) -> Result<(), Failure> {
+    let revision = start(client, request).await?;
+    let until = if detach { Wait::Accepted } else { Wait::Settled };
+    print(&wait(client, request, revision, until).await?, format)
+}
+
+/// Checks that the arguments fit together, and returns the options of the drain.
+pub fn options(arguments: &DrainArgs) -> Result<DrainOptions, Failure> {
+    let millis = |seconds: u64| seconds.saturating_mul(1_000);
+    let options = DrainOptions {
+        expires_after_ms: arguments.expires_after.map(millis),
+        max_error_increase: arguments.abort_on_errors,
+        close_after_ms: arguments.close_after.map(millis),
+    };
+    if !options.is_default() || arguments.dry_run || arguments.scope.to_scope() != DrainScope::Cluster {
+        let flags = "--service, --zone, --for, --abort-on-errors, --close-after and --dry-run";
+        require_cluster(&arguments.target, flags)?;
+    }
+    let needed = arguments.over.saturating_add(arguments.close_after.unwrap_or_default());
+    if arguments.expires_after.is_some_and(|seconds| seconds <= needed) {
+        return Err(Failure::new(Kind::Usage, "the drain would expire before it is complete")
+            .hint(format!("--for counts from the start of the drain; use more than {needed}s")));
+    }
+    Ok(options)
+}
+
+fn require_cluster(target: &DrainTarget, flags: &str) -> Result<(), Failure> {
+    match target {
+        DrainTarget::Cluster(_) => Ok(()),
+        _ => Err(Failure::new(Kind::Usage, format!("{flags} do not apply to a gateway"))
+            .hint("name a cluster, or remove the option")),
+    }
 }
 
 /// Finds the cluster of a drain target, and the gateway if the target is one.
-pub async fn resolve(
-    client: &Client,
-    target: DrainTarget,
-) -> Result<(ClusterId, Option<SocketAddr>), Failure> {
+async fn resolve(client: &Client, target: &DrainTarget) -> Result<(ClusterId, Option<SocketAddr>), Failure> {
     match target {
-        DrainTarget::Cluster(cluster) => Ok((cluster, None)),
-        DrainTarget::ClusterGateway(cluster, address) => Ok((cluster, Some(address))),
+        DrainTarget::Cluster(cluster) => Ok((cluster.clone(), None)),
+        DrainTarget::ClusterGateway(cluster, address) => Ok((cluster.clone(), Some(*address))),
         DrainTarget::Gateway(address) => {
-            Ok((owner(&client.catalog(None).await?.view, address)?, Some(address)))
+            Ok((owner(&client.catalog(None).await?.view, *address)?, Some(*address)))
         }
     }
 }
@@ -81,48 +135,52 @@ pub fn owner(view: &FederationView, address: SocketAddr) -> Result<ClusterId, Fa
     }
 }
 
-/// Starts a drain or undrain. Unless detached, waits for its end and prints progress to standard error.
-pub async fn drain(client: &Client, options: Options<'_>) -> Result<DrainStatus, Failure> {
-    let Options { cluster, gateway, traffic, over, force, detach } = options;
-    let request = DrainRequest {
-        cluster: cluster.to_string(),
-        percent: u32::from(traffic.get()),
-        over_seconds: over,
-        force,
-        gateway: gateway.map(|gateway| gateway.to_string()).unwrap_or_default(),
+/// Sends the request, and returns the revision that contains it.
+pub async fn start(client: &Client, request: &Request) -> Result<u64, Failure> {
+    let (cluster, percent) = (request.cluster.to_string(), u32::from(request.traffic.get()));
+    let (over_seconds, force) = (request.over_seconds, request.force);
+    let response = if request.needs_start_drain() {
+        let (scope, options) = (request.scope.to_string(), Some((&request.options).into()));
+        let request = StartDrainRequest { cluster, scope, percent, over_seconds, force, options };
+        client.call(client.admin.start_drain(&request)).await?
+    } else {
+        let gateway = request.gateway.map(|gateway| gateway.to_string()).unwrap_or_default();
+        let request = DrainRequest { cluster, percent, over_seconds, force, gateway };
+        client.call(client.admin.drain(&request)).await?
     };
-    let revision = client.call(client.admin.drain(&request)).await?.revision;
-    let mut printed = None;
-    loop {
-        let view = client.catalog(None).await?.view;
-        let Some(found) = view.clusters.get(cluster) else {
-            let cause = format!("cluster {cluster} was removed during the drain");
-            return Err(Failure::new(Kind::NotFound, cause));
-        };
-        let current = gateway.map_or(found.traffic, |gateway| {
-            found.gateway_traffic.get(&gateway).copied().unwrap_or_default()
-        });
-        let status = DrainStatus { cluster: cluster.to_string(), gateway, percent: current.get(), revision };
-        if detach || current == traffic {
-            return Ok(status);
-        }
-        if printed.replace(current) != Some(current) {
-            eprint!("{}", status.to_text());
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
+    Ok(response.revision)
 }
 
-impl Report for DrainStatus {
-    fn to_text(&self) -> String {
-        let target = match self.gateway {
-            None => format!("cluster {}", self.cluster),
-            Some(gateway) => format!("gateway {gateway} of cluster {}", self.cluster),
-        };
-        match self.percent {
-            0 => format!("{target} is drained; open connections may continue\n"),
-            100 => format!("{target} receives its normal traffic\n"),
-            percent => format!("{target} receives {percent} % of its normal traffic\n"),
+/// Follows the request that `revision` contains, and prints its progress to standard error.
+pub async fn wait(
+    client: &Client,
+    request: &Request,
+    revision: u64,
+    until: Wait,
+) -> Result<DrainStatus, Failure> {
+    let mut progress = Progress::new(request, revision, until);
+    let (started, mut printed, mut has_warned) = (Instant::now(), None, false);
+    let unobserved = |failure: Failure| {
+        failure.hint("the servers have accepted the request and continue; follow it with: isthmus drains")
+    };
+    loop {
+        let mut catalog = client.catalog(None).await.map_err(unobserved)?;
+        if !std::mem::replace(&mut has_warned, true) {
+            request.warning(&catalog.view).into_iter().for_each(note);
         }
+        if progress.needs_connections(&catalog) {
+            catalog.drains = client.drains().await.map_err(unobserved)?;
+        }
+        // The audit log is read last, so that it explains everything that the catalog shows.
+        let log = audit::fetch(client, progress.audit_position(), usize::MAX).await.map_err(unobserved)?;
+        match progress.advance(&catalog, &log.changes, started.elapsed())? {
+            Step::Done(status) => return Ok(status),
+            Step::Waiting(line) if line != printed => {
+                line.iter().for_each(note);
+                printed = line;
+            }
+            Step::Waiting(_) => {}
+        }
+        sleep(POLL_INTERVAL).await;
     }
 }

@@ -3,9 +3,14 @@
 //! Compares the whole catalog with the part that the client cluster may see: exports that are only in the first are
 //! out of scope.
 
+mod capacity;
 mod endpoints;
 mod paths;
+mod text;
 
+use std::collections::BTreeMap;
+
+use federation_model::capacity::ClientLoads;
 use federation_model::export::Protocol;
 use federation_model::failover::{RankReason, RankedExporter, Ranking};
 use federation_model::health::{CallHealth, HealthState};
@@ -17,10 +22,10 @@ use serde::Serialize;
 pub use self::endpoints::EndpointRow;
 pub use self::paths::{PathRow, PathState};
 use super::services::scope_of;
-use crate::catalog::CatalogView;
+use crate::catalog::{CatalogView, declares_capacity};
 use crate::client::Client;
 use crate::failure::{Failure, Kind};
-use crate::output::{Report, Table, format_age, format_share};
+use crate::output::{PerSecond, format_age};
 
 /// How requests from one cluster to one service are routed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -40,6 +45,9 @@ pub struct Explanation {
     pub health_reason: Option<String>,
     /// IPv4 VIP of the service; absent if it is headless.
     pub vip: Option<String>,
+    /// The calls of the cluster's clients; absent unless an exporter declares a capacity.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub demand_per_second: Option<PerSecond>,
     /// All exporting clusters, oldest export first, including those out of scope.
     pub exporters: Vec<ExporterRow>,
     /// Conflicts between the visible exports, as reasons of KEP-1645.
@@ -80,6 +88,12 @@ pub struct ExporterRow {
     pub ready: u32,
     /// Number of endpoints.
     pub total: u32,
+    /// What the ready endpoints can take; absent if the export declares no capacity.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub capacity_per_second: Option<PerSecond>,
+    /// Share of its normal traffic that each drained zone receives, in percent.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub drained_zones: BTreeMap<String, u8>,
     /// Time since the first export, in milliseconds.
     pub age_millis: u64,
     /// Its endpoints; absent if it publishes only their number.
@@ -108,6 +122,8 @@ pub struct PortRouting {
 pub struct ExporterRoute {
     /// Share of the requests, in thousandths.
     pub share: u32,
+    /// The share that it would have if no exporter declared a capacity.
+    pub preferred_share: u32,
     /// Failover tier; 0 is best. Clusters without a share are used in this order if all others are unreachable.
     pub tier: u8,
     /// Name of the exporting cluster.
@@ -129,7 +145,10 @@ pub struct ExporterRoute {
 
 /// Reads the catalog and explains the routing.
 pub async fn fetch(client: &Client, service: &ServiceId, from: &ClusterId) -> Result<Explanation, Failure> {
-    let (all, mut visible) = catalogs(client, from).await?;
+    let (mut all, mut visible) = catalogs(client, from).await?;
+    if declares_capacity(&all.view, service) {
+        all.demand = client.demand(Some(service)).await?;
+    }
     visible.throughput = client.throughput(Some(from)).await;
     Ok(report(&all, &visible, service, from))
 }
@@ -167,14 +186,17 @@ pub fn report(
         scope: scope_of(export),
         ready: export.ready(),
         total: export.total(),
+        capacity_per_second: export.total_capacity().map(PerSecond),
+        drained_zones: capacity::drained_zones(all.view.clusters.get(&export.cluster), export),
         age_millis: all.now.since(export.first_seen),
         endpoints: endpoints::rows(export),
     };
     let headless = import.as_ref().is_some_and(|import| import.kind == ExportKind::Headless);
+    let loads = if headless { ClientLoads::new() } else { capacity::loads(all, service, from) };
     let ports: Vec<PortRouting> = import
         .iter()
         .flat_map(|import| &import.ports)
-        .map(|port| routing(visible, from, service, port, headless))
+        .map(|port| routing(visible, &loads, from, service, port, headless))
         .collect();
     let unhealthy = visible.unhealthy_calls.get(service);
     let calls_fail = unhealthy.is_some_and(|health| health.state == HealthState::Down);
@@ -203,6 +225,7 @@ pub fn report(
             .map(|_| unhealthy.map_or(HealthState::Healthy, |health| health.state).as_str()),
         health_reason: import.as_ref().and(unhealthy).map(reason),
         vip: if headless { None } else { visible.view.vips.get(service).map(|vip| vip.v4.to_string()) },
+        demand_per_second: loads.get(service).map(|load| PerSecond(load.demand)),
         exporters: exports.iter().map(row).collect(),
         conflicts: import
             .iter()
@@ -215,6 +238,7 @@ pub fn report(
 
 fn routing(
     visible: &CatalogView,
+    loads: &ClientLoads,
     from: &ClusterId,
     service: &ServiceId,
     port: &ImportPort,
@@ -229,7 +253,7 @@ fn routing(
         _ => None,
     };
     let ranking = match not_forwarded {
-        None => visible.rank(from, service, port.port.port),
+        None => visible.rank_with(loads, from, service, port.port.port),
         Some(_) => Ranking::default(),
     };
     let is_usable = |ranked: &RankedExporter| {
@@ -239,17 +263,18 @@ fn routing(
     let problem = not_forwarded.or_else(unusable);
     let route = |ranked: RankedExporter| {
         let cluster = visible.view.clusters.get(&ranked.cluster);
-        let traffic = cluster.map(|cluster| cluster.traffic).unwrap_or_default();
+        let traffic = cluster.map(|cluster| cluster.traffic_of(service)).unwrap_or_default();
         // The client cluster reaches its own endpoints without a gateway.
         let remote = if ranked.cluster == *from { None } else { cluster };
         ExporterRoute {
             share: ranked.share,
+            preferred_share: ranked.preferred_share,
             tier: ranked.tier,
             gateways: paths::addresses(visible, from, remote),
             paths: paths::rows(visible, from, &ranked),
             sent_bytes_per_second: visible.bytes_per_second(from, &ranked.cluster),
             received_bytes_per_second: visible.bytes_per_second(&ranked.cluster, from),
-            reason: describe_rank(&ranked, traffic, visible.now),
+            reason: describe_rank(&ranked, traffic, visible.now) + capacity::reason(&ranked),
             round_trip_micros: ranked.round_trip.map(RoundTrip::micros),
             cluster: ranked.cluster.to_string(),
         }
@@ -301,79 +326,5 @@ impl Explanation {
                     .hint("the routing table above shows the reason for each exporter"))
             }
         }
-    }
-}
-
-impl Report for Explanation {
-    fn to_text(&self) -> String {
-        let Self { host, from, .. } = self;
-        let summary = match self.outcome {
-            Outcome::Reachable => format!("{host} is reachable from cluster {from}"),
-            Outcome::NotExported => format!("{host} is not exported by any cluster"),
-            Outcome::OutOfScope => format!("{host} is not exported to cluster {from}"),
-            Outcome::NoReadyEndpoints => {
-                format!("{host} is exported to cluster {from} but has no healthy endpoints")
-            }
-            Outcome::NoUsableExporter => {
-                format!("{host} is exported to cluster {from} but not reachable from there")
-            }
-            Outcome::CallsFail => format!("traffic from cluster {from} to {host} fails"),
-        };
-        let mut text = format!("{summary} (revision {})\n", self.revision);
-        if let (Some(health), Some(reason)) = (self.health, &self.health_reason) {
-            text.push_str(&format!("Health: {health}, because {reason}\n"));
-        }
-        if let Some(vip) = &self.vip {
-            text.push_str(&format!(
-                "VIP: {vip} (clients in {from} use the address in its ServiceImport, which can be another)\n"
-            ));
-        }
-        if !self.conflicts.is_empty() {
-            let conflicts = self.conflicts.join(", ");
-            text.push_str(&format!("Conflicting exports ({conflicts}): the oldest export applies\n"));
-        }
-        if !self.exporters.is_empty() {
-            let mut table = Table::new(&["EXPORTER", "SCOPE", "READY", "AGE", "VISIBLE"]);
-            for exporter in &self.exporters {
-                table.row([
-                    exporter.cluster.clone(),
-                    exporter.scope.as_ref().map_or_else(|| "all".to_owned(), |scope| scope.join(",")),
-                    format!("{}/{}", exporter.ready, exporter.total),
-                    format_age(exporter.age_millis),
-                    if exporter.visible { "yes" } else { "no" }.to_owned(),
-                ]);
-            }
-            text.push_str(&format!("\n{}", table.to_text()));
-        }
-        text.push_str(&endpoints::to_text(&self.exporters));
-        for port in &self.ports {
-            if let Some(problem) = port.problem
-                && port.order.is_empty()
-            {
-                text.push_str(&format!("\nPort {} is not reachable: {problem}\n", port.port));
-                continue;
-            }
-            let mut table = Table::new(&["TRAFFIC", "TIER", "CLUSTER", "RTT", "REASON", "GATEWAYS"]);
-            for route in &port.order {
-                let gateways =
-                    if route.cluster == *from { "direct".to_owned() } else { route.gateways.join(",") };
-                let round_trip = route.round_trip_micros.map(|micros| RoundTrip::from(micros).to_string());
-                table.row([
-                    format_share(route.share),
-                    route.tier.to_string(),
-                    route.cluster.clone(),
-                    round_trip.unwrap_or_default(),
-                    route.reason.clone(),
-                    gateways,
-                ]);
-            }
-            let policy = port.policy.as_ref();
-            let policy =
-                policy.map_or_else(|| "default policy".to_owned(), |scope| format!("policy {scope}"));
-            let (port, protocol) = (&port.port, &port.application_protocol);
-            text.push_str(&format!("\nRouting of port {port}, {protocol} ({policy}):\n{}", table.to_text()));
-        }
-        text.push_str(&paths::to_text(from, &self.ports));
-        text
     }
 }

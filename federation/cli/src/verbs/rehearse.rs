@@ -5,15 +5,15 @@ mod check_log;
 use std::process::Stdio;
 use std::time::Duration;
 
-use federation_model::{ClusterId, Traffic};
+use federation_model::{ClusterId, DrainOptions, Traffic};
 use serde::Serialize;
 use tokio::process::Command;
 use tokio::time::{Instant, sleep, timeout};
 
 pub use self::check_log::{AbortReason, CheckLog, Limits, PhaseSummary};
-use super::drain::{self, Options};
+use super::drain::{self, Request, Wait};
 use crate::arguments::RehearseArgs;
-use crate::client::Client;
+use crate::client::{Client, NOT_UPGRADED};
 use crate::failure::{Failure, Kind};
 use crate::output::{Report, Table, note};
 
@@ -23,6 +23,8 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// How long the check must succeed before the drain starts.
 const BASELINE: Duration = Duration::from_secs(3);
+/// The drain expires this long after its planned end, in case the command is killed.
+const EXPIRY_MARGIN_SECONDS: u64 = 60;
 
 /// Phase names, as in the JSON output.
 const BEFORE: &str = "before";
@@ -53,10 +55,8 @@ pub async fn rehearse(client: &Client, arguments: &RehearseArgs) -> Result<Rehea
             .hint("fix the check or the application, then retry"));
     }
 
-    let options =
-        |traffic, over| Options { cluster, gateway: None, traffic, over, force: false, detach: false };
     let drain = async {
-        let drained = drain::drain(client, options(Traffic::NONE, *over)).await;
+        let drained = drain_with_expiry(client, cluster, *over, *hold).await;
         if drained.is_ok() {
             note(format_args!("cluster {cluster} is drained; holding for {hold} s"));
             sleep(Duration::from_secs(*hold)).await;
@@ -72,7 +72,7 @@ pub async fn rehearse(client: &Client, arguments: &RehearseArgs) -> Result<Rehea
         }
     };
     let drained = match drained {
-        // The drain was refused, so nothing changed.
+        // The drain was rejected, or another operator has replaced it.
         Some(Err(refused)) if refused.kind() != Kind::Unreachable => return Err(refused),
         other => other,
     };
@@ -81,13 +81,37 @@ pub async fn rehearse(client: &Client, arguments: &RehearseArgs) -> Result<Rehea
     if immediately {
         note(format_args!("undraining cluster {cluster} immediately"));
     }
-    let undrain = drain::drain(client, options(Traffic::ALL, if immediately { 0 } else { *over }));
+    let request = Request::new(cluster.clone(), Traffic::ALL, if immediately { 0 } else { *over });
+    let undrain =
+        async { drain::wait(client, &request, drain::start(client, &request).await?, Wait::Moved).await };
     check_until_done(&mut log, RESTORING, check, undrain).await.map_err(|failure| {
         failure.hint(format!("cluster {cluster} may still be drained; run: isthmus undrain {cluster}"))
     })?;
     drained.transpose()?;
     let aborted = log.abort_reason().map(|reason| reason.to_string());
     Ok(Rehearsal { cluster: cluster.to_string(), aborted, phases: log.phases() })
+}
+
+/// Drains the cluster, and waits for the last step. Times are in seconds.
+async fn drain_with_expiry(
+    client: &Client,
+    cluster: &ClusterId,
+    over: u64,
+    hold: u64,
+) -> Result<(), Failure> {
+    let mut request = Request::new(cluster.clone(), Traffic::NONE, over);
+    request.options.expires_after_ms = Some((over + hold + EXPIRY_MARGIN_SECONDS) * 1_000);
+    let revision = match drain::start(client, &request).await {
+        Err(failure) if failure.reason() == Some(NOT_UPGRADED) => {
+            note(format_args!(
+                "warning: a server has an earlier release, so the drain does not expire; if this command is killed, run: isthmus undrain {cluster}"
+            ));
+            request.options = DrainOptions::default();
+            drain::start(client, &request).await?
+        }
+        started => started?,
+    };
+    drain::wait(client, &request, revision, Wait::Moved).await.map(drop)
 }
 
 /// Fails if the cluster is drained already, since the rehearsal would end that drain.

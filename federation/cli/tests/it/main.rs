@@ -4,9 +4,12 @@
 
 mod authz;
 mod cluster_domain;
+mod drain_progress;
+mod drains;
 mod explain_gateway;
 mod explain_pod;
 mod fake_cluster;
+mod global_dns;
 mod migrate;
 mod pages;
 mod paths;
@@ -14,5 +17,6 @@ mod plain_text;
 mod reports;
 mod sample;
 mod snapshot;
+mod spill_over;
 mod top;
 mod upgrade;

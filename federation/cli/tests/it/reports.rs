@@ -26,7 +26,7 @@ use federation_model::traffic::{Latencies, TrafficStats};
 use crate::sample::{catalog, service, visible_to};
 
 /// The text and the JSON output of a report.
-fn text_and_json(report: &impl Report) -> String {
+pub(crate) fn text_and_json(report: &impl Report) -> String {
     format!("{}\n{}\n", report.to_text(), serde_json::to_string_pretty(report).unwrap())
 }
 
