@@ -11,6 +11,7 @@ mod cluster_dns;
 mod endpoint_lists;
 mod federation;
 mod gateway_hosts;
+mod global_hosts;
 mod import_budget;
 mod ingress;
 mod kubernetes;

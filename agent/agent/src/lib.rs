@@ -14,7 +14,7 @@
 //! cluster's trust domain ([`ca`]); it never receives the private key of a gateway.
 //!
 //! Reading order: [`config`] → [`app`] (start and planning) → [`source`] → [`federation`] (joining, publication) →
-//! [`control`] → [`ca`] → [`storage`] → [`status`], [`metrics`] and [`diagnostics`] →
+//! [`control`] → [`load`] → [`ca`] → [`storage`] → [`status`], [`metrics`] and [`diagnostics`] →
 //! [`commands`] (`check`, `coredns`, `capture`) → [`node_capture`] →
 //! [`jwks`] → [`replicas`].
 //!
@@ -29,6 +29,7 @@ pub mod diagnostics;
 pub mod federation;
 pub mod injection;
 pub mod jwks;
+pub mod load;
 pub mod metrics;
 pub mod node_capture;
 pub mod replicas;

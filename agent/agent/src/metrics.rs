@@ -2,6 +2,7 @@
 
 pub mod exported_ports;
 pub mod kubernetes;
+pub mod loads;
 
 use std::time::Duration;
 

@@ -3,11 +3,12 @@
 //! Each replica reads the API server and the federation itself. Only what it learns from its own gateways and proxies passes through the
 //! leader, so a replica without a leader still follows every change.
 //!
-//! Reading order: `observations` → [`follower`] → [`leader`] with [`followers`] → [`state_backup`] → [`unresponsive`].
+//! Reading order: `observations` with `load_exchange` → [`follower`] → [`leader`] with [`followers`] → [`state_backup`] → [`unresponsive`].
 
 pub mod follower;
 pub mod followers;
 pub mod leader;
+mod load_exchange;
 mod observations;
 pub mod state_backup;
 pub mod unresponsive;
@@ -19,6 +20,7 @@ use tokio::sync::watch;
 use tonic::transport::Channel;
 
 use crate::control::{Gateways, Probes};
+use crate::load::Loads;
 
 /// The connection to the leader; `None` while this replica leads, or reaches no leader.
 pub type LeaderLink = watch::Receiver<Option<LeaderClient<Channel>>>;
@@ -32,6 +34,8 @@ pub struct DataPlane {
     pub probes: Probes,
     /// The traffic of clients.
     pub traffic: TrafficCollector,
+    /// Their demand for services with a capacity.
+    pub loads: Loads,
     /// The services that workloads use.
     pub used: UsedClusters,
     /// The resources that Envoys reject.

@@ -11,7 +11,7 @@ use agent_imports::{PlanConfig, imports, policy};
 use agent_xds::{MeshReceiver, XdsStatus};
 use federation_client::{AgentHandle, ItemState};
 use federation_model::named_gateway::HostAddresses;
-use federation_model::{FailoverInputs, FederationView, InstanceId};
+use federation_model::{FailoverInputs, FederationView, InstanceId, Rate};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
@@ -20,6 +20,8 @@ use self::replica::ReplicaStatus;
 use crate::ca::ClusterTrust;
 use crate::control::Gateways;
 use crate::control::link_traffic::LinkTraffic;
+use crate::load::Loads;
+use crate::metrics::loads::remote_ratio;
 use crate::source::{Problem, Severity, SourceState};
 
 /// The sources of the page.
@@ -45,6 +47,8 @@ pub struct StatusPage {
     pub failover_inputs: watch::Receiver<Arc<FailoverInputs>>,
     /// The traffic of the gateways with other clusters.
     pub link_traffic: LinkTraffic,
+    /// The load of the services with a capacity.
+    pub loads: Loads,
     /// The CA of this cluster.
     pub trust: watch::Receiver<Arc<ClusterTrust>>,
     /// Why the CA cannot be rotated.
@@ -83,6 +87,7 @@ impl StatusPage {
             "xds": self.xds(),
             "links": self.failover_inputs.borrow().links,
             "link_traffic": self.link_traffic.render(),
+            "loads": self.loads(),
             "policies": self.policies(&view),
         });
         if let Some(kubernetes) = &self.kubernetes {
@@ -205,6 +210,15 @@ impl StatusPage {
                        "connected": gateway.open_watches > 0})
             })
             .collect()
+    }
+
+    /// Rates are calls per second.
+    fn loads(&self) -> Vec<Value> {
+        let rendered = self.loads.services().into_iter().map(|(service, demand, capacity)| {
+            json!({"service": service.to_string(), "demand": demand.as_f64(), "capacity": capacity.local.map(Rate::as_f64),
+                   "remote_ratio": remote_ratio(capacity), "spills_over": capacity.spills_over})
+        });
+        rendered.collect()
     }
 
     /// Failover policies with warnings.

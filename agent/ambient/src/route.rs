@@ -73,8 +73,12 @@ fn through(waypoint: &Waypoint, mut port: PortEndpoints, id: &BackendId, local: 
         let removed = endpoints.extract_if(.., |endpoint| is_local(endpoint));
         let total = removed.map(|endpoint| endpoint.weight).fold(0, u32::saturating_add);
         if index == first {
+            // Dividing a small total between the Envoys would change the share of the other clusters.
+            let scale = if endpoints.is_empty() { 1 } else { count.max(1) };
+            endpoints.iter_mut().for_each(|remote| remote.weight = remote.weight.saturating_mul(scale));
+            let weight = (total.saturating_mul(scale) / count.max(1)).max(1);
             let envoys = waypoint.envoys(service_name(id), local);
-            endpoints.extend(envoys.map(|envoy| Endpoint { weight: (total / count).max(1), ..envoy }));
+            endpoints.extend(envoys.map(|envoy| Endpoint { weight, ..envoy }));
         }
     }
     priorities.retain(|priority| !priority.endpoints.is_empty());

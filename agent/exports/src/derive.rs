@@ -8,6 +8,7 @@ mod endpoints;
 mod pod_exports;
 mod ports;
 mod warnings;
+mod zone_drains;
 
 use std::collections::BTreeMap;
 
@@ -21,11 +22,12 @@ use k8s_openapi::api::core::v1::ServiceSpec;
 
 use self::annotations::ExportOptions;
 use self::builder::ExportObjects;
-use self::endpoints::Usable;
+use self::endpoints::{ServiceEndpoints, Usable};
 use crate::local::{InvalidExport, LocalEndpoint, LocalExport, LocalView};
 
 pub use builder::LocalViewBuilder;
 pub use pod_exports::is_name_of_pod;
+pub use zone_drains::DrainedZones;
 
 /// Maximum size of a service's exported labels, keys and values together, in bytes. The same limit holds for
 /// annotations.
@@ -69,7 +71,7 @@ fn derive_export(
     facts: &ClusterFacts,
     last_options: Option<&ExportOptions>,
 ) -> Result<DerivedExport, InvalidExport> {
-    let ExportObjects { export: service_export, namespace_exists, service, slices } = objects;
+    let ExportObjects { export: service_export, namespace_exists, service, slices, drained } = objects;
     if !namespace_exists {
         let problem = format!("there is no Namespace {}", id.namespace);
         return Err(invalid_field("metadata.namespace", problem));
@@ -91,11 +93,13 @@ fn derive_export(
     check_metadata("spec.exportedLabels", &service_export.exported_labels)?;
     check_metadata("spec.exportedAnnotations", &service_export.exported_annotations)?;
     let usable = usable(spec, kind);
-    let parse = |protocol| endpoints::parse(slices.as_deref(), &ports, facts.zone.as_ref(), usable, protocol);
+    let parse = |protocol| {
+        endpoints::parse(slices.as_deref(), &ports, facts.zone.as_ref(), usable, drained, protocol)
+    };
     let endpoints = parse(Protocol::Tcp)?;
     let has_udp = ports.iter().any(|port| port.protocol == Protocol::Udp);
-    let udp_backends = if has_udp { parse(Protocol::Udp)?.backends } else { Vec::new() };
-    let export = Export {
+    let udp = if has_udp { parse(Protocol::Udp)? } else { ServiceEndpoints::default() };
+    let mut export = Export {
         cluster: facts.cluster.clone(),
         service: id.clone(),
         first_seen: UnixMillis(0),
@@ -118,17 +122,21 @@ fn derive_export(
             ExportKind::ClusterSetIp => Vec::new(),
         },
         endpoint_list: None,
+        capacity: None,
     };
-    let warning = warnings::warning(&export, &facts.trust_domain, endpoints.unused);
+    let capacity = annotations::capacity(service_export, service, &export);
+    export.capacity = capacity.clone().unwrap_or_default();
+    let warning = warnings::warning(&export, &facts.trust_domain, [endpoints.unused, capacity.err()]);
     let mut export = LocalExport {
         backends: endpoints.backends,
-        udp_backends,
+        udp_backends: udp.backends,
+        withheld_udp_backends: udp.withheld,
         is_mtls_automatic: options.is_mtls_automatic,
         listed_labels: options.listed_labels.clone(),
         proxy_protocol: options.proxy_protocol,
         ..LocalExport::new(export)
     };
-    let pods = if facts.pod_vips { pod_exports::split(&mut export) } else { Vec::new() };
+    let pods = if facts.pod_vips { pod_exports::split(&mut export, drained) } else { Vec::new() };
     Ok(DerivedExport { export, pods, options, error, warning })
 }
 
@@ -145,7 +153,7 @@ pub fn service_backends(
     protocol: Protocol,
 ) -> Result<Vec<LocalEndpoint>, InvalidExport> {
     let usable = usable(spec, ExportKind::ClusterSetIp);
-    let endpoints = endpoints::parse(Some(slices), ports, None, usable, protocol)?;
+    let endpoints = endpoints::parse(Some(slices), ports, None, usable, &DrainedZones::default(), protocol)?;
     Ok(endpoints.backends)
 }
 

@@ -1,7 +1,7 @@
 //! The exports of this cluster, derived from its objects.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
@@ -50,6 +50,8 @@ pub struct LocalExport {
     pub backends: Vec<LocalEndpoint>,
     /// The same for its UDP ports.
     pub udp_backends: Vec<LocalEndpoint>,
+    /// The addresses among them that are not ready only because their zone is drained.
+    pub withheld_udp_backends: BTreeSet<IpAddr>,
     /// The Service with the pods. It differs from the exported one for a single pod of a headless Service.
     pub source: ServiceId,
     /// Whether the mTLS mode of each endpoint follows its pod, because no annotation sets it.
@@ -79,6 +81,7 @@ impl LocalExport {
             export: export.into(),
             backends: Vec::new(),
             udp_backends: Vec::new(),
+            withheld_udp_backends: BTreeSet::new(),
             sidecars: BTreeMap::new(),
             subsets: BTreeMap::new(),
             clients: BTreeMap::new(),

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use federation_model::capacity::ClientLoads;
 use federation_model::failover::Caller;
 use federation_model::{
     Cluster, ClusterId, FailoverInputs, FederationView, Lease, Revoked, SharedMap, SpiffeId, TrustDomain,
@@ -27,6 +28,8 @@ pub(crate) struct PlanContext {
     /// The local gateways, if Envoys and node proxies reach other clusters only through them.
     pub(crate) outbound_gateways: Option<Weights>,
     pub(crate) inputs: Arc<FailoverInputs>,
+    /// A change concerns only the service that it belongs to.
+    pub(crate) loads: Arc<ClientLoads>,
     unreachable: crate::UnreachableGateways,
     is_disconnected: bool,
     /// Revoked identities of all trust domains.
@@ -43,6 +46,7 @@ impl PlanContext {
         Self {
             revoked: revoked.collect(),
             inputs: Arc::clone(&failover.inputs),
+            loads: Arc::clone(&failover.loads),
             unreachable: failover.unreachable.clone(),
             is_disconnected: failover.is_disconnected,
             cluster: config.cluster.clone(),
@@ -109,6 +113,12 @@ impl PlanContext {
 
     /// This cluster as a client of the others, at `now`.
     pub(crate) fn caller(&self, now: UnixMillis) -> Caller<'_> {
-        Caller { cluster: &self.cluster, clusters: &self.clusters, inputs: &self.inputs, now }
+        Caller {
+            cluster: &self.cluster,
+            clusters: &self.clusters,
+            inputs: &self.inputs,
+            loads: &self.loads,
+            now,
+        }
     }
 }

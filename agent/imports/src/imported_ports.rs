@@ -52,7 +52,8 @@ impl RankedPort<'_> {
     pub(crate) fn import(&self) -> ImportedPort {
         let Self { service, context, ranking, .. } = self;
         let is_impaired = |exporter: &&RankedExporter| {
-            let traffic = context.clusters.get(&exporter.cluster).map(|cluster| cluster.traffic);
+            let traffic =
+                context.clusters.get(&exporter.cluster).map(|cluster| cluster.traffic_of(service.id));
             exporter.reason.is_last_resort()
                 || exporter.ramp_up != Traffic::ALL
                 || traffic != Some(Traffic::ALL)
@@ -72,6 +73,7 @@ impl RankedPort<'_> {
             by_gateway: self.priorities(Client::Gateway),
             is_direct: service.access.local_path == LocalPath::Direct,
             has_failover_policy: ranking.policy.is_some(),
+            spills_over: ranking.spills_over(),
             prefers_zone: service
                 .import
                 .traffic_distribution

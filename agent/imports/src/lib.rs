@@ -4,8 +4,10 @@
 //! used only after the federation has accepted it: before that it has no VIP and no rank among the exporters.
 
 pub mod budget;
+mod capacity;
 mod context;
 mod dns;
+mod drains;
 mod exported_ports;
 mod imported_ports;
 mod paths;
@@ -28,10 +30,12 @@ use agent_data_plane::ServicePortId;
 use agent_exports::local::LocalView;
 use agent_ir::dns::DnsTable;
 use agent_ir::{ClusterLocality, Clusterset};
+use federation_model::capacity::ClientLoads;
 use federation_model::{
-    Bundle, Cluster, ClusterId, FailoverInputs, FederationView, Namespace, TrustDomain, UnixMillis,
+    Bundle, Cluster, ClusterId, FailoverInputs, FederationView, Namespace, ServiceId, TrustDomain, UnixMillis,
 };
 
+pub use self::capacity::CapacityUse;
 use self::pod_access::{DirectEndpoints, PodAccess};
 pub use self::services::{ImportedService, imports};
 pub use paths::LocalPaths;
@@ -47,6 +51,8 @@ pub struct DesiredState {
     pub clusterset: Clusterset,
     /// The endpoints that derived Services list instead of the gateways.
     pub direct: DirectEndpoints,
+    /// The imported services for which an exporter declares a capacity.
+    pub capacities: BTreeMap<ServiceId, CapacityUse>,
     /// When to plan again without new input: a recovering cluster then gets more traffic.
     pub next_change_at: Option<UnixMillis>,
 }
@@ -87,6 +93,8 @@ pub struct FailoverContext {
     pub unreachable: UnreachableGateways,
     /// Whether no server has confirmed the view for some seconds.
     pub is_disconnected: bool,
+    /// The demand of this cluster's clients, and its room in the exporters.
+    pub loads: Arc<ClientLoads>,
     /// The clusterset's time.
     pub now: UnixMillis,
 }

@@ -7,13 +7,14 @@ use agent_data_plane::Trust;
 use agent_exports::local::LocalView;
 use agent_ir::Clusterset;
 use agent_ir::dns::DnsTable;
+use federation_model::capacity::ClientLoad;
 use federation_model::sorted_lookup::SortedLookup;
 use federation_model::{ClusterId, FederationView, Namespace, ServiceId, UnixMillis};
 
 use super::context::PlanContext;
 use super::service::ServiceInputs;
 use super::service_plan::ServicePlan;
-use super::{FailoverContext, PlanConfig, bundles, cluster_domains, localities, paths};
+use super::{FailoverContext, PlanConfig, bundles, cluster_domains, drains, localities, paths};
 use crate::DesiredState;
 
 /// Computes successive plans. Each equals the result of [`plan`](super::plan()) with the same arguments.
@@ -30,6 +31,7 @@ pub struct ImportPlanner {
 #[derive(Debug)]
 struct PlannedService {
     inputs: ServiceInputs,
+    load: Option<ClientLoad>,
     plan: ServicePlan,
 }
 
@@ -42,13 +44,14 @@ struct Changes {
 impl PlannedService {
     fn new(id: &ServiceId, inputs: ServiceInputs, context: &PlanContext, now: UnixMillis) -> Self {
         let plan = ServicePlan::new(id, &inputs, context, now);
-        Self { inputs, plan }
+        Self { inputs, load: context.loads.get(id).cloned(), plan }
     }
 
-    /// Whether the plan is still valid for `inputs`.
-    fn is_current(&self, inputs: &ServiceInputs, changes: &Changes) -> bool {
+    /// Whether the plan is still valid for `inputs` and `load`.
+    fn is_current(&self, inputs: &ServiceInputs, load: Option<&ClientLoad>, changes: &Changes) -> bool {
         self.plan.next_change_at.is_none_or(|at| changes.now < at)
             && &self.inputs == inputs
+            && self.load.as_ref() == load
             && !inputs.is_exported_by_any(&changes.clusters)
     }
 }
@@ -78,6 +81,7 @@ impl ImportPlanner {
             bundles: bundles(view, config, &cluster_domains),
             cluster_domains,
         };
+        let own = view.clusters.get(&config.cluster);
         let clusterset = Clusterset {
             trust: Arc::clone(self.trust.insert(agent_ir::memo::reuse(self.trust.as_ref(), trust))),
             gateways,
@@ -88,11 +92,16 @@ impl ImportPlanner {
             imports: plans().flat_map(|plan| plan.imports.iter().cloned()).collect(),
             udp_imports: plans().flat_map(|plan| plan.udp_imports.iter().cloned()).collect(),
             listen_ports: config.listen_ports.clone().unwrap_or_default(),
+            drains: own.map(|own| drains::completed(own, local)).unwrap_or_default(),
+            withheld_endpoints: drains::withheld_endpoints(local),
         };
         let next_change_at = plans().filter_map(|plan| plan.next_change_at).min();
         let direct =
             self.services.iter().filter_map(|(id, service)| Some((id.clone(), service.plan.direct.clone()?)));
-        DesiredState { dns: Arc::clone(&self.dns), clusterset, direct: direct.collect(), next_change_at }
+        let capacities =
+            self.services.iter().filter_map(|(id, service)| Some((id.clone(), service.plan.capacity?)));
+        let (direct, capacities) = (direct.collect(), capacities.collect());
+        DesiredState { dns: Arc::clone(&self.dns), clusterset, direct, capacities, next_change_at }
     }
 
     /// Builds the DNS table anew.
@@ -138,7 +147,7 @@ impl ImportPlanner {
     ) -> bool {
         let mut dns_changed = false;
         for ((id, inputs), service) in inputs.zip(self.services.values_mut()) {
-            if !service.is_current(&inputs, changes) {
+            if !service.is_current(&inputs, context.loads.get(id), changes) {
                 let planned = PlannedService::new(id, inputs, context, changes.now);
                 dns_changed |= service.plan.dns != planned.plan.dns;
                 *service = planned;
@@ -156,7 +165,8 @@ impl ImportPlanner {
     ) {
         let mut before = SortedLookup::new(std::mem::take(&mut self.services));
         let planned = |(id, inputs): (&ServiceId, ServiceInputs)| {
-            let current = before.take(id).filter(|service| service.is_current(&inputs, changes));
+            let current =
+                before.take(id).filter(|service| service.is_current(&inputs, context.loads.get(id), changes));
             let service = current.unwrap_or_else(|| PlannedService::new(id, inputs, context, changes.now));
             (id.clone(), service)
         };

@@ -13,7 +13,7 @@ use super::context::PlanContext;
 use super::dns;
 use super::service::{ServiceInputs, VisibleService};
 use crate::pod_access::{self, AddressMode, DirectEndpoint, LocalPath};
-use crate::{exported_ports, imported_ports};
+use crate::{CapacityUse, exported_ports, imported_ports};
 
 /// What one service adds to the desired state.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -24,6 +24,7 @@ pub(crate) struct ServicePlan {
     pub(crate) imports: Vec<(ServicePortId, Arc<ImportedPort>)>,
     pub(crate) udp_exports: Vec<(ServicePortId, ExportedPort)>,
     pub(crate) udp_imports: Vec<(ServicePortId, Arc<ImportedPort>)>,
+    pub(crate) capacity: Option<CapacityUse>,
     /// When the plan changes without new input.
     pub(crate) next_change_at: Option<UnixMillis>,
 }
@@ -58,6 +59,11 @@ impl ServicePlan {
             imports,
             udp_exports: exported_ports::routes(&service, Protocol::Udp, context),
             udp_imports,
+            capacity: tcp
+                .iter()
+                .chain(&udp)
+                .next()
+                .and_then(|port| CapacityUse::new(&service, &port.ranking, &context.cluster)),
             next_change_at: tcp.iter().chain(&udp).filter_map(|port| port.ranking.next_change_at).min(),
         }
     }

@@ -2,6 +2,7 @@
 
 mod bundles;
 mod caching;
+mod drain_guard;
 mod fixture;
 mod golden;
 mod invariants;
@@ -10,3 +11,4 @@ mod paths;
 mod pod_access;
 mod pod_vips;
 mod render;
+mod spill_over;

@@ -2,13 +2,13 @@
 //! without waiting for those.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
-use agent_data_plane::{ExportedPort, GatewayPaths, ServicePortId, Trust};
+use agent_data_plane::{CompletedDrain, ExportedPort, GatewayPaths, ServicePortId, Trust};
 use agent_policy::{Domain, TrafficPolicy};
-use federation_model::ClusterId;
+use federation_model::{ClusterId, DrainScope};
 
 use crate::{Backend, BackendId, ClusterLocality, PortEndpoints, Priority};
 
@@ -36,6 +36,10 @@ pub struct Clusterset {
     pub udp_imports: Imports,
     /// The port of the local east-west gateways for each imported port. Empty if they listen on the VIPs.
     pub listen_ports: Arc<BTreeMap<ServicePortId, NonZeroU16>>,
+    /// The drains of the local cluster that have reached 0 %.
+    pub drains: BTreeMap<DrainScope, CompletedDrain>,
+    /// The ready endpoints that the drain of a zone has removed from the exported UDP ports.
+    pub withheld_endpoints: BTreeSet<IpAddr>,
 }
 
 /// A port of an imported service, with its exporters in the order of failover.
@@ -47,6 +51,8 @@ pub struct ImportedPort {
     pub by_gateway: Arc<Vec<Priority>>,
     /// Whether a FailoverPolicy sets the priorities.
     pub has_failover_policy: bool,
+    /// Whether a capacity sets the weights of the first priority.
+    pub spills_over: bool,
     /// Whether clients prefer endpoints in their zone (`trafficDistribution`).
     pub prefers_zone: bool,
     /// Exporters that are unreachable, recovering or being drained.
@@ -68,6 +74,8 @@ impl Clusterset {
             imports: Imports::new(),
             udp_imports: Imports::new(),
             listen_ports: Arc::default(),
+            drains: BTreeMap::new(),
+            withheld_endpoints: BTreeSet::new(),
         }
     }
 }
@@ -75,9 +83,15 @@ impl Clusterset {
 impl ImportedPort {
     /// A port whose exporters list no endpoints.
     pub fn new(port: PortEndpoints) -> Self {
-        let by_gateway = Arc::clone(&port.priorities);
-        let impaired = BTreeSet::new();
-        Self { port, by_gateway, has_failover_policy: false, prefers_zone: false, impaired, is_direct: false }
+        Self {
+            by_gateway: Arc::clone(&port.priorities),
+            port,
+            has_failover_policy: false,
+            spills_over: false,
+            prefers_zone: false,
+            impaired: BTreeSet::new(),
+            is_direct: false,
+        }
     }
 
     /// The backend without any DestinationRule, for clients in the cluster `local`.

@@ -28,6 +28,8 @@ impl GatewayEncoder {
             egress: listeners(&mut self.tcp, &clusterset.imports, clusterset),
             udp_ingress: clusterset.udp_exports.clone(),
             udp_egress: listeners(&mut self.udp, &clusterset.udp_imports, clusterset),
+            drains: clusterset.drains.clone(),
+            withheld_endpoints: clusterset.withheld_endpoints.clone(),
         }
     }
 }

@@ -26,11 +26,22 @@ pub struct LocalityOrder {
     pub keeps_priorities: bool,
     /// Otherwise, the clusters that come last wherever they are.
     pub impaired: BTreeSet<ClusterId>,
+    /// Whether a capacity sets the weights of the first priority. The setting then orders only the other priorities.
+    pub spills_over: bool,
 }
 
 impl LocalityOrder {
     /// The priorities for a client in this zone, or in that of its cluster.
     pub(crate) fn apply(&self, priorities: &[Priority], zone: Option<&str>) -> Vec<Priority> {
+        match priorities.split_first() {
+            Some((first, others)) if self.spills_over => {
+                std::iter::once(first.clone()).chain(self.order(others, zone)).collect()
+            }
+            _ => self.order(priorities, zone),
+        }
+    }
+
+    fn order(&self, priorities: &[Priority], zone: Option<&str>) -> Vec<Priority> {
         let client = self.locality(&self.cluster, zone);
         let shares = self.setting.shares(client);
         if shares.is_none() && !matches!(self.setting, LocalityLb::Failover { .. }) {

@@ -188,6 +188,8 @@ impl Context<'_> {
             localities: Arc::clone(&self.clusterset.localities),
             keeps_priorities,
             impaired: import.map(|import| import.impaired.clone()).unwrap_or_default(),
+            // The first priority of a local Service has only its own endpoints.
+            spills_over: id.domain == Domain::Clusterset && import.is_some_and(|import| import.spills_over),
         })
     }
 

@@ -10,6 +10,7 @@ use agent_policy::{Authorizer, RootNamespaces, Semantics, TrustDomainAliases};
 use federation_model::Namespace;
 
 use crate::cluster::AmbientSettings;
+use crate::ingress::global::GlobalHostSettings;
 
 /// The mesh-wide settings of the agent.
 #[derive(Debug, Clone, Default)]
@@ -26,6 +27,8 @@ pub struct MeshSettings {
     pub telemetry: Arc<Providers>,
     /// The settings of ingress gateways.
     pub ingress: Exposure,
+    /// Which Gateways publish global hosts.
+    pub global_hosts: GlobalHostSettings,
     /// Whether DestinationRules can name Secrets even without ingress gateways.
     pub read_secrets: bool,
     /// Selects lookup rules and defaults.

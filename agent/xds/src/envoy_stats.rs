@@ -1,23 +1,28 @@
 //! Receives the statistics of the Envoys (`MetricsService`): open connections and traffic.
 //!
 //! The traffic to imported services comes from the statistics of Envoy's clusters (`imports`), which no Telemetry resource can disable.
-//! The standard metrics (`standard`) add the workloads, and the failures that only they show.
+//! The standard metrics (`standard`) add the workloads, and the failures that only they show. `offered` reads the demand for spill-over.
 
 pub(crate) mod imports;
+pub mod offered;
 mod standard;
 mod values;
 
 use agent_envoy_api::envoy::service::metrics::v3::metrics_service_server::MetricsService;
 use agent_envoy_api::envoy::service::metrics::v3::{StreamMetricsMessage, StreamMetricsResponse};
 use agent_envoy_api::io::prometheus::client::MetricFamily;
+use agent_ir::Role;
 use federation_model::ClusterId;
 use federation_model::edge::{Edge, Security, TrafficProtocol, WorkloadId};
 use federation_model::traffic::{ImportKey, TrafficKey, TrafficReport, TrafficStats};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
+use self::offered::FlushInterval;
 use self::standard::StandardReader;
 use crate::config::MeshReceiver;
+use crate::demand::Reporter;
 use crate::node::NodeInfo;
 use crate::open_connections::OpenConnections;
 use crate::open_connections::report::Report;
@@ -42,7 +47,7 @@ impl MetricsService for EnvoyStats {
     ) -> Result<Response<StreamMetricsResponse>, Status> {
         let workload = request.extensions().get::<ProxyAccount>().cloned();
         let mut messages = request.into_inner();
-        let (mut node, mut reader) = (None, StandardReader::default());
+        let (mut node, mut reader, mut flushes) = (None, StandardReader::default(), FlushInterval::default());
         loop {
             let message = tokio::select! {
                 message = messages.message() => message?,
@@ -58,6 +63,7 @@ impl MetricsService for EnvoyStats {
             }
             if let Some(node) = &node {
                 self.record(node, &mut reader, &message.envoy_metrics);
+                self.record_demand(node, &mut flushes, &message.envoy_metrics);
             }
         }
     }
@@ -82,6 +88,19 @@ impl EnvoyStats {
             reader.read(metrics, &local, &config, &mut report);
         }
         self.traffic.add_from(local, &report);
+    }
+
+    fn record_demand(&self, node: &NodeInfo, flushes: &mut FlushInterval, metrics: &[MetricFamily]) {
+        let interval = flushes.observe(Instant::now());
+        // A waypoint sees only the requests that stay in the cluster. The node proxies count all connections of its clients.
+        let mesh = self.mesh.as_ref().and_then(|mesh| mesh.borrow().clone());
+        if mesh.is_some_and(|mesh| matches!(node.proxy(&mesh.ir).role, Role::Waypoint(..))) {
+            return;
+        }
+        let namespace = node.meta.namespace.as_ref().map_or("", |namespace| namespace.as_str());
+        self.traffic
+            .demand()
+            .record(Reporter { namespace, name: &node.id, interval }, &offered::read(metrics));
     }
 
     /// The service account names a standalone Envoy.

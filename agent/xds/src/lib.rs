@@ -12,7 +12,7 @@
 //! 2. [`encoder`], then the path of a request: `outbound`, `inbound`, `ingress`, `waypoint` and `standalone`. These are pure. They share
 //!    `upstream` (clusters), `http` (routes), `security` and [`common`]. `telemetry` and `envoy_filter` change their results.
 //! 3. [`session`] (the protocol; pure), [`server`] (streams), [`status`] and [`bootstrap`].
-//! 4. [`envoy_stats`] receives statistics for [`traffic`] and [`open_connections`], and `plaintext` the connections without mTLS.
+//! 4. [`envoy_stats`] receives statistics for [`traffic`], [`demand`] and [`open_connections`], and `plaintext` the connections without mTLS.
 //!
 //! Tests: `standalone/tests.rs` compares resources with snapshots; `session/*/tests.rs` test the protocol.
 //! `agent/agent/tests` runs the server over gRPC and with a real Envoy.
@@ -20,6 +20,7 @@
 pub mod bootstrap;
 pub mod common;
 pub mod config;
+pub mod demand;
 pub mod encoder;
 mod envoy_filter;
 pub mod envoy_stats;

@@ -14,11 +14,14 @@ use federation_model::{ClusterId, ServiceId};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use crate::demand::{DemandMeter, PROXY_INTERVAL, Reporter};
+
 /// The traffic since it was last taken. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub struct TrafficCollector {
     collected: Arc<Mutex<Collected>>,
     failures_changed: Arc<Notify>,
+    demand: DemandMeter,
 }
 
 #[derive(Debug, Default)]
@@ -36,6 +39,11 @@ struct Failing {
 }
 
 impl TrafficCollector {
+    /// The demand for spill-over. [`Self::add`] does not count for it, because it does not know the proxy.
+    pub fn demand(&self) -> &DemandMeter {
+        &self.demand
+    }
+
     /// Adds the report of an east-west gateway or another replica.
     pub fn add(&self, report: &TrafficReport) {
         self.add_from(WorkloadId::default(), report);
@@ -45,6 +53,7 @@ impl TrafficCollector {
     pub fn add_from_node(&self, ir: &Ir, proxy: &str, mut report: TrafficReport) {
         nodes::retain_own(&mut report, ir, proxy);
         let (namespace, name) = proxy.split_once('/').unwrap_or(("", proxy));
+        self.demand.record_traffic(Reporter { namespace, name, interval: PROXY_INTERVAL }, &report);
         self.add_from(WorkloadId::new(None, namespace, name), &report);
     }
 

@@ -27,6 +27,7 @@ use super::analysis::AnalysisTask;
 use super::endpoint_lists::Capability;
 use super::federation::FederationTask;
 use super::gateway_hosts::{GatewayHosts, HostResolver};
+use super::global_hosts::GlobalHosts;
 use super::kubernetes::KubernetesTasks;
 use super::leadership::Leadership;
 use super::measuring::Measuring;
@@ -75,6 +76,7 @@ pub struct Agent {
     failover_inputs: watch::Sender<Arc<FailoverInputs>>,
     gateway_hosts: GatewayHosts,
     host_resolver: HostResolver,
+    global_hosts: GlobalHosts,
     ca_manager: CaManager,
     issuer: Arc<LocalCa>,
     identity: SharedIdentity,
@@ -137,6 +139,8 @@ impl Agent {
         }
         tasks.spawn_fallible("dns", self.dns.run(drain.signaled()));
         let (probes, traffic) = (self.local_api.probes(), self.local_api.traffic());
+        let loads = self.status.loads.clone();
+        tasks.spawn("demand", loads.clone().run(traffic.demand().clone(), drain.clone()));
         tasks.spawn_fallible("local api", self.local_api.run(drain.signaled()));
         let distributed_cas = self.kubernetes.as_ref().and_then(KubernetesTasks::distributed_cas);
         let (mut kubernetes, updates) = match self.kubernetes {
@@ -176,8 +180,10 @@ impl Agent {
         let bundle = self.plan_config.bundle.clone();
         let support =
             GatewaySupport { lists_endpoints: *lists_endpoints.borrow(), knows_paths: *knows_paths.borrow() };
+        let ingress_hosts = self.global_hosts.start(&self.status, process);
+        let hosts = Arc::clone(&ingress_hosts.borrow());
         let publication =
-            publication::build(&self.config, self.data.instance(), bundle, gateways, &local, support);
+            publication::build(&self.config, self.data.instance(), bundle, gateways, &hosts, &local, support);
         let (publication, publication_seen) = watch::channel(Arc::new(publication));
         let (applied, applied_seen) = watch::channel(Revision(0));
         let had_view = self.view.borrow().revision != Revision(0);
@@ -221,10 +227,11 @@ impl Agent {
             view: self.view.subscribe(),
             local_views,
             mesh,
-            peer_health: PeerHealthTracker::new(&probes, clock, self.failover_inputs),
+            peer_health: PeerHealthTracker::new(&probes, &loads, clock, self.failover_inputs),
             trust,
             kubernetes,
             gateway_hosts,
+            ingress_hosts,
             lists_endpoints,
             keeps_connections,
             knows_paths,
@@ -234,6 +241,7 @@ impl Agent {
             leadership: self.leadership.clone(),
             publication,
             local: self.local,
+            loads: loads.clone(),
             dns: self.dns_table,
             data_plane: self.data_plane,
             issuer: self.issuer,
@@ -259,6 +267,7 @@ impl Agent {
             identity: self.identity,
             failover_inputs: self.status.failover_inputs.clone(),
             measurements,
+            loads,
             request_counts: self.request_counts,
             client: self.client,
             join_problem: self.join_problem,

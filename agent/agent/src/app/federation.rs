@@ -25,6 +25,7 @@ use super::leadership::Leadership;
 use super::publish_states;
 use crate::config::Config;
 use crate::federation::{Membership, joining};
+use crate::load::Loads;
 use crate::metrics::Metrics;
 use crate::storage::DataDir;
 
@@ -44,6 +45,8 @@ pub(super) struct FederationTask {
     pub(super) failover_inputs: watch::Receiver<Arc<FailoverInputs>>,
     /// The measurements for the servers.
     pub(super) measurements: mpsc::Receiver<Measurements>,
+    /// Receives the rooms.
+    pub(super) loads: Loads,
     /// Requests that count against limits for all clusters.
     pub(super) request_counts: RequestCounts,
     /// Receives the handle of the client once it is started.
@@ -116,6 +119,7 @@ impl FederationTask {
             );
             tasks.spawn("publish states", forward);
         }
+        tasks.spawn("rooms", self.loads.follow_rooms(handle.rooms.clone(), drain.clone()));
         tasks.spawn("connection metrics", update_metrics(handle.clone(), self.metrics, drain.clone()));
         tasks.spawn_fallible("federation client", client.run(drain.clone()));
         // Cannot fail: there is only one client.

@@ -1,4 +1,4 @@
-//! Reports the cluster's measurements to the federation servers: links, gateways, Envoys, requests and failures.
+//! Reports the cluster's measurements to the federation servers: links, gateways, Envoys, requests, demand and failures.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -7,10 +7,11 @@ use std::time::Duration;
 use agent_xds::status::Nodes;
 use agent_xds::{NodeStatus, TrafficCollector};
 use federation_kit::build_info;
+use federation_kit::channel::wait_until;
 use federation_kit::drain::DrainWatcher;
-use federation_model::Link;
 use federation_model::measurements::{GatewayState, Measurements, ProxyState};
 use federation_model::traffic::TrafficReport;
+use federation_model::{DrainScope, Link};
 use tokio::sync::mpsc::error::SendTimeoutError;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -24,6 +25,8 @@ use crate::{diagnostics, report_limits};
 
 /// Report interval without changes.
 const INTERVAL: Duration = Duration::from_secs(5);
+/// A change of the demand is reported at most this often.
+const DEMAND_INTERVAL: Duration = Duration::from_secs(1);
 /// How long changes are collected before they are reported.
 const DELAY: Duration = Duration::from_millis(100);
 /// A replaced gateway has a new name. The old one is reported for this time, or until another one is connected.
@@ -47,17 +50,28 @@ impl Measuring {
         let mut last = Instant::now();
         let mut inputs = Arc::clone(&self.status.failover_inputs.borrow());
         let (mut connected, mut failures) = (BTreeMap::new(), LastingFailures::default());
+        let (mut load, mut demand, mut emptied) =
+            (self.status.loads.subscribe(), Arc::default(), BTreeMap::new());
         loop {
+            let demand_changed = async {
+                sleep_until(last + DEMAND_INTERVAL).await;
+                wait_until(&mut load, |state| state.total != demand).await;
+            };
+            let have_gateways_changed = |statuses: &BTreeMap<_, _>| {
+                connections(statuses) != connected || emptied_drains(statuses) != emptied
+            };
             tokio::select! {
                 () = sleep_until(last + INTERVAL) => {}
                 Ok(()) = self.status.failover_inputs.changed() => {}
-                () = self.status.gateways.wait_for(|statuses| connections(statuses) != connected) => {}
+                () = self.status.gateways.wait_for(have_gateways_changed) => {}
+                () = demand_changed => {}
                 () = self.traffic.failures_changed() => {}
                 () = drain.wait() => return,
             }
             sleep(DELAY).await;
             let statuses = self.status.gateways.all();
-            connected = connections(&statuses);
+            (connected, emptied) = (connections(&statuses), emptied_drains(&statuses));
+            demand = Arc::clone(&load.borrow().total);
             let interval_ms = u32::try_from(last.elapsed().as_millis()).unwrap_or(u32::MAX);
             last = Instant::now();
             let earlier =
@@ -90,6 +104,8 @@ impl Measuring {
                 pods_without_sidecar: missing.unwrap_or_default(),
                 rules: ir.as_deref().map(diagnostics::reported).unwrap_or_default(),
                 access: ir.as_deref().map(diagnostics::reported_access).unwrap_or_default(),
+                demand: BTreeMap::clone(&demand),
+                drained_connections: drained_connections(&statuses),
             };
             let of_cluster = match &self.replicas {
                 Some(replicas) => replicas.merge(measurements),
@@ -116,6 +132,21 @@ fn policy_problems(status: &StatusPage) -> Vec<String> {
 /// Which gateways are connected.
 fn connections(statuses: &BTreeMap<String, GatewayStatus>) -> BTreeMap<String, bool> {
     statuses.iter().map(|(name, status)| (name.clone(), status.open_watches > 0)).collect()
+}
+
+/// The remaining connections of each drain that all connected gateways have counted. A partial sum could report zero too early.
+fn drained_connections(statuses: &BTreeMap<String, GatewayStatus>) -> BTreeMap<DrainScope, u32> {
+    let counts = || statuses.values().filter(|it| it.open_watches > 0).map(|it| &it.drained_connections);
+    let sum = |scope: &DrainScope| {
+        let open = counts().try_fold(0_u32, |sum, counts| Some(sum.saturating_add(*counts.get(scope)?)))?;
+        Some((scope.clone(), open))
+    };
+    counts().take(1).flat_map(BTreeMap::keys).filter_map(sum).collect()
+}
+
+/// Whether each of these drains has no connection left.
+fn emptied_drains(statuses: &BTreeMap<String, GatewayStatus>) -> BTreeMap<DrainScope, bool> {
+    drained_connections(statuses).into_iter().map(|(scope, open)| (scope, open == 0)).collect()
 }
 
 fn proxy_states(nodes: Nodes, delaying_rotation: &BTreeSet<String>) -> BTreeMap<String, ProxyState> {
@@ -150,6 +181,24 @@ fn gateway_states(statuses: &BTreeMap<String, GatewayStatus>) -> BTreeMap<String
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn connections_of_a_drain_are_known_when_all_connected_gateways_have_counted() {
+        for (gateways, expected) in [
+            (&[(1, Some(2)), (1, Some(3)), (0, None)][..], Some(5)),
+            (&[(1, Some(0)), (1, None)], None),
+            (&[(1, None), (1, Some(0))], None),
+            (&[], None),
+        ] {
+            let status = |(index, (open_watches, open)): (usize, &(usize, Option<u32>))| {
+                let drained_connections = open.iter().map(|open| (DrainScope::Cluster, *open)).collect();
+                let open_watches = *open_watches;
+                (index.to_string(), GatewayStatus { open_watches, drained_connections, ..Default::default() })
+            };
+            let sums = drained_connections(&gateways.iter().enumerate().map(status).collect());
+            assert_eq!(sums.get(&DrainScope::Cluster).copied(), expected, "{gateways:?}");
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn stopped_gateways_are_reported_until_another_one_replaces_them() {

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use agent_objects::GLOBAL_NAMESPACE;
 use agent_objects::source_state::SourceState;
 use agent_translate::cluster::MeshObjects;
 use agent_translate::{MeshSettings, Translation};
@@ -46,7 +45,7 @@ pub(super) fn start(
     objects: Option<watch::Receiver<Option<Arc<MeshObjects>>>>,
     Process { tasks, drain, .. }: &Process,
 ) -> Result<Option<(MeshPlanner, MeshChannels)>, Failure> {
-    let Some(settings) = settings(config) else { return Ok(None) };
+    let Some(settings) = config.mesh_settings() else { return Ok(None) };
     let (keys, keys_seen) = watch::channel(jwks::saved::load(data));
     tasks.spawn(
         "saved JWKS",
@@ -57,14 +56,4 @@ pub(super) fn start(
         jwks::follow(Fetcher::new().or_exit(Exit::Internal)?, source.clone(), keys, drain.clone()),
     );
     Ok(Some(MeshPlanner::new(settings, objects, keys_seen)))
-}
-
-fn settings(config: &Config) -> Option<MeshSettings> {
-    let Some(kubernetes) = config.kubernetes() else {
-        return config.standalone_mesh.then(|| MeshSettings {
-            root: GLOBAL_NAMESPACE.parse().into_iter().collect(),
-            ..MeshSettings::default()
-        });
-    };
-    kubernetes.sidecars.is_some().then(|| kubernetes.mesh_settings())
 }

@@ -1,4 +1,4 @@
-//! Tracks the links to other clusters and this cluster's failover policies.
+//! Tracks the links to other clusters, this cluster's failover policies and the load of its clients.
 //!
 //! The plan uses them at once, with or without a connection to the servers. The servers receive them to explain the
 //! routing of this cluster.
@@ -11,12 +11,15 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use agent_imports::policy::Policies;
 use agent_imports::{FailoverContext, policy};
 use federation_client::AgentHandle;
+use federation_kit::channel::wait_until;
+use federation_model::capacity::ClientLoads;
 use federation_model::{FailoverInputs, UnixMillis};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use self::links::LinkDebouncer;
 use crate::control::probes::{ProbeReports, Probes, best_measurements, next_expiry, unreachable_gateways};
+use crate::load::{LoadState, Loads};
 
 /// Time without a message from a server after which the view counts as outdated. Servers send one each second, and an election is shorter.
 const DISCONNECTED_AFTER: Duration = Duration::from_secs(5);
@@ -50,6 +53,8 @@ pub(super) struct PeerHealthTracker {
     inputs: Arc<FailoverInputs>,
     /// The same with as many policies as the servers accept.
     reported: watch::Sender<Arc<FailoverInputs>>,
+    load_state: watch::Receiver<LoadState>,
+    loads: Arc<ClientLoads>,
     started: Instant,
     is_disconnected: bool,
 }
@@ -57,6 +62,7 @@ pub(super) struct PeerHealthTracker {
 impl PeerHealthTracker {
     pub(super) fn new(
         probes: &Probes,
+        loads: &Loads,
         clock: ClustersetClock,
         reported: watch::Sender<Arc<FailoverInputs>>,
     ) -> Self {
@@ -67,6 +73,8 @@ impl PeerHealthTracker {
             policies: Policies::default(),
             inputs: Arc::default(),
             reported,
+            load_state: loads.subscribe(),
+            loads: Arc::default(),
             started: Instant::now(),
             is_disconnected: false,
         }
@@ -94,8 +102,10 @@ impl PeerHealthTracker {
         }
         let unreachable = unreachable_gateways(&self.reports.borrow(), Instant::now());
         self.is_disconnected = self.disconnected_at() <= Instant::now();
+        self.loads = Arc::clone(&self.load_state.borrow().loads);
         FailoverContext {
             inputs: Arc::clone(&self.inputs),
+            loads: Arc::clone(&self.loads),
             unreachable,
             is_disconnected: self.is_disconnected,
             now,
@@ -108,7 +118,7 @@ impl PeerHealthTracker {
         last_message_at.unwrap_or(self.started) + DISCONNECTED_AFTER
     }
 
-    /// Waits for a new report, for the expiry of a report or link, until the clusterset's time is `deadline`, or until the connection to the
+    /// Waits for a new report or load, for the expiry of a report or link, until the clusterset's time is `deadline`, or until the connection to the
     /// servers may have changed.
     pub(super) async fn changed(&mut self, deadline: Option<UnixMillis>) {
         let expiry = next_expiry(&self.reports.borrow(), Instant::now());
@@ -119,6 +129,7 @@ impl PeerHealthTracker {
         tokio::select! {
             () = sleep_until(check_at) => {}
             Ok(()) = self.reports.changed() => {}
+            () = wait_until(&mut self.load_state, |state| !Arc::ptr_eq(&state.loads, &self.loads)) => {}
             () = async { sleep_until(expiry.unwrap_or_else(Instant::now)).await }, if expiry.is_some() => {}
             () = async { sleep(wait.unwrap_or_default()).await }, if wait.is_some() => {}
         }

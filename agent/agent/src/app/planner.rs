@@ -21,6 +21,8 @@ use federation_client::Publication;
 use federation_kit::channel::send_if_changed;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::readiness::ReadinessGate;
+use federation_model::capacity::ClientLoads;
+use federation_model::global_host::IngressHosts;
 use federation_model::named_gateway::{HostAddresses, OwnGateways};
 use federation_model::{FailoverInputs, FederationView, InstanceId, Revision, UnixMillis};
 use federation_trust::LocalCa;
@@ -35,6 +37,7 @@ use super::trust_rollout::{TrustRolloutTracker, is_rotation_in_progress};
 use crate::ca::ClusterTrust;
 use crate::config::Config;
 use crate::federation::publication::{self, GatewaySupport};
+use crate::load::Loads;
 use crate::metrics::Metrics;
 use crate::source::SourceState;
 
@@ -62,6 +65,8 @@ pub(super) struct Planner {
     /// Set on Kubernetes only.
     pub(super) kubernetes: Option<KubernetesPlanner>,
     pub(super) gateway_hosts: GatewayHosts,
+    /// The global hosts to publish.
+    pub(super) ingress_hosts: watch::Receiver<Arc<IngressHosts>>,
     /// Whether the published exports list their endpoints.
     pub(super) lists_endpoints: watch::Receiver<bool>,
     /// Whether all gateways keep the idle HTTP/1.1 connections of Envoys.
@@ -75,6 +80,8 @@ pub(super) struct Planner {
     pub(super) publication: watch::Sender<Arc<Publication>>,
     /// To the status page.
     pub(super) local: watch::Sender<Arc<LocalView>>,
+    /// To the measurement of the demand.
+    pub(super) loads: Loads,
     /// To the DNS server.
     pub(super) dns: SharedTable,
     /// To gateways and Envoys.
@@ -94,6 +101,7 @@ struct PlanInputs {
     local: Arc<LocalView>,
     trust: Arc<ClusterTrust>,
     failover: Arc<FailoverInputs>,
+    loads: Arc<ClientLoads>,
     hosts: Arc<HostAddresses>,
     unreachable: agent_imports::UnreachableGateways,
     is_disconnected: bool,
@@ -105,6 +113,7 @@ impl PlanInputs {
             && Arc::ptr_eq(&self.local, &other.local)
             && Arc::ptr_eq(&self.trust, &other.trust)
             && Arc::ptr_eq(&self.failover, &other.failover)
+            && Arc::ptr_eq(&self.loads, &other.loads)
             && Arc::ptr_eq(&self.hosts, &other.hosts)
             && self.unreachable == other.unreachable
             && self.is_disconnected == other.is_disconnected
@@ -153,6 +162,7 @@ impl Planner {
                 local,
                 trust,
                 failover: Arc::clone(&failover.inputs),
+                loads: Arc::clone(&failover.loads),
                 hosts: self.gateway_hosts.answers(),
                 unreachable: failover.unreachable.clone(),
                 is_disconnected: failover.is_disconnected,
@@ -191,6 +201,7 @@ impl Planner {
                 Ok(()) = self.trust.changed() => {}
                 () = self.peer_health.changed(replan_at) => {}
                 Ok(()) = self.gateway_hosts.changed() => {}
+                Ok(()) = self.ingress_hosts.changed() => {}
                 Ok(()) = self.lists_endpoints.changed() => {}
                 Ok(()) = self.keeps_connections.changed() => {}
                 Ok(()) = self.knows_paths.changed() => {}
@@ -239,7 +250,9 @@ impl Planner {
             lists_endpoints: *self.lists_endpoints.borrow_and_update(),
             knows_paths: *self.knows_paths.borrow_and_update(),
         };
-        let publication = publication::build(&self.config, &self.instance, bundle, gateways, local, support);
+        let hosts = Arc::clone(&self.ingress_hosts.borrow_and_update());
+        let publication =
+            publication::build(&self.config, &self.instance, bundle, gateways, &hosts, local, support);
         self.local.send_if_modified(|last| {
             let changed = !Arc::ptr_eq(last, local);
             *last = Arc::clone(local);
@@ -268,7 +281,8 @@ impl Planner {
                 desired = self.planner.plan(view, local, &self.plan_config, failover);
             }
         }
-        let DesiredState { dns, clusterset, direct, next_change_at } = desired;
+        let DesiredState { dns, clusterset, direct, capacities, next_change_at } = desired;
+        self.loads.set_capacities(capacities);
         if let Some(kubernetes) = &mut self.kubernetes {
             kubernetes.direct = agent_ir::memo::reuse(Some(&kubernetes.direct), direct);
         }

@@ -65,6 +65,8 @@ impl ContentHash {
             cluster_domains: message.cluster_domains.clone(),
             peers: message.peers.clone(),
             paths: message.paths.clone(),
+            drains: message.drains.clone(),
+            withheld_endpoints: message.withheld_endpoints.clone(),
             ..wire::GatewayConfig::default()
         };
         Self { routes: hash_routes(message), rest: hash(&[&rest.encode_to_vec()]) }

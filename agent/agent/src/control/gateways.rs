@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use agent_api::gateway::WatchRequest;
+use agent_api::gateway_config::drains::connections_from_wire;
 use agent_api::replica::ConnectedGateway;
-use federation_model::CaId;
+use federation_model::{CaId, DrainScope};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -36,6 +37,8 @@ pub struct GatewayStatus {
     pub version: Option<String>,
     /// The parts of the configuration that it could not apply.
     pub problems: Vec<String>,
+    /// Its connections to the endpoints of each completed drain that it knows.
+    pub drained_connections: BTreeMap<DrainScope, u32>,
     /// Number of open watch streams.
     pub open_watches: usize,
     /// Those among them that other replicas serve.
@@ -97,6 +100,7 @@ impl Gateways {
         version: String,
         problems: Vec<String>,
         ca: Option<CaId>,
+        drained_connections: BTreeMap<DrainScope, u32>,
     ) -> bool {
         let truncate = |problem: String| problem.chars().take(MAX_PROBLEM_CHARS).collect();
         let problems = problems.into_iter().take(MAX_PROBLEMS).map(truncate).collect();
@@ -104,6 +108,7 @@ impl Gateways {
             status.version = Some(version);
             status.problems = problems;
             status.ca = ca;
+            status.drained_connections = drained_connections;
         })
     }
 
@@ -129,12 +134,14 @@ impl Gateways {
             problems,
             keeps_connections,
             knows_paths,
+            drained_connections,
         } = gateway;
         let accepted = self.update(&name, |status| {
             if status.open_watches == status.remote_watches {
                 (status.program_version, status.selects_endpoints) = (version, selects_endpoints);
                 (status.keeps_connections, status.knows_paths) = (keeps_connections, knows_paths);
                 (status.version, status.problems) = (Some(config_version), problems);
+                status.drained_connections = connections_from_wire(drained_connections).unwrap_or_default();
             }
             status.open_watches += 1;
             status.remote_watches += 1;
@@ -196,6 +203,9 @@ impl Drop for GatewayWatch {
             status.open_watches = status.open_watches.saturating_sub(1);
             status.remote_watches = status.remote_watches.saturating_sub(self.is_remote.into());
             status.disconnected_at = (status.open_watches == 0).then(Instant::now);
+            if status.open_watches == 0 {
+                status.drained_connections.clear();
+            }
         });
     }
 }

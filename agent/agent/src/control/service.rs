@@ -4,8 +4,11 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use agent_api::gateway as wire;
+use agent_api::gateway_config::drains::connections_from_wire;
 use agent_xds::config::PublishedIr;
+use agent_xds::demand::{PROXY_INTERVAL, Reporter};
 use agent_xds::{MeshReceiver, TrafficCollector};
+use federation_kit::grpc::{LocalPeer, TlsPeer};
 use federation_model::CaId;
 use federation_model::traffic::TrafficReport;
 use federation_trust::{CertificateIssuer, csr, infra};
@@ -137,7 +140,10 @@ impl GatewayControl for GatewayControlService {
         &self,
         request: Request<wire::ReportRequest>,
     ) -> Result<Response<wire::ReportResponse>, Status> {
-        let wire::ReportRequest { gateway, version, problems, authority } = request.into_inner();
+        let wire::ReportRequest { gateway, version, problems, authority, drained_connections } =
+            request.into_inner();
+        let drained = connections_from_wire(drained_connections)
+            .map_err(|error| Status::invalid_argument(error.to_string()))?;
         // Gateways of earlier versions do not report their CA.
         let ca = authority.try_into().ok().map(CaId);
         let name = check_name(gateway)?;
@@ -152,7 +158,7 @@ impl GatewayControl for GatewayControlService {
                 "gateway could not apply its whole configuration"
             );
         }
-        if self.reports.gateways.report(&name, version, problems, ca) {
+        if self.reports.gateways.report(&name, version, problems, ca, drained) {
             Ok(Response::new(wire::ReportResponse {}))
         } else {
             Err(too_many_gateways())
@@ -173,8 +179,15 @@ impl GatewayControl for GatewayControlService {
         &self,
         request: Request<wire::CalledRequest>,
     ) -> Result<Response<wire::CalledResponse>, Status> {
-        let report = TrafficReport::try_from(request.into_inner());
-        self.reports.traffic.add(&report.map_err(|error| Status::invalid_argument(error.to_string()))?);
+        // The request does not name the gateway, so its connection identifies it.
+        let extensions = request.extensions();
+        let peer = (extensions.get::<TlsPeer>().map(|peer| peer.address), extensions.get::<LocalPeer>());
+        let name = &format!("{peer:?}");
+        let report = TrafficReport::try_from(request.into_inner())
+            .map_err(|error| Status::invalid_argument(error.to_string()))?;
+        let traffic = &self.reports.traffic;
+        traffic.demand().record_traffic(Reporter { namespace: "", name, interval: PROXY_INTERVAL }, &report);
+        traffic.add(&report);
         Ok(Response::new(wire::CalledResponse {}))
     }
 }

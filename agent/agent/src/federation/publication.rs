@@ -6,6 +6,7 @@ use agent_exports::LocalView;
 use agent_exports::local::LocalExport;
 use federation_client::publish::Publication;
 use federation_model::command::Registration;
+use federation_model::global_host::IngressHosts;
 use federation_model::named_gateway::OwnGateways;
 use federation_model::{Bundle, Export, InstanceId};
 
@@ -26,6 +27,7 @@ pub fn build(
     instance: &InstanceId,
     bundle: Option<Bundle>,
     gateways: OwnGateways,
+    ingress_hosts: &IngressHosts,
     local: &LocalView,
     support: GatewaySupport,
 ) -> Publication {
@@ -44,6 +46,7 @@ pub fn build(
             gateways: gateways.addresses,
             named_gateways: gateways.named,
             connectivity: support.knows_paths.then(|| config.connectivity.published.clone()),
+            ingress_hosts: ingress_hosts.clone(),
         },
         bundle,
         exports: local.exports.iter().map(|(id, own)| (id.clone(), export(own))).collect(),

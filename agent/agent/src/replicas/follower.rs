@@ -5,6 +5,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_api::gateway_config::drains::connections_to_wire;
 use agent_api::replica::leader_client::LeaderClient;
 use agent_api::replica::{ConnectedGateway, FollowerUpdate};
 use agent_kubernetes::lease::{Replica, Role};
@@ -24,6 +25,7 @@ use tonic::transport::Channel;
 use super::DataPlane;
 use super::observations::Exchange;
 use crate::control::GatewayStatus;
+use crate::load::PeerRole;
 
 /// Requests with a global rate limit wait for a frozen leader until a ping fails.
 const TIMEOUTS: ChannelTimeouts = ChannelTimeouts {
@@ -96,8 +98,10 @@ impl Follower {
         let mut client =
             LeaderClient::new(connect_tls_with(TIMEOUTS, &leader.address, Arc::clone(&self.tls), name));
         let (updates, requests) = mpsc::channel(1);
-        let (mut exchange, mut update) =
-            (Exchange::new(self.plane.clone(), leader.name.clone()), FollowerUpdate::default());
+        let (mut exchange, mut update) = (
+            Exchange::new(self.plane.clone(), leader.name.clone(), PeerRole::Leader),
+            FollowerUpdate::default(),
+        );
         self.complete(&mut update);
         updates.send(update.clone()).await.map_err(|_| ended())?;
         let mut responses = client.exchange(ReceiverStream::new(requests)).await?.into_inner();
@@ -140,6 +144,7 @@ fn connected(gateways: &BTreeMap<String, GatewayStatus>) -> Vec<ConnectedGateway
         knows_paths: status.knows_paths,
         config_version: status.version.clone().unwrap_or_default(),
         problems: status.problems.clone(),
+        drained_connections: connections_to_wire(&status.drained_connections),
     })
     .collect()
 }

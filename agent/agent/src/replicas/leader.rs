@@ -5,6 +5,7 @@ use std::pin::Pin;
 use agent_api::replica::leader_server::{Leader, LeaderServer};
 use agent_api::replica::{ConnectedGateway, CountRequest, CountResponse, FollowerUpdate, Observations};
 use agent_kubernetes::lease::Role;
+use agent_xds::demand;
 use agent_xds::rejection::Reporter;
 use federation_kit::channel::wait_until;
 use federation_kit::drain::{DrainObserver, DrainWatcher};
@@ -23,9 +24,12 @@ use super::followers::{Followers, Registration};
 use super::observations::Exchange;
 use crate::control::RequestLimits;
 use crate::control::gateways::GatewayWatch;
+use crate::load::PeerRole;
 
 /// Interval and timeout of HTTP/2 pings. They end the stream of a replica whose node has failed.
 const KEEPALIVE: Duration = Duration::from_secs(3);
+/// The usual time between the measurements of a follower.
+const MEASUREMENT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Serves the other replicas.
 #[derive(Debug)]
@@ -105,6 +109,14 @@ impl FollowerStream {
         self.registration.set_trusted(Revision(update.trusted_revision));
         match update.measurements.map(Measurements::try_from) {
             Some(Ok(mut measurements)) => {
+                if !self.exchange.load.has_demand() {
+                    let replica = demand::Reporter {
+                        namespace: "",
+                        name: &update.name,
+                        interval: MEASUREMENT_INTERVAL,
+                    };
+                    self.plane.traffic.demand().record_traffic(replica, &measurements.traffic);
+                }
                 self.plane.traffic.add(&std::mem::take(&mut measurements.traffic));
                 self.registration.set_measurements(measurements);
             }
@@ -130,7 +142,7 @@ impl Leader for LeaderService {
             updates.message().await?.ok_or_else(|| Status::invalid_argument("the stream has no update"))?;
         let mut follower = FollowerStream {
             updates,
-            exchange: Exchange::new(self.plane.clone(), first.name.clone()),
+            exchange: Exchange::new(self.plane.clone(), first.name.clone(), PeerRole::Follower),
             plane: self.plane.clone(),
             registration: self.followers.register(first.name.clone()),
             rejected: self.plane.rejected.reporter(),

@@ -1,4 +1,4 @@
-//! What every replica needs from the others: probes, so that all fail over alike, and the clusters that workloads use.
+//! What every replica needs from the others: probes, so that all fail over alike, the load, and the clusters that workloads use.
 
 use std::time::Duration;
 
@@ -8,7 +8,9 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::DataPlane;
+use super::load_exchange::LoadExchange;
 use crate::control::probes::ProbeReports;
+use crate::load::PeerRole;
 
 /// A new stream starts with the probes of this time. Gateways report every 5 s.
 const RECENT: Duration = Duration::from_secs(10);
@@ -24,13 +26,15 @@ pub(super) struct Exchange {
     probes_until: Option<Instant>,
     /// The last change of the used clusters that was sent.
     used_until: u64,
+    pub(super) load: LoadExchange,
 }
 
 impl Exchange {
-    pub(super) fn new(plane: DataPlane, peer: String) -> Self {
+    pub(super) fn new(plane: DataPlane, peer: String, role: PeerRole) -> Self {
+        let load = LoadExchange::new(plane.loads.clone(), peer.clone(), role);
         let mut probes = plane.probes.subscribe();
         probes.mark_changed();
-        Self { plane, peer, probes, probes_until: Instant::now().checked_sub(RECENT), used_until: 0 }
+        Self { plane, peer, probes, probes_until: Instant::now().checked_sub(RECENT), used_until: 0, load }
     }
 
     /// Waits for something that the peer does not know. Cancel-safe.
@@ -40,13 +44,14 @@ impl Exchange {
                 Ok(()) = self.probes.changed() => {
                     let probes = self.new_probes();
                     if !probes.is_empty() {
-                        return wire::Observations { probes, used_clusters: Vec::new() };
+                        return wire::Observations { probes, ..wire::Observations::default() };
                     }
                 }
                 used = self.plane.used.changes(&mut self.used_until, MAX_WORKLOADS) => {
                     let used = used.into_iter().map(|(workload, names)| wire::UsedClusters { workload, clusters: names.to_vec() });
-                    return wire::Observations { probes: Vec::new(), used_clusters: used.collect() };
+                    return wire::Observations { used_clusters: used.collect(), ..wire::Observations::default() };
                 }
+                load = self.load.next() => return load,
             }
         }
     }
@@ -66,7 +71,10 @@ impl Exchange {
     }
 
     /// Records the observations of the peer.
-    pub(super) fn receive(&self, observations: wire::Observations) {
+    pub(super) fn receive(&mut self, observations: wire::Observations) {
+        if let Err(error) = self.load.receive(observations.demand, observations.rooms) {
+            tracing::warn!(%error, replica = self.peer, "ignoring an invalid load");
+        }
         for ProbedRequest { gateway, clusters } in observations.probes {
             if let Err(error) = self.plane.probes.record(&gateway, clusters, Some(&self.peer)) {
                 tracing::warn!(%error, replica = self.peer, "ignoring invalid probes");
@@ -88,7 +96,12 @@ mod tests {
     #[tokio::test]
     async fn probes_reach_all_other_replicas_once() {
         let [a, leader, b] = [(); 3].map(|()| DataPlane::default());
-        let exchange = |plane: &DataPlane, peer: &str| Exchange::new(plane.clone(), peer.to_owned());
+        let exchange = |plane: &DataPlane, peer: &str| {
+            let role = if peer == "leader" { PeerRole::Leader } else { PeerRole::Follower };
+            let mut exchange = Exchange::new(plane.clone(), peer.to_owned(), role);
+            assert!(exchange.next().now_or_never().unwrap().demand.is_some());
+            exchange
+        };
         let (mut at_a, mut to_a) = (exchange(&a, "leader"), exchange(&leader, "a"));
         let (mut at_b, mut to_b) = (exchange(&b, "leader"), exchange(&leader, "b"));
         let west = ProbedCluster { cluster: "west".to_owned(), ..ProbedCluster::default() };

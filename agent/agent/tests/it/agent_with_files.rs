@@ -1,5 +1,7 @@
 //! A whole agent with the `files` source, and federation servers in this process.
 
+mod load;
+
 use std::fs;
 use std::path::Path;
 

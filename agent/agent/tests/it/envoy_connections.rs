@@ -1,6 +1,7 @@
 //! How a real Envoy uses connections: failures, limits, session affinity and undeclared protocols.
 
 mod closing;
+mod demand;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

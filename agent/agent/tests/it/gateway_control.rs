@@ -144,6 +144,7 @@ async fn watch_sends_configuration_and_changes() {
         version: version.clone(),
         problems: vec!["cannot listen on 240.240.0.1:80".to_owned(), "x".repeat(10_000)],
         authority: vec![7; 32],
+        drained_connections: vec![agent_api::gateway::DrainedConnections { scope: "*".to_owned(), open: 3 }],
     };
     client.report(report).await.unwrap();
     let problems = vec!["cannot listen on 240.240.0.1:80".to_owned(), "x".repeat(512)];
@@ -155,6 +156,7 @@ async fn watch_sends_configuration_and_changes() {
         open_watches: 1,
         applied_sequence,
         ca,
+        drained_connections: [(federation_model::DrainScope::Cluster, 3)].into(),
         ..GatewayStatus::default()
     };
     assert_eq!(agent.gateways.all()["gw-0"], status);

@@ -23,7 +23,7 @@ pub struct FollowerUpdate {
         ::prost::alloc::string::String,
     >,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ConnectedGateway {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
@@ -40,6 +40,11 @@ pub struct ConnectedGateway {
     pub keeps_connections: bool,
     #[prost(bool, tag = "7")]
     pub knows_paths: bool,
+    /// As in its last report.
+    #[prost(message, repeated, tag = "8")]
+    pub drained_connections: ::prost::alloc::vec::Vec<
+        crate::gateway::DrainedConnections,
+    >,
 }
 /// What all replicas need to know. A message has only what is new on its stream.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -48,6 +53,37 @@ pub struct Observations {
     pub probes: ::prost::alloc::vec::Vec<crate::gateway::ProbedRequest>,
     #[prost(message, repeated, tag = "2")]
     pub used_clusters: ::prost::alloc::vec::Vec<UsedClusters>,
+    /// Absent if it has not changed. Earlier releases never send it.
+    #[prost(message, optional, tag = "3")]
+    pub demand: ::core::option::Option<Demand>,
+    /// Only from the leader. Absent if there are no new ones.
+    #[prost(message, optional, tag = "4")]
+    pub rooms: ::core::option::Option<Rooms>,
+}
+/// The calls to each service with a capacity. A follower sends those of its own proxies, and the leader those of the cluster.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Demand {
+    #[prost(message, repeated, tag = "1")]
+    pub services: ::prost::alloc::vec::Vec<::federation_api::federation::ServiceDemand>,
+}
+/// The last rooms that a federation server has sent.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Rooms {
+    #[prost(message, repeated, tag = "1")]
+    pub rooms: ::prost::alloc::vec::Vec<Room>,
+    /// The time since they were received.
+    #[prost(uint32, tag = "2")]
+    pub age_millis: u32,
+}
+/// As isthmus.federation.v1.Room. An import of its file would generate the federation's service again.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Room {
+    #[prost(message, optional, tag = "1")]
+    pub service: ::core::option::Option<::federation_api::federation::ServiceId>,
+    #[prost(string, tag = "2")]
+    pub exporter: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "3")]
+    pub millionths: u32,
 }
 /// The Envoy clusters that sidecars of a workload have requested on demand.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -1,13 +1,13 @@
 //! The `isthmus.dev/` annotations of a ServiceExport.
 //!
 //! The letter case of modes and clusters does not matter. Unknown annotations with this prefix, and these names as labels or on
-//! the Service, are errors: a misspelt or misplaced scope must not export a service to all clusters.
+//! the Service, are errors: a misspelt or misplaced scope must not export a service to all clusters. A wrong capacity is only a warning.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use agent_objects::ServiceExport;
 use federation_model::export::MAX_NAMES;
-use federation_model::{ClusterId, ExportScope, MtlsMode, SpiffeId};
+use federation_model::{ClusterId, Export, ExportKind, ExportScope, MtlsMode, Rate, SpiffeId};
 use k8s_openapi::api::core::v1::Service;
 
 use super::{ClusterFacts, invalid_field, shorten};
@@ -24,6 +24,8 @@ const IDENTITIES: &str = "isthmus.dev/identities";
 const PROXY_PROTOCOL: &str = "isthmus.dev/proxy-protocol";
 /// The labels of pods that other clusters receive, separated by commas, or `-` for none. Default: all.
 const ENDPOINT_LABELS: &str = "isthmus.dev/endpoint-labels";
+/// The load that one ready endpoint can take, such as `100rps`. Above 85 % of it, traffic spills over to other clusters.
+const CAPACITY: &str = "isthmus.dev/capacity";
 const KNOWN: [&str; 5] = [MTLS, SCOPE, IDENTITIES, PROXY_PROTOCOL, ENDPOINT_LABELS];
 
 /// What the annotations set.
@@ -43,9 +45,10 @@ pub(super) fn parse(
 ) -> Result<ExportOptions, InvalidExport> {
     check_places(export, service)?;
     let annotations = &export.annotations;
-    let unknown = |key: &&String| key.starts_with(PREFIX) && !KNOWN.contains(&key.as_str());
+    let unknown =
+        |key: &&String| key.starts_with(PREFIX) && !KNOWN.contains(&key.as_str()) && *key != CAPACITY;
     if let Some(other) = annotations.keys().find(unknown) {
-        let problem = format!("unknown annotation; use {}", KNOWN.join(", "));
+        let problem = format!("unknown annotation; use {}, {CAPACITY}", KNOWN.join(", "));
         return Err(invalid_annotation(&shorten(other), problem));
     }
     let mtls = mtls(annotations, facts)?;
@@ -60,6 +63,30 @@ pub(super) fn parse(
         // No label has the name `-`.
         listed_labels: labels.map(|names| names.into_iter().map(str::to_owned).collect()),
     })
+}
+
+/// The capacity of one endpoint of `derived`, or a warning that says why the annotation has no effect.
+pub(super) fn capacity(
+    export: &ServiceExport,
+    service: &Service,
+    derived: &Export,
+) -> Result<Option<Rate>, String> {
+    let ignored = |cause: &str| format!("{CAPACITY} has no effect: {cause}");
+    let Some(text) = export.annotations.get(CAPACITY) else {
+        let mut of_service = [&service.metadata.annotations, &service.metadata.labels].into_iter().flatten();
+        if export.own_labels.contains(CAPACITY) || of_service.any(|entries| entries.contains_key(CAPACITY)) {
+            return Err(ignored("it must be an annotation of the ServiceExport"));
+        }
+        return Ok(None);
+    };
+    let rate = text.parse().map_err(|error| ignored(&format!("{:?} is invalid, {error}", shorten(text))))?;
+    if derived.kind == ExportKind::Headless {
+        return Err(ignored("the clients of a headless service select its endpoints themselves"));
+    }
+    if derived.session_affinity.is_client_ip() {
+        return Err(ignored("with sessionAffinity ClientIP, clients keep their endpoints"));
+    }
+    Ok(Some(rate))
 }
 
 /// Rejects settings in places where they have no effect.

@@ -9,13 +9,15 @@ use federation_model::{ServiceId, UnixMillis};
 use k8s_openapi::api::core::v1::Service;
 
 use super::annotations::ExportOptions;
-use super::{ClusterFacts, DerivedExport, derive_export};
+use super::{ClusterFacts, DerivedExport, DrainedZones, derive_export};
 use crate::local::{InvalidExport, LocalExport, LocalView};
 
 /// Builds successive views. Unchanged exports keep their pointer. Exports also record when their endpoints failed and
 /// recovered.
 #[derive(Debug)]
 pub struct LocalViewBuilder {
+    /// The zones whose endpoints count as not ready.
+    pub drained: DrainedZones,
     facts: ClusterFacts,
     derived: BTreeMap<ServiceId, CachedExport>,
 }
@@ -41,12 +43,13 @@ pub(super) struct ExportObjects {
     pub(super) namespace_exists: bool,
     pub(super) service: Option<Arc<Service>>,
     pub(super) slices: Option<Arc<Slices>>,
+    pub(super) drained: DrainedZones,
 }
 
 impl LocalViewBuilder {
     /// A builder with an empty cache.
     pub fn new(facts: ClusterFacts) -> Self {
-        Self { facts, derived: BTreeMap::new() }
+        Self { drained: DrainedZones::default(), facts, derived: BTreeMap::new() }
     }
 
     /// Derives the view from `objects`. `now` is the clusterset's time.
@@ -54,7 +57,7 @@ impl LocalViewBuilder {
         let mut view = LocalView::default();
         let mut before = std::mem::take(&mut self.derived);
         for (id, export) in &objects.exports {
-            let export_objects = ExportObjects::new(id, export, objects);
+            let export_objects = ExportObjects::new(id, export, objects, &self.drained);
             let derived = match before.remove(id) {
                 Some(derived) if derived.objects.same_pointers(&export_objects) => derived,
                 other => self.derive(id, export_objects, other, now),
@@ -106,22 +109,29 @@ impl LocalViewBuilder {
 }
 
 impl ExportObjects {
-    fn new(id: &ServiceId, export: &Arc<ServiceExport>, objects: &LocalObjects) -> Self {
+    fn new(
+        id: &ServiceId,
+        export: &Arc<ServiceExport>,
+        objects: &LocalObjects,
+        drained: &DrainedZones,
+    ) -> Self {
         Self {
             export: Arc::clone(export),
             namespace_exists: id.namespace.as_str() == DEFAULT_NAMESPACE
                 || objects.namespaces.contains(&id.namespace),
             service: objects.services.get(id).cloned(),
             slices: objects.slices.get(id).cloned(),
+            drained: drained.clone(),
         }
     }
 
     fn same_pointers(&self, other: &Self) -> bool {
-        let Self { export, namespace_exists, service, slices } = self;
+        let Self { export, namespace_exists, service, slices, drained } = self;
         Arc::ptr_eq(export, &other.export)
             && *namespace_exists == other.namespace_exists
             && same_pointer(service.as_ref(), other.service.as_ref())
             && same_pointer(slices.as_ref(), other.slices.as_ref())
+            && *drained == other.drained
     }
 }
 

@@ -11,7 +11,7 @@ use federation_model::export::{Locality, MAX_LOCALITIES, Protocol};
 use federation_model::{Endpoint, PortName, ServicePort, Zone};
 use k8s_openapi::api::discovery::v1::{Endpoint as KubeEndpoint, EndpointSlice};
 
-use super::{invalid_field, ports, shorten};
+use super::{DrainedZones, invalid_field, ports, shorten};
 use crate::local::{InvalidExport, LocalEndpoint};
 
 /// The endpoints of one Service.
@@ -20,6 +20,8 @@ pub(super) struct ServiceEndpoints {
     pub(super) backends: Vec<LocalEndpoint>,
     pub(super) localities: Vec<Locality>,
     pub(super) endpoints: Vec<Endpoint>,
+    /// The addresses that are not ready only because their zone is drained.
+    pub(super) withheld: BTreeSet<IpAddr>,
     /// Why there are none, although slices list some.
     pub(super) unused: Option<String>,
 }
@@ -61,6 +63,7 @@ pub(super) fn parse(
     service_ports: &[ServicePort],
     default_zone: Option<&Zone>,
     usable: Usable,
+    drained: &DrainedZones,
     protocol: Protocol,
 ) -> Result<ServiceEndpoints, InvalidExport> {
     let mut endpoints: BTreeMap<EndpointKey, Found> = BTreeMap::new();
@@ -98,6 +101,7 @@ pub(super) fn parse(
             return Err(invalid_field("EndpointSlices", format!("more than {MAX_ENDPOINTS} endpoints")));
         }
     }
+    let withheld = withhold(&mut endpoints, drained);
     let has_ready = endpoints.values().any(|found| found.state == EndpointState::Ready);
     let serving = if usable == Usable::ReadyOrServing && !has_ready {
         EndpointState::Terminating
@@ -106,7 +110,26 @@ pub(super) fn parse(
     };
     endpoints.values_mut().for_each(|found| found.endpoint.ready = found.state == serving);
     let unused = if endpoints.is_empty() { unused } else { None };
-    Ok(ServiceEndpoints { unused, ..summarize(endpoints, protocol)? })
+    Ok(ServiceEndpoints { withheld, unused, ..summarize(endpoints, protocol)? })
+}
+
+/// Marks the endpoints that drains take out as not ready, and returns their addresses.
+fn withhold(endpoints: &mut BTreeMap<EndpointKey, Found>, drained: &DrainedZones) -> BTreeSet<IpAddr> {
+    let mut withheld = BTreeSet::new();
+    for zone in drained.zones() {
+        // Terminating endpoints serve if no endpoint is ready, so they are drained in the same way.
+        for state in [EndpointState::Ready, EndpointState::Terminating] {
+            let is_affected = |it: &&mut Found| it.state == state && it.endpoint.zone.as_ref() == Some(zone);
+            let affected: Vec<&mut Found> = endpoints.values_mut().filter(is_affected).collect();
+            let remaining =
+                drained.remaining(zone, affected.iter().map(|it| EndpointId::of(&it.pod)).collect());
+            for found in affected.into_iter().filter(|it| !remaining.contains(&EndpointId::of(&it.pod))) {
+                found.state = EndpointState::NotReady;
+                withheld.insert(found.endpoint.address);
+            }
+        }
+    }
+    withheld
 }
 
 fn summarize(
@@ -152,7 +175,7 @@ fn summarize(
             .map(|(zone, (ready, total))| Locality { zone, ready, total })
             .collect(),
         endpoints: endpoints.into_iter().collect(),
-        unused: None,
+        ..ServiceEndpoints::default()
     })
 }
 

@@ -8,6 +8,7 @@ use federation_model::endpoint_list::{EndpointState, stable_hash};
 use federation_model::export::{Locality, Protocol, SessionAffinity};
 use federation_model::{Export, ExportKind, PortName, ServiceId, ServiceName};
 
+use super::DrainedZones;
 use crate::local::{LocalEndpoint, LocalExport};
 
 /// Maximum number of pods with a VIP in one export. Each takes a Service and a port of the gateways in every cluster.
@@ -16,7 +17,7 @@ const MAX_PODS: usize = 100;
 const MAX_HOSTNAME: usize = 46;
 
 /// The exports for the pods of a headless export that have a hostname. Names them in its endpoints.
-pub(super) fn split(headless: &mut LocalExport) -> Vec<LocalExport> {
+pub(super) fn split(headless: &mut LocalExport, drained: &DrainedZones) -> Vec<LocalExport> {
     let export = &headless.export;
     if export.kind != ExportKind::Headless || !export.visible_to_other_clusters() {
         return Vec::new();
@@ -26,7 +27,7 @@ pub(super) fn split(headless: &mut LocalExport) -> Vec<LocalExport> {
     let pods: BTreeMap<PortName, LocalExport> = hostnames
         .into_iter()
         .take(MAX_PODS)
-        .filter_map(|hostname| Some((hostname.clone(), pod_export(headless, hostname)?)))
+        .filter_map(|hostname| Some((hostname.clone(), pod_export(headless, hostname, drained)?)))
         .collect();
     for endpoint in &mut Arc::make_mut(&mut headless.export).endpoints {
         let pod = endpoint.hostname.as_ref().and_then(|hostname| pods.get(hostname));
@@ -35,13 +36,16 @@ pub(super) fn split(headless: &mut LocalExport) -> Vec<LocalExport> {
     pods.into_values().collect()
 }
 
-fn pod_export(headless: &LocalExport, hostname: &PortName) -> Option<LocalExport> {
+fn pod_export(headless: &LocalExport, hostname: &PortName, drained: &DrainedZones) -> Option<LocalExport> {
     // Like the address of a pod, its VIP also works while the pod is not ready. Only DNS omits it.
+    // A completed drain of its zone ends that, as a drain of the cluster does.
+    let serve = |backend: &LocalEndpoint| match drained.is_complete(backend.zone.as_ref()) {
+        true => backend.clone(),
+        false => LocalEndpoint { ready: true, state: EndpointState::Ready, ..backend.clone() },
+    };
     let of_pod = |backends: &[LocalEndpoint]| -> Vec<LocalEndpoint> {
         let backends = backends.iter().filter(|backend| backend.hostname.as_ref() == Some(hostname));
-        backends
-            .map(|backend| LocalEndpoint { ready: true, state: EndpointState::Ready, ..backend.clone() })
-            .collect()
+        backends.map(serve).collect()
     };
     let (backends, udp_backends) = (of_pod(&headless.backends), of_pod(&headless.udp_backends));
     let zone = backends.iter().chain(&udp_backends).next()?.zone.clone();
@@ -56,7 +60,7 @@ fn pod_export(headless: &LocalExport, hostname: &PortName) -> Option<LocalExport
         session_affinity: SessionAffinity::None,
         labels: BTreeMap::new(),
         annotations: BTreeMap::new(),
-        localities: vec![Locality { zone, ready: 1, total: 1 }],
+        localities: vec![Locality { ready: (!drained.is_complete(zone.as_ref())).into(), zone, total: 1 }],
         endpoints: Vec::new(),
         ..parent.clone()
     };

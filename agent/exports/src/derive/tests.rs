@@ -226,6 +226,32 @@ fn annotations_and_defaults_are_applied() {
 }
 
 #[test]
+fn capacity_without_effect_is_a_warning_and_keeps_the_export() {
+    for (mut spec, value, warning) in [
+        (json!({}), "2.5rps", None),
+        (json!({}), "100rpm", Some("\"100rpm\" is invalid, expected a number of requests per second")),
+        (json!({"clusterIP": "None"}), "1", Some("the clients of a headless service")),
+        (json!({"sessionAffinity": "ClientIP"}), "1", Some("with sessionAffinity ClientIP")),
+    ] {
+        let mut objects = LocalObjects::default();
+        spec["ports"] = json!([{"port": 80}]);
+        add(&mut objects, "web", spec, json!({"isthmus.dev/capacity": value}));
+        let view = derive_local_view(&objects, &facts());
+        let capacity = view.exports[&id("web")].export.capacity.map(|rate| rate.millis());
+        assert_eq!((capacity, view.invalid.len()), (warning.is_none().then_some(2_500), 0), "{value}");
+        let found = view.warnings.get(&id("web")).map_or("", String::as_str);
+        let expected = warning.map(|cause| format!("isthmus.dev/capacity has no effect: {cause}"));
+        assert!(expected.map_or_else(|| found.is_empty(), |it| found.starts_with(&it)), "{found}");
+    }
+    let mut objects = good();
+    let service = Arc::make_mut(objects.services.get_mut(&id("good")).unwrap());
+    service.metadata.annotations = Some([("isthmus.dev/capacity".to_owned(), "1".to_owned())].into());
+    let view = derive_local_view(&objects, &facts());
+    assert!(view.warnings[&id("good")].ends_with("must be an annotation of the ServiceExport"));
+    assert_eq!(view.exports, derive_local_view(&good(), &facts()).exports);
+}
+
+#[test]
 fn misplaced_settings_are_reported() {
     let spec = json!({"ports": [{"port": 80}]});
     let found = problem(|objects| {

@@ -3,9 +3,9 @@
 use federation_model::export::{InternalTrafficPolicy, Protocol, ServicePort};
 use federation_model::{Export, ExportKind, SpiffeId, TrustDomain};
 
-/// Describes the differences, `unused` first: why there are no endpoints, although slices list some.
-pub(super) fn warning(export: &Export, domain: &TrustDomain, unused: Option<String>) -> Option<String> {
-    let warnings: Vec<String> = unused.into_iter().chain(behind_gateways(export, domain)).collect();
+/// Describes the differences, beginning with those that are already `known`.
+pub(super) fn warning(export: &Export, domain: &TrustDomain, known: [Option<String>; 2]) -> Option<String> {
+    let warnings: Vec<String> = known.into_iter().flatten().chain(behind_gateways(export, domain)).collect();
     (!warnings.is_empty()).then(|| warnings.join("; "))
 }
 

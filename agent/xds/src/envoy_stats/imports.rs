@@ -100,7 +100,7 @@ fn part(connections: &TrafficStats, requests: u64, all: u64) -> TrafficStats {
 }
 
 /// Splits `cluster.<namespace>/<name>_<port>.<statistic>`. Envoy replaces the colon before the port.
-fn parse_name(name: &str) -> Option<(ServicePortId, &str)> {
+pub(super) fn parse_name(name: &str) -> Option<(ServicePortId, &str)> {
     let (cluster, stat) = name.strip_prefix("cluster.")?.split_once('.')?;
     let (service, port) = cluster.rsplit_once('_')?;
     Some((ServicePortId { service: service.parse().ok()?, port: port.parse().ok()? }, stat))

@@ -22,6 +22,7 @@ use super::{Agent, ReadinessGates};
 use crate::app::analysis::AnalysisTask;
 use crate::app::api_server::ApiServer;
 use crate::app::gateway_hosts::GatewayHosts;
+use crate::app::global_hosts::GlobalHosts;
 use crate::app::kubernetes::{KubernetesTasks, Parts};
 use crate::app::leadership::Leadership;
 use crate::app::mesh;
@@ -32,8 +33,10 @@ use crate::app::source::{Source, SourceFeeds};
 use crate::config::Config;
 use crate::control::{LocalApi, LocalApiError, RequestLimits};
 use crate::diagnostics;
+use crate::load::Loads;
 use crate::metrics::Metrics;
 use crate::metrics::exported_ports::ExportedPortCollector;
+use crate::metrics::loads::LoadCollector;
 use crate::replicas::DataPlane;
 use crate::status::StatusPage;
 use crate::status::replica::ReplicaStatus;
@@ -116,6 +119,9 @@ impl Agent {
             problems: route_problems,
         });
         let (ir, translations) = mesh.map(|mesh| (mesh.ir, mesh.translations)).unzip();
+        let global_hosts = GlobalHosts::bind(&config, translations.clone(), &mut registry).await?;
+        let loads = Loads::default();
+        registry.register_collector(Box::new(LoadCollector(loads.clone())));
         let routes = ir.clone().map(|ir| diagnostics::pages(ir, local_api.plain_text_clients()));
         let (client, request_counts) = (Arc::new(OnceLock::new()), RequestCounts::default());
         let link = watch::Sender::new(None);
@@ -144,6 +150,7 @@ impl Agent {
                     gateways: local_api.gateways(),
                     probes: local_api.probes(),
                     traffic: local_api.traffic(),
+                    loads: loads.clone(),
                     used: local_api.used_clusters(),
                     rejected: local_api.xds_status().rejected_resources(),
                 };
@@ -207,6 +214,7 @@ impl Agent {
             view: view_seen,
             failover_inputs: failover_inputs_seen,
             link_traffic,
+            loads,
             trust,
             trust_problem: ca_manager.problem(),
             gateways: local_api.gateways(),
@@ -248,6 +256,7 @@ impl Agent {
             failover_inputs,
             gateway_hosts,
             host_resolver,
+            global_hosts,
             ca_manager,
             issuer: local_ca,
             identity,

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use agent_exports::listing::EndpointLister;
-use agent_exports::{ClusterFacts, LocalView, LocalViewBuilder};
+use agent_exports::{ClusterFacts, DrainedZones, LocalView, LocalViewBuilder};
 use agent_ir::Workloads;
 use federation_model::{FederationView, UnixMillis};
 
 use super::MeshPlanner;
 use crate::source::SourceState;
 
-/// Keeps the [`LocalView`] until the objects change.
+/// Keeps the [`LocalView`] until the objects or the drains of zones change.
 #[derive(Debug)]
 pub(in crate::app) struct LocalViewCache {
     facts: ClusterFacts,
@@ -51,7 +51,9 @@ impl LocalViewCache {
         let is_mesh_new = mesh.as_mut().is_some_and(|mesh| {
             mesh.refresh(&source.objects, is_source_new, federation, &self.facts.cluster)
         });
-        if is_source_new || is_mesh_new {
+        let drained = federation.clusters.get(&self.facts.cluster).map(DrainedZones::new).unwrap_or_default();
+        if is_source_new || is_mesh_new || drained != self.builder.drained {
+            self.builder.drained = drained;
             let exportable = mesh.as_ref().map(|mesh| mesh.exportable(&source.objects, federation));
             let mut view = self.builder.build(exportable.as_deref().unwrap_or(&source.objects), now);
             match mesh {

@@ -16,9 +16,10 @@ use agent_policy::{Authorizer, AuthorizerProtocol, Semantics};
 use agent_translate::cluster::{AmbientSettings, EndpointFilter};
 use agent_translate::{ExportInput, MeshSettings, Translation, Translator};
 use federation_model::bundle::CaCertificate;
+use federation_model::capacity::ClientLoad;
 use federation_model::testing::{self, parse};
 use federation_model::{
-    Bundle, Cluster, FailoverInputs, FederationView, IpFamily, Revision, Revoked, SpiffeId, VipRanges,
+    Bundle, Cluster, FailoverInputs, FederationView, IpFamily, Rate, Revision, Revoked, SpiffeId, VipRanges,
 };
 use serde::Deserialize;
 use serde_json::Value;
@@ -37,6 +38,8 @@ struct Settings {
     authorizer: Option<ServicePortId>,
     revoked: Vec<SpiffeId>,
     omits_endpoint_lists: bool,
+    /// The calls per second of the clients in `east` to `demo/web`.
+    demand: u32,
 }
 
 impl Settings {
@@ -106,7 +109,9 @@ impl Agent {
         };
         let inputs =
             FailoverInputs { policies: effective_policies(&east.objects.policies), ..Default::default() };
-        let failover = FailoverContext { inputs: inputs.into(), ..FailoverContext::default() };
+        let load = ClientLoad { demand: Rate::per_second(settings.demand), ..ClientLoad::default() };
+        let loads = Arc::new([(parse("demo/web"), load)].into());
+        let failover = FailoverContext { inputs: inputs.into(), loads, ..FailoverContext::default() };
         let desired = self.planner.plan(&view, &exports, &config, &failover);
         let translation = east.translate(&mut self.translator, desired.clusterset.clone());
         Results { exports, desired, translation }

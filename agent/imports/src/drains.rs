@@ -1,0 +1,31 @@
+//! What the east-west gateways need to know about the drains of their own cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use agent_data_plane::CompletedDrain;
+use agent_exports::LocalView;
+use federation_model::{Cluster, DrainScope, Traffic, Zone};
+
+/// The drains of `own` that have reached 0 %.
+pub(crate) fn completed(own: &Cluster, local: &LocalView) -> BTreeMap<DrainScope, CompletedDrain> {
+    let drain = |scope: &DrainScope| {
+        let endpoints = match scope {
+            DrainScope::Zone(zone) => addresses_in(zone, local),
+            DrainScope::Cluster | DrainScope::Service(_) => BTreeSet::new(),
+        };
+        (scope.clone(), CompletedDrain { closes: own.closing.contains(scope), endpoints })
+    };
+    let scopes = [&DrainScope::Cluster].into_iter().chain(own.partial_traffic.keys());
+    scopes.filter(|scope| own.traffic_in(scope) == Traffic::NONE).map(drain).collect()
+}
+
+/// The endpoints whose UDP flows continue, although a drain has made them not ready.
+pub(crate) fn withheld_endpoints(local: &LocalView) -> BTreeSet<IpAddr> {
+    local.exports.values().flat_map(|own| &own.withheld_udp_backends).copied().collect()
+}
+
+fn addresses_in(zone: &Zone, local: &LocalView) -> BTreeSet<IpAddr> {
+    let backends = local.exports.values().flat_map(|own| own.backends.iter().chain(&own.udp_backends));
+    backends.filter(|it| it.zone.as_ref() == Some(zone)).map(|it| it.address.ip()).collect()
+}

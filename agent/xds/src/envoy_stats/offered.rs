@@ -1,0 +1,105 @@
+//! Reads the calls that the clients of an Envoy have started. Completed requests would hide an overload, because they cannot exceed the
+//! capacity.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use agent_envoy_api::io::prometheus::client::MetricFamily;
+use federation_model::ServiceId;
+use tokio::time::Instant;
+
+use super::imports::parse_name;
+use super::values::to_u32;
+
+/// Each attempt of a request or a TCP connection is in one of these counters, depending on whether it got an upstream connection.
+pub const ATTEMPTS: [&str; 6] = [
+    "upstream_rq_total",
+    "upstream_rq_pending_failure_eject",
+    "upstream_rq_pending_overflow",
+    "upstream_rq_active_overflow",
+    "upstream_rq_cancelled",
+    "upstream_cx_none_healthy",
+];
+/// The attempts that repeat a call.
+pub const RETRIES: &str = "upstream_rq_retry";
+/// The `stats_flush_interval` of sidecars, and Envoy's default.
+const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);
+const MIN_INTERVAL: Duration = Duration::from_millis(250);
+const MAX_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The calls to each imported service in one flush, without retries.
+pub(super) fn read(metrics: &[MetricFamily]) -> BTreeMap<ServiceId, u32> {
+    let mut counts: BTreeMap<ServiceId, (u32, u32)> = BTreeMap::new();
+    for family in metrics {
+        let Some(name) = family.name.as_deref().and_then(|name| str::from_utf8(name).ok()) else { continue };
+        let is_counted = |(_, stat): (&str, &str)| stat == RETRIES || ATTEMPTS.contains(&stat);
+        if !name.rsplit_once('.').is_some_and(is_counted) {
+            continue;
+        }
+        // Statistics by zone have a longer name.
+        let Some((port, stat)) = parse_name(name).filter(|(_, stat)| !stat.contains('.')) else { continue };
+        let (attempts, retries) = counts.entry(port.service).or_default();
+        let sum = if stat == RETRIES { retries } else { attempts };
+        let values = family.metric.iter().filter_map(|metric| metric.counter.as_ref()?.value);
+        *sum = values.map(to_u32).fold(*sum, u32::saturating_add);
+    }
+    counts.into_iter().map(|(id, (attempts, retries))| (id, attempts.saturating_sub(retries))).collect()
+}
+
+/// Learns the `stats_flush_interval` of an Envoy from the mean time between the messages of its stream.
+#[derive(Debug, Default)]
+pub(super) struct FlushInterval {
+    messages: u32,
+    /// The arrival of the second message. The first one has waited for the connection and the token review.
+    since: Option<Instant>,
+}
+
+impl FlushInterval {
+    /// Counts a message, and returns the interval.
+    pub(super) fn observe(&mut self, now: Instant) -> Duration {
+        self.messages = self.messages.saturating_add(1);
+        match self.since {
+            Some(since) if self.messages > 2 => {
+                (now.duration_since(since) / (self.messages - 2)).clamp(MIN_INTERVAL, MAX_INTERVAL)
+            }
+            _ => {
+                self.since = Some(now);
+                DEFAULT_INTERVAL
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use agent_envoy_api::io::prometheus::client::{Counter, Metric};
+    use federation_model::testing::parse;
+
+    use super::*;
+
+    #[test]
+    fn started_calls_count_once_on_all_ports_of_an_import() {
+        let counters = [
+            ("cluster.demo/echo_80.upstream_rq_total", 150.0),
+            ("cluster.demo/echo_80.upstream_rq_completed", 100.0),
+            ("cluster.demo/echo_80.upstream_rq_pending_failure_eject", 3.0),
+            ("cluster.demo/echo_80.upstream_rq_retry", 13.0),
+            ("cluster.demo/echo_81.upstream_rq_total", 2.0),
+            ("cluster.local/demo/echo_80.upstream_rq_total", 7.0),
+            ("cluster.inbound/demo/echo_80.upstream_rq_total", 7.0),
+        ];
+        let metrics = counters.map(|(name, value)| {
+            let metric = Metric { counter: Some(Counter { value: Some(value) }), ..Metric::default() };
+            MetricFamily { name: Some(name.into()), metric: vec![metric] }
+        });
+        assert_eq!(read(&metrics), [(parse("demo/echo"), 142)].into());
+    }
+
+    #[test]
+    fn flush_interval_is_the_mean_time_between_messages() {
+        let (mut flushes, start) = (FlushInterval::default(), Instant::now());
+        let intervals =
+            [1, 2, 4, 6, 11, 11].map(|at| flushes.observe(start + Duration::from_secs(at)).as_millis());
+        assert_eq!(intervals, [5_000, 5_000, 2_000, 2_000, 3_000, 2_250]);
+    }
+}
