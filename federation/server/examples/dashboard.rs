@@ -41,6 +41,7 @@ async fn show(sample: SampleClusterset, screenshots: Option<PathBuf>) {
     let federation = harness::Federation::start().await;
     let node = federation.servers[0].node.clone();
     sample.create(&node).await;
+    sample.add_geo_failover(&node).await;
     let drain = |n, percent, over_seconds| wire::DrainRequest {
         cluster: sample.cluster(n),
         percent,
@@ -67,7 +68,7 @@ async fn show(sample: SampleClusterset, screenshots: Option<PathBuf>) {
     let report = async {
         loop {
             for n in (0..sample.clusters).filter(|n| *n != 2) {
-                federation.agent(0, &sample.cluster(n)).measure(sample.report(n)).await.unwrap();
+                federation.agent(0, &sample.cluster(n)).measure(sample.geo_failover_report(n)).await.unwrap();
             }
             tokio::time::sleep(Duration::from_secs(5)).await;
         }
@@ -92,6 +93,8 @@ async fn save_screenshots(address: &str, sample: SampleClusterset, directory: &P
         ("latency", format!("latency?from={cluster}&to={}", sample.cluster(3))),
         ("services", "services".to_owned()),
         ("service", format!("services/{service}")),
+        ("capacity", "services/shop/checkout".to_owned()),
+        ("drains", format!("clusters/{cluster}?drain=true")),
         ("timeline", "timeline".to_owned()),
         ("trust", "trust".to_owned()),
         ("servers", "servers".to_owned()),

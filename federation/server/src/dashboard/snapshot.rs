@@ -1,14 +1,16 @@
 //! The input of all views: the applied state and this server's own data, so that everything on a page has the same
 //! revision.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
+use federation_model::failover::Routing;
 use federation_model::{
     Cluster, ClusterId, FailoverInputs, Revision, SharedMap, State, TrustDomain, UnixMillis,
 };
 use federation_raft::{MemberAnswers, NodeStatus};
 
+use super::views::capacity::{Losses, declares_capacity};
 use super::views::routing::PlannedRouting;
 use crate::expiry;
 use crate::health::catalog::CatalogSummary;
@@ -36,6 +38,7 @@ pub(super) struct DashboardSnapshot {
     pub(super) health: Arc<HealthReport>,
     /// Shared with the next snapshot if nothing changed.
     routing: Arc<CachedRouting>,
+    measured_routing: OnceLock<Routing>,
     /// For clusters that have reported nothing.
     no_inputs: FailoverInputs,
     /// The current measurements of the clusters.
@@ -51,18 +54,20 @@ pub(super) struct DashboardSnapshot {
     pub(super) fetches: BTreeMap<TrustDomain, BundleFetch>,
 }
 
-/// The planned routing and its inputs. It ranks the exporters of every service for every cluster.
+/// The planned routing, the simulated losses, and their inputs. Both rank the exporters of many services for every cluster.
 #[derive(Debug)]
 struct CachedRouting {
     last_change: Revision,
     inputs: BTreeMap<ClusterId, Arc<FailoverInputs>>,
     at: UnixMillis,
     routing: OnceLock<PlannedRouting>,
+    losses: OnceLock<Losses>,
 }
 
 impl CachedRouting {
     fn new(last_change: Revision, state: &State, at: UnixMillis) -> Self {
-        Self { last_change, inputs: state.failover_inputs().clone(), at, routing: OnceLock::new() }
+        let inputs = state.failover_inputs().clone();
+        Self { last_change, inputs, at, routing: OnceLock::new(), losses: OnceLock::new() }
     }
 
     /// Whether the inputs are unchanged, or the result is recent.
@@ -73,7 +78,8 @@ impl CachedRouting {
         let unchanged = self.last_change == last_change
             && self.inputs.len() == inputs.len()
             && self.inputs.iter().all(unchanged);
-        unchanged || now.since(self.at) < MAX_ROUTING_AGE_MILLIS
+        // With a capacity, the demand is an input too, and it changes with each report.
+        now.since(self.at) < MAX_ROUTING_AGE_MILLIS || (unchanged && !declares_capacity(state.exports()))
     }
 }
 
@@ -136,6 +142,7 @@ impl DashboardSnapshot {
             health: context.health.report(),
             routing: routing
                 .map_or_else(|| Arc::new(CachedRouting::new(last_change, &state, now)), Arc::clone),
+            measured_routing: OnceLock::new(),
             no_inputs: FailoverInputs::default(),
             live: context.health.live.clone(),
             past: context.health.history.clone(),
@@ -156,6 +163,20 @@ impl DashboardSnapshot {
     /// The planned routing. Up to 5 seconds old while its inputs change.
     pub(super) fn routing(&self) -> &PlannedRouting {
         self.routing.routing.get_or_init(|| PlannedRouting::of(self))
+    }
+
+    /// The losses of a cluster that the others could not absorb. Up to 5 seconds old.
+    pub(super) fn losses(&self) -> &Losses {
+        self.routing.losses.get_or_init(|| Losses::of(self))
+    }
+
+    /// All exports with the present links, policies and demand.
+    pub(super) fn measured_routing(&self) -> &Routing {
+        self.measured_routing.get_or_init(|| {
+            let demand = self.live.demand(&self.state, None, self.now);
+            let services = BTreeSet::from_iter(self.state.exports().map(|export| &export.service));
+            self.live.routing(&self.state, services, demand, self.now)
+        })
     }
 
     /// The failover inputs that `cluster` reported.
@@ -202,6 +223,7 @@ impl DashboardSnapshot {
             clusters,
             health: Arc::new(HealthReport::of_state(&state, &raft)),
             routing: Arc::new(CachedRouting::new(state.revision(), &state, state.now())),
+            measured_routing: OnceLock::new(),
             no_inputs: FailoverInputs::default(),
             live: LiveMeasurements::new(History::default()),
             past: History::default(),

@@ -1,10 +1,14 @@
 //! A small clusterset for unit tests, built by applying real commands.
 
+use std::collections::BTreeMap;
+
 use federation_model::command::Registration;
-use federation_model::testing;
+use federation_model::global_host::{HostGrant, IngressHost};
+use federation_model::measurements::Measurements;
+use federation_model::testing::{self, parse};
 use federation_model::{
-    Batch, ClusterId, Command, Export, ExportScope, Generation, InstanceId, Operator, Revision,
-    SessionNumber, State, Traffic, UnixMillis,
+    Batch, ClusterId, Command, DrainOptions, Export, ExportScope, Generation, InstanceId, Operator, Rate,
+    Revision, SessionNumber, State, Traffic, UnixMillis,
 };
 
 use crate::dashboard::snapshot::DashboardSnapshot;
@@ -19,6 +23,7 @@ pub(crate) struct TestState {
     state: State,
     pub(crate) now: u64,
     connected: Vec<Registration>,
+    measured: BTreeMap<ClusterId, Measurements>,
 }
 
 fn instance() -> InstanceId {
@@ -28,7 +33,8 @@ fn instance() -> InstanceId {
 impl TestState {
     /// A clusterset with these clusters.
     pub(crate) fn new(clusters: &[&str]) -> Self {
-        let mut test_state = Self { state: State::default(), now: START, connected: Vec::new() };
+        let mut test_state =
+            Self { state: State::default(), now: START, connected: Vec::new(), measured: BTreeMap::new() };
         for name in clusters {
             let registration = Registration {
                 instance: instance(),
@@ -48,32 +54,64 @@ impl TestState {
     }
 
     pub(crate) fn region(&mut self, cluster: &str, region: &str) -> &mut Self {
+        self.register(cluster, |registration| registration.region = Some(parse(region)))
+    }
+
+    pub(super) fn publish_host(&mut self, cluster: &str, host: &str) -> &mut Self {
+        let ingress = IngressHost { addresses: [parse("192.0.2.80")].into(), alias: None, is_ready: true };
+        self.register(cluster, |registration| drop(registration.ingress_hosts.insert(parse(host), ingress)))
+    }
+
+    pub(super) fn grant_host(&mut self, host: &str, clusters: &[&str]) -> &mut Self {
+        let grants = clusters.iter().map(|cluster| (parse(cluster), HostGrant::default())).collect();
+        self.apply(Command::GrantHost { host: parse(host), grants, by: Operator::from_certificate("ana") });
+        self
+    }
+
+    fn register(&mut self, cluster: &str, change: impl FnOnce(&mut Registration)) -> &mut Self {
         let registration =
             self.connected.iter_mut().find(|registration| registration.cluster.as_str() == cluster).unwrap();
-        registration.region = Some(region.parse().unwrap());
+        change(registration);
         let registration = registration.clone();
         self.apply(Command::RegisterCluster(registration));
         self
     }
 
     pub(crate) fn export(&mut self, cluster: &str, service: &str, ready: u32, total: u32) -> &mut Self {
-        self.put(cluster, service, ready, total, ExportScope::All)
+        self.put(Export {
+            localities: vec![testing::locality(ready, total)],
+            ..testing::export(cluster, service)
+        })
     }
 
     pub(crate) fn export_for(&mut self, cluster: &str, service: &str, clients: &[&str]) -> &mut Self {
         let clients = clients.iter().map(|client| client.parse().unwrap()).collect();
-        self.put(cluster, service, 1, 1, ExportScope::Clusters(clients))
+        self.put(Export { scope: ExportScope::Clusters(clients), ..testing::export(cluster, service) })
     }
 
-    fn put(&mut self, cluster: &str, service: &str, ready: u32, total: u32, scope: ExportScope) -> &mut Self {
+    /// Exports one endpoint that can take `per_second` calls.
+    pub(super) fn export_with_capacity(
+        &mut self,
+        cluster: &str,
+        service: &str,
+        per_second: u32,
+    ) -> &mut Self {
+        self.put(Export { capacity: Some(Rate::per_second(per_second)), ..testing::export(cluster, service) })
+    }
+
+    /// Sets the demand that the agent of `cluster` reports.
+    pub(super) fn demand(&mut self, cluster: &str, service: &str, per_second: u32) -> &mut Self {
+        self.measured
+            .entry(parse(cluster))
+            .or_default()
+            .demand
+            .insert(parse(service), Rate::per_second(per_second));
+        self
+    }
+
+    fn put(&mut self, export: Export) -> &mut Self {
         let generation = Generation(self.state.revision().0 + 1);
-        let export = Export {
-            generation,
-            ports: vec![testing::named_port("http", 80)],
-            scope,
-            localities: vec![testing::locality(ready, total)],
-            ..testing::export(cluster, service)
-        };
+        let export = Export { generation, ports: vec![testing::named_port("http", 80)], ..export };
         let session = SessionNumber(0);
         self.apply(Command::PutExport { instance: instance(), session, export: Box::new(export) });
         self
@@ -105,11 +143,23 @@ impl TestState {
         self
     }
 
+    /// Drains a scope completely and at once.
+    pub(super) fn start_drain(&mut self, cluster: &str, scope: &str, options: DrainOptions) -> &mut Self {
+        let (cluster, scope, by) = (parse(cluster), parse(scope), Operator::from_certificate("ana"));
+        let to = Traffic::NONE;
+        self.apply(Command::StartDrain { cluster, scope, to, duration_ms: 0, options, checked_at: None, by });
+        self
+    }
+
     pub(crate) fn state(&self) -> State {
         self.state.clone()
     }
 
     pub(super) fn snapshot(&self) -> DashboardSnapshot {
-        DashboardSnapshot::of(self.state.clone())
+        let snapshot = DashboardSnapshot::of(self.state.clone());
+        for (cluster, measurements) in &self.measured {
+            snapshot.live.record(cluster, measurements.clone(), snapshot.now);
+        }
+        snapshot
     }
 }

@@ -33,7 +33,7 @@ struct TrafficRequest {
     /// Share of its normal traffic that the cluster receives after the drain.
     percent: u32,
     over_seconds: u64,
-    /// Drain the cluster even if no other cluster serves some of its services.
+    /// Drain the cluster even if that leaves a client without a target.
     force: bool,
 }
 

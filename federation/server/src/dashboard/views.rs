@@ -2,7 +2,9 @@
 
 mod audit;
 mod calls;
+pub(super) mod capacity;
 mod cluster;
+mod drains;
 mod graph;
 mod latency;
 mod map;

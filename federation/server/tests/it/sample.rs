@@ -1,18 +1,20 @@
 //! Sample data: a clusterset of any size. Commands that agents would cause are proposed to the servers directly.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use federation_api::federation::MeasureRequest;
 use federation_model::command::Registration;
 use federation_model::edge::{Edge, Security};
+use federation_model::global_host::{HostGrant, IngressHost};
 use federation_model::link::Percentiles;
 use federation_model::measurements::Measurements;
 use federation_model::testing;
 use federation_model::traffic::{Latencies, TrafficStats};
 use federation_model::{
-    Bundle, Command, Export, FailoverInputs, Gateway, InstanceId, Link, Recovery, RoundTrip, ServicePort,
-    SessionNumber,
+    Bundle, Command, DrainOptions, Export, FailoverInputs, Gateway, InstanceId, Link, Operator, Rate,
+    Recovery, RoundTrip, ServicePort, SessionNumber, Traffic,
 };
 use federation_raft::Node;
 use federation_trust::{DomainCa, Lifetime};
@@ -68,7 +70,8 @@ impl SampleClusterset {
 
     /// Creates the clusters, links and exports.
     pub(crate) async fn create(self, node: &Node) {
-        let clusters = (0..self.clusters).flat_map(|n| [self.registration(n), self.bundle(n)]);
+        let clusters =
+            (0..self.clusters).flat_map(|n| [Command::RegisterCluster(self.registration(n)), self.bundle(n)]);
         let inputs = (0..self.clusters).map(|n| Command::PutFailoverInputs {
             cluster: self.cluster(n).parse().unwrap(),
             instance: instance(),
@@ -81,6 +84,47 @@ impl SampleClusterset {
             let committed = node.propose(some).await.unwrap();
             assert!(committed.outcomes.iter().all(Result::is_ok), "{:?}", committed.outcomes);
         }
+    }
+
+    /// Adds `shop/checkout` with a capacity and a global host to the first and the fourth cluster, and drains a zone of the first.
+    pub(crate) async fn add_geo_failover(self, node: &Node) {
+        let (host, by) = (|| testing::parse("www.example.com"), || Operator::from_certificate("ana"));
+        let (mut commands, mut grants) = (Vec::new(), BTreeMap::new());
+        for (n, ready, weight) in [(0, 2, 3), (3, 5, 1)] {
+            let addresses = [testing::parse(&format!("203.0.113.{}", n + 1))].into();
+            let ingress_hosts = [(host(), IngressHost { addresses, alias: None, is_ready: true })].into();
+            commands.push(Command::RegisterCluster(Registration { ingress_hosts, ..self.registration(n) }));
+            let export = Box::new(Export {
+                capacity: Some(Rate::per_second(100)),
+                localities: vec![testing::locality(ready, ready)],
+                ..testing::export(&self.cluster(n), "shop/checkout")
+            });
+            commands.push(Command::PutExport { instance: instance(), session: SessionNumber(0), export });
+            grants.insert(testing::parse(&self.cluster(n)), HostGrant { priority: 0, weight: Some(weight) });
+        }
+        commands.push(Command::GrantHost { host: host(), grants, by: by() });
+        let (expires_after_ms, close_after_ms) = (Some(7_200_000), Some(3_600_000));
+        commands.push(Command::StartDrain {
+            cluster: testing::parse(&self.cluster(0)),
+            scope: testing::parse("zone=dublin-a"),
+            to: Traffic::NONE,
+            duration_ms: 0,
+            options: DrainOptions { expires_after_ms, max_error_increase: Some(10), close_after_ms },
+            checked_at: None,
+            by: by(),
+        });
+        let committed = node.propose(commands).await.unwrap();
+        assert!(committed.outcomes.iter().all(Result::is_ok), "{:?}", committed.outcomes);
+    }
+
+    /// Like [`Self::report`]. The clients of the first cluster call `shop/checkout` more often than its local endpoints can take.
+    pub(crate) fn geo_failover_report(self, cluster: usize) -> MeasureRequest {
+        let mut report = self.measurements(cluster);
+        if cluster == 0 {
+            report.demand.insert(testing::parse("shop/checkout"), Rate::per_second(340));
+            report.drained_connections.insert(testing::parse("zone=dublin-a"), 17);
+        }
+        MeasureRequest { instance: instance().to_string(), measurements: Some((&report).into()) }
     }
 
     /// Renews the leases of all clusters except `disconnected`, forever.
@@ -99,16 +143,16 @@ impl SampleClusterset {
         }
     }
 
-    fn registration(self, n: usize) -> Command {
+    fn registration(self, n: usize) -> Registration {
         let (region, city) = REGIONS[n % REGIONS.len()];
         let address = format!("198.51.100.{}:15443", n % 250 + 1).parse().unwrap();
-        Command::RegisterCluster(Registration {
+        Registration {
             instance: instance(),
             region: Some(region.parse().unwrap()),
             zone: Some(format!("{city}-a").parse().unwrap()),
             gateways: vec![Gateway { address, zone: None, weight: 1 }],
             ..testing::registration(&self.cluster(n), 1)
-        })
+        }
     }
 
     fn bundle(self, n: usize) -> Command {
@@ -142,9 +186,14 @@ impl SampleClusterset {
         Arc::new(FailoverInputs { links, ..FailoverInputs::default() })
     }
 
+    pub(crate) fn report(self, cluster: usize) -> MeasureRequest {
+        let measurements = Some((&self.measurements(cluster)).into());
+        MeasureRequest { instance: instance().to_string(), measurements }
+    }
+
     /// Five seconds of the traffic of a cluster. The services of a namespace form a tree, and some call the next namespaces. Every
     /// 50th one has failures, and every 30th no mTLS.
-    pub(crate) fn report(self, cluster: usize) -> MeasureRequest {
+    fn measurements(self, cluster: usize) -> Measurements {
         let width = NAMESPACES.len();
         let home = |service: usize| (service % width + service / 64) % self.clusters;
         let workload = |service| format!("{}@{}", self.service(service), self.cluster(home(service)));
@@ -170,7 +219,7 @@ impl SampleClusterset {
             report.traffic.edges.insert(edge.into(), stats.clone());
             report.traffic.imports.insert((service, self.cluster(home(server)).parse().ok()), stats);
         }
-        MeasureRequest { instance: instance().to_string(), measurements: Some((&report).into()) }
+        report
     }
 
     pub(crate) fn service(self, n: usize) -> String {

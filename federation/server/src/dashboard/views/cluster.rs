@@ -1,18 +1,24 @@
-//! One cluster: its agent, gateways, exports, imports, links, calls, and what a drain would do.
+//! One cluster: its agent, gateways, exports, imports, links, calls, hosts, and what a drain or its loss would do.
+
+mod hosts;
+mod preview;
 
 use std::collections::BTreeMap;
 
-use federation_model::failover::RankedExporter;
 use federation_model::health::{HealthState, Severity};
 use federation_model::measurements::AgentReplica;
-use federation_model::{Cluster, ClusterId, Connectivity, Export, Import, Lease, SharedMap, Traffic};
+use federation_model::{ClusterId, Connectivity, Export, Lease};
 use serde::Serialize;
 
+use self::hosts::{HostRow, hosts};
+use self::preview::{DrainRow, preview};
 use super::calls::{CallRates, rates};
+use super::capacity::{Coverage, Shortage, declares_capacity};
+use super::drains::{ActiveDrain, drains};
 use super::latency::{indirect_path, present};
 use super::overview::{ClusterState, last_heartbeat};
 use super::problems::{ProblemRow, severity_of};
-use super::service::{CallerHealth, rank};
+use super::service::CallerHealth;
 use crate::dashboard::snapshot::DashboardSnapshot;
 
 /// Maximum number of rows in each list.
@@ -65,6 +71,10 @@ pub(super) struct ClusterPage {
     incoming: Vec<CallRates>,
     /// Where its traffic would go if it was drained.
     drain: Option<Vec<DrainRow>>,
+    /// The drains of the cluster, and of its services and zones.
+    drains: Vec<ActiveDrain>,
+    loss: Option<Loss>,
+    hosts: Vec<HostRow>,
 }
 
 #[derive(Debug, Serialize)]
@@ -91,6 +101,8 @@ struct ExportRow {
     total: u32,
     /// Health of the calls of the cluster that is worst off.
     condition: &'static str,
+    /// The share of normal traffic that drains leave to it, in percent.
+    traffic: u8,
 }
 
 #[derive(Debug, Serialize)]
@@ -109,13 +121,15 @@ struct LinkRow {
     path: Option<String>,
 }
 
-/// What a drain changes for one exported service.
-#[derive(Debug, PartialEq, Eq, Serialize)]
-struct DrainRow {
-    service: String,
-    /// The clusters that take over its clients, with their shares in thousandths; empty if no other cluster serves the
-    /// service.
-    to: Vec<(String, u32)>,
+/// What the other clusters could not absorb if this one failed.
+#[derive(Debug, Serialize)]
+struct Loss {
+    /// Refers to the services of all clusters.
+    #[serde(flatten)]
+    coverage: Coverage,
+    /// Number of all shortages.
+    count: usize,
+    shortages: Vec<Shortage>,
 }
 
 /// The cluster; `None` if it does not exist.
@@ -136,6 +150,7 @@ pub(super) fn cluster(
         ready: export.ready(),
         total: export.total(),
         condition: calls.worst(&export.service).as_str(),
+        traffic: cluster.traffic_of(&export.service).get(),
     };
     let mut sorted: Vec<ExportRow> = exports.iter().map(export).collect();
     sorted.sort_by_key(|row| HealthState::ALL.iter().position(|state| state.as_str() == row.condition));
@@ -211,48 +226,20 @@ pub(super) fn cluster(
         links: links.collect(),
         outgoing,
         incoming,
-        drain: preview_drain.then(|| preview(snapshot, cluster, &exports)),
+        drain: if preview_drain { preview(snapshot, id, &exports) } else { None },
+        drains: drains(snapshot, |drained, _| drained == id),
+        loss: loss(snapshot, id, &exports),
+        hosts: hosts(snapshot, cluster),
     })
 }
 
-/// Ranks the exporters for the cluster's own clients as if it was drained.
-fn preview(snapshot: &DashboardSnapshot, cluster: &Cluster, exports: &[&Export]) -> Vec<DrainRow> {
-    let mut clusters: SharedMap<ClusterId, Cluster> = snapshot.clusters.clone();
-    clusters.insert(cluster.id.clone(), Cluster { traffic: Traffic::NONE, ..cluster.clone() });
-    let row = |export: &&Export| {
-        let all: Vec<&Export> = snapshot.state.exports_of(&export.service).collect();
-        let port = Import::merge(all.iter().copied()).and_then(|import| import.ports.into_iter().next());
-        let ranked = port.and_then(|port| rank(snapshot, &clusters, &cluster.id, &all, &port.port));
-        let targets = ranked.into_iter().flat_map(|ranking| ranking.exporters);
-        let takes_over = |target: &RankedExporter| target.share > 0 && target.cluster != cluster.id;
-        let to = targets.filter(takes_over).map(|target| (target.cluster.to_string(), target.share));
-        DrainRow { service: export.service.to_string(), to: to.collect() }
-    };
-    let mut rows: Vec<DrainRow> = exports.iter().map(row).collect();
-    // Services that would be unavailable come first.
-    rows.sort_by(|a, b| (!a.to.is_empty(), &a.service).cmp(&(!b.to.is_empty(), &b.service)));
-    rows.truncate(MAX_ROWS);
-    rows
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::dashboard::test_state::TestState;
-
-    #[test]
-    fn preview_of_a_drain_lists_unavailable_services_first() {
-        let mut clusterset = TestState::new(&["east", "west"]);
-        clusterset.export("west", "demo/a", 1, 1).export("east", "demo/a", 1, 1);
-        clusterset.export("west", "demo/b", 1, 1);
-        let snapshot = clusterset.snapshot();
-        let page = cluster(&snapshot, &"west".parse().unwrap(), true).unwrap();
-        let expected = [
-            DrainRow { service: "demo/b".to_owned(), to: vec![] },
-            DrainRow { service: "demo/a".to_owned(), to: vec![("east".to_owned(), 1_000)] },
-        ];
-        assert_eq!(page.drain.unwrap(), expected);
-        assert_eq!((page.exported, page.imported), (2, 2));
-        assert!(cluster(&snapshot, &"absent".parse().unwrap(), false).is_none());
+/// `None` if the cluster exports no service with a capacity.
+fn loss(snapshot: &DashboardSnapshot, id: &ClusterId, exports: &[&Export]) -> Option<Loss> {
+    if !exports.iter().any(|export| declares_capacity(snapshot.state.exports_of(&export.service))) {
+        return None;
     }
+    let losses = snapshot.losses();
+    let all = losses.shortages.get(id).map(Vec::as_slice).unwrap_or_default();
+    let shortages = all.iter().take(MAX_ROWS).cloned().collect();
+    Some(Loss { coverage: losses.coverage, count: all.len(), shortages })
 }

@@ -11,6 +11,8 @@ use federation_model::traffic::{Figures, Rates};
 use federation_model::{Cluster, ClusterId, Lease, Traffic};
 use serde::Serialize;
 
+use super::capacity::{Coverage, Shortage};
+use super::drains::{ActiveDrain, drains};
 use super::problems::{HealthSummary, ProblemRow, problems, severity_of};
 use super::services::count;
 use super::timeline::{self, Entry, Event};
@@ -18,6 +20,8 @@ use crate::dashboard::snapshot::DashboardSnapshot;
 
 /// Number of recent events.
 const MAX_EVENTS: usize = 8;
+/// Maximum number of services that the loss of one cluster names.
+const MAX_NAMED_SERVICES: usize = 3;
 
 /// The overview.
 #[derive(Debug, Serialize)]
@@ -44,6 +48,25 @@ pub(super) struct Overview {
     events: Vec<Event>,
     /// The latest incidents and operators' actions.
     entries: Vec<Entry>,
+    drains: Vec<ActiveDrain>,
+    losses: LossSummary,
+}
+
+/// The clusters whose loss the others could not absorb.
+#[derive(Debug, Serialize)]
+struct LossSummary {
+    #[serde(flatten)]
+    coverage: Coverage,
+    clusters: Vec<LossRow>,
+}
+
+#[derive(Debug, Serialize)]
+struct LossRow {
+    cluster: ClusterId,
+    /// Number of services whose load the other clusters could not take.
+    count: usize,
+    /// The first of these services.
+    services: Vec<String>,
 }
 
 /// The state of a cluster, worst first. The serialized names are part of the API.
@@ -177,7 +200,19 @@ pub(super) fn overview(snapshot: &DashboardSnapshot) -> Overview {
         clusters,
         events,
         entries,
+        drains: drains(snapshot, |_, _| true),
+        losses: summarize_losses(snapshot),
     }
+}
+
+fn summarize_losses(snapshot: &DashboardSnapshot) -> LossSummary {
+    let row = |(cluster, shortages): (&ClusterId, &Vec<Shortage>)| LossRow {
+        cluster: cluster.clone(),
+        count: shortages.len(),
+        services: shortages.iter().take(MAX_NAMED_SERVICES).map(|it| it.service.clone()).collect(),
+    };
+    let losses = snapshot.losses();
+    LossSummary { coverage: losses.coverage, clusters: losses.shortages.iter().map(row).collect() }
 }
 
 #[derive(Default)]

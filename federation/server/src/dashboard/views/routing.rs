@@ -4,9 +4,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use federation_model::capacity::ClientLoads;
 use federation_model::failover::Caller;
 use federation_model::{ClusterId, Export, ExportScope, Import, Region};
 
+use super::service::client_loads;
 use crate::dashboard::snapshot::DashboardSnapshot;
 
 /// Number of services by client cluster and serving cluster.
@@ -28,8 +30,11 @@ impl PlannedRouting {
             // Merged once if all clusters see the same exports.
             let public_import = is_public.then(|| Import::merge(exports.iter().copied())).flatten();
             let mut region_pairs: BTreeSet<(Option<&Region>, Option<&Region>)> = BTreeSet::new();
+            let mut loads = client_loads(snapshot, exports);
             for client in snapshot.state.clusters() {
-                for destination in destinations(snapshot, &client.id, exports, public_import.as_ref()) {
+                let loads = loads.remove(&client.id).unwrap_or_default();
+                for destination in destinations(snapshot, &client.id, exports, public_import.as_ref(), &loads)
+                {
                     let to = snapshot.clusters.get(&destination).and_then(|cluster| cluster.region.as_ref());
                     if to != client.region.as_ref() {
                         region_pairs.insert((client.region.as_ref(), to));
@@ -61,6 +66,7 @@ fn destinations(
     from: &ClusterId,
     exports: &[&Export],
     public_import: Option<&Import>,
+    loads: &ClientLoads,
 ) -> Vec<ClusterId> {
     let visible = || exports.iter().copied().filter(|export| export.visible_to(from));
     let scoped_import = public_import.is_none().then(|| Import::merge(visible())).flatten();
@@ -70,6 +76,7 @@ fn destinations(
         cluster: from,
         clusters: &snapshot.clusters,
         inputs: snapshot.failover_inputs(from),
+        loads,
         now: snapshot.now,
     };
     let targets = client.rank_port(&import.service, visible(), port).exporters.into_iter();

@@ -14,10 +14,12 @@ use federation_model::{
 use serde::Serialize;
 
 use self::past::{CallHistory, ServiceChange, changes, history};
-pub(super) use self::routing::rank;
 use self::routing::{ClientRouting, FailureRouting, failures, routing};
+pub(super) use self::routing::{client_loads, rank};
 use self::rules::{ClientRules, access, rules};
 use super::calls::{CallRates, rates};
+use super::capacity::{Capacity, capacity};
+use super::drains::{ActiveDrain, drains};
 use super::overview::{ClusterState, last_heartbeat};
 use super::services::vip;
 use crate::dashboard::snapshot::DashboardSnapshot;
@@ -46,6 +48,10 @@ pub(super) struct Service {
     callers: BTreeMap<String, CallerHealth>,
     /// Who would serve the callers if one exporting cluster failed.
     failures: Vec<FailureRouting>,
+    /// Absent unless an exporter declares a capacity.
+    capacity: Option<Capacity>,
+    /// The drains that cover any of its endpoints.
+    drains: Vec<ActiveDrain>,
     calls: Vec<CallRates>,
     /// The calls within the last day, by calling cluster.
     history: Vec<CallHistory>,
@@ -94,6 +100,7 @@ struct Exporter {
     /// Clusters that may use it; absent: all.
     scope: Option<Vec<String>>,
     end_to_end: bool,
+    /// The share of normal traffic that drains leave to this export, in percent.
     traffic: Option<u8>,
     /// The first of its listed endpoints. Those that get no traffic come first.
     endpoints: Vec<ExportedEndpoint>,
@@ -127,9 +134,13 @@ pub(super) fn service(
         clusters: names(clusters),
     };
     let mut ways: Vec<ClientRouting> = Vec::new();
+    let mut loads = client_loads(snapshot, &exports);
     for client in snapshot.state.clusters() {
-        let mut routing =
-            selected.as_ref().map(|port| routing(snapshot, client, &exports, port)).unwrap_or_default();
+        let loads = loads.remove(&client.id).unwrap_or_default();
+        let mut routing = selected
+            .as_ref()
+            .map(|port| routing(snapshot, client, &loads, &exports, port))
+            .unwrap_or_default();
         routing.from.push(client.id.to_string());
         if !ways.iter_mut().any(|existing| existing.merge(&mut routing)) {
             ways.push(routing);
@@ -155,6 +166,10 @@ pub(super) fn service(
         access: access(snapshot, id),
         callers: callers(snapshot, id, &exports),
         failures: selected.map(|port| failures(snapshot, &exports, &port)).unwrap_or_default(),
+        capacity: capacity(snapshot, id),
+        drains: drains(snapshot, |cluster, scope| {
+            snapshot.state.export(id, cluster).is_some_and(|export| scope.affects(export))
+        }),
         calls: rates(snapshot, |_, service, _| service == id),
         history: history(snapshot, id),
         changes: changes(snapshot, id),
@@ -194,7 +209,7 @@ fn exporter(snapshot: &DashboardSnapshot, export: &Export) -> Exporter {
             ExportScope::Clusters(clusters) => Some(names(clusters)),
         },
         end_to_end: export.mtls.is_end_to_end(),
-        traffic: cluster.map(|cluster| cluster.traffic.get()),
+        traffic: cluster.map(|cluster| cluster.traffic_of(&export.service).get()),
         endpoints: endpoints(export),
     }
 }

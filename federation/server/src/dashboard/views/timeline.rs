@@ -127,6 +127,9 @@ pub(super) fn timeline(snapshot: &DashboardSnapshot, query: &Query) -> Timeline 
 
 #[cfg(test)]
 mod tests {
+    use federation_model::testing::parse;
+    use federation_model::{Command, DrainOptions, DrainScope, UnixMillis};
+
     use super::events::SpanKind;
     use super::*;
     use crate::dashboard::test_state::TestState;
@@ -158,6 +161,41 @@ mod tests {
                 "west disconnected: no heartbeat; its exports are used as last resort"
             ]
         );
+    }
+
+    #[test]
+    fn partial_drains_aborts_and_grants_are_entries() {
+        let mut clusterset = TestState::new(&["east", "west"]);
+        let started_at = UnixMillis(clusterset.now);
+        clusterset.drain("east", 0).start_drain("west", "zone=a", DrainOptions::default());
+        clusterset.grant_host("example.com", &["east", "west"]).grant_host("example.com", &[]);
+        let (cluster, scope, service) = (parse("east"), DrainScope::Cluster, parse("demo/a"));
+        clusterset.apply(Command::AbortDrain { cluster, scope, started_at, service, failed_share: 125 });
+        let timeline = timeline(&clusterset.snapshot(), &Query::default());
+        assert_eq!(
+            Vec::from_iter(timeline.entries.iter().map(|entry| (entry.severity, entry.text.as_str()))),
+            [
+                ("info", "operator ana drained east to 0 %"),
+                ("info", "operator ana drained zone a of west to 0 %"),
+                ("info", "operator ana granted example.com to east, west"),
+                ("info", "operator ana revoked the grants of example.com"),
+                ("warning", "the servers aborted the drain of east: 12.5 % of the calls to demo/a failed"),
+            ]
+        );
+        assert_eq!(timeline.lanes[0].spans[0].to, Some(started_at.0));
+    }
+
+    #[test]
+    fn expired_drain_is_not_ongoing() {
+        let mut clusterset = TestState::new(&["east"]);
+        clusterset.start_drain(
+            "east",
+            "*",
+            DrainOptions { expires_after_ms: Some(1_000), ..DrainOptions::default() },
+        );
+        clusterset.now += 2_000;
+        let timeline = timeline(&clusterset.reconnect("east").snapshot(), &Query::default());
+        assert!(timeline.lanes.iter().flat_map(|lane| &lane.spans).all(|span| span.to.is_some()));
     }
 
     #[test]

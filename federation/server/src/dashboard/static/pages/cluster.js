@@ -1,8 +1,10 @@
-// One cluster: its agent, gateways, exports, calls, and what a drain would do.
+// One cluster: its agent, gateways, exports, calls, hosts, and what a drain or its loss would do.
 
 import { operator } from "../api.js";
+import { clusterLoss, loadSummary } from "../capacity.js";
 import { h, page, servicePage } from "../dom.js";
-import { bytes, count, millis, number, percent, rate } from "../format.js";
+import { drainTable } from "../drains.js";
+import { bytes, count, millis, names, number, percent, rate } from "../format.js";
 import { clusterState, drainLabel, emptyState, icon, readyBar, stateLabel } from "../icons.js";
 import { problemList } from "../problems.js";
 import { table } from "../table.js";
@@ -21,7 +23,9 @@ export function view(data, params) {
     h("p", { class: "lead" }, [data.region, data.zone].filter(Boolean).join(" · ") || "no region", " · ", h("a", { href: page("map", { cluster: id }) }, "Routes on the map"), " · ", h("a", { href: page("graph", { cluster: id }) }, "Graph")),
     data.problems.length > 0 && problemList(data.problems),
     h("div", { class: "columns" }, agent(data), gateways(data)),
-    h("section", { class: "panel" }, h("h2", null, "Drain"), h("p", null, drainLabel(data.traffic)), drainPreview(data, params, path)),
+    h("section", { class: "panel" }, h("h2", null, "Drain"), (data.traffic < 100 || data.drains.length === 0) && h("p", null, drainLabel(data.traffic)), data.drains.length > 0 && drainTable(data.drains), drainPreview(data, params, path)),
+    clusterLoss(data.loss),
+    hosts(data.hosts),
     imports(data),
     calls("Outbound traffic", data.outgoing),
     calls("Inbound traffic", data.incoming),
@@ -74,25 +78,53 @@ const gateways = ({ gateways: all, addresses, connectivity }) =>
 const codes = (texts) => texts.map((text, index) => [index > 0 && ", ", h("code", null, text)]);
 
 /** A drain is confirmed below a table that shows where the traffic would go. */
-function drainPreview({ id, traffic, drain, exported }, params, path) {
-  if (exported === 0) return h("p", { class: "none" }, "The cluster exports no service.");
+function drainPreview({ id, traffic, drain, exported, hosts: served }, params, path) {
+  if (exported === 0 && served.length === 0) return h("p", { class: "none" }, "The cluster exports no service.");
   if (!params.drain || traffic === 0) return [traffic < 100 && undrainForm(id), traffic > 0 && h("p", null, h("a", { class: "button", href: page(path, { drain: "true" }) }, operator() ? "Drain…" : "Preview a drain"))];
-  const lost = drain.filter(({ to }) => to.length === 0).length;
-  const targets = ({ to }) => (to.length === 0 ? h("span", { class: "problem" }, "no other cluster serves it") : to.map(([cluster, share], index) => [index > 0 && ", ", `${cluster} ${percent(share)}`]));
+  const lost = drain.filter(({ to, stranded, simulated }) => (simulated ? stranded.length > 0 : to.length === 0)).length;
+  const overloaded = drain.filter(({ load }) => load?.exporters.some((exporter) => exporter.overloaded)).length;
+  const targets = ({ to }) => (to.length === 0 ? h("span", { class: "problem" }, "no other cluster serves it") : shares(to));
+  const strandedClients = ({ to, stranded }) => to.length > 0 && stranded.length > 0 && h("span", { class: "problem" }, `; clients in ${names(stranded)} would have no target`);
   return [
-    h("p", null, lost > 0 ? h("span", { class: "problem" }, icon("bad", "problem"), `A drain would make ${count(lost, "service")} unavailable.`) : "Other clusters serve all of its services.", " ", h("a", { href: page(path) }, "Hide")),
+    h("p", null, lost > 0 ? h("span", { class: "problem" }, icon("bad", "problem"), `A drain would make ${count(lost, "service")} unavailable.`) : "No client would lose its last target.", " ", overloaded > 0 && h("span", { class: "problem" }, `It would overload ${count(overloaded, "service")}. `), h("a", { href: page(path) }, "Hide")),
     table({
       name: "drain",
       rows: drain,
       attributes: ({ service }) => ({ "data-key": service }),
       columns: [
         { title: "Service", head: true, sort: ({ service }) => service, cell: ({ service }) => h("a", { href: servicePage(service) }, service) },
-        { title: "Its clients would use", sort: ({ to }) => to.length, cell: targets },
+        { title: "Its clients would use", sort: ({ to }) => to.length, cell: (row) => [targets(row), strandedClients(row)] },
+        { title: "Load after the drain", kind: "secondary", cell: ({ load, simulated }) => (load !== null ? loadSummary(load) : simulated ? "–" : "not simulated") },
       ],
     }),
     drainForm(id),
   ];
 }
+
+const shares = (clusters) => clusters.map(([cluster, share]) => `${cluster} ${percent(share)}`).join(", ");
+
+const HOST_ICONS = { healthy: "well", drained: "drained", "not granted": "unknown" };
+
+/** The global hosts that the cluster publishes or may serve. */
+const hosts = (rows) =>
+  rows.length > 0 &&
+  h(
+    "section",
+    null,
+    h("h2", null, count(rows.length, "global host")),
+    table({
+      name: "hosts",
+      rows,
+      attributes: ({ host }) => ({ "data-key": host }),
+      columns: [
+        { title: "Host", head: true, sort: ({ host }) => host, cell: ({ host, state }) => [icon(HOST_ICONS[state] ?? "weak", state), host] },
+        { title: "State", sort: ({ state }) => state, cell: ({ state }) => state },
+        { title: "Addresses", kind: "secondary", cell: ({ addresses }) => (addresses.length === 0 ? "–" : codes(addresses)) },
+        { title: "Grant", kind: "secondary", cell: ({ grant }) => (grant === null ? "–" : `priority ${grant.priority}${grant.weight === null ? "" : `, weight ${grant.weight}`}`) },
+        { title: "Its DNS answers", cell: ({ answers }) => shares(answers) || "–" },
+      ],
+    }),
+  );
 
 const imports = ({ imported, unhealthy: rows }) =>
   h(
@@ -152,7 +184,7 @@ const exports = ({ id, exports: rows, exported }) =>
         rows,
         attributes: ({ service }) => ({ "data-key": service }),
         columns: [
-          { title: "Service", head: true, sort: ({ service }) => service, cell: ({ service, condition }) => h("a", { href: servicePage(service), "data-row": true }, icon(condition), service) },
+          { title: "Service", head: true, sort: ({ service }) => service, cell: ({ service, condition, traffic }) => h("a", { href: servicePage(service), "data-row": true }, icon(condition), service, traffic < 100 && h("small", null, `drained to ${traffic} %`)) },
           { title: "Ready", sort: ({ ready }) => ready, cell: ({ ready, total }) => readyBar(ready, total) },
           { title: "Health", sort: ({ condition }) => condition, cell: ({ condition }) => stateLabel(condition) },
         ],

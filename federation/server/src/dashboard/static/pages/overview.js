@@ -1,6 +1,8 @@
 // The overview: problems, key figures, clusters and what happened last.
 
+import { losses } from "../capacity.js";
 import { h, page } from "../dom.js";
+import { drains } from "../drains.js";
 import { failures, latency } from "../figures.js";
 import { number, percent, rate } from "../format.js";
 import { clusterState, emptyState, icon, readyBar } from "../icons.js";
@@ -25,7 +27,7 @@ export function view(data) {
     stats(data),
     data.clusters.length === 0
       ? emptyState("No cluster has joined yet. Create a token for its agent:", "isthmus token create --cluster NAME")
-      : h("div", { class: "with-sidebar" }, clusters(data.clusters), latest(data.entries)),
+      : h("div", { class: "with-sidebar" }, h("div", { class: "stack" }, drains(data.drains), losses(data.losses), clusters(data.clusters)), latest(data.entries)),
   ];
 }
 

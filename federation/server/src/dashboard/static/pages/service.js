@@ -1,7 +1,9 @@
 // One service: who can call it, live traffic, and the planned routing of each client cluster.
 
+import { capacity, loadSummary } from "../capacity.js";
 import { chart } from "../chart.js";
 import { h, page, servicePage } from "../dom.js";
+import { drains } from "../drains.js";
 import { bytes, count, millis, names, percent, rate } from "../format.js";
 import { icon, readyBar, stateLabel } from "../icons.js";
 import { table } from "../table.js";
@@ -23,12 +25,14 @@ export function view(data) {
     h("p", { class: "lead" }, h("code", null, data.host), data.vip && [" at ", h("code", null, data.vip)], data.headless && " (headless: clients choose an endpoint)", " · ", h("a", { href: page("graph", { by: "service", node: `svc/${data.service}` }) }, "Graph")),
     data.conflicts.length > 0 && h("ol", { class: "problems" }, data.conflicts.map(conflict)),
     callers(data.callers),
+    drains(data.drains),
+    data.capacity !== null && capacity(data),
     calls("Live traffic", data.calls),
     history(data.history),
     h("section", null, h("h2", null, "Planned routing"), ports(data), h("div", { class: "routings" }, data.ways.map(routing))),
     data.rules.length > 0 && h("section", null, h("h2", null, "HTTP routes"), data.rules.map(rules)),
     data.access.length > 0 && h("section", null, h("h2", null, "Authorization"), data.access.map(access)),
-    data.failures.length > 0 && failures(data.failures),
+    data.failures.length > 0 && failures(data.failures, data.capacity?.without),
     exporters(data.exporters),
     data.exporters.some((exporter) => exporter.endpoints.length > 0) && endpoints(data.exporters),
     data.changes.length > 0 && changes(data.changes),
@@ -76,22 +80,25 @@ function history(all) {
   );
 }
 
-const failures = (rows) =>
+/** `loads`: the load after each loss, if the service has a capacity. It can cover other clusters than `routings`. */
+const failures = (routings, loads) =>
   h(
     "section",
     null,
     h("h2", null, "If a cluster failed"),
     table({
       name: "failures",
-      rows,
+      rows: [...routings, ...Object.keys(loads ?? {}).filter((cluster) => routings.every(({ without }) => without !== cluster)).map((without) => ({ without, to: {} }))],
       attributes: ({ without }) => ({ "data-key": without }),
       columns: [
         { title: "Without", head: true, sort: ({ without }) => without, cell: ({ without }) => without },
         {
-          title: "Traffic would go to",
+          title: loads ? "Clients would prefer" : "Traffic would go to",
+          kind: loads && "secondary",
           cell: ({ to }) => Object.entries(to).map(([cluster, clients], index) => [index > 0 && ", ", cluster === "" ? h("span", { class: "problem" }, `no cluster (${count(clients, "client cluster")})`) : `${cluster} (${count(clients, "client cluster")})`]),
         },
-      ],
+        loads && { title: "Load of the other clusters", cell: ({ without }) => (Object.hasOwn(loads, without) ? loadSummary(loads[without]) : "not simulated") },
+      ].filter(Boolean),
     }),
   );
 
@@ -111,8 +118,8 @@ function routing({ from, policy, places: targets }) {
   const active = targets.filter(({ share }) => share > 0);
   const part = ({ cluster, share }, index) =>
     h("span", { class: `part n${index % 6}`, style: { "flex-grow": share }, title: `${cluster}: ${percent(share)}` }, h("b", null, cluster), ` ${percent(share)}`);
-  const target = ({ cluster, share, why, far: latency }, index) =>
-    h("tr", { "data-key": cluster, class: share === 0 && "standby" }, h("td", { class: "number" }, share > 0 ? percent(share) : `${index + 1}.`), h("td", null, h("a", { href: page(`clusters/${encodeURIComponent(cluster)}`) }, cluster)), h("td", { class: "latency" }, latency && latencyRange(latency)), h("td", null, why));
+  const target = ({ cluster, share, preferred_share: preferred, why, far: latency }, index) =>
+    h("tr", { "data-key": cluster, class: share === 0 && "standby" }, h("td", { class: "number" }, share > 0 ? percent(share) : `${index + 1}.`), h("td", null, h("a", { href: page(`clusters/${encodeURIComponent(cluster)}`) }, cluster)), h("td", { class: "latency" }, latency && latencyRange(latency)), h("td", null, why, share !== preferred && h("span", { class: "problem" }, `; ${percent(preferred)} without spill-over`)));
   return h(
     "article",
     { "data-key": from[0] },
@@ -192,7 +199,7 @@ function exporters(all) {
     return h(
       "tr",
       { "data-key": exporter.cluster },
-      h("th", { scope: "row" }, h("a", { href: page(`clusters/${encodeURIComponent(exporter.cluster)}`), "data-row": true }, icon(state, stateLabel(state)), exporter.cluster)),
+      h("th", { scope: "row" }, h("a", { href: page(`clusters/${encodeURIComponent(exporter.cluster)}`), "data-row": true }, icon(state, stateLabel(state)), exporter.cluster, (exporter.traffic ?? 100) < 100 && h("small", null, `drained to ${exporter.traffic} %`))),
       h("td", null, readyBar(exporter.ready, exporter.total)),
       h("td", null, exporter.heard === null ? "–" : time(exporter.heard)),
       h("td", null, exporter.scope === null ? "all" : names(exporter.scope)),

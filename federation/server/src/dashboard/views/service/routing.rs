@@ -3,13 +3,15 @@
 
 use std::collections::BTreeMap;
 
+use federation_model::capacity::{ClientLoads, NO_LOADS};
 use federation_model::export::ServicePort;
 use federation_model::failover::{Caller, RankedExporter, Ranking};
 use federation_model::import::ImportPort;
-use federation_model::{Cluster, ClusterId, Export, Import, SharedMap, reported_status};
+use federation_model::{Cluster, ClusterId, Export, Import, Rate, reported_status};
 use serde::Serialize;
 
 use crate::dashboard::snapshot::DashboardSnapshot;
+use crate::dashboard::views::capacity::{declares_capacity, total_demand};
 
 /// Maximum number of exporting clusters whose failure is simulated.
 const MAX_FAILURES: usize = 12;
@@ -28,6 +30,8 @@ pub(super) struct ExporterShare {
     pub(super) cluster: String,
     /// Share of the requests, in thousandths.
     pub(super) share: u32,
+    /// The share without spill-over.
+    preferred_share: u32,
     tier: u8,
     pub(super) why: String,
     /// Smallest and largest median round trip of the client clusters, in microseconds, if measured.
@@ -38,7 +42,7 @@ impl ClientRouting {
     /// Merges a client cluster with the same routing, whatever its latency. Returns whether it was merged.
     pub(super) fn merge(&mut self, other: &mut Self) -> bool {
         let key =
-            |target: &ExporterShare| (target.cluster.clone(), target.share, target.tier, target.why.clone());
+            |it: &ExporterShare| (it.cluster.clone(), it.share, it.preferred_share, it.tier, it.why.clone());
         let same = self.places.iter().map(key).eq(other.places.iter().map(key));
         if !same || self.policy != other.policy {
             return false;
@@ -54,7 +58,7 @@ impl ClientRouting {
     }
 }
 
-/// The routing without one exporting cluster.
+/// The routing without one exporting cluster, before spill-over.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 pub(super) struct FailureRouting {
     without: String,
@@ -62,41 +66,68 @@ pub(super) struct FailureRouting {
     to: BTreeMap<String, u32>,
 }
 
+/// What each client cluster needs to spill over. Empty unless the service of `exports` has a capacity and calls.
+pub(in crate::dashboard::views) fn client_loads(
+    snapshot: &DashboardSnapshot,
+    exports: &[&Export],
+) -> BTreeMap<ClusterId, ClientLoads> {
+    let Some(Export { service, .. }) = exports.first() else { return BTreeMap::new() };
+    if !declares_capacity(exports.iter().copied())
+        || total_demand(snapshot.measured_routing(), service) == Rate::ZERO
+    {
+        return BTreeMap::new();
+    }
+    let loads = snapshot.measured_routing().client_loads(service).into_iter();
+    loads.map(|(client, load)| (client, ClientLoads::from([(service.clone(), load)]))).collect()
+}
+
 /// Ranks `exports` for one client cluster; `None` if it may not use the service, or if they do not serve the port.
 pub(in crate::dashboard::views) fn rank(
-    snapshot: &DashboardSnapshot,
-    clusters: &SharedMap<ClusterId, Cluster>,
-    client: &ClusterId,
+    caller: Caller<'_>,
     exports: &[&Export],
     port: &ServicePort,
 ) -> Option<Ranking> {
-    let visible = || exports.iter().copied().filter(|export| export.visible_to(client));
+    let visible = || exports.iter().copied().filter(|export| export.visible_to(caller.cluster));
     let import = Import::merge(visible())?;
     let same =
         |offered: &&ImportPort| (offered.port.port, offered.port.protocol) == (port.port, port.protocol);
     let served = import.ports.iter().find(same)?;
-    let inputs = snapshot.inputs(client);
-    let caller = Caller { cluster: client, clusters, inputs: &inputs, now: snapshot.now };
     Some(caller.rank_port(&import.service, visible(), served))
+}
+
+fn rank_now(
+    snapshot: &DashboardSnapshot,
+    client: &ClusterId,
+    loads: &ClientLoads,
+    exports: &[&Export],
+    port: &ServicePort,
+) -> Option<Ranking> {
+    let (clusters, inputs) = (&snapshot.clusters, &snapshot.inputs(client));
+    rank(Caller { cluster: client, clusters, inputs, loads, now: snapshot.now }, exports, port)
 }
 
 /// The planned routing of `client`. The caller adds the cluster's name.
 pub(super) fn routing(
     snapshot: &DashboardSnapshot,
     client: &Cluster,
+    loads: &ClientLoads,
     exports: &[&Export],
     port: &ServicePort,
 ) -> ClientRouting {
-    let ranking = rank(snapshot, &snapshot.clusters, &client.id, exports, port);
-    let Some(ranking) = ranking else { return ClientRouting::default() };
+    let ranking = rank_now(snapshot, &client.id, loads, exports, port);
+    let Some((ranking, export)) = ranking.zip(exports.first()) else { return ClientRouting::default() };
     let target = |target: RankedExporter| {
-        let traffic =
-            snapshot.clusters.get(&target.cluster).map(|cluster| cluster.traffic).unwrap_or_default();
+        let traffic = snapshot
+            .clusters
+            .get(&target.cluster)
+            .map(|it| it.traffic_of(&export.service))
+            .unwrap_or_default();
         ExporterShare {
             why: reported_status::describe_rank(&target, traffic, snapshot.now),
             far: target.round_trip.map(|round_trip| [round_trip.micros(); 2]),
             cluster: target.cluster.to_string(),
             share: target.share,
+            preferred_share: target.preferred_share,
             tier: target.tier,
         }
     };
@@ -121,7 +152,7 @@ pub(super) fn failures(
             if !exports.iter().any(|export| export.visible_to(&client.id)) {
                 continue;
             }
-            let ranking = rank(snapshot, &snapshot.clusters, &client.id, &rest, port);
+            let ranking = rank_now(snapshot, &client.id, &NO_LOADS, &rest, port);
             let targets = ranking.into_iter().flat_map(|ranking| ranking.exporters);
             let most = targets.filter(|target| target.share > 0).max_by_key(|target| target.share);
             *to.entry(most.map(|target| target.cluster.to_string()).unwrap_or_default()).or_default() += 1;

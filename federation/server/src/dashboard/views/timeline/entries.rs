@@ -107,10 +107,11 @@ impl From<&Incident> for Entry {
 
 impl From<&Event> for Entry {
     fn from(event: &Event) -> Self {
-        let kind = match event.mark {
-            EventKind::Operation => EntryKind::Operator,
-            EventKind::Problem | EventKind::Recovery => EntryKind::Cluster,
+        let (kind, severity) = match event.mark {
+            EventKind::Operation => (EntryKind::Operator, "info"),
+            EventKind::Problem | EventKind::Recovery => (EntryKind::Cluster, "info"),
+            EventKind::Abort => (EntryKind::Cluster, "warning"),
         };
-        Self { kind, severity: "info", text: event.text.clone(), from: event.at, to: Some(event.at) }
+        Self { kind, severity, text: event.text.clone(), from: event.at, to: Some(event.at) }
     }
 }

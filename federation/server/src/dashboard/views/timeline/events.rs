@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use federation_model::audit::{Actor, Change, Operation, Record};
-use federation_model::{ClusterId, Lease, State, Traffic, UnixMillis, reported_status};
+use federation_model::{ClusterId, DrainScope, Lease, State, Traffic, UnixMillis, reported_status};
 use serde::Serialize;
 
 /// A period in which a cluster was disconnected or drained.
@@ -43,6 +43,8 @@ pub(in crate::dashboard::views) enum EventKind {
     Recovery,
     #[serde(rename = "asked")]
     Operation,
+    /// The servers have aborted a drain.
+    Abort,
 }
 
 /// Collects events and periods from the whole audit log, because the end of a period refers to its start.
@@ -66,6 +68,9 @@ impl TimelineBuilder {
             }
             if let Some(drain) = state.drains().get(&cluster.id) {
                 builder.open_spans.entry((cluster.id.clone(), SpanKind::Drained)).or_insert(drain.at.0);
+            } else {
+                // The drain has expired, and no record says when.
+                builder.open_spans.remove(&(cluster.id.clone(), SpanKind::Drained));
             }
         }
         for ((cluster, kind), from) in std::mem::take(&mut builder.open_spans) {
@@ -97,6 +102,28 @@ impl TimelineBuilder {
             (Change::DrainRequested { cluster, to }, _) => {
                 self.start_span(cluster, SpanKind::Drained, record.at);
                 (EventKind::Operation, Some(cluster), format!("{} drained {cluster} to {to}", by()))
+            }
+            (Change::PartialDrainRequested { cluster, scope, to: Traffic::ALL }, _) => (
+                EventKind::Operation,
+                Some(cluster),
+                format!("{} undrained {}", by(), scope.describe(cluster)),
+            ),
+            (change @ Change::PartialDrainRequested { cluster, .. }, _) => {
+                (EventKind::Operation, Some(cluster), format!("{} drained {}", by(), change.subject()))
+            }
+            (change @ Change::DrainAborted { cluster, scope, .. }, _) => {
+                if *scope == DrainScope::Cluster {
+                    self.end_span(cluster, SpanKind::Drained, record.at);
+                }
+                (
+                    EventKind::Abort,
+                    Some(cluster),
+                    format!("{} aborted the drain of {}", by(), change.subject()),
+                )
+            }
+            (change @ Change::HostGranted { clusters, .. }, _) => {
+                let action = if clusters.is_empty() { "revoked the grants of" } else { "granted" };
+                (EventKind::Operation, None, format!("{} {action} {}", by(), change.subject()))
             }
             (Change::GatewayDrainRequested { cluster, gateway, to }, _) => (
                 EventKind::Operation,
