@@ -102,6 +102,16 @@ refuse --set gateway.replicas=-1
 refuse --set gatway.replicas=1
 refuse --set servers=
 refuse --set server.enabled=true
+refuse --set globalDns.enabled=true
+for wrong in zone=example.com nameServer=ns3.example.com 'namespaces={edge,*}'; do
+    refuse --values "$here/ci/global-dns-values.yaml" --set "globalDns.$wrong"
+done
+! grep -E 'global[-_](dns|hosts)' agent.yaml || problem "global DNS is on by default"
+for line in 'externalTrafficPolicy: Local' '"port":15054,"protocol":"UDP"' 'responses_per_second = 1000000' 'namespaces = ["edge"]'; do
+    grep -qF "$line" global-dns.yaml || problem "global-dns: $line is missing"
+done
+"$bin/helm" template isthmus "$here" --values "$here/ci/agent-values.yaml" --set-json 'globalDns.namespaces=[]' | grep -qF 'namespaces = []' ||
+    problem "an empty list in globalDns.namespaces allows all namespaces"
 "$bin/helm" template isthmus "$here" --values "$here/ci/full-values.yaml" --api-versions security.openshift.io/v1 \
     --set sidecars.capture=node,ambient.enabled=true,nodeNamespace=mesh-nodes --set-json 'nodeTolerations=[]' \
     --show-only templates/ambient.yaml --show-only templates/capture.yaml >nodes.yaml

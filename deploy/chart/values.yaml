@@ -475,3 +475,33 @@ dns:
   restart: false
   # DNS servers for all other names. Not needed behind a stub zone.
   upstream: []
+
+# Public names that the ingress gateways of several clusters serve. Guide: docs/guides/global-dns.md.
+globalDns:
+  # Makes the agents an authoritative name server of the zone, behind the Service isthmus-global-dns. Gateways also publish their
+  # hosts without it.
+  enabled: false
+  # The zone that is delegated to the clusters, such as global.example.com.
+  zone: ""
+  # The names of all name servers of the zone, outside of it. The list is the same in all clusters.
+  nameServers: []
+  # The name of this cluster among them, for `isthmus dns delegation`. Empty: the one whose first label is CLUSTER or ends in -CLUSTER.
+  nameServer: ""
+  # The TTL of answers.
+  ttlSeconds: 10
+  # The maximum rate of UDP responses of one agent for each /24 or /56 network. 0: no limit.
+  responsesPerSecond: 1000
+  # The namespaces whose Gateways may publish global hosts, or ["*"] for all. The oldest Gateway gets a host, so list only trusted
+  # namespaces in a shared cluster.
+  namespaces: ["*"]
+  service:
+    # LoadBalancer, NodePort or ClusterIP. A load balancer must support UDP and TCP on one port.
+    type: LoadBalancer
+    # Annotations of the Service, for example to request a fixed address.
+    annotations: {}
+    # The implementation of the load balancer. Empty: the default of the cluster.
+    loadBalancerClass: ""
+    # Addresses that are routed to the nodes, instead of a load balancer.
+    externalIPs: []
+    # Local keeps the addresses of resolvers. With Cluster, all of them can share one rate limit.
+    externalTrafficPolicy: Local

@@ -1,12 +1,16 @@
 #!/bin/sh
-# Provides the programs for the network tests: ip, tc, nft, HAProxy and Squid. On Debian, root installs missing ones.
+# Provides the programs for the network tests: ip, tc, nft, HAProxy, Squid and Unbound. On Debian, root installs missing ones.
 #
 #   deploy/setup/network-tools.sh
 set -eu
 . "$(dirname "$0")/common.sh"
 
 set --
-for pair in tc:iproute2 nft:nftables haproxy:haproxy squid:squid; do
+for pair in tc:iproute2 nft:nftables haproxy:haproxy squid:squid unbound:unbound; do
     command -v "${pair%%:*}" >/dev/null 2>&1 || set -- "$@" "${pair##*:}"
 done
+# As a service, Unbound would take port 53, and could become the resolver of this machine.
+if ! command -v unbound >/dev/null 2>&1 && [ -d /run/systemd/system ] && [ "$(id -u)" = 0 ]; then
+    systemctl mask unbound.service unbound-resolvconf.service
+fi
 [ $# = 0 ] || install_debian "$@"

@@ -23,6 +23,7 @@ PHASES = {
     "disruption": "crashes, rollouts, failed nodes and a CA rotation",
     "upgrade": "an upgrade to another build, and its rollback",
     "nat": "a cluster behind NAT, and a relay around a cut link",
+    "global_dns": "one public name, spill-over and a rehearsed loss of a cluster",
     "uninstall": "`isthmus uninstall`",
     "soak": "tests that need real time, another lab or outside software",
     "cost": "measurements of CPU time and memory",

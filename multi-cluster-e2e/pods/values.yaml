@@ -10,3 +10,11 @@ telemetry:
   enabled: true
   providers:
     jaeger: {protocol: zipkin, service: "observability/jaeger:9411"}
+# For docs/guides/global-dns.md, whose test has no time for a rollout.
+globalDns:
+  enabled: true
+  zone: global.example.com
+  nameServers: [ns-east.example.com, ns-west.example.com]
+  namespaces: [demo]
+  ttlSeconds: 1
+  service: {type: ClusterIP}

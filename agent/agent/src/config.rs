@@ -5,6 +5,7 @@
 mod authorizers;
 mod connectivity;
 pub mod environment;
+mod global_hosts;
 pub mod imports;
 mod kubernetes;
 mod problems;
@@ -20,8 +21,12 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use agent_dns::authoritative::AuthoritativeOptions;
 use agent_imports::VipView;
+use agent_objects::GLOBAL_NAMESPACE;
 use agent_policy::{Hostname, set_cluster_domain};
+use agent_translate::MeshSettings;
+use agent_translate::ingress::global::GlobalHostSettings;
 use federation_client::Servers;
 use federation_kit::config::ConfigError;
 use federation_kit::exit::{Exit, Failure};
@@ -68,6 +73,12 @@ pub struct Config {
     pub local: LocalAddr,
     /// Whether standalone Envoys follow routes and policies.
     pub standalone_mesh: bool,
+    /// Whether the Gateways in files are served.
+    pub standalone_ingress: bool,
+    /// The authoritative DNS listener for global hosts.
+    pub global_dns: Option<AuthoritativeOptions>,
+    /// Which Gateways publish global hosts.
+    pub global_hosts: GlobalHostSettings,
     /// The DNS listener.
     pub dns: SocketAddr,
     /// DNS servers for names outside of the clusterset.
@@ -166,6 +177,20 @@ impl Config {
         let raw: raw::Raw = federation_kit::config::parse(path, text)?;
         raw.validate(text, environment)
             .map_err(|problems| ConfigProblem::Values { path: path.to_owned(), problems })
+    }
+
+    /// The settings of the translation; `None` if neither sidecars nor standalone Envoys are in the mesh.
+    pub fn mesh_settings(&self) -> Option<MeshSettings> {
+        let settings = match self.kubernetes() {
+            Some(kubernetes) if kubernetes.sidecars.is_some() => kubernetes.mesh_settings(),
+            None if self.standalone_mesh => MeshSettings {
+                root: GLOBAL_NAMESPACE.parse().into_iter().collect(),
+                ingress_namespace: if self.standalone_ingress { GLOBAL_NAMESPACE.parse().ok() } else { None },
+                ..MeshSettings::default()
+            },
+            _ => return None,
+        };
+        Some(MeshSettings { global_hosts: self.global_hosts.clone(), ..settings })
     }
 
     /// The configuration of this replica, unless the agent runs alone.

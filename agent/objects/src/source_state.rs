@@ -164,6 +164,8 @@ pub enum Reason {
     GatewayMoved,
     /// A DestinationRule names files that the proxies of other namespaces do not load.
     FileNotAllowed,
+    /// A Gateway cannot publish a global host, or has an invalid annotation for it.
+    GlobalHostIgnored,
 }
 
 impl Problem {
@@ -219,7 +221,7 @@ impl Reason {
     ];
 
     /// Every reason of a problem that [`Analyzer`](agent_translate::analysis::Analyzer) find.
-    pub const OF_ROUTES: [Self; 30] = [
+    pub const OF_ROUTES: [Self; 31] = [
         Self::NotRootNamespace,
         Self::UnknownService,
         Self::UnknownPort,
@@ -250,6 +252,7 @@ impl Reason {
         Self::QuotaExceeded,
         Self::GatewayMoved,
         Self::FileNotAllowed,
+        Self::GlobalHostIgnored,
     ];
 
     /// The name of the variant, as the reason of Events and conditions: `UnknownService`.
@@ -304,6 +307,7 @@ impl Reason {
             Self::QuotaExceeded => "quota_exceeded",
             Self::GatewayMoved => "gateway_moved",
             Self::FileNotAllowed => "file_not_allowed",
+            Self::GlobalHostIgnored => "global_host_ignored",
             Self::NotRootNamespace => "not_root_namespace",
         }
     }

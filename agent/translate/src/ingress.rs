@@ -2,7 +2,7 @@
 //!
 //! Reading order: [`contents`] (Secrets and ConfigMaps) → `listeners` → `attachment` (which routes a listener serves) → `hosts`
 //! → `build` → `deployment` → `status`. [`istio`] does the same for Istio Gateways. `planner` combines both with `waiting`, and
-//! `backends` resolves the destinations.
+//! `backends` resolves the destinations. [`global`] selects the hosts that the cluster publishes.
 
 pub(crate) mod admin_interface;
 pub(crate) mod attachment;
@@ -11,6 +11,7 @@ pub(crate) mod backends;
 mod build;
 pub mod contents;
 mod deployment;
+pub mod global;
 pub(crate) mod grants;
 mod hosts;
 pub mod istio;
@@ -35,6 +36,7 @@ use serde_json::Value;
 
 use self::backend_tls::{BackendPolicies, TargetPorts};
 use self::contents::Contents;
+use self::global::{GlobalGateway, GlobalHostSettings};
 use self::grants::Grants;
 use crate::analysis::AnalysisFinding;
 use crate::cluster::RouteKey;
@@ -60,6 +62,8 @@ pub struct Input<'a> {
     pub states: &'a BTreeMap<ObjectKey, EnvoyState>,
     /// The settings of all gateways.
     pub exposure: &'a Exposure,
+    /// Which Gateways publish global hosts.
+    pub global_hosts: &'a GlobalHostSettings,
 }
 
 /// The Envoys of a Gateway in the API server.
@@ -91,7 +95,9 @@ pub struct Ingresses {
     pub routes: BTreeMap<RouteKey, RouteResult>,
     /// The entries in `status.ancestors` of BackendTLSPolicies, which other controllers also write.
     pub policies: BTreeMap<RouteKey, PlannedStatus>,
-    /// Validation errors in Istio Gateways, which have no status.
+    /// The Gateways with global hosts, the oldest first.
+    pub global: Vec<GlobalGateway>,
+    /// Validation errors in global hosts, and in Istio Gateways, which have no status.
     pub problems: Vec<AnalysisFinding>,
 }
 
@@ -167,7 +173,7 @@ pub(crate) fn only_waypoints(objects: &LocalObjects) -> LocalObjects {
 
 /// Plans all Gateways.
 pub fn plan(input: Input<'_>) -> Ingresses {
-    let Input { objects, namespaces, ports, contents, states, exposure } = input;
+    let Input { objects, namespaces, ports, contents, states, exposure, global_hosts } = input;
     let planner = IngressPlanner {
         grants: Grants(&objects.reference_grants),
         backends: BackendPolicies::new(objects, ports, contents),
@@ -180,7 +186,6 @@ pub fn plan(input: Input<'_>) -> Ingresses {
         let refs = planner.check_destinations(route);
         planned.routes.insert(route.key.clone(), RouteResult { accepted: Vec::new(), refs });
     }
-    let no_state = EnvoyState::default();
     for (key, gateway) in owned_gateways(objects) {
         let sets = planner.listener_sets(objects, (key, gateway));
         let allowed: Vec<(&ObjectKey, &[Listener])> = sets
@@ -204,7 +209,10 @@ pub fn plan(input: Input<'_>) -> Ingresses {
                 }
             }
         }
-        let state = states.get(key).unwrap_or(&no_state);
+        // A new leader has not seen the Envoys yet. It must not remove the addresses from the status.
+        let state =
+            &states.get(key).cloned().unwrap_or_else(|| EnvoyState::from_status(&gateway.state.status));
+        planned.global.extend(GlobalGateway::new((key, gateway), &listeners, global_hosts));
         let (certificate, refs) = planner.client_certificate((key, gateway));
         let (pods, topology, parameters) = deployment::of_gateway((key, gateway), contents, exposure);
         planned.statuses.extend(status::of_gateway(
@@ -243,6 +251,7 @@ pub fn plan(input: Input<'_>) -> Ingresses {
     for (key, class) in &objects.gateway_classes {
         planned.statuses.insert((&GatewayClass::RESOURCE, key.clone()), status::of_class(class));
     }
+    global::assign_hosts(&mut planned);
     planned
 }
 

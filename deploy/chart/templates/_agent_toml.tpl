@@ -188,6 +188,21 @@ egress_ports = {{ .Values.agent.egressPorts | toJson }}
 [dns]
 listen = "{{ .Values.listenAddress }}:15053"
 upstream = {{ toJson .Values.dns.upstream }}
+{{- $globalDns := .Values.globalDns | default dict }}
+{{- if $globalDns.enabled }}
+
+[global_dns]
+listen = "{{ .Values.listenAddress }}:15054"
+{{- range $key, $value := pick $globalDns "zone" "nameServers" "ttlSeconds" "responsesPerSecond" }}
+{{ snakecase $key }} = {{ toJson $value }}
+{{- end }}
+{{- end }}
+{{- /* An agent of the previous release rejects this table, so the default stays implicit. */}}
+{{- if and (hasKey $globalDns "namespaces") (ne (toJson $globalDns.namespaces) (toJson (list "*"))) }}
+
+[global_hosts]
+namespaces = {{ toJson $globalDns.namespaces }}
+{{- end }}
 
 [http]
 listen = "{{ .Values.listenAddress }}:15014"

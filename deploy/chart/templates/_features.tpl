@@ -13,3 +13,7 @@
 {{- define "isthmus.deploysEnvoys" -}}
 {{- if or .Values.ingress.enabled (dig "ambient" "waypoints" false .Values.AsMap) }}true{{ end }}
 {{- end }}
+
+{{- define "isthmus.hasGlobalDns" -}}
+{{- if and .Values.agent.enabled (dig "globalDns" "enabled" false .Values.AsMap) }}true{{ end }}
+{{- end }}

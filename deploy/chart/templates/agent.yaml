@@ -148,6 +148,10 @@ spec:
             - {name: dns, containerPort: 15053, protocol: UDP}
             - {name: dns-tcp, containerPort: 15053, protocol: TCP}
             - {name: http, containerPort: 15014}
+            {{- if include "isthmus.hasGlobalDns" . }}
+            - {name: global-dns, containerPort: 15054, protocol: UDP}
+            - {name: global-dns-tcp, containerPort: 15054, protocol: TCP}
+            {{- end }}
             {{- if include "isthmus.hasSidecars" . }}
             - {name: webhook, containerPort: {{ include "isthmus.webhookPort" . }}}
             {{- end }}

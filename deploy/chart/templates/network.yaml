@@ -35,6 +35,9 @@ spec:
 {{- if dig "ambient" "machines" false .Values.AsMap }}
 {{- $ports = append $ports (dict "port" 15016) }}
 {{- end }}
+{{- if include "isthmus.hasGlobalDns" . }}
+{{- $ports = concat $ports (list (dict "port" 15054) (dict "port" 15054 "protocol" "UDP")) }}
+{{- end }}
 {{- include "isthmus.networkPolicy" (list . "isthmus-agent" $ports) }}
 {{- end }}
 {{- if .Values.gateway.enabled }}

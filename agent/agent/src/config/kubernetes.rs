@@ -91,6 +91,7 @@ impl KubernetesConfig {
             aliases: sidecars.trust_domain_aliases,
             envoy_filter_namespaces: sidecars.envoy_filter_namespaces,
             cluster_local_failover: sidecars.cluster_local_failover,
+            global_hosts: Default::default(),
             ambient: sidecars.ambient.map(|ambient| AmbientSettings {
                 has_machines: ambient.machines.is_some(),
                 system: self.namespace.clone(),

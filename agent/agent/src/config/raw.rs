@@ -13,6 +13,7 @@ use serde::Deserialize;
 
 use super::connectivity::RawConnectivity;
 use super::environment::Environment;
+use super::global_hosts::{RawGlobalDns, RawGlobalHosts};
 use super::kubernetes::{RawControl, RawGatewayPorts, RawKubernetes};
 use super::problems::Problems;
 use super::replicas::{self, RawReplicas};
@@ -54,6 +55,11 @@ pub(super) struct Raw {
     local: Local,
     /// The DNS server.
     dns: Option<Dns>,
+    /// The authoritative DNS server for global hosts.
+    global_dns: Option<RawGlobalDns>,
+    /// Which Gateways publish global hosts. They also do without `[global_dns]`.
+    #[serde(default)]
+    global_hosts: RawGlobalHosts,
     /// The listener for status, metrics and probes.
     http: Option<Listen>,
     /// Addresses of the east-west gateways for other clusters. Default on Kubernetes: those of their Service.
@@ -120,6 +126,8 @@ struct Local {
     listen: Option<String>,
     /// Whether standalone Envoys follow routes and policies.
     mesh: bool,
+    /// Whether the Gateways in files configure Envoys. Requires `mesh`. Files have no Secrets, so no listener can terminate TLS.
+    ingress: bool,
 }
 
 #[derive(Debug, Deserialize)]
@@ -202,6 +210,12 @@ impl Raw {
         );
         let (gateways, named_gateways) = values::gateways(problems, &self.gateways);
         let connectivity = self.connectivity.check(problems, self.source.kubernetes.is_some());
+        let is_from_files = self.source.kubernetes.is_none();
+        let global_dns = self.global_dns.map(|raw| raw.check(problems));
+        let global_hosts = self.global_hosts.check(problems, is_from_files);
+        if self.local.ingress && !(self.local.mesh && is_from_files) {
+            problems.add("local.ingress", "requires `local.mesh` and `source.files`");
+        }
         let families = values::families(problems, self.ip_families, environment);
         let vip_view = values::vip_view(problems, self.vip_view, &families);
         let mut source =
@@ -245,6 +259,9 @@ impl Raw {
             source: source?,
             local: local?,
             standalone_mesh: self.local.mesh,
+            standalone_ingress: self.local.ingress,
+            global_dns,
+            global_hosts,
             dns: dns?,
             dns_upstream,
             http: http?,

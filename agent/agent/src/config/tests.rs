@@ -25,6 +25,25 @@ fn minimal_configuration_gets_defaults() {
 }
 
 #[test]
+fn global_dns_and_its_namespaces_are_validated() {
+    let dns = "global_dns.zone = 'global.example.com'\nglobal_dns.name_servers = ['ns.example.com']\n";
+    let parse = |more: &str| Config::parse(Path::new("agent.toml"), &format!("{MINIMAL}{more}")).unwrap();
+    assert_eq!(parse(dns).global_dns.unwrap().listen, ["127.0.0.1:15054".parse().unwrap()]);
+    for (list, expected) in [("['*']", None), ("[]", Some(0)), ("['edge']", Some(1))] {
+        let config =
+            parse(&format!("local = {{ mesh = true, ingress = true }}\nglobal_hosts.namespaces = {list}"));
+        assert_eq!(config.mesh_settings().unwrap().global_hosts.namespaces.map(|all| all.len()), expected);
+    }
+    for (more, key) in [
+        (format!("{dns}global_dns.ttl_seconds = 0"), "`global_dns`"),
+        ("global_hosts.namespaces = ['edge', '*']".to_owned(), "`global_hosts.namespaces`"),
+        ("local.ingress = true".to_owned(), "`local.ingress`"),
+    ] {
+        assert!(problems(&format!("{MINIMAL}{more}")).contains(key), "{more}");
+    }
+}
+
+#[test]
 fn examples_in_help_are_valid() {
     let (_, example) = crate::app::EXAMPLES.split_once("A configuration:\n").unwrap();
     let (example, on_kubernetes) = example.split_once("On Kubernetes,").unwrap();

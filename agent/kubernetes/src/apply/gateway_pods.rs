@@ -104,11 +104,16 @@ async fn apply_all<T>(
                     *count += 1;
                     let result = apply(&client, objects).await;
                     let error = result.as_ref().err().map(|message| format!("Gateway {key}: {message}"));
-                    let state = result.unwrap_or_else(|message| {
-                        tracing::warn!(gateway = %key, message, "cannot create the Envoys of a Gateway, retrying");
-                        next.get(key).cloned().unwrap_or_default()
-                    });
-                    let is_settled = state.is_ready && !state.addresses.is_empty();
+                    match result {
+                        Ok(state) => {
+                            next.insert(key.clone(), state);
+                        }
+                        // The Gateway keeps its status, also if this replica has just become the leader.
+                        Err(message) => {
+                            tracing::warn!(gateway = %key, message, "cannot create the Envoys of a Gateway, retrying");
+                        }
+                    }
+                    let is_settled = next.get(key).is_some_and(|it| it.is_ready && !it.addresses.is_empty());
                     let mut backoff = applied
                         .remove(key)
                         .filter(|last| last.objects == *objects && !is_settled)
@@ -119,7 +124,6 @@ async fn apply_all<T>(
                         key.clone(),
                         Applied { objects: objects.clone(), next_at, is_settled, error, backoff },
                     );
-                    next.insert(key.clone(), state);
                 }
                 send_if_changed(&states, Arc::new(next));
                 errors.set(applied.values().filter_map(|applied| applied.error.as_ref()));

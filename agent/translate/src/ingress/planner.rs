@@ -74,11 +74,12 @@ impl GatewayPlanner {
 
 fn plan(input: &PlanInput, settings: &MeshSettings) -> Ingresses {
     let PlanInput { objects, namespaces, ports, contents, states, workloads, pending, incomplete } = input;
-    let exposure = &settings.ingress;
-    let mut planned = super::plan(super::Input { objects, namespaces, ports, contents, states, exposure });
+    let (exposure, global_hosts) = (&settings.ingress, &settings.global_hosts);
+    let mut planned =
+        super::plan(super::Input { objects, namespaces, ports, contents, states, exposure, global_hosts });
     let istio = istio::plan(objects, contents, workloads, settings);
     planned.gateways.extend(istio.envoys);
-    planned.problems = istio.problems;
+    planned.problems.extend(istio.problems);
 
     for gateway in planned.gateways.values_mut() {
         gateway.is_waiting = !gateway.sources.is_disjoint(incomplete);

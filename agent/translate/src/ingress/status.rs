@@ -73,6 +73,21 @@ impl PlannedStatus {
     }
 }
 
+impl EnvoyState {
+    /// The state that the status of a Gateway shows.
+    pub(super) fn from_status(status: &Value) -> Self {
+        let list = |name| status.get(name).and_then(Value::as_array).into_iter().flatten();
+        let addresses = list("addresses").filter_map(|address| address.get("value")?.as_str());
+        let parse = |text: &str| {
+            text.parse().map_or_else(|_| GatewayAddress::Hostname(text.to_owned()), GatewayAddress::Ip)
+        };
+        Self {
+            addresses: addresses.map(parse).collect(),
+            is_ready: list("conditions").any(|it| it["type"] == "Programmed" && it["status"] == "True"),
+        }
+    }
+}
+
 pub(super) fn of_class(class: &GatewayClass) -> PlannedStatus {
     let accepted = if class.has_parameters {
         Err(Cause::new("InvalidParameters", "parametersRef is not supported"))

@@ -36,6 +36,7 @@ fn planned(documents: &[Value]) -> Ingresses {
         contents: &Contents { certificates, ..Contents::default() },
         states: &[(ObjectKey::from("shop/web".to_owned()), state)].into(),
         exposure: &Default::default(),
+        global_hosts: &Default::default(),
     })
 }
 

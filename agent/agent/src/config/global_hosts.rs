@@ -1,0 +1,53 @@
+//! The tables `[global_dns]` and `[global_hosts]`: public names that several clusters serve.
+
+use std::net::{Ipv4Addr, SocketAddr};
+
+use agent_dns::authoritative::AuthoritativeOptions;
+use agent_translate::ingress::global::GlobalHostSettings;
+use federation_model::GlobalHost;
+use serde::Deserialize;
+
+use super::problems::Problems;
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct RawGlobalDns {
+    /// Listen address for UDP and TCP. Default: `127.0.0.1:15054`.
+    listen: Option<SocketAddr>,
+    /// The zone that is delegated to the clusters, such as `global.example.com`.
+    zone: GlobalHost,
+    /// The name servers of the zone, outside of it. The list is the same in all clusters.
+    name_servers: Vec<GlobalHost>,
+    /// TTL of answers. Default: 10.
+    ttl_seconds: Option<u32>,
+    /// Maximum rate of UDP responses for each /24 or /56 network, or 0 for no limit. Default: 1000.
+    responses_per_second: Option<u32>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct RawGlobalHosts {
+    /// The namespaces whose Gateways may publish global hosts. Default: `["*"]`, which is all.
+    namespaces: Option<Vec<String>>,
+}
+
+impl RawGlobalDns {
+    pub(super) fn check(self, problems: &mut Problems) -> AuthoritativeOptions {
+        let listen = self.listen.unwrap_or_else(|| (Ipv4Addr::LOCALHOST, 15_054).into());
+        let mut options = AuthoritativeOptions::new(vec![listen], self.zone, self.name_servers);
+        options.ttl_seconds = self.ttl_seconds.unwrap_or(options.ttl_seconds);
+        options.responses_per_second = self.responses_per_second.unwrap_or(options.responses_per_second);
+        problems.take("global_dns", options.validate());
+        options
+    }
+}
+
+impl RawGlobalHosts {
+    pub(super) fn check(self, problems: &mut Problems, is_from_files: bool) -> GlobalHostSettings {
+        let names = self.namespaces.filter(|names| *names != ["*"]);
+        let namespaces = names.map(|names| {
+            names.iter().filter_map(|it| problems.parse("global_hosts.namespaces", it)).collect()
+        });
+        GlobalHostSettings { namespaces, is_from_files }
+    }
+}
