@@ -32,6 +32,7 @@ CONFIGURATIONS = [
 ]
 ANNOTATIONS = [
     ("Annotations of a ServiceExport", ["agent/exports/src/derive/annotations.rs"]),
+    ("Annotations of a Gateway", ["agent/translate/src/ingress/global/annotations.rs"]),
     ("Annotations of a pod", ["agent/inject/src/options.rs"]),
     (
         "Labels",

@@ -43,8 +43,8 @@ pub mod version;
 use std::time::Duration;
 
 use crate::arguments::{
-    Arguments, ClustersCommand, FailoverCommand, Format, MachineCommand, SnapshotCommand,
-    TokenCommand, TokenFormat, Verb,
+    Arguments, ClustersCommand, FailoverCommand, Format, MachineCommand, SnapshotCommand, TokenCommand,
+    TokenFormat, Verb,
 };
 use crate::client::Client;
 use crate::failure::Failure;

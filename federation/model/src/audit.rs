@@ -301,7 +301,9 @@ impl Change {
             }
             Self::TrustDomainAssigned { cluster, trust_domain } => format!("{trust_domain} to {cluster}"),
             Self::DrainRequested { cluster, to } => format!("{cluster} to {to}"),
-            Self::PartialDrainRequested { cluster, scope, to } => format!("{} to {to}", scope.describe(cluster)),
+            Self::PartialDrainRequested { cluster, scope, to } => {
+                format!("{} to {to}", scope.describe(cluster))
+            }
             Self::DrainAborted { cluster, scope, service, failed_share } => {
                 let percent = f64::from(*failed_share) / 10.0;
                 format!("{}: {percent} % of the calls to {service} failed", scope.describe(cluster))

@@ -162,7 +162,9 @@ mod tests {
             let rate: Rate = text.parse().unwrap();
             assert_eq!((rate.millis(), rate.to_string().as_str()), (millis, shown), "{text}");
         }
-        for wrong in ["", "rps", "0", "0.0001", "-1", "+1", "1e3", "1,000", "100rpm", "1.2.3", "9999999999999"] {
+        for wrong in
+            ["", "rps", "0", "0.0001", "-1", "+1", "1e3", "1,000", "100rpm", "1.2.3", "9999999999999"]
+        {
             assert_eq!(wrong.parse::<Rate>(), Err(InvalidRate), "{wrong}");
         }
     }

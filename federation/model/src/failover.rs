@@ -122,7 +122,8 @@ impl Caller<'_> {
         exports: impl IntoIterator<Item = &'e Export>,
         port: &ImportPort,
     ) -> Ranking {
-        let Evaluation { candidates, offers, rules, scope, panic_mode } = self.evaluate(service, exports, port);
+        let Evaluation { candidates, offers, rules, scope, panic_mode } =
+            self.evaluate(service, exports, port);
         let next_change_at = candidates.iter().filter_map(|(_, candidate)| candidate.next_change_at).min();
         let preferred = shares(&offers, rules);
         let spilled = self.loads.get(service).and_then(|load| {
@@ -139,18 +140,21 @@ impl Caller<'_> {
             spill::spill_over(load.demand, &offers, rules, &Vec::from_iter(candidates.iter().map(limit)))
         });
         let shares = spilled.unwrap_or_else(|| preferred.clone()).into_iter().zip(preferred);
-        let exporters = candidates.into_iter().zip(shares).map(|((tier, candidate), (share, preferred_share))| RankedExporter {
-            cluster: candidate.export.cluster.clone(),
-            tier,
-            share,
-            preferred_share,
-            panic_mode: panic_mode && candidate.reason.is_last_resort(),
-            reason: candidate.reason,
-            paths: candidate.paths,
-            round_trip: candidate.round_trip,
-            ramp_up: candidate.ramp_up,
-            lease_expired_at: candidate.lease_expired_at,
-        });
+        let exporters =
+            candidates.into_iter().zip(shares).map(|((tier, candidate), (share, preferred_share))| {
+                RankedExporter {
+                    cluster: candidate.export.cluster.clone(),
+                    tier,
+                    share,
+                    preferred_share,
+                    panic_mode: panic_mode && candidate.reason.is_last_resort(),
+                    reason: candidate.reason,
+                    paths: candidate.paths,
+                    round_trip: candidate.round_trip,
+                    ramp_up: candidate.ramp_up,
+                    lease_expired_at: candidate.lease_expired_at,
+                }
+            });
         Ranking { exporters: exporters.collect(), policy: scope, next_change_at }
     }
 

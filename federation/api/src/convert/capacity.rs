@@ -16,13 +16,22 @@ pub const MAX_ROOMS: usize = 16_000;
 pub type Rooms = BTreeMap<ServiceId, BTreeMap<ClusterId, Utilization>>;
 
 /// Converts the demand of one cluster for at most `max` services.
-pub fn demand_from_wire(name: &str, from: Vec<wire::ServiceDemand>, max: usize) -> Result<BTreeMap<ServiceId, Rate>, ConvertError> {
-    field::map(name, from, max, |it| Ok((field::nested("service", it.service)?, Rate::from_millis(it.rate_millis))))
+pub fn demand_from_wire(
+    name: &str,
+    from: Vec<wire::ServiceDemand>,
+    max: usize,
+) -> Result<BTreeMap<ServiceId, Rate>, ConvertError> {
+    field::map(name, from, max, |it| {
+        Ok((field::nested("service", it.service)?, Rate::from_millis(it.rate_millis)))
+    })
 }
 
 /// The reverse of [`demand_from_wire`].
 pub fn demand_to_wire(from: &BTreeMap<ServiceId, Rate>) -> Vec<wire::ServiceDemand> {
-    let to_wire = |(service, rate): (&ServiceId, &Rate)| wire::ServiceDemand { service: Some(service.into()), rate_millis: rate.millis() };
+    let to_wire = |(service, rate): (&ServiceId, &Rate)| wire::ServiceDemand {
+        service: Some(service.into()),
+        rate_millis: rate.millis(),
+    };
     from.iter().map(to_wire).collect()
 }
 
@@ -53,7 +62,11 @@ pub fn rooms_from_wire(from: Vec<wire::Room>) -> Result<Rooms, ConvertError> {
 /// The reverse of [`rooms_from_wire`]. Keeps the first [`MAX_ROOMS`].
 pub fn rooms_to_wire(from: &Rooms) -> Vec<wire::Room> {
     let rooms = from.iter().flat_map(|(service, exporters)| {
-        exporters.iter().map(move |(exporter, room)| wire::Room { service: Some(service.into()), exporter: exporter.to_string(), millionths: room.0 })
+        exporters.iter().map(move |(exporter, room)| wire::Room {
+            service: Some(service.into()),
+            exporter: exporter.to_string(),
+            millionths: room.0,
+        })
     });
     rooms.take(MAX_ROOMS).collect()
 }

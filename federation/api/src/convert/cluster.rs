@@ -39,9 +39,12 @@ impl TryFrom<wire::Cluster> for Cluster {
                     ))
                 },
             )?,
-            partial_traffic: field::map("withheld_from_parts", from.withheld_from_parts, MAX_PARTIAL_DRAINS, |it| {
-                Ok((field::parse("scope", &it.scope)?, remaining(it.percent)))
-            })?,
+            partial_traffic: field::map(
+                "withheld_from_parts",
+                from.withheld_from_parts,
+                MAX_PARTIAL_DRAINS,
+                |it| Ok((field::parse("scope", &it.scope)?, remaining(it.percent))),
+            )?,
             closing: field::texts("closing", from.closing, MAX_PARTIAL_DRAINS + 1)?,
             ingress_hosts: global_host::hosts_from_wire(from.ingress_hosts)?,
             host_grants: global_host::grants_from_wire(from.granted_hosts)?,
@@ -79,7 +82,10 @@ impl From<&Cluster> for wire::Cluster {
             withheld_from_parts: from
                 .partial_traffic
                 .iter()
-                .map(|(scope, traffic)| wire::WithheldFromPart { scope: scope.to_string(), percent: withheld(*traffic) })
+                .map(|(scope, traffic)| wire::WithheldFromPart {
+                    scope: scope.to_string(),
+                    percent: withheld(*traffic),
+                })
                 .collect(),
             closing: from.closing.iter().map(ToString::to_string).collect(),
             ingress_hosts: global_host::hosts_to_wire(&from.ingress_hosts),

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use federation_model::{IpFamily, Rate};
 use federation_model::endpoint::{Endpoint, MAX_ENDPOINTS};
 use federation_model::export::{
     Export, ExportKind, ExportScope, InternalTrafficPolicy, Locality, MAX_ANNOTATION_VALUE, MAX_LABEL_VALUE,
@@ -10,6 +9,7 @@ use federation_model::export::{
     MAX_TRAFFIC_DISTRIBUTION, MtlsMode, Protocol, ServicePort, SessionAffinity, SharedPolicy,
 };
 use federation_model::ids::{Generation, UnixMillis};
+use federation_model::{IpFamily, Rate};
 use prost::Message;
 
 use super::{ConvertError, Problem, field, recovery};

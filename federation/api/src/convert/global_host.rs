@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use federation_model::GlobalHost;
-use federation_model::global_host::{HostGrant, IngressHost, IngressHosts, MAX_GLOBAL_HOSTS, MAX_HOST_ADDRESSES};
+use federation_model::global_host::{
+    HostGrant, IngressHost, IngressHosts, MAX_GLOBAL_HOSTS, MAX_HOST_ADDRESSES,
+};
 use federation_model::policy::MAX_WEIGHT;
 
 use super::{ConvertError, field};
@@ -14,7 +16,9 @@ use crate::federation as wire;
 pub fn hosts_from_wire(from: Vec<wire::IngressHost>) -> Result<IngressHosts, ConvertError> {
     field::map("ingress_hosts", from, MAX_GLOBAL_HOSTS, |it| {
         let ingress = IngressHost {
-            addresses: field::list("addresses", it.addresses, MAX_HOST_ADDRESSES, |text| field::ip::<IpAddr>("", &text))?,
+            addresses: field::list("addresses", it.addresses, MAX_HOST_ADDRESSES, |text| {
+                field::ip::<IpAddr>("", &text)
+            })?,
             alias: field::optional("alias", &it.alias)?,
             is_ready: it.is_ready,
         };
@@ -33,12 +37,18 @@ pub fn hosts_to_wire(from: &IngressHosts) -> Vec<wire::IngressHost> {
     from.iter().map(to_wire).collect()
 }
 
-pub(super) fn grants_from_wire(from: Vec<wire::GrantedHost>) -> Result<BTreeMap<GlobalHost, HostGrant>, ConvertError> {
-    field::map("granted_hosts", from, MAX_GLOBAL_HOSTS, |it| Ok((field::parse("host", &it.host)?, field::nested("grant", it.grant)?)))
+pub(super) fn grants_from_wire(
+    from: Vec<wire::GrantedHost>,
+) -> Result<BTreeMap<GlobalHost, HostGrant>, ConvertError> {
+    field::map("granted_hosts", from, MAX_GLOBAL_HOSTS, |it| {
+        Ok((field::parse("host", &it.host)?, field::nested("grant", it.grant)?))
+    })
 }
 
 pub(super) fn grants_to_wire(from: &BTreeMap<GlobalHost, HostGrant>) -> Vec<wire::GrantedHost> {
-    from.iter().map(|(host, grant)| wire::GrantedHost { host: host.to_string(), grant: Some(grant.into()) }).collect()
+    from.iter()
+        .map(|(host, grant)| wire::GrantedHost { host: host.to_string(), grant: Some(grant.into()) })
+        .collect()
 }
 
 impl TryFrom<wire::HostGrant> for HostGrant {

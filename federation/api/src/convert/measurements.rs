@@ -110,7 +110,11 @@ impl From<&Measurements> for wire::Measurements {
             links: from.links.iter().map(link_to_wire).collect(),
             gateways: from.gateways.iter().map(gateway).collect(),
             demand: capacity::demand_to_wire(&from.demand),
-            drained_connections: from.drained_connections.iter().map(|(scope, count)| (scope.to_string(), *count)).collect(),
+            drained_connections: from
+                .drained_connections
+                .iter()
+                .map(|(scope, count)| (scope.to_string(), *count))
+                .collect(),
             envoys: from.envoys,
             interval_millis: from.traffic.interval_ms,
             calls: from.traffic.imports.iter().map(import_to_wire).collect(),

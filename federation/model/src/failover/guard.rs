@@ -34,7 +34,10 @@ enum Target {
 
 impl Routing {
     /// Lets the drains that are under way take their full effect.
-    pub fn complete_drains<'a>(&mut self, drains: impl IntoIterator<Item = (&'a ClusterId, &'a DrainScope, &'a Drain)>) {
+    pub fn complete_drains<'a>(
+        &mut self,
+        drains: impl IntoIterator<Item = (&'a ClusterId, &'a DrainScope, &'a Drain)>,
+    ) {
         for (cluster, scope, _) in drains.into_iter().filter(|(_, _, drain)| drain.to == Traffic::NONE) {
             drain(&mut self.view, cluster, scope);
         }
@@ -42,7 +45,8 @@ impl Routing {
 
     /// The clients that a full drain would leave without a target, sorted. Call [`Self::complete_drains`] first.
     pub fn stranded_by(&self, cluster: &ClusterId, scope: &DrainScope) -> Vec<Stranded> {
-        let mut after = Self { view: self.view.clone(), inputs: self.inputs.clone(), now: self.now, ..Self::default() };
+        let mut after =
+            Self { view: self.view.clone(), inputs: self.inputs.clone(), now: self.now, ..Self::default() };
         drain(&mut after.view, cluster, scope);
         let exports = self.view.exports.values().filter_map(|exporters| exporters.get(cluster));
         let mut stranded = Vec::new();
@@ -69,20 +73,29 @@ impl Routing {
         };
         if import.kind == ExportKind::Headless {
             let is_listed = |export: &&Export| {
-                import.clusters.contains(&export.cluster) && export.ready() > 0 && caller.may_call(service, &export.cluster)
+                import.clusters.contains(&export.cluster)
+                    && export.ready() > 0
+                    && caller.may_call(service, &export.cluster)
             };
             let best = self.exports(service).filter(is_listed).map(|export| target(&export.cluster)).max();
             return vec![best.unwrap_or(Target::None)];
         }
         let best = |port: &ImportPort| {
             let ranking = caller.rank_port(service, self.exports(service), port);
-            let usable = ranking.exporters.iter().filter(|it| self.is_usable(service, client, it, port.port.protocol));
+            let usable =
+                ranking.exporters.iter().filter(|it| self.is_usable(service, client, it, port.port.protocol));
             usable.map(|exporter| target(&exporter.cluster)).max().unwrap_or(Target::None)
         };
         import.ports.iter().filter(|port| port.port.protocol != Protocol::Sctp).map(best).collect()
     }
 
-    fn is_usable(&self, service: &ServiceId, client: &Cluster, ranked: &RankedExporter, protocol: Protocol) -> bool {
+    fn is_usable(
+        &self,
+        service: &ServiceId,
+        client: &Cluster,
+        ranked: &RankedExporter,
+        protocol: Protocol,
+    ) -> bool {
         let is_cut = matches!(ranked.reason, RankReason::Unreachable { .. } | RankReason::NoPath { .. });
         if is_cut || ranked.reason.ready_endpoints().is_none() {
             return false;
@@ -91,7 +104,9 @@ impl Routing {
             return true;
         }
         let export = self.exports(service).find(|export| export.cluster == ranked.cluster);
-        let Some((export, exporter)) = export.zip(self.view.clusters.get(&ranked.cluster)) else { return false };
+        let Some((export, exporter)) = export.zip(self.view.clusters.get(&ranked.cluster)) else {
+            return false;
+        };
         let has_gateway = |cluster: &Cluster| cluster.gateways_for(client).is_some_and(|all| !all.is_empty());
         let is_open = |path: &Path| match path {
             Path::Direct => has_gateway(exporter),

@@ -12,7 +12,7 @@ use crate::link::Link;
 use crate::policy::FailoverPolicy;
 use crate::shared_map::SharedMap;
 
-/// A cluster that publishes a host.
+/// A cluster that publishes a host, or has a grant for it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostTarget {
     /// The cluster.
@@ -38,7 +38,7 @@ pub enum HostState {
     NotReady,
     /// Neither the servers nor the probes reach the cluster.
     Unreachable,
-    /// Its gateway has no public address.
+    /// It does not publish the host, or its gateway has no public address.
     NoAddress,
     /// No operator has granted the host to it.
     NotGranted,
@@ -65,27 +65,37 @@ pub fn global_hosts(clusters: &SharedMap<ClusterId, Cluster>) -> BTreeSet<&Globa
 }
 
 impl Caller<'_> {
-    /// The clusters that publish `host`, in the order of preference. Some have a share if any of them has a grant and an address.
+    /// The clusters that publish `host` or have its grant, in the order of preference. Some have a share if any of them has a grant and an address.
     ///
     /// `are_leases_current` is false without a federation server or a quorum. A failed probe alone then removes a cluster.
     pub fn rank_host(&self, host: &GlobalHost, are_leases_current: bool) -> Vec<HostTarget> {
         // The most specific grant applies to all clusters, so that it can exclude some from a wildcard.
-        let granted = host.patterns().find(|it| self.clusters.values().any(|cluster| cluster.host_grants.contains_key(it)));
+        let granted = host
+            .patterns()
+            .find(|it| self.clusters.values().any(|cluster| cluster.host_grants.contains_key(it)));
         let target = |cluster: &Cluster| {
-            let (_, ingress) = host.find_in(&cluster.ingress_hosts)?;
             let grant = granted.as_ref().and_then(|pattern| cluster.host_grants.get(pattern)).copied();
+            let ingress = match host.find_in(&cluster.ingress_hosts) {
+                Some((_, ingress)) => ingress.clone(),
+                None if grant.is_some() => IngressHost::default(),
+                None => return None,
+            };
             let state = match grant {
                 None => HostState::NotGranted,
-                Some(_) => self.host_state(cluster, ingress, are_leases_current),
+                Some(_) => self.host_state(cluster, &ingress, are_leases_current),
             };
-            let target = HostTarget { cluster: cluster.id.clone(), ingress: ingress.clone(), grant, state, share: 0 };
+            let target = HostTarget { cluster: cluster.id.clone(), ingress, grant, state, share: 0 };
             Some((self.host_order(cluster, grant), cluster.traffic, target))
         };
         let mut targets: Vec<_> = self.clusters.values().filter_map(target).collect();
         targets.sort_by_key(|(order, ..)| *order);
 
         // An empty answer would be cached, and no better than a doubtful one.
-        let best = targets.iter().map(|(.., target)| target.state).min().filter(|best| *best <= HostState::Unreachable);
+        let best = targets
+            .iter()
+            .map(|(.., target)| target.state)
+            .min()
+            .filter(|best| *best <= HostState::Unreachable);
         let tiers = targets.chunk_by(|a, b| a.0 == b.0).zip((0..=u8::MAX).chain(std::iter::repeat(u8::MAX)));
         let offers = tiers.flat_map(|(targets, tier)| {
             targets.iter().map(move |(_, traffic, target)| Offer {

@@ -94,7 +94,8 @@ impl Routing {
             for ((_, candidate), offer) in evaluation.candidates.iter().zip(evaluation.offers) {
                 let Ok(index) = exporters.binary_search(&&candidate.export.cluster) else { continue };
                 if let Some(limit) = limits.get_mut(index) {
-                    *limit = candidate.capacity().map(|capacity| Limit { capacity, room: Utilization::TARGET });
+                    *limit =
+                        candidate.capacity().map(|capacity| Limit { capacity, room: Utilization::TARGET });
                 }
                 offers.push((index, offer));
             }
@@ -113,7 +114,10 @@ impl Routing {
                 if own + free == Utilization::TARGET.apply(capacity).millis() {
                     return None;
                 }
-                Some(((*exporters.get(*index)?).clone(), Utilization::of(Rate::from_millis(own + free), capacity)))
+                Some((
+                    (*exporters.get(*index)?).clone(),
+                    Utilization::of(Rate::from_millis(own + free), capacity),
+                ))
             };
             ClientLoad { demand: client.demand, room: client.offers.iter().filter_map(room).collect() }
         };
@@ -128,9 +132,11 @@ impl Routing {
         let route = |id: &ClusterId| {
             let import = self.import(service, id).filter(|import| import.kind != ExportKind::Headless)?;
             let loads = ClientLoads::from_iter(loads.remove(id).map(|load| (service.clone(), load)));
-            let ranking = self.caller(id, &loads).rank_port(service, self.exports(service), import.ports.first()?);
+            let ranking =
+                self.caller(id, &loads).rank_port(service, self.exports(service), import.ports.first()?);
             // An unreachable exporter has a share as the last resort, but these calls fail.
-            let answers = |it: &RankedExporter| it.share > 0 && !matches!(it.reason, RankReason::Unreachable { .. });
+            let answers =
+                |it: &RankedExporter| it.share > 0 && !matches!(it.reason, RankReason::Unreachable { .. });
             Some((id.clone(), ranking.exporters.into_iter().filter(answers).collect()))
         };
         self.view.clusters.keys().filter_map(route).collect()
@@ -139,7 +145,8 @@ impl Routing {
     /// The load that the demand puts on the exporters of `service`.
     pub fn load(&self, service: &ServiceId) -> ServiceLoad {
         let idle = |export: &Export| ExporterLoad { calls: Rate::ZERO, capacity: export.total_capacity() };
-        let mut exporters: BTreeMap<_, _> = self.exports(service).map(|it| (it.cluster.clone(), idle(it))).collect();
+        let mut exporters: BTreeMap<_, _> =
+            self.exports(service).map(|it| (it.cluster.clone(), idle(it))).collect();
         let (routes, mut unserved) = (self.routes(service), Rate::ZERO);
         for (client, demand) in self.demand.get(service).into_iter().flatten() {
             let route = routes.get(client).map(Vec::as_slice).unwrap_or_default();
@@ -161,7 +168,8 @@ impl Routing {
         if let Some(exporters) = view.exports.get_mut(service) {
             Arc::make_mut(exporters).remove(exporter);
         }
-        Self { view, inputs: self.inputs.clone(), demand: Demand::from_iter(demand), now: self.now }.load(service)
+        Self { view, inputs: self.inputs.clone(), demand: Demand::from_iter(demand), now: self.now }
+            .load(service)
     }
 
     /// The calls of the clients in `client` to `service`.

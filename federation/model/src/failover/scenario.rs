@@ -59,6 +59,11 @@ impl From<Event> for Scenario {
 }
 
 impl Scenario {
+    /// Its events.
+    pub fn events(&self) -> &[Event] {
+        &self.0
+    }
+
     /// Returns a changed copy of the catalog and the inputs.
     pub fn apply(
         &self,
@@ -93,7 +98,11 @@ impl Scenario {
 }
 
 /// Checks that a cluster exists, and that it exports the service or endpoints in the zone.
-pub fn check_scope(view: &FederationView, cluster: &ClusterId, scope: &DrainScope) -> Result<(), UnknownTarget> {
+pub fn check_scope(
+    view: &FederationView,
+    cluster: &ClusterId,
+    scope: &DrainScope,
+) -> Result<(), UnknownTarget> {
     let mut exports = view.exports.values().filter_map(|exporters| exporters.get(cluster));
     match scope {
         _ if !view.clusters.contains_key(cluster) => Err(UnknownTarget::Cluster(cluster.clone())),

@@ -39,7 +39,12 @@ struct Request {
 }
 
 /// The shares of one client cluster. `None` if its usual shares fit.
-pub(super) fn spill_over(demand: Rate, offers: &[Offer], rules: Rules, limits: &[Option<Limit>]) -> Option<Vec<u32>> {
+pub(super) fn spill_over(
+    demand: Rate,
+    offers: &[Offer],
+    rules: Rules,
+    limits: &[Option<Limit>],
+) -> Option<Vec<u32>> {
     let fits = |(share, limit): (u32, &Option<Limit>)| {
         limit.is_none_or(|limit| demand.scale(share, TOTAL_SHARE) <= limit.room.apply(limit.capacity))
     };
@@ -87,11 +92,14 @@ impl Allocation {
     /// Offers all waiting demand once. Returns whether an exporter has rejected some, which leaves it without room.
     fn place(&mut self, clients: &[Client]) -> bool {
         let mut requests: Vec<Vec<Request>> = vec![Vec::new(); self.free.len()];
-        let waiting = clients.iter().zip(&mut self.waiting).enumerate().filter(|(_, (_, waiting))| **waiting > 0);
+        let waiting =
+            clients.iter().zip(&mut self.waiting).enumerate().filter(|(_, (_, waiting))| **waiting > 0);
         for (index, (client, waiting)) in waiting {
             let demand = *waiting;
             for ((exporter, offer), share) in client.offers.iter().zip(client.shares(&self.free)) {
-                if share > 0 && let Some(requests) = requests.get_mut(*exporter) {
+                if share > 0
+                    && let Some(requests) = requests.get_mut(*exporter)
+                {
                     let amount = demand * u64::from(share) / u64::from(TOTAL_SHARE);
                     requests.push(Request { is_remote: offer.limited, amount, client: index });
                     *waiting = 0;
@@ -119,11 +127,16 @@ impl Allocation {
 impl Client {
     /// The shares among the exporters that have room. A last resort takes no excess from a healthy exporter.
     fn shares(&self, free: &[u64]) -> Vec<u32> {
-        let is_healthy = |offer: &Offer| !offer.last_resort && offer.ready > 0 && offer.traffic > Traffic::NONE;
+        let is_healthy =
+            |offer: &Offer| !offer.last_resort && offer.ready > 0 && offer.traffic > Traffic::NONE;
         let has_healthy = self.offers.iter().any(|(_, offer)| is_healthy(offer));
         let open = |(exporter, offer): &(usize, Offer)| {
             let is_full = free.get(*exporter).is_none_or(|free| *free == 0);
-            if is_full || (has_healthy && offer.last_resort) { Offer { ready: 0, total: 0, ..*offer } } else { *offer }
+            if is_full || (has_healthy && offer.last_resort) {
+                Offer { ready: 0, total: 0, ..*offer }
+            } else {
+                *offer
+            }
         };
         shares(&Vec::from_iter(self.offers.iter().map(open)), self.rules)
     }

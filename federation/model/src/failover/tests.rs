@@ -175,7 +175,13 @@ fn exporter_with_conflicting_port_is_left_out() {
     assert_eq!(order("north", &view), expected);
     let absent = NonZeroU16::new(443).unwrap();
     let (inputs, north) = (FailoverInputs::default(), "north".parse().unwrap());
-    let caller = Caller { cluster: &north, clusters: &view.clusters, inputs: &inputs, loads: &NO_LOADS, now: UnixMillis(9) };
+    let caller = Caller {
+        cluster: &north,
+        clusters: &view.clusters,
+        inputs: &inputs,
+        loads: &NO_LOADS,
+        now: UnixMillis(9),
+    };
     assert_eq!(caller.rank(&view, &service(), absent), Ranking::default());
     assert_eq!(caller.rank(&view, &"demo/none".parse().unwrap(), PORT), Ranking::default());
 }

@@ -329,7 +329,13 @@ impl CallerView<'_> {
             return failing();
         }
         let inputs = &self.own.inputs;
-        let caller = Caller { cluster: self.cluster, clusters: self.clusters, inputs, loads: &NO_LOADS, now: self.now };
+        let caller = Caller {
+            cluster: self.cluster,
+            clusters: self.clusters,
+            inputs,
+            loads: &NO_LOADS,
+            now: self.now,
+        };
         if !inputs.policies.is_empty() && !caller.may_call(service, &export.cluster) {
             return obstacle(Cause::NotAllowed, None);
         }

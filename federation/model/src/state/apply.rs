@@ -173,7 +173,9 @@ impl State {
                 let drain = Drain { options: *options, ..Drain::new(at, *duration_ms, Traffic::ALL, *to) };
                 self.start_drain(cluster, scope, drain, *checked_at)
             }
-            Command::AbortDrain { cluster, scope, started_at, .. } => self.abort_drain(at, cluster, scope, *started_at),
+            Command::AbortDrain { cluster, scope, started_at, .. } => {
+                self.abort_drain(at, cluster, scope, *started_at)
+            }
             Command::GrantHost { host, grants, by: _ } => self.grant_host(host, grants, changed),
             Command::DrainGateway { cluster, gateway, to, duration_ms, by: _ } => {
                 self.drain_gateway(at, cluster, *gateway, *to, *duration_ms)

@@ -118,7 +118,8 @@ impl PendingRecord {
                 Self::IfAccepted(Actor::Operator(by.clone()), change)
             }
             Command::StartDrain { cluster, scope, to, by, .. } => {
-                let change = Change::PartialDrainRequested { cluster: cluster.clone(), scope: scope.clone(), to: *to };
+                let change =
+                    Change::PartialDrainRequested { cluster: cluster.clone(), scope: scope.clone(), to: *to };
                 Self::IfAccepted(Actor::Operator(by.clone()), change)
             }
             Command::AbortDrain { cluster, scope, service, failed_share, .. } => {
@@ -127,7 +128,8 @@ impl PendingRecord {
                 Self::IfAccepted(Actor::Servers, change)
             }
             Command::GrantHost { host, grants, by } => {
-                let change = Change::HostGranted { host: host.clone(), clusters: grants.keys().cloned().collect() };
+                let change =
+                    Change::HostGranted { host: host.clone(), clusters: grants.keys().cloned().collect() };
                 Self::IfChanged(Actor::Operator(by.clone()), change)
             }
             Command::DrainGateway { cluster, gateway, to, by, .. } => {

@@ -15,9 +15,10 @@ impl State {
     /// The drains of clusters, and then those of services and zones.
     pub fn all_drains(&self) -> impl Iterator<Item = (&ClusterId, &DrainScope, &Drain)> {
         let whole = self.drains.iter().map(|(cluster, drain)| (cluster, &DrainScope::Cluster, drain));
-        let partial = self.partial_drains.iter().flat_map(|(cluster, drains)| {
-            drains.iter().map(move |(scope, drain)| (cluster, scope, drain))
-        });
+        let partial = self
+            .partial_drains
+            .iter()
+            .flat_map(|(cluster, drains)| drains.iter().map(move |(scope, drain)| (cluster, scope, drain)));
         whole.chain(partial)
     }
 
@@ -45,7 +46,8 @@ impl State {
             self.drains.insert(cluster.clone(), drain);
             return Ok(());
         }
-        let count = self.partial_drains.get(cluster).map_or(0, BTreeMap::len) + usize::from(present.is_none());
+        let count =
+            self.partial_drains.get(cluster).map_or(0, BTreeMap::len) + usize::from(present.is_none());
         check_limits(&[("drained services and zones", count, MAX_PARTIAL_DRAINS)])?;
         self.partial_drains.entry(cluster.clone()).or_default().insert(scope.clone(), drain);
         Ok(())
@@ -75,7 +77,10 @@ impl State {
         scope: &DrainScope,
         started_at: UnixMillis,
     ) -> Outcome {
-        if !self.find_drain(cluster, scope).is_some_and(|drain| drain.at == started_at && drain.to != Traffic::ALL) {
+        if !self
+            .find_drain(cluster, scope)
+            .is_some_and(|drain| drain.at == started_at && drain.to != Traffic::ALL)
+        {
             return Err(Rejection::NoDrain { cluster: cluster.clone() });
         }
         self.put_drain(cluster, scope, Drain::new(at, 0, Traffic::ALL, Traffic::ALL))
@@ -132,7 +137,8 @@ impl State {
             *drain = drain.current(at);
             is_active(drain, at)
         };
-        let drained: BTreeSet<ClusterId> = self.drains.keys().chain(self.partial_drains.keys()).cloned().collect();
+        let drained: BTreeSet<ClusterId> =
+            self.drains.keys().chain(self.partial_drains.keys()).cloned().collect();
         self.drains.retain(|_, drain| advance(drain));
         self.partial_drains.retain(|_, drains| {
             drains.retain(|_, drain| advance(drain));
@@ -146,7 +152,8 @@ impl State {
             let closing = all.filter(|(_, drain)| drain.closes_at().is_some_and(|time| time <= at));
             let closing: BTreeSet<_> = closing.map(|(scope, _)| scope.clone()).collect();
             let traffic = whole.map(|drain| drain.traffic(at)).unwrap_or_default();
-            let parts: BTreeMap<_, _> = partial.map(|(scope, drain)| (scope.clone(), drain.traffic(at))).collect();
+            let parts: BTreeMap<_, _> =
+                partial.map(|(scope, drain)| (scope.clone(), drain.traffic(at))).collect();
             if (traffic, &parts, &closing) != (cluster.traffic, &cluster.partial_traffic, &cluster.closing) {
                 (cluster.traffic, cluster.partial_traffic, cluster.closing) = (traffic, parts, closing);
                 changed.push(ItemKey::Cluster(id));

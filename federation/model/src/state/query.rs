@@ -247,7 +247,8 @@ impl State {
 
     /// All clusters and bundles, with the exports of `services`.
     pub fn view_of<'a>(&self, services: impl IntoIterator<Item = &'a ServiceId>) -> FederationView {
-        let exporters = |service: &ServiceId| Some((service.clone(), Arc::new(self.exports.get(service)?.clone())));
+        let exporters =
+            |service: &ServiceId| Some((service.clone(), Arc::new(self.exports.get(service)?.clone())));
         FederationView {
             revision: self.revision,
             clusters: self.clusters.clone().into_iter().collect(),

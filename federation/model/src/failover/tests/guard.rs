@@ -8,13 +8,17 @@ use crate::testing::parse;
 
 /// `east` and `west` export the service; `south` only calls it.
 fn routing(edit_west: impl FnOnce(&mut Cluster, &mut Export)) -> Routing {
-    let cluster = |id: &str| Cluster { gateways: vec![testing::gateway("192.0.2.1:15443")], ..testing::cluster(id) };
+    let cluster =
+        |id: &str| Cluster { gateways: vec![testing::gateway("192.0.2.1:15443")], ..testing::cluster(id) };
     let in_zone = |zone: &str| Locality { zone: Some(parse(zone)), ready: 1, total: 1 };
-    let east = Export { localities: vec![in_zone("a"), in_zone("b")], ..testing::export("east", "demo/echo") };
+    let east =
+        Export { localities: vec![in_zone("a"), in_zone("b")], ..testing::export("east", "demo/echo") };
     let (mut west, mut export) = (cluster("west"), testing::export("west", "demo/echo"));
     edit_west(&mut west, &mut export);
     let mut routing = Routing::default();
-    [cluster("east"), cluster("south"), west].into_iter().for_each(|it| routing.view.upsert(Item::Cluster(it)));
+    [cluster("east"), cluster("south"), west]
+        .into_iter()
+        .for_each(|it| routing.view.upsert(Item::Cluster(it)));
     [east, export].into_iter().for_each(|it| routing.view.upsert(Item::Export(it.into())));
     routing
 }
@@ -50,7 +54,8 @@ fn drain_strands_the_clients_that_cannot_use_the_other_exporter() {
 
 #[test]
 fn drains_that_have_just_started_count_as_complete() {
-    let (mut routing, drain) = (routing(|_, _| {}), Drain::new(UnixMillis(0), 60_000, Traffic::ALL, Traffic::NONE));
+    let (mut routing, drain) =
+        (routing(|_, _| {}), Drain::new(UnixMillis(0), 60_000, Traffic::ALL, Traffic::NONE));
     routing.complete_drains([(&parse("west"), &DrainScope::Cluster, &drain)]);
     assert_eq!([stranded(&routing, "*"), stranded(&routing, "zone=b")], ["east south west", ""]);
     routing.complete_drains([(&parse("east"), &parse("zone=a"), &drain)]);

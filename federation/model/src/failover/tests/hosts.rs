@@ -12,7 +12,8 @@ fn routing(grants: [HostGrant; 3]) -> Routing {
     let mut routing = Routing::default();
     for (id, grant) in ["east", "south", "west"].into_iter().zip(grants) {
         let ingress = IngressHost { addresses: [parse("192.0.2.1")].into(), alias: None, is_ready: true };
-        let (ingress_hosts, host_grants) = ([(parse("*.example.com"), ingress)].into(), [(parse("*.example.com"), grant)].into());
+        let (ingress_hosts, host_grants) =
+            ([(parse("*.example.com"), ingress)].into(), [(parse("*.example.com"), grant)].into());
         routing.view.upsert(Item::Cluster(Cluster { ingress_hosts, host_grants, ..testing::cluster(id) }));
     }
     routing.after(&parse("rtt(east,west)=80ms, rtt(east,south)=200ms")).unwrap()
@@ -28,7 +29,8 @@ fn stop_ingress(routing: &mut Routing, id: &str) {
 
 /// The answers of the name server in `east`.
 fn answers(routing: &Routing, are_leases_current: bool) -> String {
-    let targets = routing.caller(&parse("east"), &NO_LOADS).rank_host(&parse("www.example.com"), are_leases_current);
+    let targets =
+        routing.caller(&parse("east"), &NO_LOADS).rank_host(&parse("www.example.com"), are_leases_current);
     let used = targets.iter().filter(|target| target.share > 0);
     Vec::from_iter(used.map(|target| format!("{} {}", target.cluster, target.share))).join(", ")
 }
@@ -37,7 +39,9 @@ fn answers(routing: &Routing, are_leases_current: bool) -> String {
 fn answers_follow_distance_order_and_weights() {
     let ordered = [2, 0, 1].map(|priority| HostGrant { priority, weight: None });
     let weighted = [2, 1, 1].map(|weight| HostGrant { priority: 0, weight: Some(weight) });
-    for (grants, expected) in [(NEAREST, "east 1000"), (ordered, "south 1000"), (weighted, "east 500, south 250, west 250")] {
+    for (grants, expected) in
+        [(NEAREST, "east 1000"), (ordered, "south 1000"), (weighted, "east 500, south 250, west 250")]
+    {
         assert_eq!(answers(&routing(grants), true), expected);
     }
 }
@@ -48,7 +52,9 @@ fn answers_follow_drains_and_health_and_are_never_empty() {
     cluster(&mut routing, "east").traffic = Traffic::percent(40);
     assert_eq!(answers(&routing, true), "east 400, west 600");
     cluster(&mut routing, "east").traffic = Traffic::NONE;
-    for (stopped, expected) in [("west", "south 1000"), ("south", "east 1000"), ("east", "east 334, west 333, south 333")] {
+    for (stopped, expected) in
+        [("west", "south 1000"), ("south", "east 1000"), ("east", "east 334, west 333, south 333")]
+    {
         stop_ingress(&mut routing, stopped);
         assert_eq!(answers(&routing, true), expected, "{stopped}");
     }

@@ -19,12 +19,17 @@ fn routing(clusters: &[(u32, u32)]) -> Routing {
         routing.view.upsert(Item::Cluster(testing::cluster(&id)));
         if *capacity > 0 {
             let localities = vec![testing::locality(capacity / 10, capacity / 10)];
-            let export = Export { localities, capacity: Some(Rate::per_second(10)), ..testing::export(&id, "demo/echo") };
+            let export = Export {
+                localities,
+                capacity: Some(Rate::per_second(10)),
+                ..testing::export(&id, "demo/echo")
+            };
             routing.view.upsert(Item::Export(export.into()));
         }
         routing.demand.entry(service()).or_default().insert(parse(&id), Rate::per_second(*demand));
     }
-    let pairs = (0..clusters.len()).flat_map(|a| (0..a).map(move |b| format!("rtt(c{a},c{b})={}ms", (a - b) * 40)));
+    let pairs =
+        (0..clusters.len()).flat_map(|a| (0..a).map(move |b| format!("rtt(c{a},c{b})={}ms", (a - b) * 40)));
     routing.after(&parse(&Vec::from_iter(pairs).join(","))).unwrap()
 }
 
@@ -67,12 +72,14 @@ fn exporter_without_a_capacity_takes_all_excess() {
 #[test]
 fn excess_stays_where_it_must_not_or_cannot_go() {
     let overloaded = routing(&[(100, 150), (100, 0)]);
-    let (mut sticky, mut private, mut restricted) = (overloaded.clone(), overloaded.clone(), overloaded.clone());
+    let (mut sticky, mut private, mut restricted) =
+        (overloaded.clone(), overloaded.clone(), overloaded.clone());
     change(&mut sticky, "c0", |it| it.session_affinity = SessionAffinity::ClientIp { timeout_seconds: 60 });
     change(&mut private, "c1", |it| it.scope = ExportScope::Clusters([].into()));
     let policy = FailoverPolicy { allowed_regions: Some([].into()), ..FailoverPolicy::default() };
     Arc::make_mut(restricted.inputs.get_mut(&parse("c0")).unwrap()).policies.insert(Scope::All, policy);
-    let [cut, drained] = ["cut(c0,c1)", "drained(c1/demo/echo)"].map(|it| overloaded.after(&parse(it)).unwrap());
+    let [cut, drained] =
+        ["cut(c0,c1)", "drained(c1/demo/echo)"].map(|it| overloaded.after(&parse(it)).unwrap());
     for (case, routing) in [sticky, private, restricted, cut, drained].iter().enumerate() {
         assert_eq!(calls(routing), [150, 0], "case {case}");
     }
@@ -81,9 +88,10 @@ fn excess_stays_where_it_must_not_or_cannot_go() {
 #[test]
 fn cluster_spills_over_without_servers_and_never_leaves_its_own_room_to_others() {
     let (routing, id) = (routing(&[(100, 0), (100, 0)]), parse::<ClusterId>("c0"));
-    for (demand, room, expected) in
-        [(170, BTreeMap::new(), vec![("c0", 500), ("c1", 500)]), (80, [(id.clone(), Utilization(0))].into(), vec![("c0", 1_000)])]
-    {
+    for (demand, room, expected) in [
+        (170, BTreeMap::new(), vec![("c0", 500), ("c1", 500)]),
+        (80, [(id.clone(), Utilization(0))].into(), vec![("c0", 1_000)]),
+    ] {
         let loads = [(service(), ClientLoad { demand: Rate::per_second(demand), room })].into();
         let ranking = routing.caller(&id, &loads).rank(&routing.view, &service(), PORT);
         assert_eq!((shares_of(&ranking), ranking.spills_over()), (expected, demand > 85));
@@ -104,15 +112,19 @@ fn absurd_demand_and_capacity_give_valid_shares() {
     let mut routing = routing(&[(10, 1), (10, 1), (0, 1)]);
     routing.demand.get_mut(&service()).unwrap().values_mut().for_each(|rate| *rate = Rate::MAX);
     change(&mut routing, "c0", |it| it.capacity = Some(Rate::from_millis(1)));
-    change(&mut routing, "c1", |it| (it.capacity, it.localities) = (Some(Rate::MAX), vec![testing::locality(u32::MAX, 0)]));
+    change(&mut routing, "c1", |it| {
+        (it.capacity, it.localities) = (Some(Rate::MAX), vec![testing::locality(u32::MAX, 0)])
+    });
     for route in routing.routes(&service()).values() {
         assert_eq!(route.iter().map(|exporter| exporter.share).sum::<u32>(), TOTAL_SHARE);
     }
 }
 
 fn clusters() -> impl Strategy<Value = Vec<(u32, u32)>> {
-    let cluster = (prop_oneof![1 => Just(0), 4 => 5..30_u32], 0..300_u32).prop_map(|(endpoints, demand)| (endpoints * 10, demand));
-    proptest::collection::vec(cluster, 2..7).prop_filter("one exporter", |all| all.iter().any(|(capacity, _)| *capacity > 0))
+    let cluster = (prop_oneof![1 => Just(0), 4 => 5..30_u32], 0..300_u32)
+        .prop_map(|(endpoints, demand)| (endpoints * 10, demand));
+    proptest::collection::vec(cluster, 2..7)
+        .prop_filter("one exporter", |all| all.iter().any(|(capacity, _)| *capacity > 0))
 }
 
 proptest! {

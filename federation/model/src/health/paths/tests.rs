@@ -19,7 +19,8 @@ fn problems(east: Cluster, west: Cluster, inputs: FailoverInputs) -> Vec<(Severi
     let clusters = by_id([east, west, testing::relay("south")]);
     let (cluster, export, now) = (&parse("east"), testing::export("west", "demo/echo"), UnixMillis(1));
     let port = Import::merge([&export]).unwrap().ports.remove(0);
-    let caller = Caller { cluster, clusters: &clusters, inputs: &inputs, loads: &crate::capacity::NO_LOADS, now };
+    let caller =
+        Caller { cluster, clusters: &clusters, inputs: &inputs, loads: &crate::capacity::NO_LOADS, now };
     let ranked = caller.rank_port(&export.service, [&export], &port).exporters.remove(0);
 
     let own = ClusterSignals { inputs: Arc::new(inputs), ..ClusterSignals::default() };

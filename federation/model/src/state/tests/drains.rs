@@ -43,8 +43,7 @@ fn undrain_starts_from_the_present_traffic() {
     machine.accept(drain("west", 0, 10_000, false));
     machine.now += 6_000;
     machine.accept(drain("west", 100, 10_000, false));
-    let undrain =
-        Drain::new(machine.state.now(), 10_000, Traffic::percent(40), Traffic::ALL);
+    let undrain = Drain::new(machine.state.now(), 10_000, Traffic::percent(40), Traffic::ALL);
     assert_eq!(machine.state.drains()[&cluster("west")], undrain);
     assert_eq!(traffic(&machine, "west"), 40);
 }
@@ -132,21 +131,39 @@ fn drain_needs_force_if_a_caller_has_no_path_to_the_other_exporters() {
 /// A full drain of a part of `west` within a second.
 fn start_drain(scope: &str, options: DrainOptions, checked_at: Option<u64>) -> Command {
     let (scope, by) = (parse(scope), crate::Operator::from_certificate("ann"));
-    Command::StartDrain { cluster: cluster("west"), scope, to: Traffic::NONE, duration_ms: 1_000, options, checked_at, by }
+    Command::StartDrain {
+        cluster: cluster("west"),
+        scope,
+        to: Traffic::NONE,
+        duration_ms: 1_000,
+        options,
+        checked_at,
+        by,
+    }
 }
 
 #[test]
 fn drain_closes_connections_and_expires_in_each_scope() {
-    let options = DrainOptions { expires_after_ms: Some(5_000), close_after_ms: Some(2_000), ..DrainOptions::default() };
+    let options = DrainOptions {
+        expires_after_ms: Some(5_000),
+        close_after_ms: Some(2_000),
+        ..DrainOptions::default()
+    };
     for scope in ["*", "demo/echo", "zone=a"] {
         let mut machine = Machine::with_clusters(&["east", "west"]);
         machine.now = 1_000;
         machine.accept(start_drain(scope, options, None));
-        for (now, expected) in [(1_500, (50, 0)), (3_999, (0, 0)), (4_000, (0, 1)), (6_500, (50, 0)), (7_000, (100, 0))] {
+        for (now, expected) in
+            [(1_500, (50, 0)), (3_999, (0, 0)), (4_000, (0, 1)), (6_500, (50, 0)), (7_000, (100, 0))]
+        {
             machine.now = now;
             machine.accept(register("west", 1));
             let west = machine.state.cluster(&cluster("west")).unwrap();
-            assert_eq!((west.traffic_in(&parse(scope)).get(), west.closing.len()), expected, "{scope} at {now}");
+            assert_eq!(
+                (west.traffic_in(&parse(scope)).get(), west.closing.len()),
+                expected,
+                "{scope} at {now}"
+            );
         }
         assert_eq!(machine.state.all_drains().count(), 0);
         assert!(machine.state.cluster(&cluster("west")).unwrap().partial_traffic.is_empty());
@@ -158,7 +175,10 @@ fn drain_is_rejected_if_another_has_started_since_its_check() {
     let mut machine = Machine::with_clusters(&["east", "west"]);
     let checked_at = Some(machine.state.drain_sequence());
     machine.accept(start_drain("zone=a", DrainOptions::default(), checked_at));
-    assert_eq!(machine.reject(start_drain("zone=b", DrainOptions::default(), checked_at)), Rejection::DrainsChanged);
+    assert_eq!(
+        machine.reject(start_drain("zone=b", DrainOptions::default(), checked_at)),
+        Rejection::DrainsChanged
+    );
 }
 
 #[test]
@@ -166,7 +186,13 @@ fn abort_returns_the_traffic_of_only_the_drain_that_it_names() {
     let mut machine = Machine::with_clusters(&["east", "west"]);
     machine.accept(start_drain("*", DrainOptions::default(), None));
     let started_at = machine.state.now();
-    let abort = |started_at| Command::AbortDrain { cluster: cluster("west"), scope: parse("*"), started_at, service: service("echo"), failed_share: 125 };
+    let abort = |started_at| Command::AbortDrain {
+        cluster: cluster("west"),
+        scope: parse("*"),
+        started_at,
+        service: service("echo"),
+        failed_share: 125,
+    };
     machine.now += 2_000;
     machine.accept(renew("east", 1));
     assert_eq!(machine.reject(abort(started_at.plus(1))), Rejection::NoDrain { cluster: cluster("west") });
