@@ -100,17 +100,19 @@ impl Routing {
         if is_cut || ranked.reason.ready_endpoints().is_none() {
             return false;
         }
-        if ranked.cluster == client.id {
-            return true;
-        }
         let export = self.exports(service).find(|export| export.cluster == ranked.cluster);
         let Some((export, exporter)) = export.zip(self.view.clusters.get(&ranked.cluster)) else {
             return false;
         };
+        if exporter.id == client.id {
+            // Local clients use mTLS only for endpoints that terminate it themselves.
+            let is_mtls = protocol == Protocol::Tcp && export.mtls.is_end_to_end();
+            return !is_mtls || self.has_valid_identity(export, exporter, protocol);
+        }
         let has_gateway = |cluster: &Cluster| cluster.gateways_for(client).is_some_and(|all| !all.is_empty());
         let is_open = |path: &Path| match path {
             Path::Direct => has_gateway(exporter),
-            Path::Reverse => true,
+            Path::Reverse => client.gateways_for(exporter).is_some_and(|all| !all.is_empty()),
             Path::Relay(relay) => self.view.clusters.get(relay).is_some_and(has_gateway),
         };
         let link = self.inputs.get(&client.id).and_then(|inputs| inputs.links.get(&ranked.cluster));
