@@ -42,7 +42,7 @@ export function capacity({ capacity: { load, spill_over_at: threshold }, exporte
       ],
     }),
     load.unserved > 0 && h("p", { class: "note problem" }, `${perSecond(load.unserved)} have no exporter.`),
-    h("p", { class: "note none" }, "The load is the measured demand, divided by the planned routing. ", threshold === null ? "The service has session affinity, so it does not spill over." : `Spill-over begins at the mark: ${threshold} % of the capacity, or less during a drain.`),
+    h("p", { class: "note none" }, "The load is the measured demand, as the planned routing distributes it. ", threshold === null ? "The service has session affinity, so it does not spill over." : `Spill-over begins at the mark: ${threshold} % of the capacity, or less during a drain.`),
   );
 }
 
@@ -64,7 +64,7 @@ export const clusterLoss = (loss) =>
   h(
     "section",
     null,
-    h("h2", null, "If this cluster failed"),
+    h("h2", null, "If this cluster failed ", h("small", null, "services with a capacity")),
     loss.count === 0
       ? h("p", { class: "none" }, `The other clusters could absorb the load of its ${loss.simulated < loss.services ? "simulated services" : "services that declare a capacity"}.`)
       : table({
@@ -88,7 +88,7 @@ export function losses(all) {
     h(
       "section",
       null,
-      h("h2", null, "If a cluster failed"),
+      h("h2", null, "If a cluster failed ", h("small", null, "services with a capacity")),
       all.clusters.length === 0
         ? h("p", { class: "none" }, `The other clusters could absorb the loss of any one cluster, for ${count(all.simulated, "service")} with a capacity.`)
         : table({

@@ -82,11 +82,12 @@ function drainPreview({ id, traffic, drain, exported, hosts: served }, params, p
   if (exported === 0 && served.length === 0) return h("p", { class: "none" }, "The cluster exports no service.");
   if (!params.drain || traffic === 0) return [traffic < 100 && undrainForm(id), traffic > 0 && h("p", null, h("a", { class: "button", href: page(path, { drain: "true" }) }, operator() ? "Drain…" : "Preview a drain"))];
   const lost = drain.filter(({ to, stranded, simulated }) => (simulated ? stranded.length > 0 : to.length === 0)).length;
+  const isComplete = drain.length === exported && drain.every(({ simulated }) => simulated);
   const overloaded = drain.filter(({ load }) => load?.exporters.some((exporter) => exporter.overloaded)).length;
   const targets = ({ to }) => (to.length === 0 ? h("span", { class: "problem" }, "no other cluster serves it") : shares(to));
   const strandedClients = ({ to, stranded }) => to.length > 0 && stranded.length > 0 && h("span", { class: "problem" }, `; clients in ${names(stranded)} would have no target`);
   return [
-    h("p", null, lost > 0 ? h("span", { class: "problem" }, icon("bad", "problem"), `A drain would make ${count(lost, "service")} unavailable.`) : "No client would lose its last target.", " ", overloaded > 0 && h("span", { class: "problem" }, `It would overload ${count(overloaded, "service")}. `), h("a", { href: page(path) }, "Hide")),
+    h("p", null, lost > 0 ? h("span", { class: "problem" }, icon("bad", "problem"), `A drain would make ${count(lost, "service")} unavailable.`) : isComplete ? "No client would lose its last target." : "Other clusters serve all of its services.", " ", overloaded > 0 && h("span", { class: "problem" }, `It would overload ${count(overloaded, "service")}. `), h("a", { href: page(path) }, "Hide")),
     table({
       name: "drain",
       rows: drain,

@@ -119,7 +119,7 @@ function routing({ from, policy, places: targets }) {
   const part = ({ cluster, share }, index) =>
     h("span", { class: `part n${index % 6}`, style: { "flex-grow": share }, title: `${cluster}: ${percent(share)}` }, h("b", null, cluster), ` ${percent(share)}`);
   const target = ({ cluster, share, preferred_share: preferred, why, far: latency }, index) =>
-    h("tr", { "data-key": cluster, class: share === 0 && "standby" }, h("td", { class: "number" }, share > 0 ? percent(share) : `${index + 1}.`), h("td", null, h("a", { href: page(`clusters/${encodeURIComponent(cluster)}`) }, cluster)), h("td", { class: "latency" }, latency && latencyRange(latency)), h("td", null, why, share !== preferred && h("span", { class: "problem" }, `; ${percent(preferred)} without spill-over`)));
+    h("tr", { "data-key": cluster, class: share === 0 && "standby" }, h("td", { class: "number" }, share > 0 ? percent(share) : `${index + 1}.`), h("td", null, h("a", { href: page(`clusters/${encodeURIComponent(cluster)}`) }, cluster)), h("td", { class: "latency" }, latency && latencyRange(latency)), h("td", null, why, share !== preferred && h("p", { class: "problem" }, `${percent(preferred)} without spill-over`)));
   return h(
     "article",
     { "data-key": from[0] },
