@@ -7,6 +7,7 @@ use federation_model::ClusterId;
 use serde::Serialize;
 
 use crate::layout::Layout;
+use crate::samples::NAMESPACE;
 use crate::topology::{GLOBAL_ZONE, LabCluster, LabServer, Topology, Trust};
 
 #[derive(Serialize)]
@@ -25,6 +26,8 @@ struct AgentConfig<'a> {
     dns: Dns,
     #[serde(skip_serializing_if = "Option::is_none")]
     global_dns: Option<GlobalDns>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    global_hosts: Option<GlobalHosts>,
     http: Http,
     #[serde(skip_serializing_if = "Option::is_none")]
     ca: Option<Ca>,
@@ -83,6 +86,11 @@ struct GlobalDns {
 }
 
 #[derive(Serialize)]
+struct GlobalHosts {
+    namespaces: [&'static str; 1],
+}
+
+#[derive(Serialize)]
 struct Http {
     listen: SocketAddr,
 }
@@ -132,6 +140,7 @@ pub fn agent_toml(
             name_servers: topology.clusters.iter().map(LabCluster::name_server).collect(),
             ttl_seconds: 1,
         }),
+        global_hosts: cluster.global_dns.is_some().then_some(GlobalHosts { namespaces: [NAMESPACE] }),
         http: Http { listen: cluster.agent_http },
         ca: (topology.trust == Trust::Shared).then_some(ca),
         connectivity: cluster.connectivity.as_ref().map(|connectivity| Connectivity {

@@ -51,6 +51,7 @@ async fn drain_is_guarded_covers_a_service_or_zone_and_expires() -> anyhow::Resu
     for service in ["shop", "cart"] {
         lab.save_failover_policy("east", service, WEST_FIRST)?;
     }
+    lab.save_failover_policy("west", "shop", "threshold: 50")?;
     let (shop, cart) = (clients(&lab, "east", "shop").await?, clients(&lab, "east", "cart").await?);
     wait_pods(&shop, &WEST_PODS).await?;
 

@@ -56,7 +56,7 @@ impl Internet<'_> {
         let is_resolved = async || self.ingress.call(&self.resolve().await?).await;
         retry("the negative answer to expire", is_resolved).await?;
 
-        let mut args = vec![format!("--resolver={}", self.resolver)];
+        let mut args = Vec::new();
         for cluster in &self.lab.topology().clusters {
             args.push(format!(
                 "--name-server={}={}",
