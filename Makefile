@@ -114,7 +114,7 @@ sim: ## Simulate the federation with many seeds: make sim SEEDS=10000; or with o
 	$(CARGO) build --locked --profile optimized -p multi-cluster-e2e-sim
 	$(TARGET)/optimized/isthmus-sim $(or $(ARGS),--seeds $(SEEDS))
 
-setup: envoy prometheus kubernetes chromium network-tools ## Check the installed tools, and install what the tests need: Envoy, Prometheus, Kubernetes, a browser, HAProxy, Squid
+setup: envoy prometheus kubernetes chromium network-tools ## Check the installed tools, and install what the tests need: Envoy, Prometheus, Kubernetes, a browser, HAProxy, Squid, Unbound
 
 envoy: ## Download the pinned Envoy to the cache, and print its path
 	@deploy/setup/tools.sh

@@ -110,8 +110,6 @@ done
 for line in 'externalTrafficPolicy: Local' '"port":15054,"protocol":"UDP"' 'responses_per_second = 1000000' 'namespaces = ["edge"]'; do
     grep -qF "$line" global-dns.yaml || problem "global-dns: $line is missing"
 done
-"$bin/helm" template isthmus "$here" --values "$here/ci/agent-values.yaml" --set-json 'globalDns.namespaces=[]' | grep -qF 'namespaces = []' ||
-    problem "an empty list in globalDns.namespaces allows all namespaces"
 "$bin/helm" template isthmus "$here" --values "$here/ci/full-values.yaml" --api-versions security.openshift.io/v1 \
     --set sidecars.capture=node,ambient.enabled=true,nodeNamespace=mesh-nodes --set-json 'nodeTolerations=[]' \
     --show-only templates/ambient.yaml --show-only templates/capture.yaml >nodes.yaml

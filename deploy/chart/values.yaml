@@ -492,8 +492,8 @@ globalDns:
   # The maximum rate of UDP responses of one agent for each /24 or /56 network. 0: no limit.
   responsesPerSecond: 1000
   # The namespaces whose Gateways may publish global hosts, or ["*"] for all. The oldest Gateway gets a host, so list only trusted
-  # namespaces in a shared cluster.
-  namespaces: ["*"]
+  # namespaces.
+  namespaces: []
   service:
     # LoadBalancer, NodePort or ClusterIP. A load balancer must support UDP and TCP on one port.
     type: LoadBalancer

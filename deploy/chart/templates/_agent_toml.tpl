@@ -198,7 +198,7 @@ listen = "{{ .Values.listenAddress }}:15054"
 {{- end }}
 {{- end }}
 {{- /* An agent of the previous release rejects this table, so the default stays implicit. */}}
-{{- if and (hasKey $globalDns "namespaces") (ne (toJson $globalDns.namespaces) (toJson (list "*"))) }}
+{{- if $globalDns.namespaces }}
 
 [global_hosts]
 namespaces = {{ toJson $globalDns.namespaces }}

@@ -27,8 +27,9 @@ pub(super) struct RawGlobalDns {
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct RawGlobalHosts {
-    /// The namespaces whose Gateways may publish global hosts. Default: `["*"]`, which is all.
-    namespaces: Option<Vec<String>>,
+    /// The namespaces whose Gateways may publish global hosts, or `["*"]` for all. Default: none.
+    #[serde(default)]
+    namespaces: Vec<String>,
 }
 
 impl RawGlobalDns {
@@ -44,9 +45,8 @@ impl RawGlobalDns {
 
 impl RawGlobalHosts {
     pub(super) fn check(self, problems: &mut Problems, is_from_files: bool) -> GlobalHostSettings {
-        let names = self.namespaces.filter(|names| *names != ["*"]);
-        let namespaces = names.map(|names| {
-            names.iter().filter_map(|it| problems.parse("global_hosts.namespaces", it)).collect()
+        let namespaces = (self.namespaces != ["*"]).then(|| {
+            self.namespaces.iter().filter_map(|it| problems.parse("global_hosts.namespaces", it)).collect()
         });
         GlobalHostSettings { namespaces, is_from_files }
     }

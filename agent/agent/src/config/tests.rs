@@ -29,6 +29,7 @@ fn global_dns_and_its_namespaces_are_validated() {
     let dns = "global_dns.zone = 'global.example.com'\nglobal_dns.name_servers = ['ns.example.com']\n";
     let parse = |more: &str| Config::parse(Path::new("agent.toml"), &format!("{MINIMAL}{more}")).unwrap();
     assert_eq!(parse(dns).global_dns.unwrap().listen, ["127.0.0.1:15054".parse().unwrap()]);
+    assert_eq!(parse(dns).global_hosts.namespaces, Some([].into()), "no namespace may publish by default");
     for (list, expected) in [("['*']", None), ("[]", Some(0)), ("['edge']", Some(1))] {
         let config =
             parse(&format!("local = {{ mesh = true, ingress = true }}\nglobal_hosts.namespaces = {list}"));
