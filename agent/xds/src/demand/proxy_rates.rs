@@ -13,7 +13,7 @@ pub(super) const MAX_RATES: usize = 50_000;
 /// How long a late report is awaited.
 const GRACE: Duration = Duration::from_secs(2);
 /// After a report with fewer calls, a missing report is likely to mean that there were none.
-const BUSY_CALLS: u64 = 5;
+const BUSY_CALLS: u64 = 10;
 
 #[derive(Debug, Default)]
 pub(super) struct ProxyRates(BTreeMap<String, NamespaceRates>);

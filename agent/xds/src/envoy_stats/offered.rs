@@ -11,39 +11,43 @@ use tokio::time::Instant;
 use super::imports::parse_name;
 use super::values::to_u32;
 
-/// Each attempt of a request or a TCP connection is in one of these counters, depending on whether it got an upstream connection.
-pub const ATTEMPTS: [&str; 6] = [
+/// The attempts of requests and TCP connections that got an upstream connection, or that ended without trying one.
+const ATTEMPTS: [&str; 5] = [
     "upstream_rq_total",
-    "upstream_rq_pending_failure_eject",
     "upstream_rq_pending_overflow",
     "upstream_rq_active_overflow",
     "upstream_rq_cancelled",
     "upstream_cx_none_healthy",
 ];
-/// The attempts that repeat a call.
-pub const RETRIES: &str = "upstream_rq_retry";
+/// The attempts whose upstream connection failed.
+const CONNECT_FAILURES: &str = "upstream_rq_pending_failure_eject";
+/// The retries of requests. Envoy does not count those of TCP connections.
+const RETRIES: &str = "upstream_rq_retry";
 /// The `stats_flush_interval` of sidecars, and Envoy's default.
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);
 const MIN_INTERVAL: Duration = Duration::from_millis(250);
 const MAX_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The calls to each imported service in one flush, without retries.
+/// The calls to each imported service in one flush.
 pub(super) fn read(metrics: &[MetricFamily]) -> BTreeMap<ServiceId, u32> {
-    let mut counts: BTreeMap<ServiceId, (u32, u32)> = BTreeMap::new();
+    let mut counters: BTreeMap<ServiceId, BTreeMap<&str, u32>> = BTreeMap::new();
+    let is_read =
+        |(_, stat): (&str, &str)| [RETRIES, CONNECT_FAILURES].contains(&stat) || ATTEMPTS.contains(&stat);
     for family in metrics {
-        let Some(name) = family.name.as_deref().and_then(|name| str::from_utf8(name).ok()) else { continue };
-        let is_counted = |(_, stat): (&str, &str)| stat == RETRIES || ATTEMPTS.contains(&stat);
-        if !name.rsplit_once('.').is_some_and(is_counted) {
-            continue;
-        }
-        // Statistics by zone have a longer name.
-        let Some((port, stat)) = parse_name(name).filter(|(_, stat)| !stat.contains('.')) else { continue };
-        let (attempts, retries) = counts.entry(port.service).or_default();
-        let sum = if stat == RETRIES { retries } else { attempts };
+        let name = family.name.as_deref().and_then(|name| str::from_utf8(name).ok());
+        let name = name.filter(|name| name.rsplit_once('.').is_some_and(is_read));
+        let Some((port, stat)) = name.and_then(parse_name) else { continue };
+        let sum = counters.entry(port.service).or_default().entry(stat).or_default();
         let values = family.metric.iter().filter_map(|metric| metric.counter.as_ref()?.value);
         *sum = values.map(to_u32).fold(*sum, u32::saturating_add);
     }
-    counts.into_iter().map(|(id, (attempts, retries))| (id, attempts.saturating_sub(retries))).collect()
+    counters.into_iter().map(|(id, all)| (id, calls(|name| all.get(name).copied().unwrap_or(0)))).collect()
+}
+
+/// The calls without their retries, from the counters of an Envoy cluster. A call for which all connections fail does not count.
+pub fn calls(counter: impl Fn(&str) -> u32) -> u32 {
+    let repeated = counter(RETRIES).saturating_sub(counter(CONNECT_FAILURES));
+    ATTEMPTS.into_iter().map(counter).fold(0, u32::saturating_add).saturating_sub(repeated)
 }
 
 /// Learns the `stats_flush_interval` of an Envoy from the mean time between the messages of its stream.

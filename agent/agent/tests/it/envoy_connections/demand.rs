@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use agent_xds::envoy_stats::offered::{ATTEMPTS, RETRIES};
+use agent_xds::envoy_stats::offered;
 use federation_kit::testing::eventually;
 use federation_model::AppProtocol;
 use tokio::io::AsyncWriteExt;
@@ -29,8 +29,8 @@ async fn attempts_without_retries_are_the_calls_of_the_clients() {
         }
         let stats = setup.envoy.stats("echo_80.upstream_").await;
         let value = |name: &str| stats.get(&format!("cluster.demo/echo_80.{name}")).copied().unwrap_or(0);
-        let attempts: u64 = ATTEMPTS.into_iter().map(value).sum();
-        assert!(attempts > 10 && attempts - value(RETRIES) == 10, "{app:?}: {stats:#?}");
+        assert!(value("upstream_rq_retry") + value("upstream_rq_pending_failure_eject") > 0, "{app:?}");
+        assert_eq!(offered::calls(|name| value(name).try_into().unwrap()), 10, "{app:?}: {stats:?}");
     }
 }
 
