@@ -11,6 +11,10 @@ use super::{isthmus, time_results};
 use crate::bench_result::BenchResult;
 use crate::samples::Samples;
 
+/// A restarted cluster is in the answers as soon as probes reach it. Until it also holds its lease again, its loss would be
+/// detected sooner than that of a healthy cluster.
+const SETTLE_TIME: Duration = Duration::from_secs(8);
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fault {
     /// One step of a drain takes all traffic.
@@ -65,7 +69,12 @@ impl Fault {
         match self {
             Self::DrainStep => set_traffic(lab, 100).await,
             Self::IngressKilled => lab.start("west-ingress").await.map(drop),
-            Self::ClusterKilled => restore_cluster(lab, "west").await,
+            Self::ClusterKilled => {
+                restore_cluster(lab, "west").await?;
+                lab.wait_ready("west-agent", lab.cluster("west")?.agent_http).await?;
+                tokio::time::sleep(SETTLE_TIME).await;
+                Ok(())
+            }
         }
     }
 }

@@ -5,7 +5,8 @@
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use multi_cluster_e2e_lab::client::journal::RequestRecord;
+use futures::future::join_all;
+use multi_cluster_e2e_lab::client::journal::{RequestJournal, RequestRecord};
 use multi_cluster_e2e_lab::client::proxy::Proxy;
 use multi_cluster_e2e_lab::deployment::Deployment;
 use multi_cluster_e2e_lab::lab::Lab;
@@ -60,14 +61,14 @@ pub(super) async fn measure(lab: &Lab) -> anyhow::Result<Vec<BenchResult>> {
     let run = |name: &str, routing, rate, skipped_seconds, measured_seconds| {
         Run { name: name.to_owned(), routing, rate, skipped_seconds, measured_seconds }.measure(lab)
     };
-    let low = run("load-78", Routing::SpillOver, LOW_RATE, 0, 20).await?;
-    let spill = run("spill-150", Routing::SpillOver, HIGH_RATE, 10, 20).await?;
-    // Without a decision to wait for, the queues are stable after two seconds.
+    let low = run("load-78", Routing::SpillOver, LOW_RATE, 0, 15).await?;
+    let spill = run("spill-150", Routing::SpillOver, HIGH_RATE, 10, 15).await?;
+    // No connection to `west` has to open, and the queue is full after two seconds.
     let local = run("no-spill-150", Routing::LocalOnly, HIGH_RATE, 2, 6).await?;
     let mut weighted: [Vec<Outcome>; 2] = Default::default();
     for percent in STATIC_WEIGHTS {
         let name = format!("weights-{percent}-{}", 100 - percent);
-        let outcomes = run(&name, Routing::Weights(percent), HIGH_RATE, 2, 6).await?;
+        let outcomes = run(&name, Routing::Weights(percent), HIGH_RATE, 10, 6).await?;
         weighted.iter_mut().zip(outcomes).for_each(|(all, outcome)| all.push(outcome));
     }
     let mut results = Vec::new();
@@ -108,8 +109,9 @@ impl Run {
             clients.iter().map(|client| client.start_load(self.rate)).collect::<Result<Vec<_>, _>>()?;
         sleep(Duration::from_secs(self.skipped_seconds + self.measured_seconds)).await;
         let mut outcomes = Vec::new();
-        for (proxy, load) in Proxy::ALL.into_iter().zip(loads) {
-            let records = load.stop().await;
+        for (proxy, records) in
+            Proxy::ALL.into_iter().zip(join_all(loads.into_iter().map(RequestJournal::stop)).await)
+        {
             let last_error = records.iter().filter(|it| it.failures > 0).map(|it| it.started).max();
             let first = records.iter().map(|record| record.started).min();
             let outcome = Outcome::new(format!("{proxy}/{}", self.name), &due_since(records, start));
