@@ -66,7 +66,8 @@ impl RunningAgent {
             process.readiness.ready().await;
             Ok((status, addresses))
         };
-        match started.await {
+        // A debug build has a copy of this large future on the stack for each start in a test.
+        match Box::pin(started).await {
             Ok((status, addresses)) => Ok(Self { status, addresses, trigger, process }),
             Err(failure) => {
                 let tasks = process.tasks.clone();
