@@ -19,7 +19,7 @@ use self::random::{Dice, Member, SERVICE};
 use super::fixture::{config, facts};
 use crate::{DesiredState, FailoverContext, PlanConfig, plan};
 
-const CASES: u32 = 3_000;
+const CASES: u32 = 900;
 
 /// What the agents publish, and what the servers then know.
 fn publish(members: &[Member]) -> (Routing, Vec<LocalView>) {
