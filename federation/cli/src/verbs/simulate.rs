@@ -87,8 +87,11 @@ pub fn report(
     let mut routing = before.clone();
     let mut stranded = BTreeSet::new();
     if !drains.is_empty() {
-        routing
-            .complete_drains(catalog.drains.iter().flatten().map(|it| (&it.cluster, &it.scope, &it.drain)));
+        // A new drain replaces one of the same scope, so that one does not count as complete.
+        let existing = catalog.drains.iter().flatten();
+        let kept =
+            existing.filter(|it| !drains.contains(&&Event::Drained(it.cluster.clone(), it.scope.clone())));
+        routing.complete_drains(kept.map(|it| (&it.cluster, &it.scope, &it.drain)));
     }
     let after = routing.after(scenario).map_err(not_found)?;
     // The servers check each drain in the state that all earlier events have left.

@@ -156,3 +156,12 @@ fn drain_waits_until_the_connections_are_closed() {
     }
     assert!(is_done(&mut progress, &state(60, 0, Some(0))));
 }
+
+#[test]
+fn repeated_drain_waits_until_the_servers_close_the_connections() {
+    let request = Request { over_seconds: 300, ..with_options(None, None, Some(20_000)) };
+    let mut progress = Progress::new(&request, REVISION, Wait::Settled);
+    assert!(!is_done(&mut progress, &state(0, 0, Some(1))));
+    assert!(!is_done(&mut progress, &state(349, 0, Some(1))));
+    assert_eq!(advance(&mut progress, &state(350, 0, Some(1)), &[]).unwrap_err().kind(), Kind::Refused);
+}

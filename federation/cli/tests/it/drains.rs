@@ -132,6 +132,13 @@ fn preview_completes_the_drains_that_are_under_way() {
 }
 
 #[test]
+fn preview_checks_a_drain_that_replaces_a_slower_drain() {
+    let mut catalog = catalog(60, 30);
+    catalog.drains = Some(vec![listed("east", "shop/web", None), listed("west", "*", None)]);
+    assert!(!Preview::new(&catalog, &request("*")).unwrap().accepted);
+}
+
+#[test]
 fn preview_rejects_what_the_cluster_lacks() {
     let mut catalog = catalog(0, 0);
     cluster(&mut catalog, "west").connectivity = None;

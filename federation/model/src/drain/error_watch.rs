@@ -1,7 +1,7 @@
 //! Detects that a drain causes errors.
 //!
-//! It compares the failed calls of each drained service with the minute before the drain. Calls to the drained cluster do not count, so
-//! that a failing cluster does not abort its own evacuation.
+//! It compares the failed calls of each drained service with the minute before the drain. Calls to the drained cluster count as
+//! successful, so that a failing cluster does not abort its own evacuation.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -26,7 +26,7 @@ pub struct ErrorWatch {
     started_at: UnixMillis,
     /// In thousandths of the calls.
     max_increase: u32,
-    /// The drained cluster. `None` for a zone, whose traffic moves to the rest of the same cluster.
+    /// The drained cluster, whose failures do not count. `None` for a zone, whose traffic moves to the rest of the same cluster.
     ignored_target: Option<ClusterId>,
     /// Reports that arrive before this time add to the baseline.
     baseline_until: UnixMillis,
@@ -143,10 +143,12 @@ impl Calls {
     fn of(report: &TrafficReport, service: &ServiceId, ignored_target: Option<&ClusterId>) -> Self {
         let targets =
             report.imports.range((service.clone(), None)..).take_while(|((id, _), _)| id == service);
-        let counted =
-            targets.filter(|((_, target), _)| target.is_none() || target.as_ref() != ignored_target);
-        let calls =
-            counted.map(|(_, stats)| Self { all: stats.calls().into(), failed: stats.failed_calls().into() });
+        // The baseline covers all targets. Without the calls to the drained cluster, the same failures would be a larger share.
+        let calls = targets.map(|((_, target), stats)| {
+            let is_ignored = target.is_some() && target.as_ref() == ignored_target;
+            let failed = if is_ignored { 0 } else { u64::from(stats.failed_calls()) };
+            Self { all: stats.calls().into(), failed }
+        });
         calls.fold(Self::default(), Self::plus)
     }
 

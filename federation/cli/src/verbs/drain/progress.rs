@@ -115,7 +115,7 @@ impl<'a> Progress<'a> {
         if traffic == request.traffic {
             let moved_at = *self.moved_at.get_or_insert(elapsed);
             let expects_report = catalog.drains.is_some() && cluster.lease.is_held();
-            return self.settle(status, expects_report, elapsed.saturating_sub(moved_at));
+            return self.settle(status, expects_report, moved_at, elapsed);
         }
         // For example, the gateway is gone, or a backup was restored.
         if catalog.now.since(started_at)
@@ -153,9 +153,17 @@ impl<'a> Progress<'a> {
         }
     }
 
-    /// The traffic has been at its target for `since`.
-    fn settle(&self, status: DrainStatus, expects_report: bool, since: Duration) -> Result<Step, Failure> {
-        let options = self.request.options;
+    /// The traffic has been at its target since `moved_at`.
+    fn settle(
+        &self,
+        status: DrainStatus,
+        expects_report: bool,
+        moved_at: Duration,
+        elapsed: Duration,
+    ) -> Result<Step, Failure> {
+        let (options, since) = (self.request.options, elapsed.saturating_sub(moved_at));
+        // The delay of closing begins after `--over`, also if an earlier drain has already moved the traffic.
+        let since_end = elapsed.saturating_sub(moved_at.max(Duration::from_secs(self.request.over_seconds)));
         if self.until != Wait::Settled {
             return Ok(Step::Done(status));
         }
@@ -166,7 +174,7 @@ impl<'a> Progress<'a> {
         match (options.close_after_ms.map(Duration::from_millis), status.open_connections) {
             (None, None) if expects_report && since < REPORT_TIMEOUT => Ok(Step::Waiting(None)),
             (None, _) | (_, Some(0)) => Ok(Step::Done(status)),
-            (Some(delay), open) if since < delay + CLOSE_TIMEOUT => {
+            (Some(delay), open) if since_end < delay + CLOSE_TIMEOUT => {
                 Ok(Step::Waiting(open.map(|_| status.summary())))
             }
             (Some(_), open) => {

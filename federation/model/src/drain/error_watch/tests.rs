@@ -64,6 +64,20 @@ fn errors_from_before_the_drain_do_not_abort() {
 }
 
 #[test]
+fn steady_errors_outside_of_the_drained_cluster_do_not_abort() {
+    let split = |to_west: u32, to_south: u32| {
+        let mut both = report("west", to_west, 0);
+        both.add(&report("south", to_south, to_south / 10));
+        both.interval_ms = 5_000;
+        both
+    };
+    let mut watch = watch("*");
+    watch.add_baseline(&parse("east"), &split(900, 100));
+    assert_eq!(after(&mut watch, 5_000, &split(900, 100)), None, "no traffic has moved");
+    assert_eq!(after(&mut watch, 15_000, &split(500, 500)), Some(50));
+}
+
+#[test]
 fn earlier_successes_do_not_hide_new_errors() {
     let mut watch = watch("*");
     for tenth in 50..6_000 {

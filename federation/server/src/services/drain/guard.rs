@@ -40,7 +40,8 @@ pub(super) fn check(
     if !request.is_guarded() {
         return Ok(());
     }
-    routing.complete_drains(state.all_drains());
+    // The request replaces a drain of the same scope. If that drain counted as complete, the request would always pass.
+    routing.complete_drains(state.all_drains().filter(|(id, part, _)| *id != cluster || *part != scope));
     let stranded = routing.stranded_by(cluster, scope);
     let Some(Stranded { service, client }) = stranded.first() else { return Ok(()) };
     let count = BTreeSet::from_iter(stranded.iter().map(|stranded| &stranded.service)).len();

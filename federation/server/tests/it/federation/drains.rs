@@ -76,6 +76,18 @@ async fn guard_knows_the_measured_links_and_drains_that_are_under_way() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn guard_checks_a_drain_that_replaces_a_slower_drain() {
+    let federation = Federation::start().await;
+    let [east, _west] = two_exporters(&federation).await;
+    let slow = wire::StartDrainRequest { over_seconds: 3_600, ..request("east", "*", 0) };
+    start(&federation, 0, slow).await.unwrap();
+    east.measure(west_is_unreachable()).await;
+    let rejected = start(&federation, 0, request("east", "*", 0)).await.unwrap_err();
+    assert_eq!(reason(&rejected), "last_place");
+    federation.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn only_one_of_two_concurrent_drains_passes() {
     let federation = Federation::start().await;
     let _agents = two_exporters(&federation).await;

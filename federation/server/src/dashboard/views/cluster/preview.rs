@@ -38,7 +38,8 @@ pub(super) fn preview(
     own: &[&Export],
 ) -> Option<Vec<DrainRow>> {
     let mut before = snapshot.measured_routing().clone();
-    before.complete_drains(snapshot.state.all_drains());
+    let drains = snapshot.state.all_drains();
+    before.complete_drains(drains.filter(|(id, scope, _)| *id != cluster || **scope != DrainScope::Cluster));
     let after = before.after(&Event::Drained(cluster.clone(), DrainScope::Cluster).into()).ok()?;
     let services = own.iter().map(|export| &export.service).collect();
     let simulated = BTreeSet::from_iter(select_busiest(&after, services, MAX_PAIRS, |_| SIMULATIONS));
