@@ -7,7 +7,8 @@ use std::collections::VecDeque;
 
 use federation_model::Rate;
 
-use super::{PROXY_INTERVAL, SAMPLE_INTERVAL};
+use super::SAMPLE_INTERVAL;
+use super::proxy_rates::RateSample;
 
 /// The samples of 30 s.
 const WINDOW: usize = 120;
@@ -38,13 +39,13 @@ impl Default for RateAverage {
 
 impl RateAverage {
     /// Adds a sample, and returns the published average.
-    pub(super) fn add(&mut self, rate: Rate) -> Rate {
+    pub(super) fn add(&mut self, sample: RateSample) -> Rate {
         self.settling = self.settling.saturating_sub(1);
         if self.samples.len() == WINDOW || self.settling % 2 == 1 {
             self.samples.pop_back();
         }
-        self.samples.push_front(rate);
-        if let Some(newer) = self.find_change() {
+        self.samples.push_front(sample.rate);
+        if let Some(newer) = self.find_change(sample.covered_seconds()) {
             self.samples.truncate(newer);
             self.settling = SETTLING_SAMPLES;
         }
@@ -56,11 +57,9 @@ impl RateAverage {
     }
 
     /// The number of samples since the most significant change, if there is any.
-    fn find_change(&self) -> Option<usize> {
-        // Each sample repeats reports that cover a second or more.
-        let seconds = |samples: usize| {
-            (samples as f64 * SAMPLE_INTERVAL.as_secs_f64()).max(PROXY_INTERVAL.as_secs_f64())
-        };
+    fn find_change(&self, covered_seconds: f64) -> Option<usize> {
+        // Samples repeat the last reports, so the first sample is already as exact as the time that these reports cover.
+        let seconds = |samples: usize| (samples as f64 * SAMPLE_INTERVAL.as_secs_f64()).max(covered_seconds);
         let total: f64 = self.samples.iter().map(|rate| rate.as_f64()).sum();
         let (mut newer_sum, mut strongest, mut change) = (0.0, SIGNIFICANCE, None);
         for (newer, rate) in (1..self.samples.len()).zip(&self.samples) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use federation_model::{Rate, ServiceId};
 use tokio::time::Instant;
 
-use super::Reporter;
+use super::{PROXY_INTERVAL, Reporter};
 
 /// Maximum number of pairs of a proxy and a service in one namespace. Further ones are not counted.
 pub(super) const MAX_RATES: usize = 50_000;
@@ -29,7 +29,25 @@ struct NamespaceRates {
 struct LastReport {
     at: Instant,
     expires_at: Instant,
+    /// The time that it covers.
+    interval: Duration,
     rates: Vec<(ServiceId, Rate)>,
+}
+
+/// The sum of the rates of all proxies for one service.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct RateSample {
+    pub(super) rate: Rate,
+    /// The variance of `rate` with Poisson arrivals.
+    variance: f64,
+}
+
+impl RateSample {
+    /// The seconds that one report would have to cover to be as exact. At least [`PROXY_INTERVAL`].
+    pub(super) fn covered_seconds(self) -> f64 {
+        let seconds = if self.variance > 0.0 { self.rate.as_f64() / self.variance } else { 0.0 };
+        seconds.max(PROXY_INTERVAL.as_secs_f64())
+    }
 }
 
 impl ProxyRates {
@@ -51,22 +69,26 @@ impl ProxyRates {
         let rates: Vec<_> = rates.take(MAX_RATES - namespace.count).collect();
         if !rates.is_empty() {
             namespace.count += rates.len();
-            namespace.by_proxy.insert(reporter.name.to_owned(), LastReport { at: now, expires_at, rates });
+            namespace
+                .by_proxy
+                .insert(reporter.name.to_owned(), LastReport { at: now, expires_at, interval, rates });
         }
     }
 
     /// Forgets expired reports, and adds up the others.
-    pub(super) fn current(&mut self, now: Instant) -> BTreeMap<&ServiceId, Rate> {
+    pub(super) fn current(&mut self, now: Instant) -> BTreeMap<&ServiceId, RateSample> {
         self.0.retain(|_, NamespaceRates { by_proxy, count }| {
             by_proxy.retain(|_, report| now < report.expires_at);
             *count = by_proxy.values().map(|report| report.rates.len()).sum();
             *count > 0
         });
-        let mut sums: BTreeMap<&ServiceId, Rate> = BTreeMap::new();
-        for (id, rate) in self.0.values().flat_map(|it| it.by_proxy.values()).flat_map(|report| &report.rates)
-        {
-            let sum = sums.entry(id).or_default();
-            *sum = [*sum, *rate].into_iter().sum();
+        let mut sums: BTreeMap<&ServiceId, RateSample> = BTreeMap::new();
+        for report in self.0.values().flat_map(|it| it.by_proxy.values()) {
+            for (id, rate) in &report.rates {
+                let sum = sums.entry(id).or_default();
+                sum.rate = [sum.rate, *rate].into_iter().sum();
+                sum.variance += rate.as_f64() / report.interval.as_secs_f64();
+            }
         }
         sums
     }

@@ -82,6 +82,23 @@ fn overload_is_seen_after_two_reports() {
 }
 
 #[test]
+fn second_report_of_a_sidecar_corrects_a_partial_first_report() {
+    let sidecar = Reporter { namespace: "demo", name: "sidecar", interval: Duration::from_secs(5) };
+    let web: ServiceId = parse("demo/web");
+    // A load of 150/s starts between 1 s and 4 s before the first report.
+    for first in [150, 300, 450, 500, 550, 590] {
+        let (mut estimator, start) = (estimator(), Instant::now());
+        estimator.record(sidecar, &[(web.clone(), first)].into(), start);
+        for sample in 0..20 {
+            estimator.sample(start + SAMPLE_INTERVAL * sample);
+        }
+        let now = start + sidecar.interval;
+        estimator.record(sidecar, &[(web.clone(), 750)].into(), now);
+        assert_eq!(estimator.sample(now)[&web], Rate::per_second(150), "{first}");
+    }
+}
+
+#[test]
 fn steady_load_below_the_target_does_not_spill_over() {
     for (seed, fleet) in (0..).zip(FLEETS) {
         let mut simulation = Simulation::new(fleet, seed);
@@ -141,7 +158,7 @@ fn one_namespace_displaces_neither_the_services_nor_the_proxies_of_others() {
     let reporter = |namespace, name| Reporter { namespace, name, interval: PROXY_INTERVAL };
     let names: Vec<String> = (0..2 * MAX_RATES / MAX_DEMANDS).map(|number| number.to_string()).collect();
     names.iter().for_each(|name| estimator.record(reporter("a", name), &calls, now));
-    let stored: Rate = estimator.rates.current(now).into_values().sum();
+    let stored: Rate = estimator.rates.current(now).into_values().map(|sample| sample.rate).sum();
     assert_eq!(stored.millis(), MAX_RATES as u64 * 1_000);
     estimator.record(reporter("demo", "0"), &[(web.clone(), 150)].into(), now);
     let demand = estimator.sample(now);

@@ -1,7 +1,7 @@
 //! Reads the calls that the clients of an Envoy have started. Completed requests would hide an overload, because they cannot exceed the
 //! capacity.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use agent_envoy_api::io::prometheus::client::MetricFamily;
@@ -25,8 +25,11 @@ const CONNECT_FAILURES: &str = "upstream_rq_pending_failure_eject";
 const RETRIES: &str = "upstream_rq_retry";
 /// The `stats_flush_interval` of sidecars, and Envoy's default.
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);
+/// Messages that arrive closer together were delayed on their way.
 const MIN_INTERVAL: Duration = Duration::from_millis(250);
 const MAX_INTERVAL: Duration = Duration::from_secs(60);
+/// Number of times between messages from which the median is taken.
+const MAX_GAPS: usize = 15;
 
 /// The calls to each imported service in one flush.
 pub(super) fn read(metrics: &[MetricFamily]) -> BTreeMap<ServiceId, u32> {
@@ -50,27 +53,32 @@ pub fn calls(counter: impl Fn(&str) -> u32) -> u32 {
     ATTEMPTS.into_iter().map(counter).fold(0, u32::saturating_add).saturating_sub(repeated)
 }
 
-/// Learns the `stats_flush_interval` of an Envoy from the mean time between the messages of its stream.
+/// Learns the `stats_flush_interval` of an Envoy from the median time between the last messages of its stream.
+///
+/// With a mean, one stall of the Envoy would lower the rates of all its later reports.
 #[derive(Debug, Default)]
 pub(super) struct FlushInterval {
-    messages: u32,
-    /// The arrival of the second message. The first one has waited for the connection and the token review.
-    since: Option<Instant>,
+    has_started: bool,
+    /// The arrival of the last message, except for the first one, which has waited for the connection and the token review.
+    last_at: Option<Instant>,
+    /// The newest one first.
+    gaps: VecDeque<Duration>,
 }
 
 impl FlushInterval {
     /// Counts a message, and returns the interval.
     pub(super) fn observe(&mut self, now: Instant) -> Duration {
-        self.messages = self.messages.saturating_add(1);
-        match self.since {
-            Some(since) if self.messages > 2 => {
-                (now.duration_since(since) / (self.messages - 2)).clamp(MIN_INTERVAL, MAX_INTERVAL)
-            }
-            _ => {
-                self.since = Some(now);
-                DEFAULT_INTERVAL
-            }
+        if std::mem::replace(&mut self.has_started, true)
+            && let Some(last_at) = self.last_at.replace(now)
+            && now.duration_since(last_at) >= MIN_INTERVAL
+        {
+            self.gaps.push_front(now.duration_since(last_at));
+            self.gaps.truncate(MAX_GAPS);
         }
+        let mut sorted: Vec<Duration> = self.gaps.iter().copied().collect();
+        sorted.sort_unstable();
+        let median = sorted.get(sorted.len().saturating_sub(1) / 2);
+        median.copied().unwrap_or(DEFAULT_INTERVAL).min(MAX_INTERVAL)
     }
 }
 
@@ -100,10 +108,16 @@ mod tests {
     }
 
     #[test]
-    fn flush_interval_is_the_mean_time_between_messages() {
-        let (mut flushes, start) = (FlushInterval::default(), Instant::now());
-        let intervals =
-            [1, 2, 4, 6, 11, 11].map(|at| flushes.observe(start + Duration::from_secs(at)).as_millis());
-        assert_eq!(intervals, [5_000, 5_000, 2_000, 2_000, 3_000, 2_250]);
+    fn flush_interval_ignores_stalls_and_bunched_messages() {
+        for (arrivals, expected) in [
+            ([1, 2, 4, 6, 11, 11, 12], [5, 5, 2, 2, 2, 2, 2]),
+            ([1, 2, 4, 6, 36, 38, 40], [5, 5, 2, 2, 2, 2, 2]),
+            ([1, 2, 4, 12, 12, 12, 12], [5, 5, 2, 2, 2, 2, 2]),
+            ([0, 10, 20, 30, 40, 50, 60], [5, 5, 10, 10, 10, 10, 10]),
+        ] {
+            let (mut flushes, start) = (FlushInterval::default(), Instant::now());
+            let intervals = arrivals.map(|at| flushes.observe(start + Duration::from_secs(at)).as_secs());
+            assert_eq!(intervals, expected, "{arrivals:?}");
+        }
     }
 }

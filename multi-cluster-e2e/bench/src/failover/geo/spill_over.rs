@@ -55,6 +55,8 @@ struct Outcome {
     errors: f64,
     p99_ms: f64,
     remote_percent: f64,
+    /// The median of the requests that `west` answered. The rest of the p99 is time in queues.
+    remote_p50_ms: f64,
 }
 
 pub(super) async fn measure(lab: &Lab) -> anyhow::Result<Vec<BenchResult>> {
@@ -80,6 +82,7 @@ pub(super) async fn measure(lab: &Lab) -> anyhow::Result<Vec<BenchResult>> {
             errors.with_target(0.0),
             p99.compared_with("best static weights", best.p99_ms),
             remote,
+            spill.result("remote_p50", "ms", spill.remote_p50_ms),
         ]);
         results.extend(local.results());
         results.extend(best.results());
@@ -145,22 +148,27 @@ impl Run {
 
 impl Outcome {
     fn new(case: String, records: &[RequestRecord]) -> Self {
-        let answered = records.iter().filter(|record| record.answered_by.is_some());
-        let times: Samples = answered.map(|record| record.ended - record.started).collect();
+        let times = |is_counted: fn(&str) -> bool| -> Samples {
+            let counted = records.iter().filter(|it| it.answered_by.as_deref().is_some_and(is_counted));
+            counted.map(|record| record.ended - record.started).collect()
+        };
         Self {
             case,
             requests: records.len() as u64,
             errors: count_answered_by(records, None),
-            p99_ms: times.percentile_ms(99),
+            p99_ms: times(|_| true).percentile_ms(99),
+            remote_p50_ms: times(|cluster| cluster == "west").percentile_ms(50),
             remote_percent: 100.0 * count_answered_by(records, Some("west")) / records.len() as f64,
         }
     }
 
     fn results(&self) -> [BenchResult; 3] {
         [("errors", "calls", self.errors), ("p99", "ms", self.p99_ms), ("remote", "%", self.remote_percent)]
-            .map(|(metric, unit, value)| {
-                BenchResult::lower_is_better(BENCH, &self.case, metric, unit, value, self.requests)
-            })
+            .map(|(metric, unit, value)| self.result(metric, unit, value))
+    }
+
+    fn result(&self, metric: &'static str, unit: &'static str, value: f64) -> BenchResult {
+        BenchResult::lower_is_better(BENCH, &self.case, metric, unit, value, self.requests)
     }
 }
 
