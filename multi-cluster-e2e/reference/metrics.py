@@ -59,7 +59,7 @@ def registered(path: Path) -> Iterator[tuple[str, str, str]]:
             unit = re.search(r"Unit::(\w+)", found["rest"])
             name = found["name"] + (f"_{unit[1].lower()}" if unit else "") + suffix(kind)
             for full in [name] if name.startswith("isthmus_") else [f"{prefix}_{name}" for prefix in prefixes]:
-                yield f"`{full}`", kind, found["help"]
+                yield f"`{full}`", kind, re.sub(r"\\\n\s*", "", found["help"])
 
 
 def suffix(kind: str) -> str:

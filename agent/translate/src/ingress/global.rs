@@ -189,7 +189,7 @@ pub(super) fn assign_hosts(planned: &mut Ingresses) {
     for gateway in &mut planned.global {
         if owners.len() > MAX_GLOBAL_HOSTS && !gateway.hosts.is_empty() {
             let message = format!(
-                "the cluster has more than {MAX_GLOBAL_HOSTS} global hosts, so new ones without a grant of their own are ignored; use a wildcard"
+                "the cluster has more than {MAX_GLOBAL_HOSTS} global hosts, so some without a grant of their own are ignored; use a wildcard"
             );
             gateway.problems.insert(0, (GLOBAL, message));
         }

@@ -19,12 +19,13 @@ use crate::json::{Fields, merged, of_kind, without};
 use crate::kubectl::Cluster;
 
 /// Values that the release of the server does not use.
-pub(crate) const AGENT_VALUES: [&str; 13] = [
+pub(crate) const AGENT_VALUES: [&str; 14] = [
     "agent",
     "gateway",
     "sidecars",
     "ingress",
     "dns",
+    "globalDns",
     "crds",
     "alerts",
     "dashboards",

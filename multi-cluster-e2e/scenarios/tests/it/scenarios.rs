@@ -15,6 +15,7 @@ mod failover_policy;
 mod flapping_link;
 mod gateway_drain;
 mod global_dns;
+mod host_grants;
 mod http_proxy;
 mod invalid_certificates;
 mod invalid_config;

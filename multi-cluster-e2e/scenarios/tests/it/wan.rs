@@ -5,6 +5,7 @@
 mod balancer;
 mod endurance;
 mod faults;
+mod geo_failover;
 mod links;
 mod paths;
 mod service;

@@ -65,7 +65,8 @@ pub fn probe_addresses(translation: &Translation) -> BTreeSet<SocketAddr> {
     resolve(translation).flat_map(|gateway| gateway.envoys.into_values().flatten()).take(MAX_PROBES).collect()
 }
 
-/// The hosts of the cluster. At the limit, those with a grant come first, then those that are published, then those of older Gateways.
+/// The hosts of the cluster. At the limit, hosts with a grant of their own come first, and then hosts below a granted wildcard. Within
+/// each group, published hosts come first, and then the hosts of older Gateways.
 pub fn ingress_hosts(translation: &Translation, observed: Observations<'_>) -> IngressHosts {
     let gateways: Vec<_> = resolve(translation).collect();
     let mut hosts: Vec<_> = gateways
@@ -73,8 +74,11 @@ pub fn ingress_hosts(translation: &Translation, observed: Observations<'_>) -> I
         .flat_map(|it| it.global.hosts.iter().map(move |(host, claim)| (host, claim, it)))
         .collect();
     if let Some(Cluster { host_grants, ingress_hosts, .. }) = observed.registered {
-        hosts
-            .sort_by_key(|(host, ..)| (!host_grants.contains_key(*host), !ingress_hosts.contains_key(*host)));
+        // A host without any grant gets no answers, so it must not keep the place of a granted host.
+        hosts.sort_by_cached_key(|&(host, ..)| {
+            let has_no_grant = host.find_in(host_grants).is_none();
+            (has_no_grant, !host_grants.contains_key(host), !ingress_hosts.contains_key(host))
+        });
     }
     let hosts = hosts.into_iter().take(MAX_GLOBAL_HOSTS).map(|(host, claim, gateway)| {
         let was_ready = observed.previous.get(host).is_some_and(|it| it.is_ready);

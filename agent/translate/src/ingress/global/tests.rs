@@ -1,5 +1,3 @@
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -226,6 +224,25 @@ fn many_hosts_displace_no_published_or_granted_host() {
     let kept = [WWW, "granted.example.com", "new.example.com"].map(|host| hosts.contains_key(&parse(host)));
     assert_eq!(kept, [true, true, false]);
     assert_eq!(condition(&translation, "shop")["status"], "False");
+}
+
+#[test]
+fn hosts_without_a_grant_do_not_block_a_host_below_a_granted_wildcard() {
+    let crowd = Vec::from_iter((0..4).map(|team| {
+        let hosts = Vec::from_iter((0..64).map(|index| format!("h{index}.team{team}.example.org")));
+        gateway(&format!("team{team}"), 2001, &Vec::from_iter(hosts.iter().map(String::as_str)))
+    }));
+    let registered = Cluster {
+        ingress_hosts: ingress_hosts(&translate(&crowd), nothing_observed()),
+        host_grants: [(parse("*.example.com"), HostGrant::default())].into(),
+        ..testing::cluster("east")
+    };
+    assert_eq!(registered.ingress_hosts.len(), MAX_GLOBAL_HOSTS);
+    let translation = translate(&Vec::from_iter(crowd.into_iter().chain([gateway("shop", 2002, &[WWW])])));
+    let hosts =
+        ingress_hosts(&translation, Observations { registered: Some(&registered), ..nothing_observed() });
+    assert_eq!(hosts.len(), MAX_GLOBAL_HOSTS);
+    assert!(hosts.contains_key(&parse::<GlobalHost>(WWW)));
 }
 
 #[test]
