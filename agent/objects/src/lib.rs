@@ -62,6 +62,7 @@ mod endpoints;
 mod fail_closed;
 mod failover_policy;
 mod field_path;
+pub mod fields;
 mod gateway_api;
 mod istio;
 mod key;

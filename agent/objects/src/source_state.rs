@@ -92,6 +92,8 @@ pub enum Reason {
     NotRead,
     /// A kind of another service mesh or of the Gateway API that Isthmus does not support.
     NotSupported,
+    /// A field has no effect. The rest of its resource applies.
+    FieldIgnored,
     /// File notifications do not work; the directory is polled.
     NotWatched,
     /// The API server does not serve the kind; its CRD is missing.
@@ -203,7 +205,7 @@ impl Problem {
 
 impl Reason {
     /// Every reason of a problem in a [`SourceState`].
-    pub const OF_SOURCES: [Self; 14] = [
+    pub const OF_SOURCES: [Self; 15] = [
         Self::Unreadable,
         Self::TooLarge,
         Self::NotText,
@@ -213,6 +215,7 @@ impl Reason {
         Self::Duplicate,
         Self::NotRead,
         Self::NotSupported,
+        Self::FieldIgnored,
         Self::NotWatched,
         Self::NotServed,
         Self::Forbidden,
@@ -272,6 +275,7 @@ impl Reason {
             Self::Duplicate => "duplicate",
             Self::NotRead => "not_read",
             Self::NotSupported => "not_supported",
+            Self::FieldIgnored => "field_ignored",
             Self::NotWatched => "not_watched",
             Self::NotServed => "not_served",
             Self::Forbidden => "forbidden",
