@@ -18,7 +18,7 @@ LAB := $(addprefix -p ,federation-server federation-cli agent-agent east-west-ga
 
 .DEFAULT_GOAL := help
 .PHONY: help lab test e2e soak programs optimized next docs docs-check chart-check dist rust-tests lint-and-rust-tests lab-check pod-tests default-failover \
-	with-telemetry wan $(POD_PARTS) network-tools check torture bench sim setup envoy kubernetes prometheus chromium build fmt lint \
+	with-telemetry wan $(POD_PARTS) network-tools check torture bench sim setup envoy istio-crds kubernetes prometheus chromium build fmt lint \
 	deny clean kind kind-down images conformance gateway-conformance interop upgrade
 
 help: ## List the targets
@@ -114,7 +114,7 @@ sim: ## Simulate the federation with many seeds: make sim SEEDS=10000; or with o
 	$(CARGO) build --locked --profile optimized -p multi-cluster-e2e-sim
 	$(TARGET)/optimized/isthmus-sim $(or $(ARGS),--seeds $(SEEDS))
 
-setup: envoy prometheus kubernetes chromium network-tools ## Check the installed tools, and install what the tests need: Envoy, Prometheus, Kubernetes, a browser, HAProxy, Squid, Unbound
+setup: envoy prometheus kubernetes istio-crds chromium network-tools ## Check the installed tools, and install what the tests need: Envoy, Prometheus, Kubernetes, Istio's CRDs, a browser, HAProxy, Squid, Unbound
 
 envoy: ## Download the pinned Envoy to the cache, and print its path
 	@deploy/setup/tools.sh
@@ -126,6 +126,10 @@ prometheus: ## Download Prometheus to the cache, and print its directory
 kubernetes: ## Put the pinned Kubernetes and etcd into the cache, and print their directory
 	@deploy/setup/tools.sh --tests
 	@deploy/setup/kubernetes.sh
+
+# `docs-check` compares the table of Istio's fields with them.
+istio-crds:
+	@deploy/setup/istio-crds.sh
 
 # Without a browser, the dashboard tests are skipped.
 chromium: ## Find or install the browser for the dashboard tests

@@ -39,6 +39,7 @@ spec:
                 targetRef: &target
                   description: A Gateway of the Gateway API that it applies to.
                   type: object
+                  x-kubernetes-preserve-unknown-fields: true
                   properties:
                     group: {type: string, description: gateway.networking.k8s.io.}
                     kind: {type: string, description: Gateway.}

@@ -1,4 +1,4 @@
-"""Generates the references in docs/reference, or checks that they are current."""
+"""Generates the references in docs/reference, or checks that they are current. Also fails if a field of Istio has no row."""
 
 import argparse
 import difflib
@@ -7,6 +7,7 @@ from pathlib import Path
 
 import command_line
 import from_sources
+import istio_fields
 import metrics
 from markdown import ROOT
 
@@ -24,7 +25,11 @@ def main() -> int:
         "configuration": from_sources.configuration(),
         "crds": from_sources.crds(),
         "metrics": metrics.reference(),
+        **istio_fields.pages(),
     }
+    if errors := list(istio_fields.errors()):
+        print(*errors, sep="\n")
+        return 1
     differences = [f"not listed: {row}" for row in sorted(metrics.unlisted(pages["metrics"]))] if arguments.lab else []
     for name, text in pages.items():
         path = ROOT / f"docs/reference/{name}.md"

@@ -5,7 +5,8 @@
 
 use serde_json::Value;
 
-use crate::{Document, Finding, Resource, Step, TABLE_KINDS, Verdict};
+use crate::fields::NOT_SUPPORTED;
+use crate::{Document, Finding, Resource, TABLE_KINDS, Verdict};
 
 /// Parts of the messages for what Istio rejects too.
 const INVALID_IN_ISTIO: [&str; 23] = [
@@ -33,8 +34,6 @@ const INVALID_IN_ISTIO: [&str; 23] = [
     "twice",
     "is empty",
 ];
-/// Fields of Istio that the decoders do not know.
-const ONLY_IN_ISTIO: [&str; 3] = ["trustDomains", "notTrustDomains", "spaceDelimitedClaims"];
 
 /// Why the agent cannot use a resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,18 +60,17 @@ pub fn review(object: &Value) -> Option<Objection> {
     let is_certain = group == "isthmus.dev"
         || (kind.resource.is_of_istio()
             && finding.verdict == Verdict::Invalid
-            && is_invalid_in_istio(&finding));
+            && is_invalid_in_istio(&finding.message));
     Some(Objection { resource: &kind.resource, finding, is_certain })
 }
 
-fn is_invalid_in_istio(Finding { field, message, .. }: &Finding) -> bool {
-    let has = |name: &str| field.steps().contains(&Step::Key(name.to_owned()));
-    let is_only_in_istio =
-        ONLY_IN_ISTIO.into_iter().any(has) || (has("namespace") && (has("targetRef") || has("targetRefs")));
+fn is_invalid_in_istio(message: &str) -> bool {
     // Istio reads a field without a value as absent, and needs no issuer beside a `jwksUri`.
     let is_optional =
         message.starts_with("invalid type: null") || message.starts_with("missing field `issuer`");
-    !is_only_in_istio && !is_optional && INVALID_IN_ISTIO.iter().any(|part| message.contains(part))
+    !message.starts_with(NOT_SUPPORTED)
+        && !is_optional
+        && INVALID_IN_ISTIO.iter().any(|part| message.contains(part))
 }
 
 #[cfg(test)]
@@ -120,10 +118,14 @@ mod tests {
             (policy, operation(json!({ "ports": ["0"] })), Some(true)),
             (policy, operation(json!({ "notPaths": ["/a/**"] })), Some(false)),
             (policy, source(json!({ "ipBlocks": ["10.0.0/8"] })), Some(true)),
-            (policy, source(json!({ "trustDomains": ["a"] })), Some(false)),
+            (policy, source(json!({ "trustDomains": ["a"] })), None),
             (policy, when("source.name"), Some(true)),
             (policy, when("experimental.envoy.filters.a[b]"), Some(false)),
-            (policy, json!({ "targetRefs": [{ "kind": "Service", "name": "web" }] }), Some(false)),
+            (
+                policy,
+                json!({ "targetRefs": [{ "kind": "Service", "name": "web", "namespace": "a" }] }),
+                Some(false),
+            ),
             ("PeerAuthentication", json!({ "mtls": { "mode": "strict" } }), Some(true)),
             ("DestinationRule", balancer("ROUND"), Some(true)),
             ("DestinationRule", balancer("PASSTHROUGH"), None),

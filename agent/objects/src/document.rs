@@ -133,17 +133,25 @@ impl<'a> Document<'a> {
     /// # Errors
     /// With the field that does not fit the type.
     pub fn parse<T: DeserializeOwned>(&self) -> Result<T, Finding> {
-        let value = match &self.body {
-            Body::Value(value) => value,
-            Body::Json(json, tree) => {
-                let tree = tree.get_or_init(|| serde_json::from_str(json));
-                tree.as_ref().map_err(|error| Finding::new(FieldPath::default(), error.to_string()))?
-            }
-        };
-        serde_path_to_error::deserialize(value).map_err(|error| Finding::of_serde(&error))
+        serde_path_to_error::deserialize(self.tree()?).map_err(|error| Finding::of_serde(&error))
     }
 
-    /// The same without a tree, for kinds that change often. It compiles a second deserializer for `T`.
+    pub(crate) fn tree(&self) -> Result<&Value, Finding> {
+        match &self.body {
+            Body::Value(value) => Ok(value),
+            Body::Json(json, tree) => {
+                let tree = tree.get_or_init(|| serde_json::from_str(json));
+                tree.as_ref().map_err(|error| Finding::new(FieldPath::default(), error.to_string()))
+            }
+        }
+    }
+
+    /// A document with the same namespace and name, and other contents.
+    pub(crate) fn with_tree<'b>(&self, tree: &'b Value) -> Document<'b> {
+        Document { key: self.key.clone(), body: Body::Value(tree) }
+    }
+
+    /// As [`parse`](Self::parse), but without a tree, for kinds that change often. It compiles a second deserializer for `T`.
     ///
     /// # Errors
     /// As [`parse`](Self::parse).

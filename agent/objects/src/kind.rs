@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use crate::{Document, Finding, LocalObjects, ObjectKey, Resource, checks};
+use crate::{Document, Finding, LocalObjects, ObjectKey, Resource, checks, fields};
 
 /// A Kubernetes kind that the agent reads, as the type that the plan receives.
 pub trait Kind: Sized + 'static {
@@ -36,13 +36,21 @@ const METADATA_FIELDS: [&str; 15] = [
     "uid",
 ];
 
-/// Decodes an object of a known kind and checks its metadata.
+/// Decodes an object of a known kind and checks its metadata. For Istio's kinds, the table of [`fields`] applies first.
 ///
 /// # Errors
 /// With the first error and its field.
 pub fn decode<K: Kind>(document: &Document<'_>) -> Result<K, Finding> {
     document.only_fields(&["metadata"], &METADATA_FIELDS)?;
-    let object = K::decode(document)?;
+    let supported = if K::RESOURCE.is_of_istio() {
+        fields::supported_part(&K::RESOURCE, document.tree()?)?
+    } else {
+        None
+    };
+    let object = match &supported {
+        Some(tree) => K::decode(&document.with_tree(tree))?,
+        None => K::decode(document)?,
+    };
     if K::RESOURCE.namespaced {
         document.namespace()?;
     }

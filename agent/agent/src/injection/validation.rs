@@ -1,7 +1,7 @@
 //! Answers the AdmissionReviews for mesh resources.
 
 use agent_objects::admission::{self, Objection};
-use agent_objects::is_security_policy;
+use agent_objects::{fields, is_security_policy};
 use serde_json::{Value, json};
 
 /// The response to a review; `None` if it is not one. `has_istio` says whether an Istio in the cluster validates its kinds. It can know
@@ -13,7 +13,16 @@ pub async fn respond(review: &Value, has_istio: impl Future<Output = bool>) -> O
     let is_unchanged =
         request.get("oldObject").is_some_and(|old| old.is_object() && old.get("spec") == object.get("spec"));
     let response = match admission::review(object) {
-        None => json!({ "uid": uid, "allowed": true }),
+        None => {
+            let ignored = fields::ignored(object).into_iter();
+            let warnings: Vec<_> =
+                ignored.map(|finding| format!("Isthmus: {finding}").replace(char::is_control, " ")).collect();
+            if warnings.is_empty() {
+                json!({ "uid": uid, "allowed": true })
+            } else {
+                json!({ "uid": uid, "allowed": true, "warnings": warnings })
+            }
+        }
         Some(Objection { resource, finding, is_certain }) => {
             if is_certain && !is_unchanged && !(resource.is_of_istio() && has_istio.await) {
                 json!({ "uid": uid, "allowed": false, "status": { "code": 400, "message": finding.to_string() } })
@@ -33,6 +42,22 @@ pub async fn respond(review: &Value, has_istio: impl Future<Output = bool>) -> O
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn ignored_field_is_allowed_with_a_warning() {
+        let rule = json!({
+            "apiVersion": "networking.istio.io/v1", "kind": "DestinationRule",
+            "metadata": { "namespace": "shop", "name": "web" },
+            "spec": { "host": "web", "trafficPolicy": { "loadBalancer": { "backendUtilization": {} } } },
+        });
+        let review = json!({ "request": { "uid": "1", "object": rule } });
+        let response = &respond(&review, async { false }).await.unwrap()["response"];
+        let warning = response["warnings"][0].as_str().unwrap();
+        assert!(
+            response["allowed"] == true && warning.contains("backendUtilization: has no effect"),
+            "{response}"
+        );
+    }
 
     #[tokio::test]
     async fn invalid_resource_is_rejected_unless_it_is_stored_or_istio_decides() {

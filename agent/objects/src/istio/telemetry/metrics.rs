@@ -7,7 +7,6 @@ use serde::Deserialize;
 
 use super::{Expression, MAX, ProviderRef, WorkloadMode, names};
 use crate::checks::short;
-use crate::istio::values::{PositiveTime, Unsupported};
 use crate::list::List;
 
 #[derive(Default, Deserialize)]
@@ -15,9 +14,6 @@ use crate::list::List;
 pub(super) struct Metrics {
     providers: List<ProviderRef, MAX>,
     overrides: List<Override, MAX>,
-    /// The interval for open TCP connections is fixed.
-    #[serde(rename = "reportingInterval")]
-    _reporting_interval: Option<PositiveTime>,
 }
 
 #[derive(Default, Deserialize)]
@@ -32,8 +28,6 @@ struct Override {
 #[serde(default, deny_unknown_fields)]
 struct MetricSelector {
     metric: Selected,
-    #[serde(rename = "customMetric")]
-    _custom_metric: Unsupported,
     mode: WorkloadMode,
 }
 

@@ -5,7 +5,7 @@ use super::*;
 
 fn decode(spec: &Value) -> Result<Telemetry, String> {
     let resource = json!({ "metadata": { "name": "a", "namespace": "shop" }, "spec": spec });
-    Telemetry::decode(&Document::from_value(&resource).unwrap()).map_err(|finding| finding.to_string())
+    crate::decode(&Document::from_value(&resource).unwrap()).map_err(|finding| finding.to_string())
 }
 
 #[test]
@@ -45,7 +45,7 @@ fn errors_name_the_field_and_the_cause() {
         ),
         (tracing(json!({ "randomSamplingPercentage": 101 })), "is not a percentage"),
         (tracing(json!({ "providers": [{ "name": "a" }, { "name": "b" }] })), "providers: has more than 1"),
-        (tracing(json!({ "enableIstioTags": false })), "enableIstioTags: false is not supported"),
+        (tracing(json!({ "disableContextPropagation": true })), "Propagation: is not supported"),
         (tracing(json!({ "customTags": { "a": {} } })), "needs exactly one of"),
     ] {
         let error = decode(&spec).unwrap_err();

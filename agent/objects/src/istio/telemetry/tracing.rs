@@ -7,7 +7,7 @@ use agent_policy::telemetry::{SpanTag, TracingRule};
 use serde::Deserialize;
 
 use super::{MAX, ModeSelector, ProviderRef, names};
-use crate::istio::values::{Line, Name, PercentValue, Unsupported};
+use crate::istio::values::{Line, Name, PercentValue};
 use crate::list::List;
 
 #[derive(Default, Deserialize)]
@@ -18,25 +18,6 @@ pub(super) struct Tracing {
     random_sampling_percentage: Option<PercentValue>,
     disable_span_reporting: Option<bool>,
     custom_tags: Option<Tags>,
-    #[serde(rename = "useRequestIdForTraceSampling")]
-    _use_request_id: Option<AlwaysTrue>,
-    #[serde(rename = "enableIstioTags")]
-    _enable_istio_tags: Option<AlwaysTrue>,
-    #[serde(rename = "disableContextPropagation")]
-    _disable_context_propagation: Unsupported,
-}
-
-/// A switch that cannot be turned off.
-#[derive(Deserialize)]
-#[serde(try_from = "bool")]
-struct AlwaysTrue;
-
-impl TryFrom<bool> for AlwaysTrue {
-    type Error = &'static str;
-
-    fn try_from(value: bool) -> Result<Self, Self::Error> {
-        value.then_some(Self).ok_or("false is not supported")
-    }
 }
 
 #[derive(Deserialize)]
@@ -49,8 +30,6 @@ struct CustomTag {
     literal: Option<Literal>,
     environment: Option<Named>,
     header: Option<Named>,
-    #[serde(rename = "formatter")]
-    _formatter: Unsupported,
 }
 
 #[derive(Deserialize)]
