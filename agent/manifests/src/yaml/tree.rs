@@ -72,6 +72,14 @@ impl Node {
         }
     }
 
+    /// The keys in the order of the file, if this is a map.
+    pub fn keys(&self) -> Vec<&str> {
+        match &self.value {
+            Tree::Map(entries) => entries.iter().map(|(key, _)| key.as_str()).collect(),
+            _ => Vec::new(),
+        }
+    }
+
     /// The text, if this is one.
     pub fn text(&self) -> Option<&str> {
         match &self.value {
