@@ -6,7 +6,7 @@ use std::sync::Arc;
 use agent_data_plane::sidecars::OutboundTrafficPolicy;
 use agent_policy::envoy_filter::EnvoyFilters;
 use agent_policy::telemetry::Telemetries;
-use agent_policy::{Client, ClientClass, DestinationRules, Domain, Sidecar, Sidecars, Source};
+use agent_policy::{Client, ClientClass, DestinationRules, Domain, Semantics, Sidecar, Sidecars, Source};
 
 use crate::{Backend, BackendId, Backends, ExternalPort, Ir, RouteTable, Workload};
 
@@ -66,6 +66,11 @@ pub struct BackendLayers<'a> {
 }
 
 impl Ir {
+    /// Selects the defaults of proxies. It never changes while the agent runs.
+    pub fn semantics(&self) -> Semantics {
+        self.scoped.0.sidecars.semantics
+    }
+
     /// What a sidecar or a standalone Envoy sees.
     pub fn for_client<'a>(&'a self, client: Client<'a>) -> ClientView<'a> {
         let tables = &self.scoped.0;

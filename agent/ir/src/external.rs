@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use agent_data_plane::ServicePortId;
 use agent_data_plane::sidecars::OutboundTrafficPolicy;
-use agent_policy::{Client, Clients, Domain, EntryPort, ExternalHost, Hostname, Sidecar, Source};
+use agent_policy::{
+    Client, Clients, Domain, EntryPort, ExternalHost, Hostname, Sidecar, Source, matches_labels,
+};
 use federation_model::Namespace;
 
 use crate::{Backend, BackendId, ClientView, Routes};
@@ -38,6 +40,8 @@ pub struct StreamRoute {
     pub source: Source,
     /// The clients to which it applies.
     pub clients: Clients,
+    /// Labels that their pods must have.
+    pub client_labels: BTreeMap<String, String>,
     /// The name that they send; `None` for a TCP route.
     pub sni: Option<Hostname>,
     /// The backends with their weights. Connections to an unresolved one are closed.
@@ -88,6 +92,8 @@ pub struct EgressScope {
     pub external: Vec<usize>,
     /// The namespace of the client, if a TCP or TLS route or a DestinationRule names it.
     namespace: Option<Namespace>,
+    /// The labels of the client by which TCP or TLS routes select it.
+    labels: BTreeMap<String, String>,
     /// The resource that lists the allowed hosts, and the namespace of the client.
     restriction: Option<(Sidecar, Option<Namespace>)>,
 }
@@ -95,9 +101,10 @@ pub struct EgressScope {
 impl EgressScope {
     /// The TCP and TLS routes of a port that apply.
     pub fn streams<'a>(&self, port: &'a ExternalPort) -> impl Iterator<Item = &'a StreamRoute> {
-        port.streams
-            .iter()
-            .filter(|route| route.clients.includes(self.namespace.as_ref().map(Namespace::as_str)))
+        port.streams.iter().filter(|route| {
+            route.clients.includes(self.namespace.as_ref().map(Namespace::as_str))
+                && matches_labels(&route.client_labels, &self.labels)
+        })
     }
 
     /// Whether connections to a port would be the same without its ServiceEntry.
@@ -153,7 +160,10 @@ impl<'a> ClientView<'a> {
             })
         };
         let namespace = client.namespace.filter(is_named).cloned();
-        let scope = EgressScope { outbound, namespace, external: Vec::new(), restriction };
+        let routes = self.tables.external.iter().flat_map(|port| &port.streams);
+        let selecting = routes.filter(|route| matches_labels(&route.client_labels, client.labels));
+        let labels = selecting.flat_map(|route| route.client_labels.clone()).collect();
+        let scope = EgressScope { outbound, namespace, labels, external: Vec::new(), restriction };
         let mut preferred = BTreeMap::new();
         for (index, port) in self.tables.external.iter().enumerate() {
             if let Some(rank) = port.rank(client.namespace)

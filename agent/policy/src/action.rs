@@ -35,6 +35,15 @@ impl Action {
             to.iter().filter_map(|to| to.to.as_ref()).chain(mirrors.iter().map(|mirror| &mirror.to))
         })
     }
+
+    /// The same as [`Self::destinations`], to change them.
+    pub fn destinations_mut(&mut self) -> impl Iterator<Item = &mut Destination> {
+        let forward = if let Self::Forward(forward) = self { Some(&mut **forward) } else { None };
+        forward.into_iter().flat_map(|Forward { to, mirrors, .. }| {
+            let mirrors = mirrors.iter_mut().map(|mirror| &mut mirror.to);
+            to.iter_mut().filter_map(|to| to.to.as_mut()).chain(mirrors)
+        })
+    }
 }
 
 /// Tells the client another address. Parts that are `None` remain as in the request.
@@ -62,6 +71,8 @@ pub enum RedirectPort {
     Keep,
     /// The usual one of the scheme, which is left out.
     OfScheme,
+    /// The one to which the client has connected, also if the scheme changes.
+    OfListener,
     /// This one. It is left out if it is the usual one of the scheme.
     Number(u16),
 }

@@ -83,6 +83,20 @@ impl ServiceRef {
             .map(|domain| domain.host(&self.id))
     }
 
+    /// Its name, if that is a wildcard which includes the names of Services, such as `*.shop.svc.cluster.local`.
+    pub fn service_wildcard(&self) -> Option<Hostname> {
+        if self.domain != Some(Domain::External) || self.id.name.as_str() != ANY {
+            return None;
+        }
+        let host = Domain::External.host(&self.id);
+        let suffix = host.trim_start_matches('*');
+        let includes_services = [cluster_domain(), "clusterset.local"].into_iter().any(|domain| {
+            let services = format!(".svc.{domain}");
+            suffix.ends_with(&services) || services.ends_with(suffix)
+        });
+        if includes_services { Hostname::try_from(host).ok() } else { None }
+    }
+
     /// Its id as the host of a ServiceEntry, which can also have the form of a Service's name.
     pub fn external_id(&self) -> Option<ServiceId> {
         match self.domain {

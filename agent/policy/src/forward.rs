@@ -34,7 +34,7 @@ pub struct Forward {
 }
 
 /// A destination that gets a share of the requests.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WeightedDestination {
     /// Where they go. `None`: the resource must not use this destination, or it is of an unsupported kind. Requests for it get
     /// [`Forward::missing_status`].
@@ -45,6 +45,9 @@ pub struct WeightedDestination {
     pub request: HeaderChanges,
     /// Changes of their responses.
     pub response: HeaderChanges,
+    /// The new host of these requests. [`Forward::host`] takes precedence.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
 }
 
 /// A share of all requests.

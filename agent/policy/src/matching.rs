@@ -41,7 +41,7 @@ pub enum ValueMatch {
     Absent,
     /// It exists and matches.
     Is(Text),
-    /// It does not exist, or does not match.
+    /// It does not match. A missing header counts as an empty one.
     IsNot(Text),
 }
 
@@ -71,7 +71,7 @@ impl ValueMatch {
             Self::Present => value.is_some(),
             Self::Absent => value.is_none(),
             Self::Is(text) => value.is_some_and(|value| text.matches(value)),
-            Self::IsNot(text) => !value.is_some_and(|value| text.matches(value)),
+            Self::IsNot(text) => !text.matches(value.unwrap_or_default()),
         }
     }
 }

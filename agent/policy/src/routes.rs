@@ -50,6 +50,16 @@ impl Clients {
         listed.into_iter().flatten()
     }
 
+    /// Those of them that are in a namespace. `None`: in any.
+    #[must_use]
+    pub fn within(self, namespace: Option<&Namespace>) -> Self {
+        match namespace {
+            None => self,
+            Some(only) if self.includes(Some(only.as_str())) => Self::In([only.clone()].into()),
+            Some(_) => Self::In(BTreeSet::new()),
+        }
+    }
+
     /// Whether it includes a client in `namespace`. A client without a namespace is only in [`Self::All`].
     pub fn includes(&self, namespace: Option<&str>) -> bool {
         match self {

@@ -12,6 +12,8 @@ use crate::{DestinationRules, Domain, ExternalHost, ServiceRoutes, Sidecars, Str
 pub struct Routing {
     /// HTTP routes.
     pub http: BTreeMap<(Domain, ServiceId), Vec<ServiceRoutes>>,
+    /// The HTTP routes of ExternalName Services, by their targets.
+    pub aliases: BTreeMap<(Domain, ServiceId), BTreeMap<ServiceId, Vec<ServiceRoutes>>>,
     /// Rules for TCP connections. The first one for a port applies.
     pub tcp: BTreeMap<(Domain, ServiceId), Vec<StreamRule>>,
     /// How clients use services.

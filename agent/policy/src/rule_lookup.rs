@@ -21,6 +21,8 @@ pub struct DestinationRules {
     wildcards: BTreeMap<String, Vec<RuleEntry>>,
     /// The names of the labels in the selectors of each namespace.
     selected_labels: BTreeMap<Namespace, BTreeSet<String>>,
+    /// The values of each label by which TCP routes select the clients of any namespace.
+    route_labels: BTreeMap<String, BTreeSet<String>>,
     root: RootNamespaces,
     semantics: Semantics,
 }
@@ -38,7 +40,7 @@ pub struct RuleEntry {
     pub rule: Arc<DestinationRule>,
 }
 
-/// Clients that no DestinationRule can tell apart.
+/// Clients that no DestinationRule and no TCP route can tell apart.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ClientClass {
     /// Their namespace.
@@ -90,6 +92,13 @@ impl DestinationRules {
         all
     }
 
+    /// Gives the clients with one of these labels a class of their own, because a TCP route selects them.
+    pub fn distinguish(&mut self, labels: &BTreeMap<String, String>) {
+        for (name, value) in labels {
+            self.route_labels.entry(name.clone()).or_default().insert(value.clone());
+        }
+    }
+
     /// The rule that a client follows. `owner` is the namespace of the Service or ServiceEntry.
     pub fn select(&self, host: &str, owner: &Namespace, client: Client<'_>) -> Option<&RuleEntry> {
         let ranked = self.matching(host).filter_map(|(length, entry)| {
@@ -118,8 +127,12 @@ impl DestinationRules {
 
     /// The class of a client.
     pub fn class(&self, namespace: &Namespace, labels: &BTreeMap<String, String>) -> ClientClass {
-        let names = self.selected_labels.get(namespace).into_iter().flatten();
-        let labels = names.filter_map(|name| Some((name.clone(), labels.get(name)?.clone()))).collect();
+        let names = self.selected_labels.get(namespace);
+        let selected = labels.iter().filter(|(name, value)| {
+            names.is_some_and(|names| names.contains(*name))
+                || self.route_labels.get(*name).is_some_and(|values| values.contains(*value))
+        });
+        let labels = selected.map(|(name, value)| (name.clone(), value.clone())).collect();
         ClientClass { namespace: namespace.clone(), labels }
     }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use crate::{Action, HttpRoutes, PathRewrite, TrafficPolicy};
+use crate::{Action, Forward, HeaderChanges, HttpRoutes, PathRewrite, TrafficPolicy};
 
 /// The default root namespace of Istio.
 pub const ISTIO_ROOT: &str = "istio-system";
@@ -34,12 +34,16 @@ impl Semantics {
             return routes;
         }
         for rule in &mut routes.rules {
-            let Action::Forward(forward) = &mut rule.action else { continue };
-            if let Some(PathRewrite::Prefix(prefix)) = &forward.path {
-                forward.path = Some(PathRewrite::LiteralPrefix(prefix.clone()));
-            }
-            if let Some(retries) = forward.retries.as_mut().filter(|retries| retries.on.is_empty()) {
-                retries.on = RETRY_ON.map(String::from).into();
+            let path = match &mut rule.action {
+                Action::Forward(forward) => {
+                    complete_forward(forward);
+                    &mut forward.path
+                }
+                Action::Redirect(redirect) => &mut redirect.path,
+                Action::Respond { .. } => continue,
+            };
+            if let Some(PathRewrite::Prefix(prefix)) = path {
+                *path = Some(PathRewrite::LiteralPrefix(std::mem::take(prefix)));
             }
         }
         routes
@@ -58,4 +62,22 @@ impl Semantics {
         }
         policy
     }
+}
+
+fn complete_forward(forward: &mut Forward) {
+    if let Some(retries) = forward.retries.as_mut().filter(|retries| retries.on.is_empty()) {
+        retries.on = RETRY_ON.map(String::from).into();
+    }
+    // Envoy applies the changes of a rule last. In Istio, those of its only destination follow them.
+    if let [only] = forward.to.as_slice() {
+        remove_overridden(&mut forward.request, &only.request);
+        remove_overridden(&mut forward.response, &only.response);
+    }
+}
+
+fn remove_overridden(changes: &mut HeaderChanges, later: &HeaderChanges) {
+    let is_in = |headers: &[(String, String)], name: &str| headers.iter().any(|(other, _)| other == name);
+    changes.set.retain(|(name, _)| !is_in(&later.set, name));
+    changes.add.retain(|(name, _)| !is_in(&later.set, name));
+    changes.remove.retain(|name| !is_in(&later.set, name));
 }

@@ -63,7 +63,7 @@ impl<'a> AddressOwners<'a> {
         vips: impl Iterator<Item = (&'a ServiceId, impl IntoIterator<Item = IpAddr>)>,
     ) -> Self {
         let (mut addresses, mut services) = (Vec::new(), BTreeSet::new());
-        for (id, service) in &mesh.services {
+        for (id, service) in mesh.services_with_ports() {
             services.insert((Domain::Cluster, id));
             addresses.extend(service.addresses.iter().map(|address| (*address, Owner::Service(id))));
         }
@@ -156,7 +156,7 @@ fn is_local(address: IpAddr) -> bool {
 }
 
 /// The Service or import with this complete name.
-fn service_named(host: &str) -> Option<(Domain, ServiceId)> {
+pub(crate) fn service_named(host: &str) -> Option<(Domain, ServiceId)> {
     let mut labels = host.split('.');
     let id = ServiceId { name: labels.next()?.parse().ok()?, namespace: labels.next()?.parse().ok()? };
     let domain = [Domain::Cluster, Domain::Clusterset].into_iter().find(|domain| domain.host(&id) == host)?;

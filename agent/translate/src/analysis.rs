@@ -19,6 +19,7 @@ mod telemetry;
 mod tests;
 mod undeclared_protocol;
 
+use std::borrow::Cow;
 use std::fmt::Display;
 
 use agent_ir::CatalogEntry;
@@ -108,6 +109,9 @@ impl Analyzer {
 
 /// Checks all resources.
 pub fn check(objects: &LocalObjects, inventory: &Inventory, settings: &MeshSettings) -> Vec<AnalysisFinding> {
+    let mut resolved = Cow::Borrowed(objects);
+    inventory.aliases.resolve(&mut resolved, &settings.root);
+    let objects = &*resolved;
     let entries = service_entries::entries(objects);
     let (root, rules) = (&settings.root, destination_rules(&objects.destination_rules, settings));
     let mut findings = Vec::new();
@@ -129,6 +133,7 @@ pub fn check(objects: &LocalObjects, inventory: &Inventory, settings: &MeshSetti
     for (key, service) in &objects.virtual_services {
         check(&VirtualService::RESOURCE, key, &|checker| {
             checker.virtual_service(service, false);
+            checker.streams(service);
             checker.for_gateways(service);
             checker.other_virtual_service(service);
         });

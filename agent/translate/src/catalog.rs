@@ -17,7 +17,7 @@ pub(crate) fn catalog(
     routing: &Routing,
     settings: &MeshSettings,
 ) -> Catalog {
-    let local = mesh.services.iter().map(|(id, service)| {
+    let local = mesh.services_with_ports().map(|(id, service)| {
         let entry = CatalogEntry {
             addresses: service.addresses.clone(),
             tcp: service.ports.iter().map(|port| (port.port, port.app)).collect(),

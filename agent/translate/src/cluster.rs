@@ -31,7 +31,7 @@ use crate::ingress::NamespaceLabels;
 /// What sidecars need to know about their cluster. Unchanged entries are shared between successive versions.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MeshObjects {
-    /// Services, also headless ones.
+    /// Services, also headless and ExternalName ones.
     pub services: BTreeMap<ServiceId, Arc<MeshService>>,
     /// The cluster IPs of the derived Services of imports.
     pub derived_services: BTreeMap<ServiceId, Vec<IpAddr>>,
@@ -59,10 +59,15 @@ impl MeshObjects {
         self.pods_without_sidecar.values().filter(|pod| pod.is_gateway())
     }
 
+    /// The Services that are not of the type `ExternalName`.
+    pub(crate) fn services_with_ports(&self) -> impl Iterator<Item = (&ServiceId, &Arc<MeshService>)> {
+        self.services.iter().filter(|(_, service)| service.external_name.is_none())
+    }
+
     /// The Services in files. An invalid one has no ports.
     pub fn from_files(objects: &LocalObjects) -> Self {
         let services = objects.services.iter().filter_map(|(id, service)| {
-            let spec = service.spec.as_ref().filter(|spec| spec.type_.as_deref() != Some("ExternalName"))?;
+            let spec = service.spec.as_ref()?;
             let addresses = spec.cluster_ip.iter().filter_map(|address| address.parse().ok()).collect();
             let slices = objects.slices.get(id).cloned().unwrap_or_default();
             let service = MeshService::new(service, addresses, &slices).transpose()?.unwrap_or_default();
@@ -121,6 +126,17 @@ pub struct MeshService {
     pub node_local: bool,
     /// The endpoints that clients prefer (`trafficDistribution`, or topology aware routing).
     pub hints: TopologyHints,
+    /// Set for the type `ExternalName`. Such a Service has nothing else.
+    pub external_name: Option<ExternalName>,
+}
+
+/// What an ExternalName Service stands for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ExternalName {
+    /// The DNS name, without a dot at its end.
+    pub host: String,
+    /// The ports that the Service lists. Its clients can use all ports of the host.
+    pub ports: BTreeSet<NonZeroU16>,
 }
 
 /// A port of a Service.
@@ -141,7 +157,7 @@ pub struct MeshPort {
 }
 
 impl MeshService {
-    /// A Service with the given cluster IPs; `None` if it has no TCP or UDP port.
+    /// A Service with the given cluster IPs; `None` if it has no TCP or UDP port and no external name.
     ///
     /// # Errors
     /// If a field of the Service or of its EndpointSlices is invalid.
@@ -151,6 +167,13 @@ impl MeshService {
         slices: &Slices,
     ) -> Result<Option<Self>, InvalidExport> {
         let Some(spec) = service.spec.as_ref() else { return Ok(None) };
+        if spec.type_.as_deref() == Some("ExternalName") {
+            let host = spec.external_name.as_deref().unwrap_or_default().trim_end_matches('.').to_owned();
+            let ports =
+                spec.ports.iter().flatten().filter_map(|port| NonZeroU16::new(port.port.try_into().ok()?));
+            let external_name = Some(ExternalName { host, ports: ports.collect() });
+            return Ok(Some(Self { external_name, ..Self::default() }));
+        }
         let all = cluster_ip_ports(spec)?;
         let ports = |protocol: Protocol| -> Result<Vec<MeshPort>, InvalidExport> {
             let backends = service_backends(spec, &all, slices, protocol)?;
@@ -185,6 +208,7 @@ impl MeshService {
             sticky,
             node_local,
             hints: topology::hints(slices),
+            external_name: None,
         }))
     }
 }

@@ -1,23 +1,33 @@
 //! Collects what user resources say about each service.
 
 mod admission;
+pub(crate) mod aliases;
 pub(crate) mod cost;
 pub(crate) mod delegates;
+pub(crate) mod hosts;
 pub(crate) mod quota;
 pub(crate) mod scope;
 pub mod service_entries;
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use agent_objects::{LocalObjects, Table};
 use agent_policy::{
-    DestinationRule, DestinationRules, Domain, RouteKind, Routing, RuleEntry, ServiceRef, Source,
+    DestinationRule, DestinationRules, Domain, RouteKind, Routing, RuleEntry, ServiceRef, ServiceRoutes,
+    Source,
 };
+use federation_model::ServiceId;
 
 use self::delegates::with_delegates;
+use self::hosts::RouteHosts;
 use self::scope::Attached;
 use crate::MeshSettings;
+
+/// The port for the routes of a host that declares none.
+const HTTP_PORT: NonZeroU16 = NonZeroU16::new(80).expect("it is not zero");
 
 /// Only the resources that routing depends on.
 pub(crate) fn routing_resources(objects: &LocalObjects) -> LocalObjects {
@@ -36,7 +46,7 @@ pub(crate) fn routing_resources(objects: &LocalObjects) -> LocalObjects {
 }
 
 /// The rules of all resources.
-pub(crate) fn routing(objects: &LocalObjects, settings: &MeshSettings) -> Routing {
+pub(crate) fn routing(objects: &LocalObjects, hosts: &RouteHosts, settings: &MeshSettings) -> Routing {
     let for_sidecars =
         objects.virtual_services.iter().filter(|(_, service)| !service.routes.parents.is_empty());
     let virtual_services: Vec<_> = for_sidecars
@@ -45,9 +55,14 @@ pub(crate) fn routing(objects: &LocalObjects, settings: &MeshSettings) -> Routin
             Attached::virtual_service(key, service, settings.semantics.complete_routes(routes))
         })
         .collect();
+    let mut rules = destination_rules(&objects.destination_rules, settings);
+    for stream in virtual_services.iter().flat_map(|resource| &resource.streams) {
+        rules.distinguish(&stream.rule.client.labels);
+    }
     let mut routing = Routing {
-        destination_rules: destination_rules(&objects.destination_rules, settings).into(),
-        external: service_entries::hosts(objects, &virtual_services, settings),
+        destination_rules: rules.into(),
+        aliases: alias_routes(&virtual_services, hosts, settings),
+        external: service_entries::hosts(objects, &virtual_services, hosts, settings),
         sidecars: service_entries::sidecars(objects, settings),
         ..Routing::default()
     };
@@ -59,8 +74,9 @@ pub(crate) fn routing(objects: &LocalObjects, settings: &MeshSettings) -> Routin
         routes: routes.clone().into(),
         ports: None,
         streams: Vec::new(),
+        wildcard: None,
     });
-    let mut by_service: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    let mut by_service: BTreeMap<(Domain, ServiceId), Vec<_>> = BTreeMap::new();
     for resource in virtual_services.into_iter().chain(routes) {
         for parent in &resource.routes.parents {
             for domain in domains(&parent.service) {
@@ -69,6 +85,12 @@ pub(crate) fn routing(objects: &LocalObjects, settings: &MeshSettings) -> Routin
                     by_service.entry((domain, parent.service.id.clone())).or_default(),
                     Attached { ports, ..resource.clone() },
                 );
+            }
+            let Some(wildcard) = parent.service.service_wildcard() else { continue };
+            for service in hosts.covered.get(&wildcard).into_iter().flatten() {
+                let covering =
+                    Attached { wildcard: Some(Reverse(wildcard.as_str().len())), ..resource.clone() };
+                attach(by_service.entry(service.clone()).or_default(), covering);
             }
         }
     }
@@ -79,6 +101,31 @@ pub(crate) fn routing(objects: &LocalObjects, settings: &MeshSettings) -> Routin
     }
     routing.tcp.retain(|_, rules| !rules.is_empty());
     routing
+}
+
+/// The routes for ExternalName Services. They apply to the same clients as routes of their namespace for the target would.
+fn alias_routes(
+    virtual_services: &[Attached<'_>],
+    hosts: &RouteHosts,
+    settings: &MeshSettings,
+) -> BTreeMap<(Domain, ServiceId), BTreeMap<ServiceId, Vec<ServiceRoutes>>> {
+    let mut by_alias: BTreeMap<((Domain, ServiceId), ServiceId), Vec<_>> = BTreeMap::new();
+    for resource in virtual_services {
+        let names = || resource.routes.parents.iter().map(|parent| &parent.service);
+        for (name, alias) in names().filter_map(|name| Some((name, hosts.aliases.get(name)?))) {
+            let Some((domain, id)) = alias.service() else { continue };
+            if !names().any(|other| other.id == id && other.domain.is_none_or(|own| own == domain)) {
+                let of_alias = by_alias.entry(((domain, id), name.id.clone())).or_default();
+                attach(of_alias, Attached { ports: Some(alias.route_ports()), ..resource.clone() });
+            }
+        }
+    }
+    let mut all: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
+    for ((target, alias), resources) in by_alias {
+        let routes = scope::http(&resources, target.1.namespace.as_str(), settings);
+        all.entry(target).or_default().insert(alias, routes);
+    }
+    all
 }
 
 /// Indexes the DestinationRules.
@@ -97,8 +144,9 @@ pub fn destination_rules(rules: &Table<DestinationRule>, settings: &MeshSettings
 /// A resource can name a service several times, with different ports.
 fn attach<'a>(of_service: &mut Vec<Attached<'a>>, resource: Attached<'a>) {
     match of_service.last_mut().filter(|last| Arc::ptr_eq(&last.routes, &resource.routes)) {
-        Some(Attached { ports, .. }) => {
-            *ports = ports.take().zip(resource.ports).map(|(ports, port)| &ports | &port)
+        Some(Attached { ports, wildcard, .. }) => {
+            *wildcard = resource.wildcard.min(*wildcard);
+            *ports = ports.take().zip(resource.ports).map(|(ports, port)| &ports | &port);
         }
         None => of_service.push(resource),
     }

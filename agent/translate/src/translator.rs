@@ -28,6 +28,7 @@ use crate::cluster::MeshObjects;
 use crate::ingress::contents::{Contents, References};
 use crate::ingress::planner::GatewayPlanner;
 use crate::ingress::{EnvoyState, Ingresses};
+use crate::routing::hosts::RouteHosts;
 use crate::routing::quota::Admission;
 use crate::routing::{routing, routing_resources};
 use crate::security::SecurityCache;
@@ -80,7 +81,7 @@ pub struct Translation {
 pub struct Translator {
     pub(crate) settings: Arc<MeshSettings>,
     admission: Admission,
-    routing: Memo<LocalObjects, Routing>,
+    routing: Memo<(LocalObjects, RouteHosts), Routing>,
     /// For exports, which cannot wait for `routing`: it depends on the imports.
     pub(crate) export_rules: Memo<Table<DestinationRule>, DestinationRules>,
     workloads: Memo<(Arc<MeshObjects>, Table<PeerAuthentication>, TrustDomain), Workloads>,
@@ -104,7 +105,9 @@ type ByService<T> = BTreeMap<(Domain, ServiceId), T>;
 type Services = (Arc<MeshObjects>, Arc<Clusterset>);
 type BackendInput =
     (Services, Arc<Workloads>, Arc<Catalog>, Arc<DestinationRules>, ByService<Vec<StreamRule>>, HeadlessPods);
-type RouteInput = (Vec<ServiceRoutes>, Option<HashKey>, Arc<Catalog>);
+/// The routes of a service and of its aliases, its key for consistent hashing, and all services.
+type RouteInput =
+    (Vec<ServiceRoutes>, BTreeMap<ServiceId, Vec<ServiceRoutes>>, Option<HashKey>, Arc<Catalog>);
 type ExternalInput = (Arc<Catalog>, Arc<Routing>, Arc<Workloads>);
 
 /// The results of the first steps, which the later ones read.
@@ -131,7 +134,9 @@ impl Translator {
         let (settings, trust) = (&Arc::clone(&self.settings), &clusterset.trust);
         let (objects, findings) = self.admission.admit(objects, mesh, &clusterset.imports, settings);
         let (objects, input) = (&*objects, Input { objects: &objects, ..input });
-        let routing = self.routing.get(routing_resources(objects), |objects| routing(objects, settings));
+        let hosts = RouteHosts::new(objects, mesh, &clusterset.imports, settings.semantics);
+        let key = (routing_resources(objects), hosts);
+        let routing = self.routing.get(key, |(objects, hosts)| routing(objects, hosts, settings));
         let workloads = self.workloads(objects, mesh, &trust.trust_domain);
         let key = (mesh.clone(), workloads.clone(), trust.cluster.clone());
         let local_ports =

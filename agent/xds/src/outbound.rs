@@ -20,6 +20,7 @@ use federation_model::Namespace;
 
 use self::pod_destinations::{PodRanges, range_of};
 use self::scope::Scope;
+use crate::http::route;
 use crate::http::virtual_host::VirtualHost;
 use crate::resource::{ByName, Resource, ResourceSet, ResourceType, Resources, Snapshot};
 use crate::upstream;
@@ -192,6 +193,7 @@ impl OutboundBuilder {
                     routes: routes.clone(),
                     domains: vec![cluster.clone()],
                     cluster,
+                    semantics: ir.semantics(),
                 })
             });
             let (for_all, by_client): (Vec<_>, _) = hosts.partition(|host| host.routes.are_for_all());
@@ -202,7 +204,7 @@ impl OutboundBuilder {
                 .update(for_all, |_, host| host.encode(Client::UNKNOWN))
                 .into_iter()
                 .map(|(_, host)| host.as_ref().clone());
-            let default = capture::default_host();
+            let default = route::with_defaults(capture::default_host(), ir.semantics());
             Resources::shared(hosts.chain([(default.name.clone(), Resource::new(&default))]).collect())
         });
         self.shared.resources_mut(ResourceType::VirtualHost).advance(&hosts);

@@ -5,7 +5,7 @@ use std::num::NonZeroU16;
 
 use agent_ir::{IngressGateway, RouteProtocol};
 use agent_policy::{
-    Decrypted, Forward, HeaderChanges, Hostname, PortRoutes, Targets, TcpPort, TlsHost, WeightedDestination,
+    Decrypted, Forward, Hostname, PortRoutes, Targets, TcpPort, TlsHost, WeightedDestination,
 };
 use serde_json::{Value, json};
 
@@ -77,8 +77,7 @@ impl GatewayPage<'_> {
         let destination = |(to, weight): &(_, u32)| WeightedDestination {
             to: Option::clone(to),
             weight: *weight,
-            request: HeaderChanges::default(),
-            response: HeaderChanges::default(),
+            ..WeightedDestination::default()
         };
         let forward = Forward { to: to.iter().map(destination).collect(), ..Forward::default() };
         let destinations =

@@ -190,7 +190,7 @@ impl BackendObjectReference {
 impl RouteBackendRef {
     pub(super) fn resolve(self, own: &Namespace) -> WeightedDestination {
         let Self { target, weight, request, response } = self;
-        WeightedDestination { to: target.resolve(own), weight, request, response }
+        WeightedDestination { to: target.resolve(own), weight, request, response, host: None }
     }
 }
 

@@ -3,7 +3,7 @@
 use agent_policy::{Abort, Delay, Fault, Share};
 use serde::Deserialize;
 
-use super::values::{Percent, Percentage, PositiveTime, Status, Unsupported};
+use super::values::{Percent, Percentage, PositiveTime, Status};
 use crate::checks::short;
 
 /// The status codes of gRPC, from 0.
@@ -37,10 +37,7 @@ pub(super) struct FaultRule {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(dead_code, reason = "unsupported fields are checked while they are read")]
 struct DelayFields {
-    #[serde(default)]
-    exponential_delay: Unsupported,
     fixed_delay: PositiveTime,
     /// Deprecated.
     percent: Option<Percent>,
@@ -56,7 +53,6 @@ struct AbortRule(Abort);
 struct AbortFields {
     http_status: Option<Status>,
     grpc_status: Option<GrpcStatus>,
-    http2_error: Unsupported,
     percentage: Percentage,
 }
 

@@ -4,7 +4,7 @@ use agent_policy::{Destination, Mirror, Share, WeightedDestination};
 use federation_model::Namespace;
 use serde::Deserialize;
 
-use super::headers::{Changes, Headers};
+use super::headers::Headers;
 use super::host::{Host, SubsetName};
 use super::values::{Number, Percentage, PortSelector};
 use crate::list::List;
@@ -38,7 +38,7 @@ pub(super) struct WeightedTarget {
     /// Envoy adds the weights, and the sum must fit into 32 bits.
     weight: Option<Number<0, 1_000_000>>,
     #[serde(default)]
-    headers: Headers<Changes>,
+    headers: Headers,
 }
 
 /// The destinations of a rule. One of them has a weight.
@@ -68,7 +68,8 @@ impl Targets {
         let destination = |target: WeightedTarget| WeightedDestination {
             to: Some(target.destination.into_destination(namespace)),
             weight: if is_only { 1 } else { target.weight.map_or(0, |weight| weight.0) },
-            request: target.headers.request.0,
+            request: target.headers.request.changes,
+            host: target.headers.request.host,
             response: target.headers.response.0,
         };
         self.0.into_iter().map(destination).collect()

@@ -73,8 +73,8 @@ impl HeaderValue {
 /// Changes of the headers of requests and responses.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct Headers<R> {
-    pub(super) request: R,
+pub(super) struct Headers {
+    pub(super) request: RequestChanges,
     pub(super) response: Changes,
 }
 
@@ -98,9 +98,8 @@ impl TryFrom<Operations> for Changes {
         if set.len() + add.len() > MAX_CHANGES {
             return Err(format!("has more than {MAX_CHANGES} changes"));
         }
-        let mut names = set.keys().chain(add.keys()).chain(&remove.0);
-        if let Some(HeaderName(name)) = names.find(|HeaderName(name)| name.starts_with(':') || name == "host")
-        {
+        let is_fixed = |HeaderName(name): &HeaderName| name.starts_with(':') || name == "host";
+        if let Some(HeaderName(name)) = set.keys().chain(add.keys()).find(|name| is_fixed(name)) {
             return Err(format!("{:?} cannot be changed here", short(name)));
         }
         let has_variables = set.values().chain(add.values()).any(|value| value.literal().is_none());
@@ -109,7 +108,9 @@ impl TryFrom<Operations> for Changes {
         let pairs = |map: BTreeMap<HeaderName, HeaderValue>| {
             map.into_iter().map(|(HeaderName(name), value)| (name, text(value))).collect()
         };
-        let remove = remove.0.into_iter().map(|HeaderName(name)| name).collect();
+        // Envoy cannot remove these, and Istio skips them too.
+        let remove =
+            remove.0.into_iter().filter(|name| !is_fixed(name)).map(|HeaderName(name)| name).collect();
         Ok(Self(HeaderChanges { set: pairs(set), add: pairs(add), remove, has_variables }))
     }
 }

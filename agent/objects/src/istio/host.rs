@@ -51,13 +51,15 @@ impl TryFrom<String> for Host {
     }
 }
 
-/// A host outside of the clusterset.
+/// A host that no Service can have.
 fn external(host: &str) -> Option<Host> {
-    let host = Hostname::try_from(host.to_owned()).ok().filter(|host| !concerns_services(host))?;
+    let host = Hostname::try_from(host.to_owned()).ok()?;
+    let is_wildcard_of_services = host.as_str().starts_with('*') && concerns_services(&host);
     // Users of `*.shop` mean the services of a namespace.
-    let ServiceId { name, namespace } =
-        host.id().filter(|id| Domain::External.host(id).matches('.').count() > 1)?;
-    Some(Host { name, namespace: Some(namespace), domain: Some(Domain::External) })
+    if is_wildcard_of_services || host.as_str().matches('.').count() < 2 {
+        return None;
+    }
+    Host::with_name(&host)
 }
 
 /// Whether it is the name of services of the clusterset, or includes such names.
@@ -70,6 +72,22 @@ pub(super) fn concerns_services(host: &Hostname) -> bool {
 }
 
 impl Host {
+    fn with_name(host: &Hostname) -> Option<Self> {
+        let ServiceId { name, namespace } = host.id()?;
+        Some(Self { name, namespace: Some(namespace), domain: Some(Domain::External) })
+    }
+
+    /// An entry of the `hosts` of a VirtualService, which can also be a wildcard of Services.
+    pub(super) fn of_routes(host: &str) -> Result<Self, String> {
+        Self::try_from(host.to_owned()).or_else(|message| {
+            let in_default_domain = host.strip_suffix(DEFAULT_CLUSTER_DOMAIN);
+            let name =
+                in_default_domain.map_or_else(|| host.to_owned(), |start| [start, cluster_domain()].concat());
+            let wildcard = Hostname::try_from(name).ok().filter(concerns_services);
+            wildcard.as_ref().and_then(Self::with_name).ok_or(message)
+        })
+    }
+
     /// The service that a resource of this namespace means.
     pub(super) fn into_service(self, namespace: &Namespace) -> ServiceRef {
         let namespace = self.namespace.unwrap_or_else(|| namespace.clone());

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use agent_policy::{HttpMatch, ValueMatch, claim_path};
+use agent_policy::{HttpMatch, Path, ValueMatch, claim_path};
 use federation_model::Namespace;
 use serde::Deserialize;
 
 use super::headers::HeaderName;
-use super::text_match::{PathMatch, TextMatch};
-use super::values::{Name, Port, Unsupported};
+use super::text_match::TextMatch;
+use super::values::{Name, Port};
 
 /// Maximum number of conditions on headers and query parameters in one match.
 const MAX_CONDITIONS: usize = 100;
@@ -25,7 +25,7 @@ pub(super) struct Match {
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 struct Fields {
     name: Option<String>,
-    uri: Option<PathMatch>,
+    uri: Option<TextMatch>,
     scheme: Option<TextMatch>,
     method: Option<TextMatch>,
     authority: Option<TextMatch>,
@@ -37,7 +37,6 @@ struct Fields {
     ignore_uri_case: bool,
     without_headers: BTreeMap<MatchedName, TextMatch>,
     source_namespace: Option<Namespace>,
-    stat_prefix: Unsupported,
 }
 
 /// A header, or a claim of a JWT.
@@ -67,7 +66,7 @@ impl TryFrom<Fields> for Match {
         let without =
             fields.without_headers.into_iter().map(|(MatchedName(name), value)| (name, is_not(value)));
         let conditions = HttpMatch {
-            path: fields.uri.and_then(|PathMatch(path)| path),
+            path: text(fields.uri).map(Path::Text),
             ignore_path_case: fields.ignore_uri_case,
             scheme: text(fields.scheme),
             method: text(fields.method),

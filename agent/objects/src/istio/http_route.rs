@@ -7,12 +7,12 @@ use serde::Deserialize;
 use super::cors::CorsPolicy;
 use super::fault::FaultRule;
 use super::forward::{IstioDestination, MirrorPolicy, Targets};
-use super::headers::{Headers, RequestChanges};
+use super::headers::Headers;
 use super::http_match::Match;
 use super::places::Matches;
 use super::redirect::{RedirectRule, Rewrite};
 use super::retries::RetryRule;
-use super::values::{Percent, Percentage, Status, Time, Unsupported};
+use super::values::{Percent, Percentage, Status, Time};
 use crate::list::List;
 use crate::{FieldPath, Finding, ObjectKey};
 
@@ -43,7 +43,7 @@ pub(super) struct HttpRoute {
     mirror_percent: Option<Percent>,
     mirror_percentage: Option<Percentage>,
     cors_policy: Option<CorsPolicy>,
-    headers: Option<Headers<RequestChanges>>,
+    headers: Option<Headers>,
 }
 
 /// Another VirtualService, whose rules apply.
@@ -67,7 +67,6 @@ struct DirectResponse {
 #[serde(default, deny_unknown_fields)]
 struct Body {
     string: BodyText,
-    bytes: Unsupported,
 }
 
 #[derive(Default, Deserialize)]
@@ -125,30 +124,24 @@ impl HttpRoute {
         let matches = Matches::new(matches.map(|one| (one.gateways, one.conditions)), namespace);
         let action = match action {
             Some(action) => action,
-            None => Action::Forward(Box::new(self.into_forward(namespace)?)),
+            None => Action::Forward(Box::new(self.into_forward(namespace))),
         };
         Ok((matches, HttpRule { name, matches: Vec::new(), action }))
     }
 
-    /// The first field that is set and has an effect only on forwarded requests, or for which other actions have no
-    /// place.
+    /// The first field that is set and requires forwarding. Mirrors and `corsPolicy` are valid without it, but have no effect: Envoy's
+    /// CORS filter skips redirects and direct responses, also in Istio.
     fn field_of_forwarding(&self) -> Option<&'static str> {
-        let fields = [
-            ("rewrite", self.rewrite.is_some()),
-            ("fault", self.fault.is_some()),
-            ("mirror", self.mirror.is_some()),
-            ("mirrors", !self.mirrors.0.is_empty()),
-            ("corsPolicy", self.cors_policy.is_some()),
-        ];
+        let fields = [("rewrite", self.rewrite.is_some()), ("fault", self.fault.is_some())];
         fields.into_iter().find_map(|(field, is_set)| is_set.then_some(field))
     }
 
-    fn into_forward(self, namespace: &Namespace) -> Result<Forward, Finding> {
+    fn into_forward(self, namespace: &Namespace) -> Forward {
         let rewrite = self.rewrite.unwrap_or_default();
         let headers = self.headers.unwrap_or_default();
-        if rewrite.host.is_some() && headers.request.host.is_some() {
-            let field = FieldPath::of(&["rewrite", "authority"]);
-            return Err(Finding::new(field, "is set although headers.request sets the host"));
+        let (host, mut to) = (rewrite.host.or(headers.request.host), self.route.into_destinations(namespace));
+        if host.is_some() {
+            to.iter_mut().for_each(|to| to.host = None);
         }
         let share = self.mirror_percentage.map(Share::from).or_else(|| self.mirror_percent.map(Share::from));
         let mirror = self.mirror.map(|target| Mirror {
@@ -156,18 +149,18 @@ impl HttpRoute {
             share: share.unwrap_or(Share::ALL),
         });
         let mirrors = self.mirrors.0.into_iter().map(|mirror| mirror.into_mirror(namespace));
-        Ok(Forward {
-            to: self.route.into_destinations(namespace),
+        Forward {
+            to,
             missing_status: None,
             request: headers.request.changes,
             response: headers.response.0,
             path: rewrite.path,
-            host: rewrite.host.or(headers.request.host),
+            host,
             timeout: self.timeout.map(|Time(time)| time).filter(|time| !time.is_zero()),
             retries: self.retries.map(|RetryRule(retries)| retries),
             fault: self.fault.map(Into::into).unwrap_or_default(),
             mirrors: mirror.into_iter().chain(mirrors).collect(),
             cors: self.cors_policy.map(Into::into),
-        })
+        }
     }
 }

@@ -62,7 +62,8 @@ impl TryFrom<RedirectFields> for RedirectRule {
         let port = match (fields.port, port_of_host, fields.derive_port) {
             (Some(_), _, Some(_)) => return Err("has both port and derivePort"),
             (Some(Port(port)), _, None) | (None, Some(port), None) => RedirectPort::Number(port.get()),
-            (None, _, Some(DerivedPort::FromRequestPort)) => RedirectPort::Keep,
+            (None, _, Some(DerivedPort::FromRequestPort)) if host.is_some() => RedirectPort::Keep,
+            (None, _, Some(DerivedPort::FromRequestPort)) => RedirectPort::OfListener,
             (None, _, Some(DerivedPort::FromProtocolDefault)) => RedirectPort::OfScheme,
             // Another host has its own port.
             (None, None, None) if host.is_some() => RedirectPort::OfScheme,

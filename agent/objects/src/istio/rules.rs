@@ -1,14 +1,12 @@
 //! All rules of a VirtualService, for sidecars and gateways.
 
-use std::num::NonZeroU16;
-
-use agent_policy::{Destination, Hostname, HttpMatch, HttpRoutes, HttpRule, TcpRule};
+use agent_policy::{ClientMatch, Destination, Hostname, HttpMatch, HttpRoutes, HttpRule, TcpRule};
 use federation_model::Namespace;
 use serde::{Deserialize, Serialize};
 
 use super::http_route::HttpRoute;
 use super::places::{GatewayRef, Matches};
-use super::tcp_route::TcpRoute;
+use super::tcp_route::{TcpMatch, TcpRoute};
 use super::tls_route::{TlsMatch, TlsRoute};
 use super::virtual_service::{Delegation, TlsRule, VirtualService};
 use crate::{FieldPath, Finding, ObjectKey};
@@ -23,7 +21,7 @@ type Targets = Vec<(Destination, u32)>;
 pub(super) struct Rules {
     http: Vec<Http>,
     tls: Vec<(Matches<TlsMatch>, Targets)>,
-    tcp: Vec<(Matches<Option<NonZeroU16>>, Targets)>,
+    tcp: Vec<(Matches<TcpMatch>, Targets)>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,12 +67,23 @@ impl Rules {
     pub(super) fn sni_hosts(&self) -> impl Iterator<Item = (FieldPath, &Hostname)> {
         let rules = self.tls.iter().enumerate();
         let matches = rules.flat_map(|(rule, (matches, _))| {
-            matches.all().enumerate().map(move |(index, (hosts, _))| (rule, index, hosts))
+            matches.all().enumerate().map(move |(index, TlsMatch(hosts, ..))| (rule, index, hosts))
         });
         matches.flat_map(|(rule, index, hosts)| {
             let field = FieldPath::of(&["spec", "tls"]).index(rule).key("match").index(index).key("sniHosts");
             hosts.iter().enumerate().map(move |(index, host)| (field.clone().index(index), host))
         })
+    }
+
+    pub(super) fn destinations(&self) -> impl Iterator<Item = &Destination> {
+        let streams = self.tls.iter().flat_map(|(_, to)| to).chain(self.tcp.iter().flat_map(|(_, to)| to));
+        self.http.iter().flat_map(|http| http.rule.action.destinations()).chain(streams.map(|(to, _)| to))
+    }
+
+    pub(super) fn destinations_mut(&mut self) -> impl Iterator<Item = &mut Destination> {
+        let (tls, tcp) = (self.tls.iter_mut(), self.tcp.iter_mut());
+        let streams = tls.flat_map(|(_, to)| to).chain(tcp.flat_map(|(_, to)| to)).map(|(to, _)| to);
+        self.http.iter_mut().flat_map(|http| http.rule.action.destinations_mut()).chain(streams)
     }
 
     pub(super) fn remove_delegate(&mut self, delegate: &ObjectKey) {
@@ -98,15 +107,18 @@ impl Rules {
                 routes.rules.push(rule);
             }
         }
+        // The clients of a gateway have no pod in the mesh.
+        let applies = |client: &ClientMatch| place.is_none() || client.is_any();
         let tls = self.tls.iter().flat_map(|(matches, to)| {
             let matches = matches.at(place).unwrap_or_default().into_iter();
-            matches.map(|(hosts, port)| TlsRule { hosts, port, to: to.clone() })
+            matches.map(|TlsMatch(hosts, port, client)| TlsRule { hosts, port, to: to.clone(), client })
         });
-        let tcp = self.tcp.iter().filter_map(|(matches, to)| {
-            let ports = matches.at(place)?.into_iter().collect::<Option<_>>().unwrap_or_default();
-            Some(TcpRule { ports, to: to.clone() })
+        let tcp = self.tcp.iter().flat_map(|(matches, to)| {
+            let ports = matches.at(place).into_iter().flat_map(TcpMatch::ports_by_client);
+            ports.map(|(client, ports)| TcpRule { ports, to: to.clone(), client })
         });
-        let (tls, tcp) = (tls.collect(), tcp.collect());
+        let tls = tls.filter(|rule| applies(&rule.client)).collect();
+        let tcp = tcp.filter(|rule| applies(&rule.client)).collect();
         VirtualService { routes, positions, tls, tcp, delegations, for_gateways: None }
     }
 }

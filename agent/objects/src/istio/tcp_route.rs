@@ -1,14 +1,15 @@
 //! Istio's `TCPRoute`: one rule of a VirtualService for connections.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 
-use agent_policy::Destination;
+use agent_policy::{ClientMatch, Destination};
 use federation_model::Namespace;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use super::forward::IstioDestination;
 use super::places::Matches;
-use super::values::{Number, Port, Unsupported};
+use super::values::{Number, Port};
 use crate::list::List;
 
 /// A rule for TCP connections.
@@ -25,10 +26,40 @@ pub(super) struct TcpRoute {
 struct Match {
     port: Option<Port>,
     gateways: Vec<String>,
-    destination_subnets: Unsupported,
-    source_subnet: Unsupported,
-    source_labels: Unsupported,
-    source_namespace: Unsupported,
+    source_labels: BTreeMap<String, String>,
+    source_namespace: Option<Namespace>,
+}
+
+/// The port and the clients of connections.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub(super) enum TcpMatch {
+    /// All clients. An earlier release has saved only this form.
+    Port(Option<NonZeroU16>),
+    Clients(Option<NonZeroU16>, ClientMatch),
+}
+
+impl TcpMatch {
+    fn new(port: Option<NonZeroU16>, client: ClientMatch) -> Self {
+        if client.is_any() { Self::Port(port) } else { Self::Clients(port, client) }
+    }
+
+    /// The ports of each kind of client; empty: all. No matches apply to all connections.
+    pub(super) fn ports_by_client(
+        matches: Vec<Self>,
+    ) -> impl Iterator<Item = (ClientMatch, Vec<NonZeroU16>)> {
+        let all = matches.is_empty().then_some(Self::Port(None));
+        let mut ports: BTreeMap<ClientMatch, Vec<Option<NonZeroU16>>> = BTreeMap::new();
+        for one in matches.into_iter().chain(all) {
+            match one {
+                Self::Port(port) => ports.entry(ClientMatch::default()).or_default().push(port),
+                Self::Clients(port, client) => ports.entry(client).or_default().push(port),
+            }
+        }
+        ports.into_iter().map(|(client, ports)| {
+            (client, ports.into_iter().collect::<Option<Vec<_>>>().unwrap_or_default())
+        })
+    }
 }
 
 #[derive(Deserialize)]
@@ -66,12 +97,12 @@ impl Targets {
 }
 
 impl TcpRoute {
-    /// The ports and destinations in a resource of this namespace.
-    pub(super) fn into_rule(
-        self,
-        namespace: &Namespace,
-    ) -> (Matches<Option<NonZeroU16>>, Vec<(Destination, u32)>) {
-        let ports = self.matches.0.into_iter().map(|one| (one.gateways, one.port.map(|Port(port)| port)));
-        (Matches::new(ports, namespace), self.route.into_destinations(namespace))
+    /// The conditions and destinations in a resource of this namespace.
+    pub(super) fn into_rule(self, namespace: &Namespace) -> (Matches<TcpMatch>, Vec<(Destination, u32)>) {
+        let matches = self.matches.0.into_iter().map(|one| {
+            let client = ClientMatch { namespace: one.source_namespace, labels: one.source_labels };
+            (one.gateways, TcpMatch::new(one.port.map(|Port(port)| port), client))
+        });
+        (Matches::new(matches, namespace), self.route.into_destinations(namespace))
     }
 }

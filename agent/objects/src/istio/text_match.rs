@@ -1,6 +1,6 @@
 //! Istio's `StringMatch`.
 
-use agent_policy::{Path, Pattern, Text};
+use agent_policy::{Pattern, Text};
 use serde::Deserialize;
 
 /// A condition on a text. `None`: every text fulfils it.
@@ -49,21 +49,5 @@ impl TryFrom<String> for Regex {
                 Err(error) => Err(error.to_string()),
             },
         }
-    }
-}
-
-/// A condition on a path.
-#[derive(Debug, Deserialize)]
-#[serde(try_from = "TextMatch")]
-pub(super) struct PathMatch(pub(super) Option<Path>);
-
-impl TryFrom<TextMatch> for PathMatch {
-    type Error = &'static str;
-
-    fn try_from(TextMatch(text): TextMatch) -> Result<Self, Self::Error> {
-        if matches!(&text, Some(Text::Regex(pattern)) if pattern.as_str().contains(r"\?")) {
-            return Err(r"has a regex with \?, but the query is not part of the path; use queryParams");
-        }
-        Ok(Self(text.map(Path::Text)))
     }
 }

@@ -1,18 +1,24 @@
 //! Istio's `TLSRoute`: one rule of a VirtualService for TLS connections that are forwarded as they are.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 
-use agent_policy::{Destination, Hostname};
+use agent_policy::{ClientMatch, Destination, Hostname};
 use federation_model::Namespace;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use super::places::Matches;
 use super::tcp_route::Targets;
-use super::values::{Port, Unsupported};
+use super::values::Port;
 use crate::list::List;
 
-/// The names that clients send (SNI), and the port.
-pub(super) type TlsMatch = (Vec<Hostname>, Option<NonZeroU16>);
+/// The names that clients send (SNI), the port, and the clients.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct TlsMatch(
+    pub(super) Vec<Hostname>,
+    pub(super) Option<NonZeroU16>,
+    #[serde(default, skip_serializing_if = "ClientMatch::is_any")] pub(super) ClientMatch,
+);
 
 /// A rule for TLS connections.
 #[derive(Deserialize)]
@@ -25,28 +31,23 @@ pub(super) struct TlsRoute {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(dead_code, reason = "unsupported fields are checked while they are read")]
 struct Match {
     sni_hosts: List<Hostname, 1_000>,
     port: Option<Port>,
     #[serde(default)]
     gateways: Vec<String>,
     #[serde(default)]
-    destination_subnets: Unsupported,
-    #[serde(default)]
-    source_labels: Unsupported,
-    #[serde(default)]
-    source_namespace: Unsupported,
+    source_labels: BTreeMap<String, String>,
+    source_namespace: Option<Namespace>,
 }
 
 impl TlsRoute {
     /// The conditions and destinations in a resource of this namespace.
     pub(super) fn into_rule(self, namespace: &Namespace) -> (Matches<TlsMatch>, Vec<(Destination, u32)>) {
-        let matches = self
-            .matches
-            .0
-            .into_iter()
-            .map(|one| (one.gateways, (one.sni_hosts.0, one.port.map(|Port(port)| port))));
+        let matches = self.matches.0.into_iter().map(|one| {
+            let client = ClientMatch { namespace: one.source_namespace, labels: one.source_labels };
+            (one.gateways, TlsMatch(one.sni_hosts.0, one.port.map(|Port(port)| port), client))
+        });
         (Matches::new(matches, namespace), self.route.into_destinations(namespace))
     }
 }

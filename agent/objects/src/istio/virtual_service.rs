@@ -2,7 +2,7 @@
 
 use std::num::NonZeroU16;
 
-use agent_policy::{Destination, Domain, Hostname, HttpRoutes, HttpRule, Order, Parent, TcpRule};
+use agent_policy::{ClientMatch, Destination, Hostname, HttpRoutes, HttpRule, Order, Parent, TcpRule};
 use federation_model::Namespace;
 use serde::{Deserialize, Serialize};
 
@@ -63,6 +63,9 @@ pub struct TlsRule {
     pub port: Option<NonZeroU16>,
     /// Where the connections go, with weights.
     pub to: Vec<(Destination, u32)>,
+    /// The clients whose connections it applies to.
+    #[serde(default, skip_serializing_if = "ClientMatch::is_any")]
+    pub client: ClientMatch,
 }
 
 /// A rule whose requests follow the rules of another VirtualService.
@@ -150,26 +153,39 @@ impl VirtualService {
         }
     }
 
+    /// All destinations and mirrors, for sidecars and for gateways.
+    pub fn destinations(&self) -> impl Iterator<Item = &Destination> {
+        let rules = self.routes.rules.iter().chain(self.delegations.iter().map(|one| &one.rule));
+        let tls = self.tls.iter().flat_map(|rule| &rule.to);
+        let streams = tls.chain(self.tcp.iter().flat_map(|rule| &rule.to)).map(|(to, _)| to);
+        let at_gateways = self.for_gateways.iter().flat_map(|own| own.rules.destinations());
+        rules.flat_map(|rule| rule.action.destinations()).chain(streams).chain(at_gateways)
+    }
+
+    /// The same as [`Self::destinations`], to change them.
+    pub fn destinations_mut(&mut self) -> impl Iterator<Item = &mut Destination> {
+        let rules = self.routes.rules.iter_mut().chain(self.delegations.iter_mut().map(|one| &mut one.rule));
+        let tls = self.tls.iter_mut().flat_map(|rule| &mut rule.to);
+        let streams = tls.chain(self.tcp.iter_mut().flat_map(|rule| &mut rule.to)).map(|(to, _)| to);
+        let at_gateways = self.for_gateways.iter_mut().flat_map(|own| own.rules.destinations_mut());
+        rules.flat_map(|rule| rule.action.destinations_mut()).chain(streams).chain(at_gateways)
+    }
+
     /// Whether others can delegate to it.
     pub fn is_delegate(&self) -> bool {
         self.routes.parents.is_empty() && self.for_gateways.as_ref().is_none_or(|own| own.hosts.is_empty())
     }
 }
 
-/// The services that the rules apply to; none if other resources delegate to this one. If the resource is also for gateways, its
-/// other hosts are for them.
+/// The services that the rules apply to; none if other resources delegate to this one. If the resource is also for gateways, the
+/// hosts that sidecars cannot have, such as `*`, are for them.
 fn parents(hosts: &[String], has_gateways: bool, namespace: &Namespace) -> Result<Vec<Parent>, Finding> {
-    let parent = |(index, host): (usize, &String)| match Host::try_from(host.clone()) {
+    let parent = |(index, host): (usize, &String)| match Host::of_routes(host) {
         Ok(host) => Some(Ok(Parent { service: host.into_service(namespace), port: None })),
         Err(_) if has_gateways => None,
         Err(message) => Some(Err(Finding::new(FieldPath::of(&["spec", "hosts"]).index(index), message))),
     };
-    let mut parents: Vec<Parent> = hosts.iter().enumerate().filter_map(parent).collect::<Result<_, _>>()?;
-    let is_external = |parent: &Parent| parent.service.domain == Some(Domain::External);
-    if has_gateways && !parents.iter().all(is_external) {
-        parents.retain(|parent| !is_external(parent));
-    }
-    Ok(parents)
+    hosts.iter().enumerate().filter_map(parent).collect()
 }
 
 /// The hosts that clients of gateways request.

@@ -50,7 +50,8 @@ impl fmt::Display for Forward {
         }
         let mut parts = vec![destinations(to)];
         parts.extend(path.as_ref().map(rewrite));
-        parts.extend(host.as_ref().map(|host| format!("host becomes {}", quoted(host))));
+        let hosts = host.iter().chain(to.iter().filter_map(|to| to.host.as_ref()));
+        parts.extend(hosts.map(|host| format!("host becomes {}", quoted(host))));
         parts.extend(headers("request", std::iter::once(request).chain(to.iter().map(|to| &to.request))));
         parts.extend(headers("response", std::iter::once(response).chain(to.iter().map(|to| &to.response))));
         parts.extend(timeout.map(|timeout| format!("timeout {timeout:?}")));
@@ -130,7 +131,7 @@ impl fmt::Display for Redirect {
         write!(f, "redirect with status {status}")?;
         let port = match port {
             RedirectPort::Number(port) => Some(format!("port becomes {port}")),
-            RedirectPort::Keep | RedirectPort::OfScheme => None,
+            RedirectPort::Keep | RedirectPort::OfScheme | RedirectPort::OfListener => None,
         };
         let scheme = scheme.as_ref().map(|scheme| format!("scheme becomes {}", quoted(scheme)));
         let host = host.as_ref().map(|host| format!("host becomes {}", quoted(host)));

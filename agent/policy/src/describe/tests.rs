@@ -17,7 +17,7 @@ fn to(subset: Option<&str>, weight: u32) -> WeightedDestination {
     let service = ServiceRef { id: "shop/reviews".parse().unwrap(), domain: None };
     let to =
         Some(Destination { service, port: None, subset: subset.map(str::to_owned), route_namespace: None });
-    WeightedDestination { to, weight, request: HeaderChanges::default(), response: HeaderChanges::default() }
+    WeightedDestination { to, weight, ..WeightedDestination::default() }
 }
 
 #[test]

@@ -14,6 +14,8 @@ use super::AnalysisFinding;
 use crate::backends::client_tls::SecretErrors;
 use crate::catalog::catalog;
 use crate::cluster::{EndpointFilter, MeshObjects, MeshPod};
+use crate::routing::aliases::Aliases;
+use crate::routing::hosts::RouteHosts;
 use crate::routing::quota::Admission;
 use crate::routing::routing;
 use crate::{MeshSettings, Translation};
@@ -24,6 +26,7 @@ type Labels = Arc<BTreeMap<String, String>>;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Inventory {
     pub(super) catalog: Arc<Catalog>,
+    pub(super) aliases: Aliases,
     /// The labels of the ready endpoints of each Service; empty for those without a sidecar.
     pub(super) endpoints: BTreeMap<ServiceId, Vec<Labels>>,
     /// The namespaces and labels of pods with a sidecar, and of gateways. Unlike workloads, they outlast a rollout, so it starts no analysis.
@@ -52,6 +55,7 @@ impl Inventory {
         let trust_domains = ir.trust().cluster_domains.keys().chain(ir.trust().bundles.keys());
 
         Self {
+            aliases: Aliases::new(mesh, &ir.clusterset.imports),
             secret_errors: secret_errors.clone(),
             left_out: left_out.clone(),
             trust_domains: Some(trust_domains.cloned().collect()),
@@ -70,7 +74,8 @@ impl Inventory {
         let known = mesh.map_or_else(|| Cow::Owned(MeshObjects::from_files(objects)), Cow::Borrowed);
         let imports = BTreeMap::new();
         let (resources, left_out) = Admission::default().admit(objects, &known, &imports, settings);
-        let catalog = Arc::new(catalog(&known, &imports, &routing(&resources, settings), settings));
+        let hosts = RouteHosts::new(&resources, &known, &imports, settings.semantics);
+        let catalog = Arc::new(catalog(&known, &imports, &routing(&resources, &hosts, settings), settings));
         let inventory = match mesh {
             Some(mesh) => {
                 let filter = EndpointFilter::new(mesh, [], &objects.reference_grants, &settings.root);
@@ -78,7 +83,7 @@ impl Inventory {
             }
             None => Self { catalog, ..Self::default() },
         };
-        Self { left_out, ..inventory }
+        Self { left_out, aliases: Aliases::new(&known, &imports), ..inventory }
     }
 
     /// For files, which declare no pods.

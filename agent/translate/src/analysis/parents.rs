@@ -5,13 +5,13 @@ use std::num::NonZeroU16;
 
 use agent_ir::CatalogEntry;
 use agent_objects::source_state::{Reason, Severity};
-use agent_objects::{FieldPath, VirtualService};
-use agent_policy::{Domain, HttpRoutes, Parent};
+use agent_objects::{FieldPath, Kind, VirtualService};
+use agent_policy::{Domain, HttpRoutes, Parent, ServiceRef};
 use federation_model::AppProtocol;
 
 use super::{Checker, list, name_of};
 
-impl Checker<'_> {
+impl<'a> Checker<'a> {
     /// With Istio's semantics, sidecars follow only one VirtualService for each host.
     pub(super) fn other_virtual_service(&mut self, VirtualService { routes, .. }: &VirtualService) {
         if !self.settings.semantics.is_istio() || routes.rules.is_empty() {
@@ -43,7 +43,7 @@ impl Checker<'_> {
     pub(super) fn parent(&mut self, field: &FieldPath, Parent { service, port }: &Parent, has_http: bool) {
         let Some(found) = self.find(service) else { return };
         if found.is_empty() {
-            return self.add_unknown_service(Severity::Warning, field.clone(), service);
+            return self.parent_without_ports(field, service);
         }
         if let Some(port) = port.filter(|port| !has_port(&found, *port)) {
             let message = format!("{} has no TCP port {port}; it has {}", name_of(service), ports(&found));
@@ -58,6 +58,59 @@ impl Checker<'_> {
                 if service.domain == Some(Domain::External) { "protocol" } else { "appProtocol" },
             );
             self.warn(Reason::NotHttp, field.clone(), message);
+        }
+    }
+
+    /// The resource that is being checked, if it is a VirtualService.
+    pub(super) fn own_virtual_service(&self) -> Option<&'a VirtualService> {
+        if *self.kind != VirtualService::RESOURCE {
+            return None;
+        }
+        self.objects.virtual_services.get(self.key).map(AsRef::as_ref)
+    }
+
+    /// A host that is not in the catalog: an alias, a wildcard of Services, a host for gateways, or an error.
+    fn parent_without_ports(&mut self, field: &FieldPath, service: &ServiceRef) {
+        let (own, inventory) = (self.own_virtual_service(), self.inventory);
+        if let Some(alias) = inventory.aliases.get(service) {
+            if own.is_none() || alias.service().is_none() {
+                let message = format!(
+                    "sidecars follow the routes of the ExternalName Service {} only in a VirtualService, and only if its target is a \
+                     Service: name the target",
+                    service.id
+                );
+                self.warn(Reason::UnsupportedBackend, field.clone(), message);
+            }
+            return;
+        }
+        let is_external = |host: &ServiceRef| host.domain == Some(Domain::External);
+        let is_for_gateways = is_external(service)
+            && own.is_some_and(|own| {
+                own.for_gateways.is_some() && !own.routes.parents.iter().all(|it| is_external(&it.service))
+            });
+        if !is_for_gateways && service.service_wildcard().is_none() {
+            self.add_unknown_service(Severity::Warning, field.clone(), service);
+        }
+    }
+
+    /// The TCP and TLS routes of a Service replace its endpoints, so they cannot lead to the host of a ServiceEntry.
+    pub(super) fn streams(&mut self, service: &VirtualService) {
+        let is_service = |parent: &Parent| {
+            self.entries(&parent.service).any(|(domain, _)| domain != Domain::External)
+                || parent.service.service_wildcard().is_some()
+        };
+        if !service.routes.parents.iter().any(is_service) {
+            return;
+        }
+        let tcp = service.tcp.iter().map(|rule| ("tcp", &rule.to));
+        for (field, to) in tcp.chain(service.tls.iter().map(|rule| ("tls", &rule.to))) {
+            for (to, _) in to.iter().filter(|(to, _)| to.service.domain == Some(Domain::External)) {
+                let message = format!(
+                    "sidecars send no connections for a Service to the host {}: use a Service",
+                    to.service
+                );
+                self.warn(Reason::UnsupportedBackend, FieldPath::of(&["spec", field]), message);
+            }
         }
     }
 

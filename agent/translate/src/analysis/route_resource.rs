@@ -168,6 +168,15 @@ impl Checker<'_> {
         }
     }
 
+    /// With Istio's semantics, a destination without a port has that of the Gateway's server.
+    fn has_server_port(&self, ports: &BTreeSet<NonZeroU16>) -> bool {
+        let names = self.own_virtual_service().into_iter().flat_map(|own| &own.for_gateways);
+        let gateways =
+            names.flat_map(|own| &own.names).filter_map(|name| self.objects.istio_gateways.get(name));
+        let mut servers = gateways.flat_map(|gateway| &gateway.servers);
+        self.settings.semantics.is_istio() && servers.any(|server| ports.contains(&server.port))
+    }
+
     /// `severity` is that of a destination that does not exist.
     fn destination(
         &mut self,
@@ -200,6 +209,16 @@ impl Checker<'_> {
         let severity = if results.first().is_some_and(Result::is_ok) { Severity::Warning } else { severity };
         let name = name_of(service);
         match (reason, self.find(service)) {
+            (Unresolved::Service, _) if self.inventory.aliases.get(service).is_some() => {
+                let message = format!(
+                    "{name} is of type ExternalName, which only a VirtualService can use, and only for a Service or a ServiceEntry: name \
+                     the target"
+                );
+                return self.add(severity, Reason::UnsupportedBackend, field(fields.service), message);
+            }
+            (Unresolved::Port(known), _)
+                if to.port.is_none() && origins.contains(&Origin::Ingress) && self.has_server_port(known) => {
+            }
             (Unresolved::Service, Some(found)) if found.is_empty() => {
                 return self.add_unknown_service(severity, field(fields.service), service);
             }

@@ -14,6 +14,7 @@ use federation_model::ServiceId;
 
 use self::routes::GatewayHosts;
 use super::domains;
+use super::hosts::{CoveredServices, covered_services};
 use crate::MeshSettings;
 use crate::cluster::MeshObjects;
 
@@ -46,6 +47,10 @@ pub(super) fn service_sizes(mesh: &MeshObjects, imports: &Imports) -> ServiceSiz
         let (ports, most) = sizes.entry((domain, id.clone())).or_default();
         (*ports, *most) = (*ports + 1, endpoints.next_power_of_two().max(*most));
     }
+    // The routes for an ExternalName Service apply only to the ports that it lists.
+    let aliases =
+        mesh.services.iter().filter_map(|(id, service)| Some((id, service.external_name.as_ref()?)));
+    sizes.extend(aliases.map(|(id, name)| ((Domain::Cluster, id.clone()), (name.ports.len(), 0))));
     sizes
 }
 
@@ -129,6 +134,7 @@ pub(super) struct Targets<'a> {
     /// The ServiceEntries, by each name and wildcard that applies to some of their hosts, with the number of these hosts.
     external: BTreeMap<String, Vec<(EntrySize<'a>, usize)>>,
     gateway_hosts: GatewayHosts<'a>,
+    covered: CoveredServices,
 }
 
 impl<'a> Targets<'a> {
@@ -157,6 +163,7 @@ impl<'a> Targets<'a> {
             services,
             external,
             gateway_hosts: GatewayHosts::new(objects),
+            covered: covered_services(objects, services.keys().map(|(domain, id)| (*domain, id))),
         }
     }
 

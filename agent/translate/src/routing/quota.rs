@@ -17,6 +17,7 @@ use agent_policy::Sidecar;
 
 use self::charges::{Remedy, over_quota};
 use super::admission::{Admitted, admit_entries};
+use super::aliases::Aliases;
 use super::cost::{self, ServiceSizes, Targets, service_sizes};
 use super::routing_resources;
 use crate::MeshSettings;
@@ -65,7 +66,7 @@ type CostInput = (LocalObjects, ServiceSizes, BTreeMap<ObjectKey, usize>);
 pub(crate) struct Admission(Memo<CostInput, Vec<(AnalysisFinding, Remedy)>>);
 
 impl Admission {
-    /// The objects without what their namespaces may not do, and what was removed.
+    /// The objects without what their namespaces may not do and with the targets of aliases, and what was removed.
     pub(crate) fn admit<'a>(
         &mut self,
         objects: &'a LocalObjects,
@@ -78,6 +79,7 @@ impl Admission {
         if entries != objects.service_entries {
             objects.to_mut().service_entries = entries;
         }
+        Aliases::new(mesh, imports).resolve(&mut objects, &settings.root);
         let resources = LocalObjects {
             gateways: objects.gateways.clone(),
             listener_sets: objects.listener_sets.clone(),

@@ -5,12 +5,13 @@ use std::sync::Arc;
 
 use agent_objects::{LocalObjects, ObjectKey, ParentRef, StreamRoute};
 use agent_policy::{
-    Clients, Domain, EntryPort, ExternalHost, Hostname, HttpRoutes, Order, Resolution, RouteKind,
-    ServiceEntry, Sidecars, Source, StreamRule, TcpRule,
+    ClientMatch, Clients, Domain, EntryPort, ExternalHost, Hostname, HttpRoutes, Order, Resolution,
+    RouteKind, ServiceEntry, Sidecars, Source, StreamRule, TcpRule,
 };
 use federation_model::{AppProtocol, ServiceId};
 
 use super::admission::selected;
+use super::hosts::{ImpliedHosts, RouteHosts};
 use super::scope;
 use super::scope::Attached;
 use crate::MeshSettings;
@@ -36,6 +37,7 @@ pub(crate) fn entries(objects: &LocalObjects) -> Entries<'_> {
 pub(crate) fn hosts(
     objects: &LocalObjects,
     virtual_services: &[Attached<'_>],
+    route_hosts: &RouteHosts,
     settings: &MeshSettings,
 ) -> BTreeMap<ServiceId, Vec<Arc<ExternalHost>>> {
     let mut by_host: BTreeMap<ServiceId, Vec<Attached<'_>>> = BTreeMap::new();
@@ -80,11 +82,9 @@ pub(crate) fn hosts(
         .into_iter()
         .map(|(id, entries)| (id, entries.iter().filter_map(|entry| host("ServiceEntry", entry)).collect()))
         .collect();
-    if !settings.semantics.is_istio() {
-        return hosts;
-    }
-    for resource in virtual_services {
-        for (id, name, entry) in implied_entries(&resource.routes) {
+    for resource in virtual_services.iter().filter(|resource| !resource.routes.rules.is_empty()) {
+        let Some(implied) = route_hosts.implied.get(resource.key) else { continue };
+        for (id, name, entry) in implied_entries(implied, &resource.routes.clients) {
             hosts.entry(id).or_insert_with(|| {
                 host(resource.kind.as_str(), &(resource.key, &name, &entry)).into_iter().collect()
             });
@@ -93,26 +93,25 @@ pub(crate) fn hosts(
     hosts
 }
 
-/// In Istio, the HTTP routes for a host that no ServiceEntry declares apply to port 80. The host has no endpoints.
-fn implied_entries(routes: &HttpRoutes) -> impl Iterator<Item = (ServiceId, Hostname, Arc<ServiceEntry>)> {
-    let external = routes
-        .parents
-        .iter()
-        .map(|parent| &parent.service)
-        .filter(|service| service.domain == Some(Domain::External) && !routes.rules.is_empty());
-    external.filter_map(|service| {
-        let (host, number) = (Hostname::try_from(service.to_string()).ok()?, 80.try_into().ok()?);
+/// A ServiceEntry without endpoints for each host.
+fn implied_entries(
+    ImpliedHosts { hosts, ports }: &ImpliedHosts,
+    clients: &Clients,
+) -> impl Iterator<Item = (ServiceId, Hostname, Arc<ServiceEntry>)> {
+    hosts.iter().filter_map(move |service| {
+        let host = Hostname::try_from(service.to_string()).ok()?;
+        let ports = ports.iter().map(|&number| EntryPort {
+            number,
+            target: number,
+            name: String::new(),
+            app: AppProtocol::Http,
+            tls: false,
+        });
         let entry = ServiceEntry {
             hosts: vec![host.clone()],
-            ports: vec![EntryPort {
-                number,
-                target: number,
-                name: String::new(),
-                app: AppProtocol::Http,
-                tls: false,
-            }],
+            ports: ports.collect(),
             resolution: Resolution::Static,
-            clients: routes.clients.clone(),
+            clients: clients.clone(),
             ..ServiceEntry::default()
         };
         Some((service.id.clone(), host, entry.into()))
@@ -135,6 +134,7 @@ fn routes_of_entries(objects: &LocalObjects) -> BTreeMap<ObjectKey, Vec<Attached
                 routes,
                 ports,
                 streams: Vec::new(),
+                wildcard: None,
             });
         }
     }
@@ -162,7 +162,7 @@ fn stream_route<'a>(
     parent: &ParentRef,
 ) -> Attached<'a> {
     let to = route.to.iter().filter_map(|(to, weight)| Some((to.clone()?, *weight))).collect();
-    let rule = TcpRule { ports: parent.port.into_iter().collect(), to };
+    let rule = TcpRule { ports: parent.port.into_iter().collect(), to, client: ClientMatch::default() };
     let names = route.hostnames.iter().cloned().map(Some).chain(route.hostnames.is_empty().then_some(None));
     let streams = names
         .map(|sni| StreamRule {
@@ -175,7 +175,7 @@ fn stream_route<'a>(
     let (parents, rules, created) = (Vec::new(), Vec::new(), route.created.clone());
     let routes =
         HttpRoutes { parents, clients: Clients::All, rules, order: Order::AsWritten, created }.into();
-    Attached { key, kind: RouteKind::Http, routes, ports: None, streams }
+    Attached { key, kind: RouteKind::Http, routes, ports: None, streams, wildcard: None }
 }
 
 /// What sidecars may connect to.

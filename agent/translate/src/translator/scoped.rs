@@ -59,20 +59,24 @@ impl Translator {
     ) -> Arc<RouteTable> {
         self.routes.get(key, |(catalog, routing, headless)| {
             let ports = catalog.ports().filter_map(|(id, _, entry)| {
-                let resources = routing.http.get(&(id.domain, id.port.service.clone()));
+                let service = (id.domain, id.port.service.clone());
+                let (resources, aliases) = (routing.http.get(&service), routing.aliases.get(&service));
                 // In Envoy, the key for consistent hashing is part of a route.
-                let needs_routes = resources.is_some() || catalog.hash_key(&id).is_some();
+                let needs_routes =
+                    resources.is_some() || aliases.is_some() || catalog.hash_key(&id).is_some();
                 let hash = if needs_routes {
                     let rule = context.rule_for(&id, &id.port.service.namespace, Client::UNKNOWN);
                     rule.and_then(|rule| rule.policy.hash_key(entry.sticky))
                 } else {
                     None
                 };
-                (needs_routes || entry.client_hashing.is_some())
-                    .then(|| (id, (resources.cloned().unwrap_or_default(), hash, catalog.clone())))
+                (needs_routes || entry.client_hashing.is_some()).then(|| {
+                    let resources = resources.cloned().unwrap_or_default();
+                    (id, (resources, aliases.cloned().unwrap_or_default(), hash, catalog.clone()))
+                })
             });
-            let routes = self.port_routes.update(ports, |id, (resources, hash, catalog)| {
-                Routes::new(id, resources, hash.clone(), catalog)
+            let routes = self.port_routes.update(ports, |id, (resources, aliases, hash, catalog)| {
+                Routes::with_aliases(id, resources, aliases, hash.clone(), catalog)
             });
             headless::with_pod_routes(
                 routes.into_iter().map(|(id, routes)| (id.clone(), routes.clone())).collect(),

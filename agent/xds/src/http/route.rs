@@ -6,7 +6,7 @@ use agent_data_plane::UNREACHED_HEADER;
 use agent_envoy_api::envoy::config::route::v3 as rds;
 use agent_envoy_api::envoy::extensions::retry::host::previous_hosts::v3::PreviousHostsPredicate;
 use agent_envoy_api::envoy::extensions::retry::priority::previous_priorities::v3::PreviousPrioritiesConfig;
-use agent_policy::HashKey;
+use agent_policy::{HashKey, Semantics};
 use rds::header_matcher::HeaderMatchSpecifier;
 use rds::route_action::ClusterSpecifier;
 use rds::route_match::{ConnectMatcher, PathSpecifier};
@@ -16,6 +16,8 @@ use crate::common::messages::{any, duration, header};
 
 /// Marks the response of a sidecar whose application has closed the connection. It may have processed the request.
 pub(crate) const RESET_HEADER: &str = "isthmus-reset";
+/// In these cases the request has not reached a workload, so a retry is safe.
+const SAFE_RETRIES: &str = "connect-failure,refused-stream,reset-before-request,retriable-headers";
 
 /// Forwards requests; those with the same key to the same target.
 pub(crate) fn forward(cluster: ClusterSpecifier, hash: Option<&HashKey>) -> rds::RouteAction {
@@ -25,8 +27,7 @@ pub(crate) fn forward(cluster: ClusterSpecifier, hash: Option<&HashKey>) -> rds:
         // No timeout: only the client and the service know how long a request may take.
         timeout: Some(duration(Duration::ZERO)),
         retry_policy: Some(rds::RetryPolicy {
-            // In these cases the request has not reached a workload, so a retry is safe.
-            retry_on: "connect-failure,refused-stream,reset-before-request,retriable-headers".to_owned(),
+            retry_on: SAFE_RETRIES.to_owned(),
             retriable_headers: vec![header(UNREACHED_HEADER, HeaderMatchSpecifier::PresentMatch(true))],
             num_retries: Some(2),
             retry_host_predicate: vec![rds::retry_policy::RetryHostPredicate {
@@ -47,6 +48,24 @@ pub(crate) fn forward(cluster: ClusterSpecifier, hash: Option<&HashKey>) -> rds:
         }),
         ..rds::RouteAction::default()
     }
+}
+
+/// Completes the virtual host of a client's proxy. In Istio, requests carry `x-envoy-attempt-count`, and routes without conditions for
+/// retries also retry two gRPC statuses.
+pub(crate) fn with_defaults(mut host: rds::VirtualHost, semantics: Semantics) -> rds::VirtualHost {
+    if !semantics.is_istio() {
+        return host;
+    }
+    host.include_request_attempt_count = true;
+    for route in &mut host.routes {
+        if let Some(rds::route::Action::Route(action)) = &mut route.action
+            && let Some(retries) = &mut action.retry_policy
+            && retries.retry_on == SAFE_RETRIES
+        {
+            retries.retry_on.push_str(",unavailable,cancelled");
+        }
+    }
+    host
 }
 
 fn hash_policy(key: &HashKey) -> rds::route_action::HashPolicy {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use agent_envoy_api::envoy::config::route::v3 as rds;
 use agent_ir::{BackendId, Routes};
-use agent_policy::Client;
+use agent_policy::{Client, PortRoute, Semantics};
 use rds::route_action::ClusterSpecifier;
 
 use super::rules::RouteContext;
@@ -29,22 +29,20 @@ pub(crate) fn routes(
         hash: hash.as_ref(),
         resolve: &|to| routes.backend(to).map(name),
     };
-    let mut rules = routes.rules.0.iter().filter(|rule| applies(rule)).peekable();
-    if rules.peek().is_none() {
-        return route::forward_all(
-            String::new(),
-            ClusterSpecifier::Cluster(cluster.to_owned()),
-            context.hash,
-        )
-        .routes;
+    let convert = |rule: &PortRoute| {
+        let hash = routes.hash_key(id, client, Some(rule));
+        rules::routes(rule, &RouteContext { hash: hash.as_ref(), ..context })
+    };
+    let of_aliases = routes.aliases.iter().flat_map(|alias| alias.for_client(client));
+    let mut converted: Vec<_> = of_aliases.flat_map(|rule| convert(&rule)).collect();
+    let mut own = routes.rules.0.iter().filter(|rule| applies(rule)).peekable();
+    if own.peek().is_some() {
+        converted.extend(own.flat_map(convert).chain([rules::not_found()]));
+    } else {
+        let to = ClusterSpecifier::Cluster(cluster.to_owned());
+        converted.extend(route::forward_all(String::new(), to, context.hash).routes);
     }
-    rules
-        .flat_map(|rule| {
-            let hash = routes.hash_key(id, client, Some(rule));
-            rules::routes(rule, &RouteContext { hash: hash.as_ref(), ..context })
-        })
-        .chain([rules::not_found()])
-        .collect()
+    converted
 }
 
 /// A virtual host of sidecars (VHDS).
@@ -54,6 +52,7 @@ pub(crate) struct VirtualHost {
     pub(crate) routes: Arc<Routes>,
     pub(crate) cluster: String,
     pub(crate) domains: Vec<String>,
+    pub(crate) semantics: Semantics,
 }
 
 impl VirtualHost {
@@ -71,6 +70,6 @@ impl VirtualHost {
             metadata: Some(telemetry::service_metadata(&self.id.host())),
             ..rds::VirtualHost::default()
         };
-        (host.name.clone(), Resource::new(&host))
+        (host.name.clone(), Resource::new(&route::with_defaults(host, self.semantics)))
     }
 }

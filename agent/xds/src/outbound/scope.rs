@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use agent_ir::{ClientView, EgressScope, ExternalPort, Ir};
-use agent_policy::Client;
+use agent_policy::{Client, Semantics};
 
 use super::chains::{addresses, destinations, selects_by_host, tls_chains};
 use super::pod_destinations::PodRanges;
@@ -58,7 +58,7 @@ impl Scope {
             )
         });
         let (for_all, by_client): (Vec<_>, _) =
-            virtual_hosts(&oldest_first).partition(|host| host.routes.are_for_all());
+            virtual_hosts(&oldest_first, ir.semantics()).partition(|host| host.routes.are_for_all());
         let others = (!unknown.http.is_empty()).then(|| external::others(scope.outbound));
         let others = others.map(|host| (host.name.clone(), Resource::new(&host)));
         Self {
@@ -85,7 +85,10 @@ fn with_listener<'a, T>(ports: &[(&'a ExternalPort, T)]) -> Vec<&'a ExternalPort
 }
 
 /// Envoy rejects all virtual hosts if two have the same domain, so only the first one gets it.
-fn virtual_hosts<'a>(ports: &'a [&ExternalPort]) -> impl Iterator<Item = VirtualHost> + 'a {
+fn virtual_hosts<'a>(
+    ports: &'a [&ExternalPort],
+    semantics: Semantics,
+) -> impl Iterator<Item = VirtualHost> + 'a {
     let mut taken = BTreeSet::new();
     ports.iter().filter_map(move |port| {
         let (routes, number) = (port.routes.clone()?, port.port.number.get());
@@ -99,7 +102,8 @@ fn virtual_hosts<'a>(ports: &'a [&ExternalPort]) -> impl Iterator<Item = Virtual
             }
         }
         domains.retain(|domain| taken.insert(domain.clone()));
-        let host = VirtualHost { id: port.id.clone(), routes, cluster: upstream::name(&port.id), domains };
+        let cluster = upstream::name(&port.id);
+        let host = VirtualHost { id: port.id.clone(), routes, cluster, domains, semantics };
         (!host.domains.is_empty()).then_some(host)
     })
 }

@@ -27,7 +27,7 @@ pub(super) struct ServiceItem {
     pub(super) observed: Option<(ObjectName, Arc<ObservedObject<DerivedContent>>)>,
     /// What the plan needs of a derived Service.
     pub(super) derived: Option<Arc<DerivedService>>,
-    /// What sidecars and Gateways need: the cluster IPs, none for a headless Service. `None`: they do not use the Service.
+    /// What sidecars and Gateways need: the cluster IPs, none for a headless or ExternalName Service. `None`: they do not use the Service.
     pub(super) cluster_ips: Option<Vec<IpAddr>>,
 }
 
@@ -53,11 +53,10 @@ impl ServiceItem {
             cluster_ips: cluster_ips.clone(),
             is_direct: content.is_direct,
         });
-        let is_external = spec.is_some_and(|spec| spec.type_.as_deref() == Some("ExternalName"));
         Ok(Self {
             id: document.service_id()?,
             derived: if managed { derived.map(Arc::new) } else { None },
-            cluster_ips: (!managed && !is_external).then_some(cluster_ips),
+            cluster_ips: (!managed).then_some(cluster_ips),
             observed,
             exportable: (!managed).then(|| {
                 let balancer = load_balancer(&service);
@@ -138,6 +137,7 @@ fn reduced(service: Service) -> Service {
         type_: spec.type_,
         cluster_ip: spec.cluster_ip.filter(|ip| ip == "None"),
         cluster_ips: spec.cluster_ips.filter(|ips| ips.first().is_some_and(|ip| ip == "None")),
+        external_name: spec.external_name,
         external_traffic_policy: spec.external_traffic_policy,
         ports: spec.ports,
         selector: spec.selector,

@@ -28,11 +28,7 @@ fn errors_in_virtual_services_name_the_field() {
             ignored,
         ),
         (json!({ "hosts": ["web", "*.shop"] }), "spec.hosts[1]: \"*.shop\" is not the host of a service"),
-        (json!({ "hosts": ["*.local"] }), "spec.hosts[0]: \"*.local\" is not the host"),
-        (
-            json!({ "hosts": ["web.svc.cluster.local"] }),
-            "spec.hosts[0]: \"web.svc.cluster.local\" is not the host",
-        ),
+        (json!({ "hosts": ["*"] }), "spec.hosts[0]: \"*\" is not the host"),
         (json!({ "hosts": [], "gateways": ["mesh", "public"] }), "spec.hosts: is missing or empty"),
         (json!({ "http": [] }), "spec.http: is missing or empty"),
         (json!({ "http": vec![json!({}); 1_001] }), "spec.http: has more than 1000 entries"),
@@ -71,8 +67,8 @@ fn errors_in_rules_name_the_field() {
             ".route: has several destinations, but none with a weight",
         ),
         (
-            json!({ "match": [{ "uri": { "regex": "/a\\?b=.*" } }] }),
-            ".match[0].uri: has a regex with \\?, but the",
+            json!({ "route": [to("*.shop.svc.cluster.local", 1)] }),
+            ".route[0].destination.host: \"*.shop.svc.cluster.local\" is not the host",
         ),
         (
             json!({ "match": [{ "uri": { "regex": "(" } }] }),
@@ -107,7 +103,7 @@ fn errors_in_rules_name_the_field() {
             ".headers.request.set.a: contains a var",
         ),
         (
-            json!({ "headers": { "response": { "remove": ["host"] } } }),
+            json!({ "headers": { "response": { "set": { "host": "a" } } } }),
             ".headers.response: \"host\" cannot be changed",
         ),
         (

@@ -9,7 +9,7 @@ use agent_policy::{
 use serde_json::{Value, json};
 
 use super::decode;
-use crate::VirtualService;
+use crate::{ObjectKey, VirtualService};
 
 fn routes(mut spec: Value) -> HttpRoutes {
     let default = json!({ "hosts": ["web"], "http": [{ "route": [{ "destination": { "host": "web" } }] }] });
@@ -54,9 +54,41 @@ fn hosts_name_services() {
         let routes = routes(json!({ "hosts": [host] }));
         assert_eq!(routes.parents[0].service.to_string(), expected);
     }
-    // The other host is for the gateway.
-    let both = routes(json!({ "gateways": ["mesh", "public"], "hosts": ["www.example.com", "web"] }));
-    assert_eq!(both.parents.len(), 1);
+    // The last host is only for the gateway.
+    let both = routes(json!({ "gateways": ["mesh", "public"], "hosts": ["www.example.com", "web", "*"] }));
+    assert_eq!(both.parents.len(), 2);
+    for (host, includes_services) in [
+        ("*.shop.svc.cluster.local", true),
+        ("*.svc.clusterset.local", true),
+        ("*.local", true),
+        ("*.example.com", false),
+        ("web.svc.cluster.local", false),
+    ] {
+        let service = routes(json!({ "hosts": [host] })).parents.remove(0).service;
+        assert_eq!(service.to_string(), host);
+        assert_eq!(service.service_wildcard().is_some(), includes_services, "{host}");
+    }
+}
+
+#[test]
+fn conditions_on_clients_of_connections_apply_only_to_sidecars() {
+    let route = json!([{ "destination": { "host": "web" } }]);
+    let service = decode::<VirtualService>(&json!({
+        "hosts": ["web"], "gateways": ["mesh", "public"],
+        "tcp": [{ "match": [{ "port": 1 }, { "sourceLabels": { "app": "a" } }, { "port": 2 }], "route": route }],
+        "tls": [
+            { "match": [{ "sniHosts": ["web"], "sourceNamespace": "other" }, { "sniHosts": ["web"] }], "route": route },
+        ],
+    }))
+    .unwrap();
+    let sizes = |service: &VirtualService| -> Vec<_> {
+        service.tcp.iter().map(|rule| (rule.ports.len(), rule.client.labels.len())).collect()
+    };
+    assert_eq!((sizes(&service), service.tls.len()), (vec![(2, 0), (0, 1)], 2));
+    let at_gateway = service.at(&ObjectKey { namespace: "shop".into(), name: "public".into() }).unwrap();
+    assert_eq!((sizes(&at_gateway), at_gateway.tls.len()), (vec![(2, 0)], 1));
+    let saved = serde_json::to_string(&service).unwrap();
+    assert_eq!(serde_json::from_str::<VirtualService>(&saved).unwrap(), service);
 }
 
 #[test]

@@ -3,11 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use agent_objects::{LocalObjects, ObjectKey, ParentRef, StreamRoute, VirtualService};
-use agent_policy::{Clients, Domain, Hostname, HttpRoutes, HttpRule};
+use agent_policy::{Clients, Domain, Hostname, HttpRoutes, HttpRule, Parent};
 
 use super::{BACKEND, Targets, product, size, sum};
 use crate::routing::delegates::delegates;
+use crate::routing::hosts::MAX_IMPLIED_PORTS;
 use crate::routing::service_entries::entry_key;
+
+/// A port whose TCP or TLS routes select clients by labels. These clients get backends of their own. Their number depends on other
+/// namespaces, so the cost is fixed.
+const PORT_WITH_LABELS: usize = 10_000;
+/// Each of these labels, because it can give the clients in each namespace another class and other listeners.
+const CLIENT_LABEL: usize = 4_000;
 
 /// The number of hosts of the routes of a namespace, by their parent and a wildcard that covers them.
 #[derive(Clone, Default)]
@@ -65,16 +72,29 @@ pub(crate) fn rules(routes: &HttpRoutes) -> usize {
 impl Targets<'_> {
     /// The ports of the services for which sidecars follow the routes.
     fn parent_ports(&self, key: &ObjectKey, routes: &HttpRoutes) -> usize {
-        sum(routes.parents.iter().map(|parent| {
-            let local = self
-                .services(&parent.service, &key.namespace)
-                .into_iter()
-                .map(|(ports, _)| parent.port.map_or(ports, |_| 1));
+        let local: Vec<_> = routes.parents.iter().map(|parent| self.service_ports(key, parent)).collect();
+        let implied = if self.settings.semantics.is_istio() { sum(local.iter().copied()) } else { 0 };
+        sum(routes.parents.iter().zip(local).map(|(parent, local)| {
             let name = parent.service.external_id().map(|id| Domain::External.host(&id)).unwrap_or_default();
             let external =
                 self.entries(&name, &key.namespace).map(|(size, hosts)| hosts * size.entry.ports.len());
-            sum(local.chain(external)).max(1)
+            match sum(external.chain([local])) {
+                0 => 1 + implied.min(MAX_IMPLIED_PORTS),
+                ports => ports,
+            }
         }))
+    }
+
+    /// The ports of the local and imported services that a parent names, or that its wildcard includes.
+    fn service_ports(&self, key: &ObjectKey, parent: &Parent) -> usize {
+        let named = self.services(&parent.service, &key.namespace).into_iter();
+        let covered = parent.service.service_wildcard().and_then(|wildcard| self.covered.get(&wildcard));
+        let covered = covered
+            .into_iter()
+            .flatten()
+            .filter(|(_, id)| self.counts(id.namespace.as_str(), &key.namespace))
+            .filter_map(|service| self.services.get(service).copied());
+        sum(named.chain(covered).map(|(ports, _)| parent.port.map_or(ports, |_| 1)))
     }
 
     pub(in crate::routing) fn virtual_service(
@@ -83,7 +103,15 @@ impl Targets<'_> {
         service: &VirtualService,
     ) -> ServiceCost {
         let mut cost = ServiceCost::default();
-        self.add_copies(key, service, None, self.parent_ports(key, &service.routes), &mut cost);
+        let ports = self.parent_ports(key, &service.routes);
+        self.add_copies(key, service, None, ports, &mut cost);
+        let clients =
+            service.tcp.iter().map(|tcp| &tcp.client).chain(service.tls.iter().map(|tls| &tls.client));
+        let labels: BTreeSet<_> = clients.flat_map(|client| &client.labels).collect();
+        if !labels.is_empty() {
+            let of_labels = product([labels.len(), CLIENT_LABEL]);
+            cost.rules = sum([cost.rules, product([ports, PORT_WITH_LABELS]), of_labels]);
+        }
         let bound =
             service.for_gateways.iter().flat_map(|own| own.names.iter().map(|name| (name, &own.hosts)));
         for (name, hosts) in bound {
@@ -110,10 +138,10 @@ impl Targets<'_> {
         cost: &mut ServiceCost,
     ) {
         let clients = &service.routes.clients;
-        let tls = service
-            .tls
-            .iter()
-            .map(|tls| product([tls.hosts.len(), 3 + size(serde_json::to_vec(&(&tls.to, clients)))]));
+        let tls = service.tls.iter().map(|tls| {
+            let client = if tls.client.is_any() { 0 } else { size(serde_json::to_vec(&tls.client)) };
+            product([tls.hosts.len(), 3 + client + size(serde_json::to_vec(&(&tls.to, clients)))])
+        });
         let tcp = service.tcp.iter().map(|tcp| 3 + size(serde_json::to_vec(&(tcp, clients))));
         let own = sum(tls.chain(tcp).chain([BACKEND, rules(&service.routes)]));
         let usable = service.delegations.iter().zip(delegates(key, service, &self.objects.virtual_services));

@@ -2,7 +2,9 @@
 
 use agent_envoy_api::envoy::config::core::v3::RuntimeFractionalPercent;
 use agent_envoy_api::envoy::config::route::v3 as rds;
-use agent_policy::{Forward, HttpMatch, Redirect, RedirectPort, Retries, Share, WeightedDestination};
+use agent_policy::{
+    Forward, HttpMatch, PathRewrite, Redirect, RedirectPort, Retries, Share, WeightedDestination,
+};
 use rds::header_matcher::HeaderMatchSpecifier;
 use rds::redirect_action::{PathRewriteSpecifier, RedirectResponseCode, SchemeRewriteSpecifier};
 use rds::route_action::{ClusterSpecifier, HostRewriteSpecifier};
@@ -87,6 +89,7 @@ fn destination(
             request_headers_to_remove,
             response_headers_to_add,
             response_headers_to_remove,
+            host_rewrite_literal: to.host.clone().unwrap_or_default(),
         });
     }
     if clusters.is_empty() {
@@ -135,9 +138,11 @@ pub(super) fn redirect(
     matching: &HttpMatch,
     context: &RouteContext<'_>,
 ) -> rds::RedirectAction {
-    let path = redirect.path.as_ref().map(|path| match rewrite(path, matching) {
-        Rewrite::Prefix(prefix) => PathRewriteSpecifier::PrefixRewrite(prefix),
-        Rewrite::Regex(regex) => PathRewriteSpecifier::RegexRewrite(regex),
+    let path = redirect.path.as_ref().map(|path| match (path, rewrite(path, matching)) {
+        // The new query replaces that of the request.
+        (PathRewrite::Full(new), _) if new.contains('?') => PathRewriteSpecifier::PathRedirect(new.clone()),
+        (_, Rewrite::Prefix(prefix)) => PathRewriteSpecifier::PrefixRewrite(prefix),
+        (_, Rewrite::Regex(regex)) => PathRewriteSpecifier::RegexRewrite(regex),
     });
     rds::RedirectAction {
         scheme_rewrite_specifier: redirect.scheme.clone().map(SchemeRewriteSpecifier::SchemeRedirect),
@@ -163,7 +168,7 @@ fn redirect_port(redirect: &Redirect, context: &RouteContext<'_>) -> u16 {
     let keeps_no_port = redirect.host.is_some() || context.port == usual_of(context.tls);
     let port = match redirect.port {
         RedirectPort::Keep if redirect.host.is_none() => return 0,
-        RedirectPort::Keep => context.port,
+        RedirectPort::Keep | RedirectPort::OfListener => context.port,
         RedirectPort::OfScheme => usual,
         RedirectPort::Number(port) => port,
     };

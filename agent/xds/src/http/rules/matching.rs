@@ -60,8 +60,6 @@ fn header(name: &str, value: &ValueMatch) -> rds::HeaderMatcher {
         ValueMatch::Present => (present, false),
         ValueMatch::Absent => (present, true),
         ValueMatch::Is(is) => (HeaderMatchSpecifier::StringMatch(text(is)), false),
-        // A missing header counts as an empty one below, and must not match here.
-        ValueMatch::IsNot(is) if is.matches("") => (present, true),
         ValueMatch::IsNot(is) => (HeaderMatchSpecifier::StringMatch(text(is)), true),
     };
     rds::HeaderMatcher {

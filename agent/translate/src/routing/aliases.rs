@@ -1,0 +1,134 @@
+//! ExternalName Services, which are other names for their targets.
+//!
+//! The target replaces such a destination before any other step reads the VirtualService. So an alias leads only to what the author could
+//! have named, and passes the same checks. Routes of the Gateway API keep it, because it would avoid their ReferenceGrants.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU16;
+use std::sync::Arc;
+
+use agent_data_plane::ServicePortId;
+use agent_ir::Imports;
+use agent_objects::LocalObjects;
+use agent_policy::{Destination, Domain, Hostname, RootNamespaces, ServiceRef};
+use federation_model::ServiceId;
+
+use super::HTTP_PORT;
+use crate::addresses::service_named;
+use crate::cluster::{ExternalName, MeshObjects};
+
+/// Maximum number of aliases between a name and its target.
+const MAX_CHAIN: usize = 8;
+
+/// The ExternalName Services of a cluster.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Aliases(BTreeMap<ServiceId, Alias>);
+
+/// An ExternalName Service.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Alias {
+    /// `None` for a loop, and for a name that no route can have as its destination.
+    target: Option<ServiceRef>,
+    ports: BTreeSet<NonZeroU16>,
+    /// Whether its short name also means an import other than its target.
+    is_ambiguous: bool,
+}
+
+impl Alias {
+    /// Its target, if that has the name of a Service or an import.
+    pub(crate) fn service(&self) -> Option<(Domain, ServiceId)> {
+        let ServiceRef { id, domain } = self.target.as_ref()?;
+        Some((domain.filter(|domain| *domain != Domain::External)?, id.clone()))
+    }
+
+    /// The ports of the target to which the routes for the alias apply.
+    pub(super) fn route_ports(&self) -> BTreeSet<NonZeroU16> {
+        if self.ports.is_empty() { [HTTP_PORT].into() } else { self.ports.clone() }
+    }
+
+    fn replace(&self, to: &mut Destination) {
+        let Some(target) = &self.target else { return };
+        to.service = target.clone();
+        if to.port.is_none() && self.ports.len() == 1 {
+            to.port = self.ports.first().copied();
+        }
+    }
+}
+
+impl Aliases {
+    pub(crate) fn new(mesh: &MeshObjects, imports: &Imports) -> Self {
+        let aliases = mesh.services.iter().filter_map(|(id, service)| {
+            let name = service.external_name.as_ref()?;
+            let target = target(name, mesh);
+            let first = ServicePortId { service: id.clone(), port: NonZeroU16::MIN };
+            let is_imported = imports.range(first..).next().is_some_and(|(port, _)| port.service == *id);
+            let is_ambiguous = is_imported
+                && target != Some(ServiceRef { id: id.clone(), domain: Some(Domain::Clusterset) });
+            Some((id.clone(), Alias { target, ports: name.ports.clone(), is_ambiguous }))
+        });
+        Self(aliases.collect())
+    }
+
+    /// The alias that a resource means.
+    pub(crate) fn get(&self, service: &ServiceRef) -> Option<&Alias> {
+        self.0.get(&service.id).filter(|alias| match service.domain {
+            None => !alias.is_ambiguous,
+            Some(domain) => domain == Domain::Cluster,
+        })
+    }
+
+    /// Replaces the aliases among the destinations of VirtualServices.
+    pub(crate) fn resolve(&self, objects: &mut Cow<'_, LocalObjects>, root: &RootNamespaces) {
+        if self.0.is_empty() {
+            return;
+        }
+        let declared = declared_names(objects, root);
+        let find = |Destination { service, .. }: &Destination| {
+            if service.domain.is_some() && declared.contains(&service.id) { None } else { self.get(service) }
+        };
+        let with_alias = objects
+            .virtual_services
+            .iter()
+            .filter(|(_, service)| service.destinations().any(|to| find(to).is_some()));
+        let with_alias: Vec<_> =
+            with_alias.map(|(key, service)| (key.clone(), Arc::clone(service))).collect();
+        for (key, mut service) in with_alias {
+            for to in Arc::make_mut(&mut service).destinations_mut() {
+                if let Some(alias) = find(to) {
+                    alias.replace(to);
+                }
+            }
+            objects.to_mut().virtual_services.insert(key, service);
+        }
+    }
+}
+
+/// The names of Services that a ServiceEntry of their namespace or of a root namespace declares. Destinations with such a complete name
+/// keep leading to the ServiceEntry.
+fn declared_names(objects: &LocalObjects, root: &RootNamespaces) -> BTreeSet<ServiceId> {
+    let mut names = BTreeSet::new();
+    for (key, entry) in &objects.service_entries {
+        for (domain, id) in entry.hosts.iter().filter_map(|host| service_named(host.as_str())) {
+            let is_trusted = *id.namespace.as_str() == *key.namespace || root.contains(&key.namespace);
+            if domain == Domain::Cluster && is_trusted {
+                names.insert(id);
+            }
+        }
+    }
+    names
+}
+
+fn target<'a>(mut name: &'a ExternalName, mesh: &'a MeshObjects) -> Option<ServiceRef> {
+    for _ in 0..MAX_CHAIN {
+        let Some((domain, id)) = service_named(&name.host) else {
+            let id = Hostname::try_from(name.host.clone()).ok()?.id()?;
+            return Some(ServiceRef { id, domain: Some(Domain::External) });
+        };
+        match mesh.services.get(&id).and_then(|service| service.external_name.as_ref()) {
+            Some(next) if domain == Domain::Cluster => name = next,
+            _ => return Some(ServiceRef { id, domain: Some(domain) }),
+        }
+    }
+    None
+}
