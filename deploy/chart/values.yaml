@@ -374,6 +374,9 @@ sidecars:
   # Whether pods with a sidecar can connect to other destinations than Services and pods: ALLOW_ANY or
   # REGISTRY_ONLY.
   outboundTrafficPolicy: ALLOW_ANY
+  # How all Envoys normalize paths, as in Istio: NONE, BASE, MERGE_SLASHES or DECODE_AND_MERGE_SLASHES. Empty: BASE at ingress
+  # gateways, and with Istio's semantics also at sidecars and waypoints.
+  pathNormalization: ""
   # Services that decide about requests, by the name in AuthorizationPolicies with the action CUSTOM. For example:
   #   opa: {service: "opa/opa:9191", protocol: grpc}
   # Reference: docs/reference/authorization-policy.md.

@@ -139,6 +139,9 @@ impl Policy {
                 return rule.clone();
             }
             let mut fields = rule.as_object().cloned().unwrap_or_default();
+            if let Some(presence) = fields.get_mut("presence").filter(|value| **value != "OPTIONAL") {
+                *presence = "REQUIRED".into();
+            }
             fields.retain(|name, value| {
                 name != "jwks"
                     && self.accepts(json!({ "jwtRules": [merge(unknown_issuer(), json!({ name: value }))] }))

@@ -33,6 +33,7 @@ mod retries;
 mod rules;
 mod selection;
 mod service_entry;
+mod shared_spec;
 mod sidecar;
 mod tcp_route;
 mod telemetry;
@@ -52,6 +53,7 @@ use serde::Deserialize;
 use crate::Resource;
 
 pub(crate) use access_values::PathText;
+pub use access_values::check_headers;
 pub use gateway::{IstioGateway, Server, ServerHost, ServerKind, ServerTls};
 pub use request_authentication::is_key_set;
 pub(crate) use selection::{Selector, TargetRef, selection};

@@ -92,6 +92,7 @@ pub use gateway_api::{
     backend_tls_policy, gateway, listener,
 };
 pub use istio::{
+    check_headers,
     Delegation, ForGateways, IstioGateway, ProxyConfig, Server, ServerHost, ServerKind, ServerTls, TlsRule,
     TrafficExtension, VirtualService, WasmPlugin, WorkloadGroup, is_key_set, parse_duration,
 };

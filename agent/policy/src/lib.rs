@@ -35,6 +35,7 @@ pub mod telemetry;
 mod text;
 
 pub use access::{
+    AuthorizerBody, HttpAuthorizer, HttpSettings, PathNormalization,
     AMBIGUOUS_PATH, Attribute, Authorization, AuthorizationPolicy, AuthorizationRule, Authorizer,
     AuthorizerProtocol, ByNamespace, Call, ClaimHeader, ClientIdentity, Condition, Connection,
     ConnectionChecks, Decision, EffectivePolicies, ExportScopes, GatewayTarget, Glob, IpRange, LimitScope,

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use agent_ir::memo::{Memo, MemoTable};
 use agent_ir::{Policies, Workloads};
 use agent_objects::{LocalObjects, Table};
-use agent_policy::{AuthorizationPolicy, ByNamespace, RootNamespaces, SecurityPolicies};
+use agent_policy::{AuthorizationPolicy, ByNamespace, HttpSettings, RootNamespaces, SecurityPolicies};
 use federation_model::{Namespace, TrustDomain};
 
 use self::quota::{Admitted, Classes};
@@ -67,6 +67,7 @@ impl Translator {
             SecurityPolicies {
                 shared: shared.clone(),
                 authorizers: self.settings.authorizers.clone(),
+                http: HttpSettings::new(self.settings.semantics, self.settings.path_normalization),
                 ..local
             }
         })

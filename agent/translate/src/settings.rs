@@ -6,7 +6,7 @@ use std::sync::Arc;
 use agent_data_plane::sidecars::OutboundTrafficPolicy;
 use agent_inject::gateway::Exposure;
 use agent_policy::telemetry::Providers;
-use agent_policy::{Authorizer, RootNamespaces, Semantics, TrustDomainAliases};
+use agent_policy::{Authorizer, PathNormalization, RootNamespaces, Semantics, TrustDomainAliases};
 use federation_model::Namespace;
 
 use crate::cluster::AmbientSettings;
@@ -33,6 +33,8 @@ pub struct MeshSettings {
     pub read_secrets: bool,
     /// Selects lookup rules and defaults.
     pub semantics: Semantics,
+    /// `None`: the default of the semantics.
+    pub path_normalization: Option<PathNormalization>,
     /// Trust domains that AuthorizationPolicies treat as the local one.
     pub aliases: TrustDomainAliases,
     /// The namespaces beside the root namespaces that may have EnvoyFilters, or `*`.

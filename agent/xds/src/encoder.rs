@@ -69,7 +69,7 @@ impl Encoder {
                 let topology = pod.map(|pod| pod.topology.as_slice()).unwrap_or_default();
                 let mut snapshot =
                     self.outbound.build(ir, proxy.view(), topology, ipv6, &mut envoy.destinations);
-                self.inbound.add(proxy.view(), pod, meta, ipv6, &mut envoy.has_late_chains, &mut snapshot);
+                self.inbound.add(proxy, pod, meta, ipv6, &mut envoy.has_late_chains, &mut snapshot);
                 snapshot
             }
             // Without a Gateway, Envoy gets no listeners.

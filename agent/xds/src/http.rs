@@ -4,6 +4,7 @@ pub(crate) mod linger;
 pub(crate) mod mutation;
 pub(crate) mod route;
 pub(crate) mod rules;
+pub(crate) mod settings;
 mod upgrade;
 pub(crate) mod virtual_host;
 

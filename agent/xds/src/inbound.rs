@@ -5,6 +5,7 @@
 
 mod builder;
 mod chain;
+mod client_certificate;
 pub(crate) mod late_detection;
 mod selection;
 
@@ -22,6 +23,7 @@ use agent_envoy_api::envoy::extensions::filters::listener::http_inspector::v3::H
 use agent_envoy_api::envoy::extensions::filters::listener::original_dst::v3::OriginalDst;
 use agent_envoy_api::envoy::extensions::filters::listener::tls_inspector::v3::TlsInspector;
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3 as hcm;
+use agent_policy::{HttpSettings, Semantics};
 use federation_model::AppProtocol;
 use hcm::http_connection_manager::{ForwardClientCertDetails, RouteSpecifier, SetCurrentClientCertDetails};
 use rds::route_action::ClusterSpecifier;
@@ -52,7 +54,7 @@ type ListenerInput =
 
 /// The listener. Its filter chains depend only on what must close their connections: the first moment at which
 /// all ports require mTLS, and the first port with late detection. [`peers`] and [`security`] have the rules.
-fn listener((required, protocols, late, forwards, ipv6): &ListenerInput) -> lds::Listener {
+fn listener((required, protocols, late, forwards, ipv6): &ListenerInput, settings: HttpSettings) -> lds::Listener {
     let refused =
         lds::FilterChain { name: REFUSED.to_owned(), filters: vec![refuse()], ..lds::FilterChain::default() };
     let late_chains = if late.is_none() { &[][..] } else { &Chain::LATE };
@@ -61,8 +63,9 @@ fn listener((required, protocols, late, forwards, ipv6): &ListenerInput) -> lds:
         .chain(late_chains)
         .copied()
         .filter(|chain| chain.is_mtls() || *required != PortSet::all());
-    let filter_chains = chains.map(|chain| filter_chain(chain, forwards)).chain([refused]).collect();
-    lds::Listener {
+    let filter_chains =
+        chains.map(|chain| filter_chain(chain, forwards, settings.semantics)).chain([refused]).collect();
+    let listener = lds::Listener {
         name: LISTENER.to_owned(),
         tcp_keepalive: Some(KEEPALIVE),
         address: Some(any_address(INBOUND_PORT, *ipv6)),
@@ -82,17 +85,23 @@ fn listener((required, protocols, late, forwards, ipv6): &ListenerInput) -> lds:
         traffic_direction: TrafficDirection::Inbound.into(),
         access_log: vec![security::plain_text_log()],
         ..lds::Listener::default()
-    }
+    };
+    http::settings::apply(listener, settings)
 }
 
-fn filter_chain(chain: Chain, forwards: &BTreeMap<u16, SocketAddr>) -> lds::FilterChain {
+fn filter_chain(chain: Chain, forwards: &BTreeMap<u16, SocketAddr>, semantics: Semantics) -> lds::FilterChain {
     let cluster = if Chain::LATE.contains(&chain) { late_detection::NAME } else { APPLICATION };
     let tcp_proxy = |stage| security::authorized_tcp_proxy(stage, forward_to(cluster, false));
     let mut filters = if chain.is_mtls() { peers::network_filters().into() } else { Vec::new() };
     filters.extend((!forwards.is_empty()).then(|| filter_state::address_by_port(forwards)));
     match chain {
         Chain::MtlsHttp | Chain::PlainHttp => {
-            filters.push(http_proxy(APPLICATION, chain.is_mtls(), Some(peers::http_filter())))
+            let checks = [peers::http_filter()].into_iter().chain(security::http_filters()).collect();
+            let mut manager = http_manager(APPLICATION, chain.is_mtls(), checks);
+            if chain.is_mtls() && semantics.is_istio() {
+                client_certificate::append(&mut manager);
+            }
+            filters.push(http_proxy(manager));
         }
         Chain::MtlsTcp | Chain::MtlsLate => {
             filters.extend([peers::tcp_gate()].into_iter().chain(tcp_proxy(Stage::Handshake)));
@@ -127,13 +136,13 @@ fn mark_failures() -> hcm::LocalReplyConfig {
     hcm::LocalReplyConfig { mappers }
 }
 
-/// Forwards requests. With mTLS, the header `x-forwarded-client-cert` contains the identity of the client; otherwise it is
-/// removed, because the client could have written anything.
-pub(crate) fn http_proxy(cluster: &str, is_mtls: bool, first: Option<hcm::HttpFilter>) -> lds::Filter {
-    let manager = http_manager(cluster, is_mtls, first.into_iter().chain(security::http_filters()).collect());
+/// The network filter of a connection manager, with the logs for policies.
+pub(crate) fn http_proxy(manager: hcm::HttpConnectionManager) -> lds::Filter {
     filter("envoy.filters.network.http_connection_manager", &security::with_logs(manager))
 }
 
+/// Forwards requests. With mTLS, the header `x-forwarded-client-cert` contains the identity of the client; otherwise it is
+/// removed, because the client could have written anything.
 pub(crate) fn http_manager(
     cluster: &str,
     is_mtls: bool,

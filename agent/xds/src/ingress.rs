@@ -18,11 +18,12 @@ use std::sync::Arc;
 
 use agent_ir::memo::{Memo, MemoTable};
 use agent_ir::{Backend, IngressGateway, Ir, RouteProtocol};
-use agent_policy::Ingress;
+use agent_policy::{HttpSettings, Ingress};
 
 use self::clusters::Clusters;
 use self::ports::Ports;
 use crate::common::listener::REFUSED;
+use crate::http::settings;
 use crate::resource::{Resource, ResourceType, Resources, Snapshot};
 use crate::upstream;
 use crate::upstream::external::SharedEndpoints;
@@ -36,17 +37,20 @@ pub(crate) const MESH_CHAIN: &str = "mesh_";
 /// Maximum amount of data that Envoy buffers for one connection, in bytes.
 pub(crate) const BUFFER_LIMIT: u32 = 32 * 1024;
 
+/// The flag says whether the pod has IPv6.
+type ListenerInput = (Arc<Ingress>, Clusters, bool, HttpSettings);
+
 /// Encodes what has changed for one ingress gateway.
 #[derive(Debug, Default)]
 pub(crate) struct IngressBuilder {
     upstreams: MemoTable<String, Arc<Backend>, Upstream>,
-    listeners: Memo<(Arc<Ingress>, Clusters, bool), Snapshot>,
+    listeners: Memo<ListenerInput, Snapshot>,
 }
 
 impl IngressBuilder {
     pub(crate) fn build(&mut self, ir: &Ir, gateway: &IngressGateway, ipv6: bool) -> Snapshot {
-        let snapshot =
-            self.listeners.get((Arc::clone(&gateway.listeners), Clusters::new(gateway), ipv6), listeners);
+        let input = (Arc::clone(&gateway.listeners), Clusters::new(gateway), ipv6, ir.policies.all.http);
+        let snapshot = self.listeners.get(input, listeners);
         let mut snapshot = snapshot.as_ref().clone();
         let routed = backends(gateway).map(|(name, backend)| (name, Arc::clone(backend)));
         let authorizers = ir
@@ -78,15 +82,15 @@ pub(crate) fn backends(gateway: &IngressGateway) -> impl Iterator<Item = (String
 }
 
 /// All resources that do not depend on endpoints.
-fn listeners((ingress, clusters, ipv6): &(Arc<Ingress>, Clusters, bool)) -> Snapshot {
+fn listeners((ingress, clusters, ipv6, mesh): &ListenerInput) -> Snapshot {
     let ports = Ports::new(ingress, clusters);
     let mut snapshot = Snapshot::default();
     snapshot.add(
         ResourceType::Listener,
         ports
             .listeners(*ipv6)
-            .iter()
-            .map(|listener| (listener.name.clone(), Resource::new(listener)))
+            .into_iter()
+            .map(|listener| (listener.name.clone(), Resource::new(&settings::apply(listener, *mesh))))
             .collect(),
     );
     snapshot.add(ResourceType::Extension, ports.extensions.into());

@@ -67,6 +67,8 @@ const HTTP: [FilterTypes; 9] = [
     (STRICT_LIMITS, &[RateLimit::type_url, HttpFilter::type_url]),
 ];
 const JWT: &str = "access_tokens";
+/// Marks the requests for an authorizer that runs first. See [`ask_first`].
+const MARK: &str = "access_mark";
 const AUDIT: &str = "access_log";
 const EXT_AUTHZ: &str = "access_ask";
 const DENY: &str = "access_deny";
@@ -83,6 +85,20 @@ const TCP: [&str; 4] = ["access_log_tcp", "access_deny_tcp", "access_allow_tcp",
 pub(crate) fn http_filters() -> impl Iterator<Item = hcm::HttpFilter> {
     HTTP.into_iter()
         .map(|(name, types)| http::discovered(name, types.iter().map(|type_url| type_url()).collect()))
+}
+
+/// Moves the authorizer before JWT validation, as in Istio: a login proxy turns a cookie into the token.
+///
+/// [`AUDIT`] can depend on claims, so it stays, and a new filter marks the requests. [`AUDIT`] marks them too, because a draining filter
+/// chain with the other order uses the same configurations.
+pub(crate) fn ask_first(filters: &mut Vec<hcm::HttpFilter>) {
+    // The names in a waypoint end with the UID of a pod.
+    let position = |name: &str| filters.iter().position(|filter| filter.name.split('/').next() == Some(name));
+    let (Some(jwt), Some(ask)) = (position(JWT), position(EXT_AUTHZ)) else { return };
+    let ask = filters.remove(ask);
+    let mark = http::discovered(&ask.name.replacen(EXT_AUTHZ, MARK, 1), vec![HttpFilter::type_url()]);
+    filters.insert(jwt, ask);
+    filters.insert(jwt, mark);
 }
 
 /// Those that have no counterpart for TCP, for requests on a connection that the rules for TCP have allowed.
@@ -182,11 +198,14 @@ fn http_configs(
         optional(GLOBAL_LIMITS, limits::global_filter(policies, client, false).as_ref()),
         optional(STRICT_LIMITS, limits::global_filter(policies, client, true).as_ref()),
     ];
+    let [audit, ..] = rules;
+    let mark = || extension(MARK, &HttpFilter { rules: None, ..audit.clone() });
     [AUDIT, DENY, ALLOW, SHARED]
         .into_iter()
         .zip(rules)
         .map(|(name, filter)| extension(name, filter))
         .chain(others)
+        .chain(ir.policies.all.http.semantics.is_istio().then(mark))
         .collect()
 }
 

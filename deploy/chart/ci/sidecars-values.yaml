@@ -7,7 +7,16 @@ sidecars:
   capture: node
   istio: true
   outboundTrafficPolicy: REGISTRY_ONLY
+  pathNormalization: MERGE_SLASHES
   authorizers:
+    login:
+      service: "auth/login:80"
+      protocol: http
+      statusOnFailure: 503
+      maxBodyBytes: 1048576
+      allowPartialBody: true
+      addedHeaders: {x-auth-request-redirect: "https://%REQ(:authority)%%REQ(:path)%"}
+      responseHeaders: [set-cookie]
     opa: {service: "opa/opa:9191", protocol: grpc}
     web: {service: "auth/web:80", protocol: http, timeoutMillis: 200, allowOnFailure: true, requestHeaders: [x-user]}
 telemetry:

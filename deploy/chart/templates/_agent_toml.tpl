@@ -95,6 +95,9 @@ semantics = "istio"
 node_namespace = {{ include "isthmus.nodeNamespace" . | toJson }}
 {{- end }}
 outbound_traffic_policy = {{ .Values.sidecars.outboundTrafficPolicy | toJson }}
+{{- with .Values.sidecars.pathNormalization }}
+path_normalization = {{ toJson . }}
+{{- end }}
 webhook = "{{ .Values.listenAddress }}:{{ include "isthmus.webhookPort" . }}"
 {{- if include "isthmus.hasAmbient" . }}
 ambient = { image = {{ include "isthmus.image" . | toJson }}, istio_label = {{ .Values.ambient.istioLabel }}
@@ -137,8 +140,11 @@ published_ports = {{ toJson .Values.ingress.publishedPorts }}
 {{- range $name, $authorizer := .Values.sidecars.authorizers }}
 
 [sidecars.authorizers.{{ $name | toJson }}]
-{{- range $key, $value := $authorizer }}
+{{- range $key, $value := omit $authorizer "addedHeaders" }}
 {{ snakecase $key }} = {{ toJson $value }}
+{{- end }}
+{{- range $header, $value := $authorizer.addedHeaders }}
+added_headers.{{ $header | toJson }} = {{ toJson $value }}
 {{- end }}
 {{- end }}
 {{- if dig "telemetry" "enabled" false .Values.AsMap }}

@@ -88,6 +88,7 @@ impl KubernetesConfig {
             authorizers: sidecars.authorizers,
             telemetry: sidecars.telemetry.unwrap_or_default(),
             semantics: sidecars.semantics,
+            path_normalization: sidecars.path_normalization,
             aliases: sidecars.trust_domain_aliases,
             envoy_filter_namespaces: sidecars.envoy_filter_namespaces,
             cluster_local_failover: sidecars.cluster_local_failover,

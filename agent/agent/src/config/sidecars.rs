@@ -9,7 +9,7 @@ use agent_inject::ambient::DEFAULT_NODE_NAMESPACE;
 use agent_inject::gateway::Exposure;
 use agent_inject::resources::DefaultResources;
 use agent_policy::telemetry::Providers;
-use agent_policy::{Authorizer, ISTIO_ROOT, Semantics, TrustDomainAliases};
+use agent_policy::{Authorizer, ISTIO_ROOT, PathNormalization, Semantics, TrustDomainAliases};
 use federation_model::Namespace;
 use serde::Deserialize;
 
@@ -46,6 +46,8 @@ pub struct SidecarConfig {
     pub telemetry: Option<Arc<Providers>>,
     /// Selects lookup rules and defaults.
     pub semantics: Semantics,
+    /// `None`: the default of the semantics.
+    pub path_normalization: Option<PathNormalization>,
     /// Trust domains that AuthorizationPolicies treat as the local one.
     pub trust_domain_aliases: TrustDomainAliases,
     /// The namespaces beside the root namespaces that may have EnvoyFilters, or `*`.
@@ -109,6 +111,9 @@ pub(super) struct RawSidecars {
     /// namespace `istio-system`.
     #[serde(default)]
     semantics: Semantics,
+    /// `NONE`, `BASE`, `MERGE_SLASHES` or `DECODE_AND_MERGE_SLASHES`: how all Envoys normalize paths. Default: `BASE` at ingress gateways, and
+    /// with Istio's semantics everywhere.
+    path_normalization: Option<PathNormalization>,
     /// Trust domains that AuthorizationPolicies treat as the local one.
     #[serde(default)]
     trust_domain_aliases: TrustDomainAliases,
@@ -157,6 +162,7 @@ pub(super) fn parse(raw: RawSidecars, problems: &mut Problems) -> Option<Sidecar
             .collect(),
         authorizers: authorizers.into(),
         semantics: raw.semantics,
+        path_normalization: raw.path_normalization,
         trust_domain_aliases: raw.trust_domain_aliases,
         envoy_filter_namespaces: raw.envoy_filter_namespaces,
         cluster_local_failover: raw.cluster_local_failover,

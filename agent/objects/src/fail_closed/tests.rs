@@ -21,7 +21,7 @@ fn unreadable_allow_rule_matches_nothing_and_unreadable_deny_condition_is_true()
     let (admin, typo) =
         (to(json!({ "paths": ["/admin"] })), to(json!({ "paths": ["/admin"], "method": ["GET"] })));
     let deny = |rule: &Value| json!({ "action": "DENY", "rules": [rule] });
-    let sources = json!([{ "source": { "namespaces": ["a"] } }, { "source": { "trustDomains": ["b"] } }]);
+    let sources = json!([{ "source": { "namespaces": ["a"] } }, { "source": { "trustDomains": ["*.b"] } }]);
     let all = deny(&json!({}));
     for (invalid, expected) in [
         (json!({ "selector": web, "rules": [typo, admin] }), json!({ "selector": web, "rules": [admin] })),
@@ -52,6 +52,12 @@ fn other_unreadable_policies_require_mtls_reject_tokens_and_keep_limits() {
     assert_replaced::<RequestAuthentication>(
         &json!({ "jwtRules": [valid, typo] }),
         &json!({ "jwtRules": [valid, rejecting] }),
+    );
+
+    let presence = |presence| json!({ "issuer": "b", "jwks": NO_KEYS, "presence": presence });
+    assert_replaced::<RequestAuthentication>(
+        &json!({ "jwtRules": [presence("required")] }),
+        &json!({ "jwtRules": [presence("REQUIRED")] }),
     );
 
     let limits = |limits| json!({ "selector": web, "limits": limits });

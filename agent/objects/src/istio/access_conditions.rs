@@ -3,7 +3,7 @@
 use agent_policy::{Attribute, ClientIdentity, Condition, Glob};
 use serde::Deserialize;
 
-use super::access_values::PortText;
+use super::access_values::{PortText, TrustDomainText};
 use super::headers::HeaderName;
 
 /// A condition whose attribute is a text.
@@ -20,7 +20,7 @@ pub(super) struct When {
 /// All keys.
 const KEYS: &str = "request.headers[NAME], request.auth.claims[NAME], request.auth.principal, request.auth.audiences, \
                     request.auth.presenter, source.ip, remote.ip, source.namespace, source.principal, source.serviceAccount, \
-                    destination.ip, destination.port and connection.sni";
+                    source.trustDomain, destination.ip, destination.port and connection.sni";
 
 /// Splits `key[a][b]` into `key` and its names.
 fn named(key: &str) -> Option<(&str, Vec<&str>)> {
@@ -45,6 +45,10 @@ pub(super) fn add<T>(all: &mut Vec<Condition>, values: [Vec<T>; 2], attribute: i
 
 pub(super) fn identities(identity: fn(Glob) -> ClientIdentity) -> impl Fn(Vec<Glob>) -> Attribute {
     move |globs| Attribute::Identity(globs.into_iter().map(identity).collect())
+}
+
+pub(super) fn trust_domains(domains: Vec<TrustDomainText>) -> Attribute {
+    identities(ClientIdentity::Principal)(domains.into_iter().flat_map(|domain| domain.0).collect())
 }
 
 /// `name` or `namespace/name`.
@@ -84,6 +88,7 @@ impl When {
             "source.principal" => add(&mut all, parse(values)?, identities(ClientIdentity::Principal)),
             "source.namespace" => add(&mut all, parse(values)?, identities(ClientIdentity::Namespace)),
             "source.serviceAccount" => add(&mut all, values, |names| accounts(namespace, names)),
+            "source.trustDomain" => add(&mut all, parse(values)?, trust_domains),
             "connection.sni" => add(&mut all, parse(values)?, Attribute::ServerName),
             "request.auth.principal" => add(&mut all, parse(values)?, Attribute::TokenSubject),
             "request.auth.audiences" => add(&mut all, parse(values)?, claim(vec!["aud"])),
@@ -94,7 +99,7 @@ impl When {
                     add(&mut all, parse(values)?, |globs| Attribute::Header(name.clone(), globs));
                 }
                 Some(("request.auth.claims", names)) => add(&mut all, parse(values)?, claim(names)),
-                _ if key.starts_with("experimental.") || key == "source.trustDomain" => {
+                _ if key.starts_with("experimental.") => {
                     return Err(format!("is not supported: use one of {KEYS}"));
                 }
                 _ => return Err(format!("is not one of {KEYS}")),

@@ -1,9 +1,41 @@
-//! Ports and paths in policies.
+//! Trust domains, ports and paths in policies, and the headers for authorizers.
+
+use std::collections::BTreeMap;
 
 use agent_policy::{Glob, Text, glob_regex};
 use serde::Deserialize;
+use serde_json::json;
 
+use super::headers::Changes;
 use super::values::Port;
+
+/// Checks headers that Envoy is to set: their names, and the variables in their values.
+pub fn check_headers(headers: &BTreeMap<String, String>) -> Result<(), String> {
+    Changes::deserialize(json!({ "set": headers })).map(drop).map_err(|error| error.to_string())
+}
+
+/// A trust domain, which can end with `*`, as the principals of its clients.
+#[derive(Deserialize)]
+#[serde(try_from = "String")]
+pub(super) struct TrustDomainText(pub(super) Vec<Glob>);
+
+impl TryFrom<String> for TrustDomainText {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        const LOCAL: &str = "cluster.local";
+        if text.is_empty() || text.contains('/') {
+            return Err(format!("{text:?} is not a trust domain"));
+        }
+        let of_domain = |name: &str| Glob::Prefix(format!("{name}/"));
+        Ok(Self(match Glob::try_from(text)? {
+            Glob::Exact(name) => vec![of_domain(&name)],
+            Glob::Prefix(start) if LOCAL.starts_with(&start) => vec![Glob::Prefix(start), of_domain(LOCAL)],
+            Glob::Suffix(_) => return Err("a * at the beginning is not supported: list the trust domains".to_owned()),
+            wildcard => vec![wildcard],
+        }))
+    }
+}
 
 /// A port as text.
 #[derive(Deserialize)]

@@ -9,9 +9,10 @@ use agent_policy::{
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use super::access_conditions::{When, accounts, add, identities, ports};
-use super::access_values::{PolicyPath, PortText};
-use super::selection::{Selector, TargetRef, selection};
+use super::access_conditions::{When, accounts, add, identities, ports, trust_domains};
+use super::access_values::{PolicyPath, PortText, TrustDomainText};
+use super::selection::{Selector, TargetRef, policy_selection};
+use super::shared_spec::shared_text;
 use super::{Manifest, Metadata, security_resource};
 use crate::list::List;
 use crate::{Document, FieldPath, Finding, Kind, Resource};
@@ -95,6 +96,8 @@ struct Source {
     not_namespaces: Vec<Glob>,
     service_accounts: Vec<String>,
     not_service_accounts: Vec<String>,
+    trust_domains: Vec<TrustDomainText>,
+    not_trust_domains: Vec<TrustDomainText>,
     ip_blocks: Vec<IpRange>,
     not_ip_blocks: Vec<IpRange>,
     remote_ip_blocks: Vec<IpRange>,
@@ -121,6 +124,7 @@ impl Source {
         add(&mut all, [self.namespaces, self.not_namespaces], identities(ClientIdentity::Namespace));
         let of_accounts = |names| accounts(namespace, names);
         add(&mut all, [self.service_accounts, self.not_service_accounts], of_accounts);
+        add(&mut all, [self.trust_domains, self.not_trust_domains], trust_domains);
         add(&mut all, [self.request_principals, self.not_request_principals], Attribute::TokenSubject);
         add(&mut all, [self.ip_blocks, self.not_ip_blocks], Attribute::Address);
         add(&mut all, [self.remote_ip_blocks, self.not_remote_ip_blocks], Attribute::ForwardedAddress);
@@ -212,7 +216,7 @@ impl Kind for AuthorizationPolicy {
                 when: when.into_iter().flatten().collect(),
             })
         };
-        let selection = selection(selector, target_ref, target_refs)?;
+        let selection = policy_selection(selector, target_ref, target_refs)?;
         let action = action.with_provider(provider)?;
         Ok(Self {
             shared: shared(&metadata, &selection, &action)?.then(|| raw_spec(document)).transpose()?,
@@ -240,7 +244,7 @@ fn shared(metadata: &Metadata, selection: &Selection, action: &PolicyAction) -> 
 
 fn raw_spec(document: &Document<'_>) -> Result<Arc<str>, Finding> {
     let spec: Option<Value> = document.spec()?;
-    Ok(spec.unwrap_or_else(|| Value::Object(Map::new())).to_string().into())
+    Ok(shared_text(spec.unwrap_or_else(|| Value::Object(Map::new()))).into())
 }
 
 #[cfg(test)]
@@ -305,6 +309,8 @@ mod tests {
         for (spec, expected) in [
             (source(json!({})), "spec.rules[0].from[0].source: is empty"),
             (source(json!({ "principal": ["a"] })), "principal"),
+            (source(json!({ "trustDomains": ["west.lab/ns"] })), "is not a trust domain"),
+            (source(json!({ "notTrustDomains": ["*.lab"] })), "is not supported"),
             (source(json!({ "ipBlocks": ["10.0.0.0/40"] })), "is not an IP address or a range"),
             (
                 json!({ "rules": [{ "when": [{ "key": "request.auth.claims[a", "values": ["b"] }] }] }),
@@ -323,7 +329,7 @@ mod tests {
             (json!({ "action": "CUSTOM" }), "spec.provider: is missing"),
             (json!({ "provider": { "name": "opa" } }), "spec.provider: is only possible"),
             (
-                json!({ "targetRefs": [{ "kind": "Service", "name": "a" }] }),
+                json!({ "targetRefs": [{ "kind": "ServiceEntry", "name": "a" }] }),
                 "spec.targetRefs[0].kind: is not supported",
             ),
             (

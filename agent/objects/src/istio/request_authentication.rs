@@ -5,7 +5,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::headers::HeaderName;
-use super::selection::{Selector, TargetRef, selection};
+use super::selection::{Selector, TargetRef, policy_selection};
 use super::values::{Line, PositiveTime};
 use super::{Manifest, security_resource};
 use crate::fail_closed::NO_KEYS;
@@ -27,6 +27,7 @@ struct Spec {
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct JwtRule {
+    #[serde(default)]
     issuer: String,
     #[serde(default)]
     audiences: Vec<String>,
@@ -49,6 +50,18 @@ struct JwtRule {
     #[serde(default)]
     #[expect(dead_code, reason = "accepted without effect")]
     timeout: Option<PositiveTime>,
+    #[serde(default)]
+    space_delimited_claims: List<String, 64>,
+    #[serde(default)]
+    presence: Presence,
+}
+
+#[derive(Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "UPPERCASE")]
+enum Presence {
+    #[default]
+    Optional,
+    Required,
 }
 
 #[derive(Deserialize)]
@@ -69,8 +82,8 @@ struct ClaimToHeader {
 impl JwtRule {
     fn issuer(self, field: &FieldPath) -> Result<TokenIssuer, Finding> {
         let invalid = |name: &str, message: &str| Err(Finding::new(field.clone().key(name), message));
-        if self.issuer.is_empty() {
-            return invalid("issuer", "is empty");
+        if self.issuer.is_empty() && self.jwks_uri.is_empty() {
+            return invalid("issuer", "is missing: only a rule with jwksUri needs none");
         }
         let is_url = |url: &str| url.starts_with("https://") || url.starts_with("http://");
         let keys = match (self.jwks.is_empty(), self.jwks_uri.is_empty()) {
@@ -100,6 +113,8 @@ impl JwtRule {
             is_forwarded: self.forward_original_token,
             claims_header: self.output_payload_to_header.map(|HeaderName(name)| name),
             claim_headers: self.output_claim_to_headers.into_iter().map(claim).collect(),
+            space_delimited_claims: self.space_delimited_claims.0,
+            is_required: self.presence == Presence::Required,
         })
     }
 }
@@ -120,7 +135,7 @@ impl Kind for RequestAuthentication {
         let issuer =
             |(index, rule): (usize, JwtRule)| rule.issuer(&FieldPath::of(&["spec", "jwtRules"]).index(index));
         Ok(Self {
-            selection: selection(selector, target_ref, target_refs)?,
+            selection: policy_selection(selector, target_ref, target_refs)?,
             issuers: jwt_rules.0.into_iter().enumerate().map(issuer).collect::<Result<_, _>>()?,
         })
     }
@@ -146,10 +161,12 @@ mod tests {
         assert_eq!(keys(json!({ "issuer": issuer })), Ok(Some(configuration.to_owned())));
         let url = "https://id.example.com/keys";
         assert_eq!(keys(json!({ "issuer": "a", "jwksUri": url })), Ok(Some(url.to_owned())));
+        assert_eq!(keys(json!({ "jwksUri": url })), Ok(Some(url.to_owned())));
         let jwks = json!({ "keys": [{ "kty": "RSA" }] }).to_string();
         assert_eq!(keys(json!({ "issuer": "a", "jwks": jwks })), Ok(None));
         for (rule, expected) in [
             (json!({ "issuer": "a", "jwksUri": "file:///etc/keys" }), "is not an HTTP URL"),
+            (json!({ "jwks": jwks }), "spec.jwtRules[0].issuer: is missing"),
             (json!({ "issuer": "a", "jwks": "{}" }), "spec.jwtRules[0].jwks: is not a JWK set"),
             (json!({ "issuer": "a", "jwks": jwks, "jwksUri": url }), "cannot be combined"),
             (

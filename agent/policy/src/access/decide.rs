@@ -7,10 +7,10 @@ use federation_model::{SpiffeId, TrustDomain};
 
 use super::evaluate::Evaluator;
 use super::{
-    AMBIGUOUS_PATH, Attribute, Authorization, AuthorizationPolicy, Condition, EffectivePolicies,
-    PolicyAction, RuleSet,
+    AMBIGUOUS_PATH, Attribute, Authorization, AuthorizationPolicy, AuthorizationRule, Condition,
+    EffectivePolicies, PolicyAction, RuleSet,
 };
-use crate::{Pattern, Request, Text};
+use crate::{Pattern, Request, Semantics, Text};
 
 /// A request or connection, as far as policies look at it.
 #[derive(Debug, Clone, Copy)]
@@ -72,6 +72,13 @@ pub struct Decision {
 impl EffectivePolicies {
     /// Evaluates the stages as a proxy does. `own` is the local trust domain.
     pub fn decide(&self, own: &TrustDomain, call: Call<'_>) -> Decision {
+        let normalized = match (call.sent, self.settings.paths) {
+            (Sent::Request(request), Some(level)) => {
+                Some(Request { path: level.apply(&request.path), ..request.clone() })
+            }
+            _ => None,
+        };
+        let call = Call { sent: normalized.as_ref().map_or(call.sent, Sent::Request), ..call };
         let stages = match call.sent {
             Sent::Request(request) if self.denies_ambiguous_paths && is_ambiguous(&request.path) => {
                 return decision(
@@ -85,7 +92,7 @@ impl EffectivePolicies {
             Sent::Request(_) | Sent::Any => &self.http,
             Sent::Tcp => &self.tcp,
         };
-        stages.decide(own, call, !self.is_ingress)
+        stages.decide_with(own, call, !self.is_ingress, self.settings.semantics)
     }
 }
 
@@ -108,10 +115,21 @@ impl Authorization {
 
     /// Evaluates the stages. `is_sidecar` is false for an ingress gateway, whose clients use no east-west gateway.
     pub fn decide(&self, own: &TrustDomain, call: Call<'_>, is_sidecar: bool) -> Decision {
+        self.decide_with(own, call, is_sidecar, Semantics::default())
+    }
+
+    /// The `semantics` matter only for HTTP requests.
+    fn decide_with(
+        &self,
+        own: &TrustDomain,
+        call: Call<'_>,
+        is_sidecar: bool,
+        semantics: Semantics,
+    ) -> Decision {
         let Self { custom, deny, allow, .. } = self;
         // The first rule that certainly matches, or else the first that can.
         let best_match = |rules: &RuleSet, grants| {
-            let evaluator = Evaluator { own, grants, is_sidecar, call };
+            let evaluator = Evaluator { own, grants, is_sidecar, semantics, call };
             let results = rules.enforced.iter().flatten().map(|named| (evaluator.rule(&named.rule), named));
             let possible = results.filter(|(matches, _)| *matches != Some(false));
             let (matches, named) = possible.min_by_key(|(matches, _)| matches.is_none())?;
@@ -133,15 +151,20 @@ impl Authorization {
 impl Attribute {
     /// Whether only HTTP has it.
     pub fn is_about_requests(&self) -> bool {
-        matches!(
-            self,
-            Self::Host(_)
-                | Self::Method(_)
-                | Self::Path(_)
-                | Self::Header(..)
-                | Self::TokenSubject(_)
-                | Self::Claim(..)
-        )
+        self.is_about_tokens()
+            || matches!(self, Self::Host(_) | Self::Method(_) | Self::Path(_) | Self::Header(..))
+    }
+
+    /// Whether it comes from a JWT.
+    pub fn is_about_tokens(&self) -> bool {
+        matches!(self, Self::TokenSubject(_) | Self::Claim(..))
+    }
+}
+
+impl AuthorizationRule {
+    /// The conditions of all its parts.
+    pub fn conditions(&self) -> impl Iterator<Item = &Condition> {
+        self.from.iter().chain(&self.to).flatten().chain(&self.when)
     }
 }
 
@@ -163,7 +186,7 @@ impl AuthorizationPolicy {
     }
 
     fn conditions(&self) -> impl Iterator<Item = &Condition> {
-        self.rules.iter().flat_map(|rule| rule.from.iter().chain(&rule.to).flatten().chain(&rule.when))
+        self.rules.iter().flat_map(AuthorizationRule::conditions)
     }
 }
 
@@ -180,8 +203,8 @@ mod tests {
 
     use super::*;
     use crate::{
-        AuthorizationRule, Authorizer, AuthorizerProtocol, ClientIdentity, Glob, PolicyTarget,
-        SecurityPolicies, Selection,
+        Authorizer, AuthorizerProtocol, ClientIdentity, Glob, HttpSettings, PolicyTarget, SecurityPolicies,
+        Selection,
     };
 
     fn policies(all: Vec<(PolicyAction, Vec<Attribute>)>) -> SecurityPolicies {
@@ -194,18 +217,48 @@ mod tests {
             (format!("p{index}").into(), Arc::new(policy))
         };
         let of_shop = all.into_iter().enumerate().map(policy).collect();
-        let opa = Authorizer {
-            service: ServicePortId { service: "opa/opa".parse().unwrap(), port: NonZeroU16::MIN },
-            protocol: AuthorizerProtocol::Grpc,
-            timeout: Duration::ZERO,
-            allows_on_failure: false,
-        };
+        let service = ServicePortId { service: "opa/opa".parse().unwrap(), port: NonZeroU16::MIN };
+        let opa = Authorizer::new(service, AuthorizerProtocol::Grpc, Duration::ZERO);
         let authorizers = Arc::new([("opa".to_owned(), opa)].into());
         SecurityPolicies {
             rules: [("shop".into(), of_shop)].into(),
             authorizers,
             ..SecurityPolicies::default()
         }
+    }
+
+    #[test]
+    fn semantics_decide_about_hosts_paths_and_tokens_before_an_authorizer() {
+        let glob = |text: &str| vec![Glob::try_from(text.to_owned()).unwrap()];
+        let request = Request {
+            authority: "shop.example:8080".to_owned(),
+            path: "/a/../b".to_owned(),
+            ..Request::default()
+        };
+        let with = |semantics, action, attribute| {
+            let http = HttpSettings::new(semantics, None);
+            SecurityPolicies { http, ..policies(vec![(action, vec![attribute])]) }
+                .effective(&"shop".parse().unwrap(), PolicyTarget::Pod(None))
+        };
+        let (allowed, denied) = (Verdict::Allowed, Verdict::Denied);
+        for (action, attribute, expected) in [
+            (PolicyAction::Allow, Attribute::Host(glob("shop.example")), [allowed, denied]),
+            (PolicyAction::Allow, Attribute::Host(glob("shop.example:*")), [allowed, allowed]),
+            (PolicyAction::Deny, Attribute::Host(glob("shop.example")), [denied, denied]),
+            (PolicyAction::Allow, Attribute::Path(vec![Text::Exact("/b".to_owned())]), [denied, allowed]),
+        ] {
+            let (port, sent) = (NonZeroU16::MIN, Sent::Request(&request));
+            let call = Call { client: None, port, sent, connection: Connection::default() };
+            let verdicts = [Semantics::Isthmus, Semantics::Istio].map(|semantics| {
+                let policies = with(semantics, action.clone(), attribute.clone());
+                policies.decide(&"east.lab".parse().unwrap(), call).verdict
+            });
+            assert_eq!(verdicts, expected, "{action:?} {attribute:?}");
+        }
+        // No token is verified yet, so the condition would be false, and the authorizer would not be asked.
+        let ask = PolicyAction::Custom("opa".to_owned());
+        let rules = with(Semantics::Istio, ask, Attribute::TokenSubject(glob("*"))).http.custom.enforced;
+        assert_eq!(rules.unwrap()[0].rule, AuthorizationRule::default());
     }
 
     #[test]

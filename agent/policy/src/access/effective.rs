@@ -8,15 +8,18 @@ use serde::{Deserialize, Serialize};
 
 use super::policy_set::{Named, find};
 use super::{
-    AuthorizationPolicy, AuthorizationRule, Authorizer, PolicyAction, PolicySet, PolicyTarget,
-    RateLimitPolicy, RequestAuthentication, SecurityPolicies, SelectedPolicies,
+    AuthorizationPolicy, AuthorizationRule, Authorizer, Condition, HttpSettings, PolicyAction, PolicySet,
+    PolicyTarget, RateLimitPolicy, RequestAuthentication, SecurityPolicies, SelectedPolicies,
 };
+use crate::Semantics;
 
 /// What a proxy enforces for one class of workloads.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct EffectivePolicies {
     /// Whether the proxy is an ingress gateway.
     pub is_ingress: bool,
+    /// What the proxy does with a request before the rules.
+    pub settings: HttpSettings,
     /// The rules for HTTP requests.
     pub http: Authorization,
     /// The rules for other connections. They have no conditions on requests.
@@ -125,10 +128,15 @@ impl SecurityPolicies {
             let PolicyAction::Custom(name) = &policy.action else { return None };
             Some((name.clone(), self.authorizers.get(name)?.clone()))
         });
+        let (provider, semantics) = (authorizer.as_ref().map(|(name, _)| name), self.http.semantics);
+        let lower = |is_http, provider: Option<&String>| {
+            selected.attachment.lower([&local, &shared], |all| Authorization::new(all, is_http, provider, semantics))
+        };
         EffectivePolicies {
             is_ingress: selected.is_ingress,
-            http: Authorization::new([&local, &shared], true, authorizer.as_ref().map(|(name, _)| name)),
-            tcp: Authorization::new([&local, &shared], false, None),
+            settings: self.http,
+            http: lower(true, provider),
+            tcp: lower(false, None),
             denies_tunnels: enforced().any(AuthorizationPolicy::is_about_requests)
                 || !authentications.is_empty()
                 || !rate_limits.is_empty(),
@@ -153,6 +161,7 @@ impl Authorization {
         policies: [&[Named<'_, AuthorizationPolicy>]; 2],
         is_http: bool,
         authorizer: Option<&String>,
+        semantics: Semantics,
     ) -> Self {
         let mut stages = Self::default();
         for (policies, allow) in policies.into_iter().zip(&mut stages.allow) {
@@ -171,11 +180,18 @@ impl Authorization {
                 };
                 // A condition that the proxy cannot evaluate never lets a client in.
                 let closed = policy.action != PolicyAction::Allow;
+                let precedes_tokens = semantics.is_istio() && matches!(policy.action, PolicyAction::Custom(_));
+                let is_unknown = |Condition { attribute, .. }: &Condition| {
+                    (!is_http && attribute.is_about_requests())
+                        || (precedes_tokens && attribute.is_about_tokens())
+                };
                 let rules = policy.rules.iter().enumerate().filter_map(|(index, rule)| {
+                    // Istio leaves out the whole rule, and not only the entry with such a condition.
+                    if semantics.is_istio() && !closed && rule.conditions().any(is_unknown) {
+                        return None;
+                    }
                     Some(NamedRule {
-                        rule: rule.simplify(|condition| {
-                            (!is_http && condition.attribute.is_about_requests()).then_some(closed)
-                        })?,
+                        rule: rule.simplify(|condition| is_unknown(condition).then_some(closed))?,
                         id: format!("ns[{namespace}]-policy[{name}]-rule[{index}]"),
                         description: format!(
                             "AuthorizationPolicy {namespace}/{name}, rule {}{remark}",

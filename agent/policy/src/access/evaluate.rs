@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use federation_model::TrustDomain;
 
 use super::{Attribute, AuthorizationRule, Call, Condition, Glob, IpRange, Sent, path_condition};
+use crate::Semantics;
 
 /// Conditions are true, false, or not known.
 pub(super) struct Evaluator<'a> {
@@ -12,6 +13,7 @@ pub(super) struct Evaluator<'a> {
     /// Whether a match gives access.
     pub(super) grants: bool,
     pub(super) is_sidecar: bool,
+    pub(super) semantics: Semantics,
     pub(super) call: Call<'a>,
 }
 
@@ -83,9 +85,12 @@ impl Evaluator<'_> {
             Attribute::Host(hosts) => {
                 let host = request?.authority.to_ascii_lowercase();
                 let is_port = |port: &str| port.bytes().all(|byte| byte.is_ascii_digit());
-                let host =
-                    host.rsplit_once(':').filter(|(_, port)| is_port(port)).map_or(&*host, |(host, _)| host);
-                Some(hosts.iter().any(|glob| glob.to_lowercase().matches(host)))
+                let is_literal = grants && self.semantics.is_istio();
+                let name = match host.rsplit_once(':') {
+                    Some((name, port)) if !is_literal && is_port(port) => name,
+                    _ => host.as_str(),
+                };
+                Some(hosts.iter().map(Glob::to_lowercase).any(|glob| glob.matches(&host) || glob.matches(name)))
             }
             Attribute::Method(methods) if grants => globs(methods, &request?.method),
             Attribute::Method(methods) => {

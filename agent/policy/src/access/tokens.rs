@@ -1,6 +1,6 @@
 //! Which JSON Web Tokens (JWTs) a workload accepts.
 //!
-//! A request with an invalid token is rejected. One without a token is not: an access policy can require a token.
+//! A request with an invalid token is rejected. One without a token is not, unless an issuer or an AuthorizationPolicy requires it.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ pub struct RequestAuthentication {
 /// Tokens of one issuer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TokenIssuer {
-    /// The claim `iss`.
+    /// The claim `iss`. Empty: it does not matter.
     pub issuer: String,
     /// One of them must be in the claim `aud`. Empty: it does not matter.
     pub audiences: Vec<String>,
@@ -38,6 +38,12 @@ pub struct TokenIssuer {
     pub claims_header: Option<String>,
     /// Headers for the workload with one claim each.
     pub claim_headers: Vec<ClaimHeader>,
+    /// Claims beside `scope` and `permission` whose text is a list with spaces between its entries.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub space_delimited_claims: Vec<String>,
+    /// Whether a request without such a token is rejected.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_required: bool,
 }
 
 /// Where the JWKS of an issuer is.
@@ -135,6 +141,8 @@ mod tests {
             is_forwarded: false,
             claims_header: None,
             claim_headers: Vec::new(),
+            space_delimited_claims: Vec::new(),
+            is_required: false,
         };
         Arc::new(RequestAuthentication { selection: Selection::Pods([].into()), issuers: vec![issuer] })
     }

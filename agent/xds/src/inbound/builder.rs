@@ -6,7 +6,8 @@ use std::sync::{Arc, LazyLock};
 
 use agent_data_plane::sidecars::PortSet;
 use agent_ir::memo::Cache;
-use agent_ir::{ClientView, Workload};
+use agent_ir::{Proxy, Workload};
+use agent_policy::HttpSettings;
 
 use super::{LISTENER, ListenerInput, late_detection, listener};
 use crate::node::NodeMeta;
@@ -20,7 +21,7 @@ static LATE_CLUSTER: LazyLock<ResourceSet> =
 
 /// The listeners that pods have needed so far.
 #[derive(Debug, Default)]
-pub(crate) struct InboundBuilder(Cache<(), ListenerInput, ResourceSet>);
+pub(crate) struct InboundBuilder(Cache<HttpSettings, ListenerInput, ResourceSet>);
 
 impl InboundBuilder {
     /// Adds the listener of a pod, and the limits of its Sidecar resource. An unknown pod accepts only mTLS.
@@ -28,7 +29,7 @@ impl InboundBuilder {
     /// `has_late_chains` stays true: removing the chains would close their connections, only because the pod has left a Service.
     pub(crate) fn add(
         &mut self,
-        view: ClientView<'_>,
+        proxy: Proxy<'_>,
         pod: Option<&Arc<Workload>>,
         node: &NodeMeta,
         ipv6: bool,
@@ -40,7 +41,7 @@ impl InboundBuilder {
             None => (PortSet::all(), BTreeMap::new()),
         };
         let mut forwards = BTreeMap::new();
-        if let Some((_, sidecar)) = view.sidecar() {
+        if let Some((_, sidecar)) = proxy.view().sidecar() {
             for (port, listener) in &sidecar.ingress {
                 protocols.insert(*port, listener.app);
                 forwards.extend(listener.endpoint.map(|to| (*port, with_pod_address(to, node))));
@@ -59,8 +60,10 @@ impl InboundBuilder {
             snapshot.add(ResourceType::Cluster, LATE_CLUSTER.clone());
         }
         let key = (mtls_required, protocols, has_late_chains.then_some(late), forwards, ipv6);
-        let listener =
-            self.0.get((), key, |input| [(LISTENER.to_owned(), Resource::new(&listener(input)))].into());
+        let settings = proxy.ir.policies.all.http;
+        let listener = self
+            .0
+            .get(settings, key, |input| [(LISTENER.to_owned(), Resource::new(&listener(input, settings)))].into());
         snapshot.add(ResourceType::Listener, ResourceSet::clone(&listener));
     }
 }

@@ -5,7 +5,8 @@ use agent_envoy_api::envoy::config::rbac::v3 as rbac;
 use agent_envoy_api::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
 use agent_envoy_api::envoy::r#type::matcher::v3::{PathMatcher, StringMatcher, path_matcher};
 use agent_policy::{
-    AMBIGUOUS_PATH, Attribute, AuthorizationRule, Condition, Glob, IpRange, glob_regex, path_condition,
+    AMBIGUOUS_PATH, Attribute, AuthorizationRule, Condition, Glob, IpRange, Semantics, glob_regex,
+    path_condition,
 };
 use federation_model::TrustDomain;
 use rbac::permission::Rule;
@@ -34,6 +35,7 @@ pub(super) struct RuleEncoder<'a> {
     pub(super) protocol: RbacProtocol,
     /// Otherwise, the rules are for an ingress gateway.
     pub(super) is_sidecar: bool,
+    pub(super) semantics: Semantics,
 }
 
 /// A condition about the client, or about what it does.
@@ -84,8 +86,10 @@ impl RuleEncoder<'_> {
                 request(names.iter().map(|name| Rule::RequestedServerName(glob(name))).collect())
             }
             Attribute::Host(hosts) => {
+                // Istio compares the port too. A client could then avoid a rule that denies, because routes ignore the port.
+                let port = if grants && self.semantics.is_istio() { "" } else { "(:[0-9]+)?" };
                 let host = |host: &Glob| {
-                    let pattern = format!("(?i){}(:[0-9]+)?", glob_regex(host, "."));
+                    let pattern = format!("(?i){}{port}", glob_regex(host, "."));
                     HeaderMatchSpecifier::StringMatch(regex(pattern))
                 };
                 header(":authority", hosts.iter().map(host).collect())

@@ -12,7 +12,8 @@ use agent_envoy_api::envoy::r#type::matcher::v3::{
     value_matcher,
 };
 use agent_policy::{Glob, RequestAuthentication, TokenIssuer};
-use jwt::{jwt_provider, jwt_requirement, requirement_rule};
+use jwt::jwt_requirement::RequiresType;
+use jwt::{jwt_provider, requirement_rule};
 use rbac::principal::{Identifier, Set};
 use serde_json::{Value, json};
 use value_matcher::MatchPattern;
@@ -26,35 +27,50 @@ const CLAIMS: &str = "claims";
 /// Claims that are lists, although they are written as one text.
 const SPACE_DELIMITED: [&str; 2] = ["scope", "permission"];
 
-/// The tokens that a workload accepts. Requests without a token are allowed, and those with an invalid one are not.
+/// The tokens that a workload accepts. Requests with an invalid token are rejected.
 pub(super) fn filter(
     policies: &[(String, RequestAuthentication)],
     keys: &BTreeMap<String, Arc<str>>,
 ) -> jwt::JwtAuthentication {
-    let providers = policies.iter().flat_map(|(name, policy)| {
-        let issuers = policy.issuers.iter().enumerate();
-        issuers.map(move |(index, issuer)| (format!("{name}/{index}"), provider(issuer, keys)))
+    let issuers = policies.iter().flat_map(|(name, policy)| {
+        policy.issuers.iter().enumerate().map(move |(index, issuer)| (format!("{name}/{index}"), issuer))
     });
-    let providers: BTreeMap<_, _> = providers.collect();
-    if providers.is_empty() {
+    let issuers: BTreeMap<_, _> = issuers.collect();
+    if issuers.is_empty() {
         return jwt::JwtAuthentication::default();
     }
-    let requirement = |requires_type| jwt::JwtRequirement { requires_type: Some(requires_type) };
-    let of_provider = |name: &String| requirement(jwt_requirement::RequiresType::ProviderName(name.clone()));
-    let missing = requirement(jwt_requirement::RequiresType::AllowMissing(()));
-    let any = jwt::JwtRequirementOrList {
-        requirements: providers.keys().map(of_provider).chain([missing]).collect(),
-    };
     let rule = jwt::RequirementRule {
         r#match: Some(RouteMatch {
             path_specifier: Some(PathSpecifier::Prefix("/".to_owned())),
             ..RouteMatch::default()
         }),
-        requirement_type: Some(requirement_rule::RequirementType::Requires(requirement(
-            jwt_requirement::RequiresType::RequiresAny(any),
-        ))),
+        requirement_type: Some(requirement_rule::RequirementType::Requires(requirement(&issuers))),
     };
+    let providers = issuers.into_iter().map(|(name, issuer)| (name, provider(issuer, keys))).collect();
     jwt::JwtAuthentication { providers, rules: vec![rule], bypass_cors_preflight: true }
+}
+
+/// The tokens of all required issuers, and a valid token or none of the others.
+fn requirement(issuers: &BTreeMap<String, &TokenIssuer>) -> jwt::JwtRequirement {
+    let of = |requires_type| jwt::JwtRequirement { requires_type: Some(requires_type) };
+    let named = |(name, _): (&String, &&TokenIssuer)| of(RequiresType::ProviderName(name.clone()));
+    let required = || issuers.iter().filter(|(_, issuer)| issuer.is_required);
+    // An issuer that reads the place of a required token would reject that token.
+    let is_optional = |issuer: &TokenIssuer| {
+        let place = (&issuer.headers, &issuer.parameters, &issuer.cookies);
+        required().all(|(_, other)| (&other.headers, &other.parameters, &other.cookies) != place)
+    };
+    let mut optional: Vec<_> = issuers.iter().filter(|(_, issuer)| is_optional(issuer)).map(named).collect();
+    let mut all: Vec<_> = required().map(named).collect();
+    if !optional.is_empty() {
+        optional.push(of(RequiresType::AllowMissing(())));
+        // First, because Envoy can remove the headers for the claims of each issuer that it tries.
+        all.insert(0, of(RequiresType::RequiresAny(jwt::JwtRequirementOrList { requirements: optional })));
+    }
+    match <[_; 1]>::try_from(all) {
+        Ok([only]) => only,
+        Err(requirements) => of(RequiresType::RequiresAll(jwt::JwtRequirementAndList { requirements })),
+    }
 }
 
 fn provider(issuer: &TokenIssuer, keys: &BTreeMap<String, Arc<str>>) -> jwt::JwtProvider {
@@ -70,6 +86,8 @@ fn provider(issuer: &TokenIssuer, keys: &BTreeMap<String, Arc<str>>) -> jwt::Jwt
         header_name: header.name.clone(),
         claim_name: header.claim.clone(),
     });
+    let lists = issuer.space_delimited_claims.iter().map(String::as_str);
+    let lists = SPACE_DELIMITED.into_iter().chain(lists.filter(|name| !SPACE_DELIMITED.contains(name)));
     jwt::JwtProvider {
         issuer: issuer.issuer.clone(),
         audiences: issuer.audiences.clone(),
@@ -84,7 +102,7 @@ fn provider(issuer: &TokenIssuer, keys: &BTreeMap<String, Arc<str>>) -> jwt::Jwt
         clear_route_cache: false,
         payload_in_metadata: CLAIMS.to_owned(),
         normalize_payload_in_metadata: Some(jwt_provider::NormalizePayload {
-            space_delimited_claims: SPACE_DELIMITED.map(str::to_owned).into(),
+            space_delimited_claims: lists.map(str::to_owned).collect(),
         }),
         claim_to_headers: claims.collect(),
     }

@@ -19,6 +19,7 @@ pub(super) fn filters(policies: &EffectivePolicies, own: &TrustDomain) -> ([Http
                 grants: action == Action::Allow,
                 protocol,
                 is_sidecar: !policies.is_ingress,
+                semantics: policies.settings.semantics,
             };
             let rules = rules.as_ref()?.iter().map(|named| (named.id.clone(), encoder.rule(&named.rule)));
             Some(Rbac { action: action.into(), policies: rules.collect() })

@@ -1,6 +1,6 @@
 //! Rules of filters. `agent/agent/tests/it/access.rs` sends requests through them.
 
-use agent_policy::{Attribute, AuthorizationRule, ClientIdentity, Condition, Glob};
+use agent_policy::{Attribute, AuthorizationRule, ClientIdentity, Condition, Glob, Semantics};
 
 use super::condition::{RbacProtocol, RuleEncoder};
 
@@ -8,7 +8,8 @@ fn rule(grants: bool, protocol: RbacProtocol, attribute: Attribute, is_negated: 
     let own = "east.lab".parse().unwrap();
     let rule =
         AuthorizationRule { when: vec![Condition { attribute, is_negated }], ..AuthorizationRule::default() };
-    format!("{:?}", RuleEncoder { own: &own, grants, protocol, is_sidecar: false }.rule(&rule))
+    let semantics = Semantics::default();
+    format!("{:?}", RuleEncoder { own: &own, grants, protocol, is_sidecar: false, semantics }.rule(&rule))
 }
 
 #[test]

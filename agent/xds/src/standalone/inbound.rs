@@ -11,7 +11,7 @@ use federation_model::AppProtocol;
 
 use crate::common::listener::{after_gate, chain, filter, forward_to, single_chain, tcp_proxy};
 use crate::common::{filter_state, tls};
-use crate::inbound::http_proxy;
+use crate::inbound::{http_manager, http_proxy};
 use crate::node::Inbound;
 use crate::security;
 use crate::security::gate::{Stage, gate};
@@ -49,7 +49,9 @@ pub(crate) fn listener(
             let proxy = after_gate(Stage::Handshake, forward_to(&gated, false));
             behind_gates(Vec::new(), filter("envoy.filters.network.tcp_proxy", &proxy));
         }
-        Some(AppProtocol::Http | AppProtocol::Http2) => filters.push(http_proxy(&cluster, true, None)),
+        Some(AppProtocol::Http | AppProtocol::Http2) => {
+            filters.push(http_proxy(http_manager(&cluster, true, security::http_filters().collect())));
+        }
         Some(_) => behind_gates(
             security::tcp_filters(Stage::Handshake).collect(),
             security::tcp_proxy(Stage::Handshake, forward_to(&gated, false)),

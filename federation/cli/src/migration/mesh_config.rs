@@ -1,9 +1,12 @@
 //! Converts Istio's `meshConfig` to chart values.
 
+use std::collections::BTreeMap;
+use std::num::NonZeroU32;
+
 use agent_inject::fields::Fields;
 use agent_inject::istio::ProxyConfig;
-use agent_objects::parse_duration;
-use agent_policy::ISTIO_ROOT;
+use agent_objects::{check_headers, parse_duration};
+use agent_policy::{Authorizer, ISTIO_ROOT};
 use serde_json::{Value, json};
 
 use super::Installation;
@@ -29,6 +32,11 @@ pub(super) fn convert(config: Value, installation: &mut Installation) -> Vec<Str
         installation.add("sidecars/trustDomainAliases", domain.into());
     }
     installation.set("sidecars/outboundTrafficPolicy", fields.take::<String>("/outboundTrafficPolicy/mode"));
+    for level in ["DEFAULT", "BASE", "NONE", "MERGE_SLASHES", "DECODE_AND_MERGE_SLASHES"] {
+        if fields.accept("/pathNormalization/normalization", level) && !["DEFAULT", "BASE"].contains(&level) {
+            installation.set("sidecars/pathNormalization", level);
+        }
+    }
     for index in 0..providers {
         let at = format!("/extensionProviders/{index}");
         let name: String = fields.take(&format!("{at}/name")).unwrap_or_default();
@@ -83,6 +91,11 @@ fn access_log(fields: &mut Fields, installation: &mut Installation) {
     installation.set("telemetry/defaultProviders/accessLogging", [name]);
 }
 
+/// Protobuf's JSON allows a number as a string.
+fn number<T: std::str::FromStr>(value: &Value) -> Option<T> {
+    value.to_string().trim_matches('"').parse().ok()
+}
+
 /// An entry of `extensionProviders`.
 struct Provider<'a> {
     fields: &'a mut Fields,
@@ -100,6 +113,12 @@ impl Provider<'_> {
         self.fields.take(&format!("{}/{field}", self.at))
     }
 
+    /// Takes a field if `convert` accepts it. Otherwise it is reported.
+    fn convert<T>(&mut self, field: &str, convert: impl FnOnce(&Value) -> Option<T>) -> Option<T> {
+        let converted = convert(self.fields.0.pointer(&format!("{}/{field}", self.at))?)?;
+        self.take(field).map(|_| converted)
+    }
+
     /// `namespace/name:port`. The host of a ServiceEntry has no equivalent.
     fn service(&mut self) -> Option<String> {
         let host = self.fields.0.at(&self.at).text("/service").rsplit('/').next()?.to_owned();
@@ -112,17 +131,33 @@ impl Provider<'_> {
         let (_, protocol) = [("envoyExtAuthzGrpc", "grpc"), ("envoyExtAuthzHttp", "http")]
             .into_iter()
             .find(|(kind, _)| self.is(kind))?;
-        let timeout = parse_duration(self.fields.0.at(&self.at).text("/timeout"))
-            .inspect(|_| drop(self.take("timeout")));
+        let timeout = self.convert("timeout", |text| parse_duration(text.as_str()?));
+        let status = self.convert("statusOnError", |status| {
+            number::<u16>(status).filter(|status| Authorizer::is_known_status(*status))
+        });
+        let added = self.convert("includeAdditionalHeadersInCheck", |headers| {
+            let headers: BTreeMap<String, String> = serde_json::from_value(headers.clone()).ok()?;
+            check_headers(&headers).ok().map(|()| headers)
+        });
+        // The deprecated list counts only without the other one.
+        let deprecated = self.take("includeHeadersInCheck");
+        let included = self.take("includeRequestHeadersInCheck").filter(|names| *names != json!([]));
         Some(json!({
             "service": self.service()?,
             "protocol": protocol,
             // Istio waits for ten minutes.
             "timeoutMillis": timeout.map_or(600_000, |timeout| timeout.as_millis()),
             "allowOnFailure": self.take("failOpen"),
+            "statusOnFailure": status,
+            "maxBodyBytes": self.convert("includeRequestBodyInCheck/maxRequestBytes", number::<NonZeroU32>),
+            "allowPartialBody": self.take("includeRequestBodyInCheck/allowPartialMessage"),
+            "rawBody": self.take("includeRequestBodyInCheck/packAsBytes"),
+            "clearRouteCache": self.take("clearRouteCache"),
             "pathPrefix": self.take("pathPrefix"),
-            "requestHeaders": self.take("includeRequestHeadersInCheck").or_else(|| self.take("includeHeadersInCheck")),
+            "requestHeaders": included.or(deprecated),
+            "addedHeaders": added,
             "forwardedHeaders": self.take("headersToUpstreamOnAllow"),
+            "responseHeaders": self.take("headersToDownstreamOnAllow"),
             "refusalHeaders": self.take("headersToDownstreamOnDeny"),
         }))
     }

@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use agent_policy::{Authorizer, AuthorizerProtocol};
+use agent_policy::{Authorizer, AuthorizerProtocol, HttpAuthorizer};
 use agent_translate::{MeshSettings, Translator};
 use axum::Router;
 use axum::body::Body;
@@ -33,7 +33,7 @@ fn ask(path: &str, provider: &str) -> Value {
 
 fn authorizer(service: &str, protocol: AuthorizerProtocol, allows_on_failure: bool) -> Authorizer {
     let service = port(&format!("demo/{service}"), PORT);
-    Authorizer { service, protocol, timeout: Duration::from_secs(5), allows_on_failure }
+    Authorizer { allows_on_failure, ..Authorizer::new(service, protocol, Duration::from_secs(5)) }
 }
 
 /// Allows requests with `x-user: ana`.
@@ -63,12 +63,13 @@ async fn authorizers_decide_about_requests() {
         edge.gateway.add_endpoints(name, name, &[listener.local_addr().unwrap()]);
         tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
     }
-    let http = AuthorizerProtocol::Http {
+    let http = AuthorizerProtocol::Http(HttpAuthorizer {
         path_prefix: "/check".to_owned(),
         request_headers: vec!["X-User".to_owned()],
         forwarded_headers: vec!["x-decided".to_owned()],
         refusal_headers: vec!["x-decided".to_owned()],
-    };
+        ..HttpAuthorizer::default()
+    });
     let authorizers = std::sync::Arc::new(
         [
             ("http".to_owned(), authorizer("http", http.clone(), false)),

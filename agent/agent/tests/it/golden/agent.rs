@@ -74,7 +74,7 @@ impl Agent {
             .insert("zipkin".to_owned(), Provider::Zipkin(parse("demo/db:9187")));
         if let Some(service) = authorizer {
             let (protocol, timeout) = (AuthorizerProtocol::Grpc, Duration::from_secs(1));
-            let authorizer = Authorizer { service, protocol, timeout, allows_on_failure: false };
+            let authorizer = Authorizer::new(service, protocol, timeout);
             settings.authorizers = Arc::new([("authorizer".to_owned(), authorizer)].into());
         }
         let translator = Translator::new(settings.clone());
