@@ -20,6 +20,7 @@ mod gateway_control_tls;
 mod golden;
 mod ingress;
 mod istio;
+mod istio_cases;
 mod jwks;
 mod pod_bootstrap;
 mod routes_page;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use agent_policy::Certificate;
-use rcgen::{BasicConstraints, CertificateParams, DistinguishedName, IsCa, Issuer, KeyPair};
+use rcgen::{BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
@@ -30,10 +30,19 @@ impl WebCa {
 
     /// A certificate for this DNS name.
     pub fn issue(&self, name: &str) -> Arc<Certificate> {
+        self.issue_to(None, &[name])
+    }
+
+    /// A certificate with a common name, for these DNS names.
+    pub fn issue_to(&self, common_name: Option<&str>, names: &[&str]) -> Arc<Certificate> {
         let key = KeyPair::generate().unwrap();
-        let mut params = CertificateParams::new([name.to_owned()]).unwrap();
+        let names: Vec<String> = names.iter().map(ToString::to_string).collect();
+        let mut params = CertificateParams::new(names).unwrap();
         // With the default, which the CA has, the certificate would look self-signed.
         params.distinguished_name = DistinguishedName::new();
+        if let Some(name) = common_name {
+            params.distinguished_name.push(DnType::CommonName, name);
+        }
         let chain = params.signed_by(&key, &self.issuer).unwrap().pem();
         Arc::new(Certificate { chain, key: key.serialize_pem() })
     }
@@ -65,7 +74,7 @@ impl WebCa {
         config.with_root_certificates(self.roots()).with_no_client_auth()
     }
 
-    fn roots(&self) -> RootCertStore {
+    pub fn roots(&self) -> RootCertStore {
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_slice(self.pem.as_bytes()).unwrap()).unwrap();
         roots
@@ -80,14 +89,14 @@ pub fn server(own: &Certificate, alpn: &[&str]) -> ServerConfig {
     config
 }
 
-fn protocols(names: &[&str]) -> Vec<Vec<u8>> {
+pub fn protocols(names: &[&str]) -> Vec<Vec<u8>> {
     names.iter().map(|name| name.as_bytes().to_vec()).collect()
 }
 
-fn chain(certificate: &Certificate) -> Vec<CertificateDer<'static>> {
+pub fn chain(certificate: &Certificate) -> Vec<CertificateDer<'static>> {
     CertificateDer::pem_slice_iter(certificate.chain.as_bytes()).map(Result::unwrap).collect()
 }
 
-fn key(certificate: &Certificate) -> PrivateKeyDer<'static> {
+pub fn key(certificate: &Certificate) -> PrivateKeyDer<'static> {
     PrivateKeyDer::from_pem_slice(certificate.key.as_bytes()).unwrap()
 }

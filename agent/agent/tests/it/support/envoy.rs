@@ -1,19 +1,24 @@
 //! A real Envoy as a child process.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use agent_xds::bootstrap::{Bootstrap, XdsProtocol, render};
 use agent_xds::node::TELEMETRY_KEY;
 use agent_xds::{NodeMeta, NodeStatus};
+use federation_kit::netns::Network;
 use federation_kit::testing::eventually;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
 
 use super::peers::http_get;
 use super::{DEADLINE, LocalApiServer, socket, within_deadline};
+
+/// The group id of an Envoy in a pod. It keeps the user of the test, so that it can read the files of the test.
+pub const POD_GROUP: u32 = 1_337;
 
 /// The path in `ISTHMUS_ENVOY`, or the one where `make setup` installs Envoy.
 fn binary() -> PathBuf {
@@ -27,10 +32,51 @@ fn binary() -> PathBuf {
     path
 }
 
+/// Writes the bootstrap of an Envoy for the xDS server at the [`socket`] in `dir`, and returns its path.
+fn write_bootstrap(
+    edit: impl FnOnce(&mut Value),
+    dir: &TempDir,
+    node: &str,
+    protocol: XdsProtocol,
+    meta: NodeMeta,
+) -> PathBuf {
+    let bootstrap = Bootstrap {
+        node_id: node.to_owned(),
+        node_cluster: "east".to_owned(),
+        meta,
+        admin: "127.0.0.1:0".parse().unwrap(),
+        agent: socket(dir),
+        protocol,
+    };
+    let mut bootstrap: Value = render(&bootstrap).parse().unwrap();
+    edit(&mut bootstrap);
+    let path = dir.path().join(format!("{node}.json").replace('/', "-"));
+    std::fs::write(&path, bootstrap.to_string()).unwrap();
+    path
+}
+
+/// Envoy writes its admin address and its access log to files beside the bootstrap.
+fn command(bootstrap: &Path) -> Command {
+    let mut command = Command::new(binary());
+    command
+        .arg("-c")
+        .arg(bootstrap)
+        .arg("--admin-address-path")
+        .arg(bootstrap.with_extension("admin"))
+        .args(["--concurrency", "1", "--log-level", "warning"])
+        .args(["--reject-unknown-dynamic-fields", "--file-flush-interval-msec", "100"])
+        // It warns about parts of the API that are work in progress.
+        .args(["--component-log-level", "misc:error"])
+        .stdin(Stdio::null())
+        .stdout(std::fs::File::create(bootstrap.with_extension("log")).unwrap())
+        .kill_on_drop(true);
+    command
+}
+
 /// A running Envoy. It is killed when dropped.
 pub struct Envoy {
     pub node: String,
-    admin: std::net::SocketAddr,
+    admin: SocketAddr,
     log: PathBuf,
     child: Child,
 }
@@ -97,19 +143,40 @@ impl Envoy {
         protocol: XdsProtocol,
         meta: NodeMeta,
     ) -> Self {
-        let file = |name: &str| dir.path().join(format!("{node}.{name}").replace('/', "-"));
-        let bootstrap = Bootstrap {
-            node_id: node.to_owned(),
-            node_cluster: "east".to_owned(),
-            meta,
-            admin: "127.0.0.1:0".parse().unwrap(),
-            agent: socket(dir),
-            protocol,
+        Self::run(node, write_bootstrap(edit, dir, node, protocol, meta)).await
+    }
+
+    /// Starts the Envoy of a pod with its own network, in the group [`POD_GROUP`]. It closes the connections of old listeners at once.
+    ///
+    /// Its worker forwards `admin` to the admin interface. So a response also shows that the worker has all earlier updates.
+    pub fn spawn_in_pod(
+        network: &Network,
+        admin: SocketAddr,
+        dir: &TempDir,
+        node: &str,
+        meta: NodeMeta,
+    ) -> Self {
+        let address = |ip: &str, port: u16| json!({"socket_address": {"address": ip, "port_value": port}});
+        let edit = |bootstrap: &mut Value| {
+            let (inner, outer) =
+                (address("127.0.0.1", 15_000), address(&admin.ip().to_string(), admin.port()));
+            let kind = "type.googleapis.com/envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy";
+            let proxy = json!({"@type": kind, "stat_prefix": "admin", "cluster": "admin"});
+            let chain =
+                json!({"filters": [{"name": "envoy.filters.network.tcp_proxy", "typed_config": proxy}]});
+            let endpoints = json!([{"lb_endpoints": [{"endpoint": {"address": inner}}]}]);
+            let cluster = json!({"name": "admin", "load_assignment": {"cluster_name": "admin", "endpoints": endpoints}});
+            let resources = &mut bootstrap["static_resources"];
+            resources["listeners"] = json!([{"name": "admin", "address": outer, "filter_chains": [chain]}]);
+            resources["clusters"].as_array_mut().unwrap().push(cluster);
+            bootstrap["admin"]["address"] = inner;
+            bootstrap["stats_sinks"] = json!([]);
         };
-        let mut bootstrap: Value = render(&bootstrap).parse().unwrap();
-        edit(&mut bootstrap);
-        std::fs::write(file("json"), bootstrap.to_string()).unwrap();
-        Self::run(node, file("json")).await
+        let bootstrap = write_bootstrap(edit, dir, node, XdsProtocol::Delta, meta);
+        let mut envoy = command(&bootstrap);
+        envoy.args(["--disable-hot-restart", "--drain-time-s", "0"]).gid(POD_GROUP);
+        let child = network.enter(|| envoy.spawn()).unwrap();
+        Self { node: node.to_owned(), admin, log: bootstrap.with_extension("log"), child }
     }
 
     /// Replaces it with a new Envoy with a changed bootstrap, as when its pod is replaced. It does not wait for the agent.
@@ -125,26 +192,8 @@ impl Envoy {
 
     async fn run(node: &str, bootstrap: PathBuf) -> Self {
         let file = |extension| bootstrap.with_extension(extension);
-        let child = Command::new(binary())
-            .arg("-c")
-            .arg(file("json"))
-            .arg("--admin-address-path")
-            .arg(file("admin"))
-            .args(["--use-dynamic-base-id", "--concurrency", "1", "--log-level", "warning"])
-            .args([
-                "--drain-time-s",
-                "1",
-                "--reject-unknown-dynamic-fields",
-                "--file-flush-interval-msec",
-                "100",
-            ])
-            // It warns about parts of the API that are work in progress.
-            .args(["--component-log-level", "misc:error"])
-            .stdin(Stdio::null())
-            .stdout(std::fs::File::create(file("log")).unwrap())
-            .kill_on_drop(true)
-            .spawn()
-            .unwrap();
+        let child =
+            command(&bootstrap).args(["--use-dynamic-base-id", "--drain-time-s", "1"]).spawn().unwrap();
         let admin =
             eventually(DEADLINE, async || std::fs::read_to_string(file("admin")).ok()?.trim().parse().ok());
         let admin = admin.await.expect("Envoy writes its admin address");
@@ -154,6 +203,13 @@ impl Envoy {
     /// Whether the readiness probe of its pod would succeed.
     pub async fn is_ready(&self) -> bool {
         http_get(self.admin, "admin", "/ready").await.unwrap().0 == 200
+    }
+
+    /// Whether it responds, and no cluster, listener or filter chain is warming or draining.
+    pub async fn is_settled(&self) -> bool {
+        let path = "/stats?filter=^(cluster|listener)_manager.*(warming|draining)";
+        let Ok((200, body)) = http_get(self.admin, "admin", path).await else { return false };
+        body.lines().filter_map(|line| line.split_once(": ")).all(|(_, count)| count == "0")
     }
 
     pub fn inotify_instances(&self) -> usize {
