@@ -126,6 +126,8 @@ pub struct MeshService {
     pub node_local: bool,
     /// The endpoints that clients prefer (`trafficDistribution`, or topology aware routing).
     pub hints: TopologyHints,
+    /// Its TCP ports whose name or `appProtocol` begins with `grpc-web`.
+    pub grpc_web: BTreeSet<NonZeroU16>,
     /// Set for the type `ExternalName`. Such a Service has nothing else.
     pub external_name: Option<ExternalName>,
 }
@@ -200,6 +202,11 @@ impl MeshService {
         let ports = ports(Protocol::Tcp)?;
         let sticky = spec.session_affinity.as_deref() == Some("ClientIP");
         let node_local = spec.internal_traffic_policy.as_deref() == Some("Local");
+        let is_grpc_web = |port: &&ServicePort| {
+            let declared = port.app_protocol.as_deref().or_else(|| port.name.as_ref().map(PortName::as_str));
+            port.protocol == Protocol::Tcp
+                && declared.is_some_and(|name| name.to_ascii_lowercase().starts_with("grpc-web"))
+        };
         let has_ports = !(ports.is_empty() && udp.is_empty());
         Ok(has_ports.then_some(Self {
             addresses,
@@ -208,6 +215,7 @@ impl MeshService {
             sticky,
             node_local,
             hints: topology::hints(slices),
+            grpc_web: all.iter().filter(is_grpc_web).map(|port| port.port).collect(),
             external_name: None,
         }))
     }
