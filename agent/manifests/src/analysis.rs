@@ -35,8 +35,7 @@ impl Analysis {
 /// Analyses files: their names and contents. Documents without a `kind`, and kinds that do not concern Isthmus, are ignored.
 /// `isthmus-system` is always a root namespace.
 pub fn analyze(files: &[(String, Vec<u8>)], mut settings: MeshSettings) -> Analysis {
-    let implied = [GLOBAL_NAMESPACE].into_iter().chain(settings.semantics.is_istio().then_some(ISTIO_ROOT));
-    settings.root = implied.flat_map(str::parse).chain(settings.root.iter().cloned()).collect();
+    add_implied_roots(&mut settings);
     let mut problems = Vec::new();
     let mut found: Vec<(&str, Vec<Found>)> = Vec::new();
     for (name, bytes) in files {
@@ -58,6 +57,12 @@ pub fn analyze(files: &[(String, Vec<u8>)], mut settings: MeshSettings) -> Analy
     problems.sort_by(|a, b| (&a.file, a.line, a.column).cmp(&(&b.file, b.line, b.column)));
     let count = found.iter().map(|(_, objects)| objects.len()).sum();
     Analysis { objects: count, problems, policies: objects.peer_authentications, root: settings.root }
+}
+
+/// Adds the root namespaces that the chart always sets.
+pub(crate) fn add_implied_roots(settings: &mut MeshSettings) {
+    let implied = [GLOBAL_NAMESPACE].into_iter().chain(settings.semantics.is_istio().then_some(ISTIO_ROOT));
+    settings.root = implied.flat_map(str::parse).chain(settings.root.iter().cloned()).collect();
 }
 
 /// Adds the position of its field to a finding.

@@ -7,12 +7,12 @@ use std::fmt;
 use agent_objects::source_state::{Problem, Reason, Severity};
 use agent_objects::{
     AnyKind, AnyObject, Document, FILE_KINDS, FieldPath, Finding, KINDS, ObjectKey, Step, Verdict,
-    fail_closed, is_security_policy,
+    fail_closed, fields, is_security_policy,
 };
 use serde_json::Value;
 
-use crate::limits;
 use crate::yaml::{self, Diagnostic, Node, Position};
+use crate::{istio, limits};
 
 /// One object of a file.
 #[derive(Debug, Clone)]
@@ -48,7 +48,7 @@ pub struct Contents {
     pub replacements: Vec<Found>,
     /// If there are any, the file is invalid.
     pub errors: Vec<Diagnostic>,
-    /// Objects that the agent does not use, although they can be valid.
+    /// Objects and fields that the agent does not use, although they can be valid.
     pub warnings: Vec<Diagnostic>,
 }
 
@@ -93,12 +93,19 @@ impl Contents {
     /// Reads `node`: a whole document, or an item of a List at `base`.
     fn add(&mut self, document: &Node, node: &Node, base: &FieldPath) {
         let read = match type_of(node) {
-            Ok(Type::Object(kind)) => read(kind, node, node.to_json()).inspect_err(|finding| {
-                if finding.verdict != Verdict::Unused {
-                    let replacement = fail_closed(&kind.resource, &node.to_json());
-                    self.replacements.extend(replacement.and_then(|value| read(kind, node, value).ok()));
-                }
-            }),
+            Ok(Type::Object(kind)) => {
+                let value = as_stored(node);
+                let ignored = fields::ignored(&value).into_iter().map(|finding| Diagnostic {
+                    reason: Reason::FieldIgnored,
+                    ..Diagnostic::at(document, &base.clone().join(finding.field), finding.message)
+                });
+                read(kind, node, value).inspect(|_| self.warnings.extend(ignored)).inspect_err(|finding| {
+                    if finding.verdict != Verdict::Unused {
+                        let replacement = fail_closed(&kind.resource, &as_stored(node));
+                        self.replacements.extend(replacement.and_then(|value| read(kind, node, value).ok()));
+                    }
+                })
+            }
             Ok(Type::List(items)) => {
                 for (index, item) in items.iter().enumerate() {
                     self.add(document, item, &base.clone().key("items").index(index));
@@ -135,6 +142,18 @@ impl Contents {
             }
         }
     }
+}
+
+/// The object as the API server stores it: a label or an annotation without a value is empty.
+fn as_stored(node: &Node) -> Value {
+    let mut object = node.to_json();
+    for pointer in ["/metadata/annotations", "/metadata/labels"] {
+        let entries = object.pointer_mut(pointer).and_then(Value::as_object_mut).into_iter().flatten();
+        for (_, value) in entries.filter(|(_, value)| value.is_null()) {
+            *value = Value::from("");
+        }
+    }
+    object
 }
 
 /// The kinds in which other objects can show an error.
@@ -235,6 +254,13 @@ fn type_of(node: &Node) -> Result<Type<'_>, Finding> {
     if (group, version, kind) == ("", "v1", "List") {
         let items = node.get("items").and_then(Node::items);
         return items.map(Type::List).ok_or_else(|| Finding::new(FieldPath::of(&["items"]), "is not a list"));
+    }
+    if kind == "EnvoyFilter" && istio::is_built_in_filter(&node.to_json()) {
+        let message = format!("{kind} is not needed: {}", istio::INSTEAD_OF_BUILT_IN_FILTER);
+        return Ok(Type::Unused(Reason::NotSupported, message));
+    }
+    if kind == "Ingress" && istio::ingress_class(&node.to_json()) == Some(istio::CLASS) {
+        return Ok(Type::Unused(Reason::NotSupported, istio::INSTEAD_OF_INGRESS.to_owned()));
     }
     let known = KINDS
         .iter()

@@ -93,6 +93,8 @@ fn options() -> Options {
         },
         duplicate_keys: DuplicateKeyPolicy::Error,
         strict_booleans: true,
+        // Otherwise, the parser rejects more than 32 lines of comments after a key.
+        emit_comments: false,
         with_snippet: false,
     }
 }

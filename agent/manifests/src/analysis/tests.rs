@@ -33,6 +33,22 @@ fn only_what_concerns_isthmus_is_reported() {
     assert_problems(&files, &["duplicate b.yaml:1 ", "not_supported c.yaml:7 ", "field d.yaml:5 "]);
 }
 
+#[test]
+fn ingress_of_istio_is_reported() {
+    let ingress = |class: &str| {
+        let text = format!("{{apiVersion: networking.k8s.io/v1, kind: Ingress, spec: {{ingressClassName: {class}}}}}");
+        file("a.yaml", &text)
+    };
+    assert_problems(&[ingress("istio"), ingress("nginx")], &["not_supported a.yaml:1 kind: no gateway serves"]);
+}
+
+#[test]
+fn annotations_and_labels_need_no_value() {
+    let text = "apiVersion: networking.istio.io/v1\nkind: DestinationRule\nspec: {host: '*.example.com'}\n\
+                metadata:\n  name: a\n  annotations:\n    owner:\n  labels:\n    team:\n";
+    assert_eq!(analyze(&[file("a.yaml", text)], MeshSettings::default()).objects, 1);
+}
+
 /// The Services `web`, with the ports 80 and 81, and `db`, and a DestinationRule for `web`.
 const SERVICES: &str = "
 {apiVersion: v1, kind: Service, metadata: {name: web}, spec: {ports: [{name: http, port: 80}, {name: tcp, port: 81}]}}

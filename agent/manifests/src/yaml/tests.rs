@@ -51,6 +51,12 @@ fn anchor_bomb_is_rejected_and_plain_anchor_is_not() {
 }
 
 #[test]
+fn long_comment_after_a_key_is_accepted() {
+    let text = format!("a:\n{}  b: 1\n", "# c: 2\n".repeat(200));
+    assert_eq!(documents(text.as_bytes()).unwrap()[0].to_json(), serde_json::json!({"a": {"b": 1}}));
+}
+
+#[test]
 fn invalid_utf8_has_position() {
     let error = documents(b"a: 1\nb: \xff\n").unwrap_err();
     assert_eq!(error.position, Some(Position { line: 2, column: 4 }));
