@@ -6,7 +6,7 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use agent_data_plane::ServicePortId;
-use agent_policy::{BackendTls, Certificate, Domain, HashKey, Source, TrafficPolicy};
+use agent_policy::{BackendTls, Certificate, Domain, HashKey, Semantics, Source, TrafficPolicy};
 use federation_model::Namespace;
 
 use crate::locality::LocalityOrder;
@@ -46,6 +46,8 @@ pub struct Backend {
     pub port: PortEndpoints,
     /// The settings of its DestinationRule.
     pub policy: TrafficPolicy,
+    /// Selects the defaults of these settings.
+    pub semantics: Semantics,
     /// The settings of its BackendTLSPolicy, at an ingress gateway.
     pub tls: Option<BackendTls>,
     /// Where the addresses of the endpoints come from.
@@ -114,6 +116,7 @@ impl Backend {
             id,
             port,
             policy,
+            semantics: Semantics::default(),
             tls: None,
             discovery: Discovery::Static,
             hints: TopologyHints::new(),

@@ -11,6 +11,13 @@ pub enum TlsMode {
     Mesh,
     /// The same, and gateways get this SNI.
     MeshWithSni(String),
+    /// With the identities of the mesh, and only to endpoints that have one of `names`.
+    MeshWithNames {
+        /// The SNI for gateways.
+        sni: Option<String>,
+        /// SPIFFE ids.
+        names: Vec<String>,
+    },
     /// With the certificate of a server outside of the mesh.
     Server(ServerTls),
 }

@@ -23,12 +23,16 @@ pub enum Domain {
 const DOT: &str = "---";
 /// Stands for `*` there.
 const ANY: &str = "any---name";
+/// The namespace of a host without a dot. No domain leads to four hyphens.
+const NO_DOMAIN: &str = "no----domain";
 
 impl Hostname {
     /// The id of the host in [`Domain::External`]: its first label is the name, and the rest the namespace. So `example.com` has
-    /// the same id as a Service that resources call `example.com`. `None` if the host has no dot, or a label is too long.
+    /// the same id as a Service that resources call `example.com`. `None` for `*`, or if a part is too long.
     pub fn id(&self) -> Option<ServiceId> {
-        let (name, domain) = self.as_str().split_once('.')?;
+        let Some((name, domain)) = self.as_str().split_once('.') else {
+            return Some(ServiceId { namespace: NO_DOMAIN.parse().ok()?, name: self.as_str().parse().ok()? });
+        };
         let name = if name == "*" { ANY } else { Some(name).filter(|name| *name != ANY)? };
         let domain = Some(domain).filter(|domain| !domain.contains(DOT))?;
         Some(ServiceId { namespace: domain.replace('.', DOT).parse().ok()?, name: name.parse().ok()? })
@@ -41,6 +45,7 @@ impl Domain {
         match self {
             Self::Cluster => format!("{name}.{namespace}.svc.{}", cluster_domain()),
             Self::Clusterset => format!("{name}.{namespace}.svc.clusterset.local"),
+            Self::External if namespace.as_str() == NO_DOMAIN => name.to_string(),
             Self::External => {
                 let name = if name.as_str() == ANY { "*" } else { name.as_str() };
                 format!("{name}.{}", namespace.as_str().replace(DOT, "."))
@@ -123,11 +128,13 @@ mod tests {
 
     #[test]
     fn ids_of_external_hosts_stand_for_their_names() {
-        for name in ["example.com", "api.example.com", "*.s3.eu-central-1.amazonaws.com", "a.xn--p1ai"] {
+        for name in
+            ["legacy", "example.com", "api.example.com", "*.s3.eu-central-1.amazonaws.com", "a.xn--p1ai"]
+        {
             let id = Hostname::try_from(name.to_owned()).unwrap().id().unwrap();
             assert_eq!(Domain::External.host(&id), name);
         }
-        for name in ["localhost", "*", "a.b---c.com", &format!("a.{}.com", "b".repeat(70))] {
+        for name in ["*", "a.b---c.com", &format!("a.{}.com", "b".repeat(70))] {
             assert_eq!(Hostname::try_from(name.to_owned()).unwrap().id(), None, "{name}");
         }
     }

@@ -5,7 +5,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Clients, Hostname, LocalityLb, ServerTls, ServiceRef, TlsMode};
+use crate::{
+    Clients, ConnectionLimits, Hostname, LocalityLb, ProxyProtocolVersion, RetryBudget, Semantics, ServerTls,
+    ServiceRef, Share, TcpTimeouts, TlsMode,
+};
 
 /// What one resource says about the use of a service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,20 +54,47 @@ impl DestinationRule {
         self.policies().filter_map(|policy| policy.origination()?.credential.as_ref())
     }
 
+    /// The timeouts of all its ports and subsets. With the default semantics, only HTTP connections have a maximum duration.
+    pub fn tcp_timeouts(&self, semantics: Semantics) -> TcpTimeouts {
+        let timeouts = self.policy.tcp_timeouts;
+        if semantics.is_istio() { timeouts } else { TcpTimeouts { max_duration: None, ..timeouts } }
+    }
+
     /// What applies to a port of the service or of one of its subsets. The settings of a port replace the others completely,
     /// those of a subset only where it has some.
     pub fn policy_of(&self, port: u16, subset: Option<&Subset>) -> TrafficPolicy {
-        let general = self.ports.get(&port).unwrap_or(&self.policy).clone();
-        let Some(subset) = subset else { return general };
-        let TrafficPolicy { balancing, warm_up, locality, limits, outliers, tls } =
-            subset.ports.get(&port).unwrap_or(&subset.policy).clone();
+        self.policy_with(Semantics::Isthmus, port, subset)
+    }
+
+    /// The same as [`Self::policy_of`]. In Istio, a subset replaces the whole load balancer, and its settings for a port replace all that
+    /// a port can have.
+    pub fn policy_with(&self, semantics: Semantics, port: u16, subset: Option<&Subset>) -> TrafficPolicy {
+        let mut policy = self.ports.get(&port).unwrap_or(&self.policy).clone();
+        policy.tcp_timeouts = self.tcp_timeouts(semantics);
+        let Some(subset) = subset else { return policy };
+        let own = subset.ports.get(&port).unwrap_or(&subset.policy).clone();
+        let has_balancer = own.balancing.is_some() || own.warm_up.is_some() || own.locality.is_some();
+        let replaces_all = semantics.is_istio() && subset.ports.contains_key(&port);
+        let replaces_balancer = replaces_all || (semantics.is_istio() && has_balancer);
+        if replaces_balancer || own.balancing.is_some() {
+            (policy.balancing, policy.ring_size) = (own.balancing, own.ring_size);
+        }
+        if replaces_balancer || own.warm_up.is_some() {
+            (policy.warm_up, policy.warm_up_curve) = (own.warm_up, own.warm_up_curve);
+        }
+        if replaces_balancer || own.locality.is_some() {
+            (policy.locality, policy.is_zone_aware) = (own.locality, own.is_zone_aware);
+        }
+        if replaces_all {
+            (policy.limits, policy.outliers, policy.tls) = (None, None, None);
+        }
         TrafficPolicy {
-            balancing: balancing.or(general.balancing),
-            warm_up: warm_up.or(general.warm_up),
-            locality: locality.or(general.locality),
-            limits: limits.or(general.limits),
-            outliers: outliers.or(general.outliers),
-            tls: tls.or(general.tls),
+            limits: own.limits.or(policy.limits),
+            outliers: own.outliers.or(policy.outliers),
+            tls: own.tls.or(policy.tls),
+            retry_budget: own.retry_budget.or(policy.retry_budget),
+            proxy_protocol: own.proxy_protocol.or(policy.proxy_protocol),
+            ..policy
         }
     }
 }
@@ -110,17 +140,48 @@ impl Subset {
 pub struct TrafficPolicy {
     /// How an endpoint is selected.
     pub balancing: Option<Balancing>,
+    /// The minimum number of entries of a hash ring. `None` for Maglev, which the default semantics always use.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ring_size: Option<u64>,
     /// How long a new endpoint gets fewer requests.
     pub warm_up: Option<Duration>,
+    /// How its share grows in that time.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub warm_up_curve: WarmUpCurve,
     /// Which endpoints clients prefer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub locality: Option<LocalityLb>,
+    /// Whether `locality` is a `zoneAwareLbSetting`, which needs no outlier detection in Istio.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_zone_aware: bool,
     /// Limits.
     pub limits: Option<ConnectionLimits>,
     /// When a failing endpoint gets no requests.
     pub outliers: Option<OutlierDetection>,
     /// How connections are encrypted.
     pub tls: Option<TlsMode>,
+    /// The limit of parallel retries. It replaces [`ConnectionLimits::retries`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retry_budget: Option<RetryBudget>,
+    /// The header that precedes all data of a connection.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proxy_protocol: Option<ProxyProtocolVersion>,
+    /// As in Istio, the values of the service apply to all of its ports and subsets.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub tcp_timeouts: TcpTimeouts,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+/// The weight of a new endpoint over time.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WarmUpCurve {
+    /// The part of its weight that it has at once. The default is 10 %.
+    pub minimum: Option<Share>,
+    /// Above 1,000, the weight grows faster at the beginning. The default is linear.
+    pub aggression_thousandths: Option<u32>,
 }
 
 impl TrafficPolicy {
@@ -167,58 +228,14 @@ pub enum HashKey {
         path: Option<String>,
         /// How long a browser keeps it; zero: until it is closed.
         ttl: Option<Duration>,
+        /// Further attributes with their values, such as `SameSite`.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        attributes: Vec<(String, String)>,
     },
     /// The client.
     Client,
     /// A query parameter.
     QueryParameter(String),
-}
-
-/// Limits for the connections and requests of one client. `None`: unlimited.
-#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct ConnectionLimits {
-    /// Open connections.
-    pub connections: Option<u32>,
-    /// Requests that wait for a connection.
-    pub pending_requests: Option<u32>,
-    /// Open requests.
-    pub requests: Option<u32>,
-    /// Retries at the same time.
-    pub retries: Option<u32>,
-    /// Requests per connection.
-    pub requests_per_connection: Option<u32>,
-    /// How long an HTTP connection may be idle.
-    pub idle_timeout: Option<Duration>,
-    /// How long it may take to connect.
-    pub connect_timeout: Option<Duration>,
-    /// How long an HTTP connection gets new requests.
-    pub max_duration: Option<Duration>,
-    /// Open requests of an HTTP/2 connection.
-    pub concurrent_streams: Option<u32>,
-    /// TCP keepalive.
-    pub keepalive: Option<Keepalive>,
-    /// `None`: the port declares it.
-    pub http_version: Option<HttpVersion>,
-}
-
-/// TCP keepalive. `None` is the default of the kernel.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Keepalive {
-    /// Idle time before the first probe.
-    pub time: Option<Duration>,
-    /// Time between probes.
-    pub interval: Option<Duration>,
-    /// Number of unanswered probes that end the connection.
-    pub probes: Option<u32>,
-}
-
-/// The version of HTTP that endpoints get.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum HttpVersion {
-    /// HTTP/2.
-    Http2,
-    /// That of the request.
-    OfClient,
 }
 
 /// When a failing endpoint gets no requests for a while.
@@ -228,6 +245,9 @@ pub struct OutlierDetection {
     pub server_errors: Option<u32>,
     /// Consecutive responses with status 502, 503 or 504; 0: they do not matter.
     pub gateway_errors: Option<u32>,
+    /// `consecutiveErrors`: the default of `gateway_errors`. Istio ignores it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deprecated_errors: Option<u32>,
     /// Consecutive failed connections.
     pub local_errors: Option<u32>,
     /// How often endpoints are examined.

@@ -12,6 +12,7 @@ mod access;
 mod action;
 mod client_tls;
 mod cluster_domain;
+mod connection_pool;
 mod describe;
 mod destination;
 mod destination_rule;
@@ -35,22 +36,24 @@ pub mod telemetry;
 mod text;
 
 pub use access::{
-    AuthorizerBody, HttpAuthorizer, HttpSettings, PathNormalization,
     AMBIGUOUS_PATH, Attribute, Authorization, AuthorizationPolicy, AuthorizationRule, Authorizer,
-    AuthorizerProtocol, ByNamespace, Call, ClaimHeader, ClientIdentity, Condition, Connection,
-    ConnectionChecks, Decision, EffectivePolicies, ExportScopes, GatewayTarget, Glob, IpRange, LimitScope,
-    NamedRule, PolicyAction, PolicyKey, PolicySet, PolicyStage, PolicyTarget, RateLimitPolicy,
-    RequestAuthentication, RequestLimit, RuleSet, SecurityPolicies, SelectedPolicies, Selection, Selective,
-    Sent, TokenHeader, TokenIssuer, TokenKeys, TrustDomainAliases, USE_WAYPOINT, Verdict, any_reading,
-    gateway_labels, glob_regex, path_condition, selects_gateways,
+    AuthorizerBody, AuthorizerProtocol, ByNamespace, Call, ClaimHeader, ClientIdentity, Condition,
+    Connection, ConnectionChecks, Decision, EffectivePolicies, ExportScopes, GatewayTarget, Glob,
+    HttpAuthorizer, HttpSettings, IpRange, LimitScope, NamedRule, PathNormalization, PolicyAction, PolicyKey,
+    PolicySet, PolicyStage, PolicyTarget, RateLimitPolicy, RequestAuthentication, RequestLimit, RuleSet,
+    SecurityPolicies, SelectedPolicies, Selection, Selective, Sent, TokenHeader, TokenIssuer, TokenKeys,
+    TrustDomainAliases, USE_WAYPOINT, Verdict, any_reading, gateway_labels, glob_regex, path_condition,
+    selects_gateways,
 };
 pub use action::{Action, HeaderChanges, PathRewrite, Redirect, RedirectPort};
 pub use client_tls::{ServerTls, TlsFiles, TlsMode};
 pub use cluster_domain::{DEFAULT_CLUSTER_DOMAIN, cluster_domain, set_cluster_domain};
+pub use connection_pool::{
+    ConnectionLimits, Http2Pings, HttpVersion, Keepalive, ProxyProtocolVersion, RetryBudget, TcpTimeouts,
+};
 pub use destination::{Destination, Domain, ServiceRef};
 pub use destination_rule::{
-    Balancing, ConnectionLimits, DestinationRule, HashKey, HttpVersion, Keepalive, OutlierDetection,
-    RuleHost, Subset, TrafficPolicy,
+    Balancing, DestinationRule, HashKey, OutlierDetection, RuleHost, Subset, TrafficPolicy, WarmUpCurve,
 };
 pub use forward::{Abort, Cors, Delay, Fault, Forward, Mirror, Retries, Share, WeightedDestination};
 pub use hostname::{Hostname, InvalidHostname};

@@ -5,6 +5,7 @@ pub(crate) mod clients;
 pub(crate) mod external;
 pub(crate) mod external_endpoints;
 pub(crate) mod headless;
+mod identities;
 
 use std::sync::Arc;
 
@@ -79,7 +80,8 @@ impl Context<'_> {
             Some(name) => Some(rule.subsets.get(name)?),
             None => None,
         };
-        let policy = self.settings.semantics.complete_policy(rule.policy_of(id.port.port.get(), subset));
+        let semantics = self.settings.semantics;
+        let policy = semantics.complete_policy(rule.policy_with(semantics, id.port.port.get(), subset));
         Some(AppliedRule { policy, subset, sources: sources.clone() })
     }
 
@@ -87,6 +89,7 @@ impl Context<'_> {
     pub(crate) fn backend(&self, id: BackendId, client: Client<'_>, caller: Caller) -> Option<Backend> {
         let owner = id.port.service.namespace.clone();
         let AppliedRule { mut policy, subset, sources } = self.rule_for(&id, &owner, client)?;
+        let identities = self.accepted_identities(&policy);
         let (port, hints) = match id.domain {
             Domain::Cluster => {
                 (self.local_port(&id.port, caller)?, self.mesh.services.get(&id.port.service)?.hints.clone())
@@ -98,7 +101,8 @@ impl Context<'_> {
             }
             Domain::External => return None,
         };
-        let mut backend = Backend { hints, sources, ..Backend::new(id, port, policy) };
+        let semantics = self.settings.semantics;
+        let mut backend = Backend { hints, sources, semantics, ..Backend::new(id, port, policy) };
         self.apply_connection_settings(&mut backend, &owner, client, caller);
         if backend.id.domain == Domain::Cluster {
             self.complete_local(&mut backend, caller);
@@ -106,6 +110,7 @@ impl Context<'_> {
         if let Some((name, subset)) = backend.id.subset.as_ref().zip(subset) {
             backend.port.filter_map(|endpoint| self.select(endpoint, &backend.id.port, name, subset));
         }
+        identities::restrict(&mut backend.port, identities);
         backend.locality = self.locality(&backend);
         backend.has_gateway_target = backend.port.has_gateway_target(&self.clusterset.trust.cluster);
 
@@ -167,7 +172,9 @@ impl Context<'_> {
     /// `localityLbSetting` overrides `trafficDistribution`. It also orders the clusters, unless a FailoverPolicy does.
     fn locality(&self, Backend { id, policy, spans_clusters, hints, .. }: &Backend) -> Option<LocalityOrder> {
         let import = if *spans_clusters { self.clusterset.imports.get(&id.port) } else { None };
+        let needs_outliers = self.settings.semantics.is_istio() && !spans_clusters && !policy.is_zone_aware;
         let (setting, keeps_priorities) = match &policy.locality {
+            Some(LocalityLb::Failover { .. }) if needs_outliers && policy.outliers.is_none() => return None,
             Some(setting) if *setting != LocalityLb::Disabled => {
                 (setting.clone(), import.is_some_and(|import| import.has_failover_policy))
             }

@@ -6,6 +6,7 @@ pub(crate) mod destination;
 pub(crate) mod external;
 mod pod_destinations;
 mod scope;
+mod timeouts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,6 +21,7 @@ use federation_model::Namespace;
 
 use self::pod_destinations::{PodRanges, range_of};
 use self::scope::Scope;
+use self::timeouts::Timeouts;
 use crate::http::route;
 use crate::http::virtual_host::VirtualHost;
 use crate::resource::{ByName, Resource, ResourceSet, ResourceType, Resources, Snapshot};
@@ -30,7 +32,7 @@ use crate::used_clusters::MAX_PRELOADED;
 
 pub(crate) use self::pod_destinations::PodDestinations;
 
-type ScopeInput = (Arc<Catalog>, Arc<Vec<Arc<ExternalPort>>>, Arc<PodRanges>);
+type ScopeInput = (Arc<Catalog>, Arc<Vec<Arc<ExternalPort>>>, Arc<PodRanges>, Arc<Timeouts>);
 /// The backends, the names of the clusters that every sidecar needs, and the pods that it gets ahead.
 type ClusterInput = (Arc<Backends>, BTreeSet<String>, Vec<Endpoint>);
 type OwnUpstreams = Cache<Arc<Backends>, Vec<Topology>, [ResourceSet; 2]>;
@@ -43,6 +45,7 @@ pub(crate) struct OutboundBuilder {
     /// What all sidecars get.
     shared: Snapshot,
     pod_ranges: Arc<PodRanges>,
+    timeouts: Arc<Timeouts>,
     upstreams: MemoTable<BackendId, Arc<Backend>, Vec<Upstream>>,
     clusters: Memo<ClusterInput, [Resources; 2]>,
     hosts: MemoTable<(BackendId, String), VirtualHost, (String, Resource)>,
@@ -61,7 +64,7 @@ pub(crate) struct OutboundBuilder {
     own: BTreeMap<ClientClass, OwnUpstreams>,
     /// The clusters of each external port, which the scopes share.
     external: Memo<Arc<Vec<Arc<ExternalPort>>>, Vec<Vec<Upstream>>>,
-    scopes: Cache<ScopeInput, EgressScope, Scope>,
+    scopes: Cache<ScopeInput, (EgressScope, Timeouts), Scope>,
 }
 
 impl OutboundBuilder {
@@ -76,8 +79,13 @@ impl OutboundBuilder {
         if self.last.replace(Arc::clone(ir)).is_none_or(|last| !Arc::ptr_eq(&last, ir)) {
             self.update_shared(ir, view);
         }
-        let input = (ir.catalog.clone(), view.external_ports().clone(), self.pod_ranges.clone());
-        let scope = self.scopes.get(input, view.egress_scope(), |scope| {
+        let input = (
+            ir.catalog.clone(),
+            view.external_ports().clone(),
+            self.pod_ranges.clone(),
+            self.timeouts.clone(),
+        );
+        let scope = self.scopes.get(input, (view.egress_scope(), timeouts::own(view)), |(scope, _)| {
             let upstreams =
                 self.external.get(view.external_ports().clone(), |ports| external_upstreams(ports));
             Scope::new(ir, view, scope, &self.pod_ranges, &upstreams)
@@ -152,6 +160,7 @@ impl OutboundBuilder {
             room.map(|room| pod_destinations::of_headless_services(ir, backends, &self.pod_ranges, room));
         let input = (backends.clone(), eager, pods.unwrap_or_default());
         let resources = self.clusters.get(input, |(backends, eager, pods)| {
+            self.timeouts = Arc::new(timeouts::common(backends));
             self.hinted = Arc::new(
                 backends
                     .values()

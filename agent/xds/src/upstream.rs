@@ -1,5 +1,6 @@
 //! CDS and EDS: the cluster of a backend, and its endpoints.
 
+mod balancing;
 pub(crate) mod cluster;
 mod discovery;
 pub(crate) mod endpoint;
@@ -116,7 +117,7 @@ fn of_backend(name: String, backend: &Backend, proxy: ClientKind) -> Cluster {
     };
     if proxy != ClientKind::WithoutMesh {
         cluster.metadata = Some(telemetry::service_metadata(&id.host()));
-        traffic_policy::apply(policy, port.app, path, &mut cluster);
+        traffic_policy::apply(backend, path, &mut cluster);
     }
     cluster.per_connection_buffer_limit_bytes =
         (proxy == ClientKind::Ingress).then_some(ingress::BUFFER_LIMIT);
@@ -136,6 +137,11 @@ fn of_backend(name: String, backend: &Backend, proxy: ClientKind) -> Cluster {
         cluster.typed_extension_protocol_options = cluster::protocol(AppProtocol::Undeclared, path, &limits);
     }
     discovery::apply(backend, &mut cluster);
+    if let Some(version) = policy.proxy_protocol
+        && proxy != ClientKind::WithoutMesh
+    {
+        traffic_policy::send_proxy_header(version, path, &mut cluster);
+    }
     cluster
 }
 

@@ -18,7 +18,7 @@ pub(super) struct Tls(pub(super) TlsMode);
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct Fields {
-    mode: Mode,
+    mode: Option<Mode>,
     client_certificate: Option<Line>,
     private_key: Option<Line>,
     ca_certificates: Option<Line>,
@@ -59,7 +59,9 @@ impl TryFrom<Fields> for Tls {
 
     fn try_from(fields: Fields) -> Result<Self, Self::Error> {
         let text = |line: Option<Line>| line.and_then(Line::non_empty);
-        let (is_mutual, sni) = (fields.mode == Mode::Mutual, text(fields.sni));
+        // Istio reads it as DISABLE, which its author hardly means.
+        let mode = fields.mode.ok_or("is not supported without a mode: set DISABLE for plaintext")?;
+        let (is_mutual, sni) = (mode == Mode::Mutual, text(fields.sni));
         let certificate = text(fields.client_certificate).zip(text(fields.private_key));
         let files = TlsFiles {
             certificate: if is_mutual { certificate } else { None },
@@ -74,10 +76,15 @@ impl TryFrom<Fields> for Tls {
             is_mutual,
             files: files.into(),
         };
-        match fields.mode {
+        match mode {
             _ if sni.as_ref().is_some_and(|name| name.len() > 255) => {
                 Err("has an sni of more than 255 bytes")
             }
+            Mode::Disable => Ok(Self(TlsMode::Disable)),
+            Mode::IstioMutual if server.names.is_empty() => {
+                Ok(Self(sni.map_or(TlsMode::Mesh, TlsMode::MeshWithSni)))
+            }
+            Mode::IstioMutual => Ok(Self(TlsMode::MeshWithNames { sni, names: server.names })),
             _ if server.credential.is_some() && *server.files != TlsFiles::default() => {
                 Err("has both credentialName and files")
             }
@@ -85,9 +92,6 @@ impl TryFrom<Fields> for Tls {
                 Err("MUTUAL requires credentialName, or clientCertificate and privateKey")
             }
             Mode::Simple | Mode::Mutual => Ok(Self(TlsMode::Server(ServerTls { sni, ..server }))),
-            _ if server != ServerTls::default() => Err("has fields that require the mode SIMPLE or MUTUAL"),
-            Mode::Disable => Ok(Self(TlsMode::Disable)),
-            Mode::IstioMutual => Ok(Self(sni.map_or(TlsMode::Mesh, TlsMode::MeshWithSni))),
         }
     }
 }

@@ -1,24 +1,25 @@
 //! Istio's `LoadBalancerSettings`.
 
-use std::time::Duration;
-
-use agent_policy::{Balancing, HashKey, LocalityLb};
+use agent_policy::{Balancing, HashKey, Share, TrafficPolicy, WarmUpCurve};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
+use serde_json::Value;
 
 use super::headers::HeaderName;
 use super::locality_lb::LocalityLbSetting;
-use super::values::{Line, Name, PositiveTime, Time, Unsupported};
+use super::values::{Line, Name, PercentValue, PositiveTime, Time};
 use crate::checks::short;
+use crate::list::List;
 
-/// How an endpoint is selected.
+/// The default of `minimumRingSize`.
+const RING_SIZE: u64 = 1_024;
+/// Longest name or value of a cookie attribute, in bytes. Each route of the service has a copy.
+const MAX_ATTRIBUTE: usize = 256;
+
+/// The fields of a policy that say how an endpoint is selected.
 #[derive(Default, Deserialize)]
 #[serde(try_from = "Fields")]
-pub(super) struct LoadBalancer {
-    pub(super) balancing: Option<Balancing>,
-    pub(super) warm_up: Option<Duration>,
-    pub(super) locality: Option<LocalityLb>,
-}
+pub(super) struct LoadBalancer(pub(super) TrafficPolicy);
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
@@ -34,13 +35,27 @@ struct Fields {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(dead_code, reason = "unsupported fields are checked while they are read")]
 struct WarmUp {
     duration: PositiveTime,
-    #[serde(default)]
-    minimum_percent: Unsupported,
-    #[serde(default)]
-    aggression: Unsupported,
+    minimum_percent: Option<PercentValue>,
+    aggression: Option<Aggression>,
+}
+
+/// In thousandths.
+#[derive(Clone, Copy, Deserialize)]
+#[serde(try_from = "f64")]
+struct Aggression(u32);
+
+impl TryFrom<f64> for Aggression {
+    type Error = &'static str;
+
+    fn try_from(aggression: f64) -> Result<Self, Self::Error> {
+        if aggression < 0.0 {
+            return Err("is negative");
+        }
+        #[allow(clippy::cast_possible_truncation, reason = "the conversion saturates")]
+        Ok(Self((aggression * 1_000.0).round() as u32))
+    }
 }
 
 #[derive(Default, Deserialize)]
@@ -66,7 +81,10 @@ impl TryFrom<String> for Simple {
 
 #[derive(Deserialize)]
 #[serde(try_from = "HashFields")]
-struct ConsistentHash(HashKey);
+struct ConsistentHash {
+    key: HashKey,
+    ring_size: Option<u64>,
+}
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
@@ -75,22 +93,52 @@ struct HashFields {
     http_cookie: Option<Cookie>,
     use_source_ip: bool,
     http_query_parameter_name: Option<Name>,
-    /// The algorithm is always Maglev, with its default size.
-    ring_hash: IgnoredAny,
-    maglev: IgnoredAny,
+    ring_hash: Value,
+    /// Its table always has the default size.
+    maglev: Option<IgnoredAny>,
     /// Deprecated.
-    minimum_ring_size: IgnoredAny,
+    minimum_ring_size: Value,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-#[expect(dead_code, reason = "unsupported fields are checked while they are read")]
 struct Cookie {
     name: Name,
     path: Option<Line>,
     ttl: Option<Time>,
-    #[serde(default)]
-    attributes: Unsupported,
+    attributes: Option<List<CookieAttribute, 10>>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct CookieAttribute {
+    name: Line,
+    value: Option<Line>,
+}
+
+impl TryFrom<Cookie> for HashKey {
+    type Error = &'static str;
+
+    fn try_from(Cookie { name, path, ttl, attributes }: Cookie) -> Result<Self, Self::Error> {
+        let attribute = |CookieAttribute { name: Line(name), value }| {
+            let value = value.and_then(Line::non_empty).unwrap_or_default();
+            if name.is_empty() || name.len().max(value.len()) > MAX_ATTRIBUTE {
+                return Err("has a cookie attribute without a name, or with more than 256 bytes");
+            }
+            Ok((name, value))
+        };
+        Ok(Self::Cookie {
+            name: name.0,
+            path: path.and_then(Line::non_empty),
+            ttl: ttl.map(|Time(ttl)| ttl),
+            attributes: attributes
+                .unwrap_or_default()
+                .0
+                .into_iter()
+                .map(attribute)
+                .collect::<Result<_, _>>()?,
+        })
+    }
 }
 
 impl TryFrom<HashFields> for ConsistentHash {
@@ -99,17 +147,15 @@ impl TryFrom<HashFields> for ConsistentHash {
     fn try_from(fields: HashFields) -> Result<Self, Self::Error> {
         let keys = [
             fields.http_header_name.map(|HeaderName(name)| HashKey::Header(name)),
-            fields.http_cookie.map(|Cookie { name, path, ttl, .. }| HashKey::Cookie {
-                name: name.0,
-                path: path.and_then(Line::non_empty),
-                ttl: ttl.map(|Time(ttl)| ttl),
-            }),
+            fields.http_cookie.map(HashKey::try_from).transpose()?,
             fields.use_source_ip.then_some(HashKey::Client),
             fields.http_query_parameter_name.map(|Name(name)| HashKey::QueryParameter(name)),
         ];
+        let size = fields.ring_hash.get("minimumRingSize").unwrap_or(&fields.minimum_ring_size);
+        let size = size.as_u64().filter(|size| *size > 0).unwrap_or(RING_SIZE);
         let mut keys = keys.into_iter().flatten();
         match (keys.next(), keys.next()) {
-            (Some(key), None) => Ok(Self(key)),
+            (Some(key), None) => Ok(Self { key, ring_size: fields.maglev.is_none().then_some(size) }),
             _ => Err(
                 "requires exactly one of httpHeaderName, httpCookie, useSourceIp and httpQueryParameterName",
             ),
@@ -121,16 +167,31 @@ impl TryFrom<Fields> for LoadBalancer {
     type Error = &'static str;
 
     fn try_from(fields: Fields) -> Result<Self, Self::Error> {
-        let balancing = match (fields.simple, fields.consistent_hash) {
+        let (balancing, ring_size) = match (fields.simple, fields.consistent_hash) {
             (Simple(Some(_)), Some(_)) => return Err("has both simple and consistentHash"),
-            (Simple(simple), None) => simple,
-            (Simple(None), Some(ConsistentHash(key))) => Some(Balancing::Hash(key)),
+            (Simple(simple), None) => (simple, None),
+            (Simple(None), Some(ConsistentHash { key, ring_size })) => {
+                (Some(Balancing::Hash(key)), ring_size)
+            }
         };
+        let curve = fields.warmup.as_ref().map(|warm_up| WarmUpCurve {
+            minimum: warm_up.minimum_percent.map(|PercentValue(millionths)| Share { millionths }),
+            aggression_thousandths: warm_up
+                .aggression
+                .map(|Aggression(value)| value)
+                .filter(|value| *value > 0),
+        });
         let warm_up = fields.warmup.map(|warm_up| warm_up.duration).or(fields.warmup_duration_secs);
-        let locality = fields
-            .locality_lb_setting
-            .or(fields.zone_aware_lb_setting)
-            .map(|LocalityLbSetting(setting)| setting);
-        Ok(Self { balancing, locality, warm_up: warm_up.map(|PositiveTime(time)| time) })
+        let is_zone_aware = fields.locality_lb_setting.is_none() && fields.zone_aware_lb_setting.is_some();
+        let locality = fields.locality_lb_setting.or(fields.zone_aware_lb_setting);
+        Ok(Self(TrafficPolicy {
+            balancing,
+            ring_size,
+            warm_up: warm_up.map(|PositiveTime(time)| time),
+            warm_up_curve: curve.unwrap_or_default(),
+            locality: locality.map(|LocalityLbSetting(setting)| setting),
+            is_zone_aware,
+            ..TrafficPolicy::default()
+        }))
     }
 }

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use agent_policy::{LocalityLb, LocalityPattern, TopologyLabel, TopologyMatch};
 use serde::Deserialize;
 
-use super::values::Unsupported;
 use crate::checks::short;
 use crate::list::List;
 
@@ -17,8 +16,6 @@ pub(super) struct LocalityLbSetting(pub(super) LocalityLb);
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 struct Fields {
     enabled: Option<bool>,
-    /// Only in `zoneAwareLbSetting`.
-    min_cluster_size: Unsupported,
     distribute: List<Distribute, 100>,
     failover: List<Failover, 100>,
     failover_priority: List<Priority, 100>,
@@ -113,7 +110,6 @@ impl TryFrom<Fields> for LocalityLbSetting {
             distribute: List(distribute),
             failover: List(failover),
             failover_priority: List(priority),
-            ..
         } = fields;
         if !(distribute.is_empty() || (failover.is_empty() && priority.is_empty())) {
             return Err("has both distribute and failover or failoverPriority");

@@ -49,9 +49,7 @@ impl TryFrom<String> for Host {
         }
         match host.id() {
             Some(_) => Ok(Self(host)),
-            None => {
-                Err(format!("{host} has no dot, or labels of more than 63 bytes: use a complete DNS name"))
-            }
+            None => Err(format!("{host} is not supported: its domain is missing or too long")),
         }
     }
 }
@@ -140,6 +138,9 @@ impl Kind for ServiceEntry {
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         let Manifest::<Spec> { metadata, spec } = document.parse()?;
         let namespace = document.namespace()?;
+        let resolution = spec.resolution.0.unwrap_or(Resolution::Original);
+        // Without resolution, Istio ignores the selector.
+        let selector = if resolution == Resolution::Original { None } else { spec.workload_selector };
         let entry = Self {
             hosts: spec.hosts.0.into_iter().map(|Host(host)| host).collect(),
             addresses: spec
@@ -149,9 +150,9 @@ impl Kind for ServiceEntry {
                 .map(|IpRange(range)| (range.addr(), range.prefix_len()))
                 .collect(),
             ports: spec.ports.0.into_iter().map(Into::into).collect(),
-            resolution: spec.resolution.0.unwrap_or(Resolution::Original),
+            resolution,
             endpoints: spec.endpoints.0.into_iter().map(Into::into).collect(),
-            selector: spec.workload_selector.unwrap_or_default().labels,
+            selector: selector.unwrap_or_default().labels,
             is_internal: spec.location == Location::MeshInternal,
             names: spec.subject_alt_names.0.into_iter().filter_map(Line::non_empty).collect(),
             clients: spec.export_to.into_clients(&namespace),

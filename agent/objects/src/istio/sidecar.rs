@@ -9,7 +9,6 @@ use serde::Deserialize;
 
 use super::connection_pool::ConnectionPool;
 use super::service_entry::PortFields;
-use super::values::Unsupported;
 use super::workload_entry::Selector;
 use super::{Manifest, resource};
 use crate::checks::short;
@@ -42,19 +41,16 @@ struct Egress {
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 struct Outbound {
     mode: Option<OutboundTrafficPolicy>,
-    egress_proxy: Unsupported,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(dead_code, reason = "unsupported fields are checked while they are read")]
+#[expect(dead_code, reason = "their types reject unsupported values")]
 struct Ingress {
     port: PortFields,
     default_endpoint: Option<DefaultEndpoint>,
     bind: Option<Bind>,
     capture_mode: Option<CaptureMode>,
-    tls: Option<Unsupported>,
-    connection_pool: Option<Unsupported>,
 }
 
 #[derive(Deserialize)]
@@ -66,7 +62,7 @@ impl TryFrom<String> for DefaultEndpoint {
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
         let address =
-            if text.starts_with(':') { format!("127.0.0.1{text}") } else { text }.parse::<SocketAddr>().ok();
+            if text.starts_with(':') { format!("0.0.0.0{text}") } else { text }.parse::<SocketAddr>().ok();
         match address.filter(|address| address.ip().is_loopback() || address.ip().is_unspecified()) {
             Some(address) if PROXY_PORTS.contains(&address.port()) => Err("is a port of the sidecar"),
             Some(address) => Ok(Self(address)),

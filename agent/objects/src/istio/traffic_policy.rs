@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use agent_policy::{OutlierDetection, TrafficPolicy};
+use agent_policy::{OutlierDetection, ProxyProtocolVersion, RetryBudget, Share, TrafficPolicy};
 use serde::Deserialize;
 
 use super::client_tls::Tls;
 use super::connection_pool::ConnectionPool;
 use super::load_balancer::LoadBalancer;
-use super::values::{Count, Percent, PortSelector, PositiveTime, Unsupported};
+use super::values::{Count, Number, Percent, PercentValue, PortSelector, PositiveTime, Time};
 use crate::list::List;
 
 /// How clients use all ports of a service, and single ones.
@@ -27,9 +27,32 @@ struct Fields {
     outlier_detection: Option<OutlierDetectionSpec>,
     tls: Option<Tls>,
     port_level_settings: Ports,
-    tunnel: Unsupported,
-    proxy_protocol: Unsupported,
-    retry_budget: Unsupported,
+    proxy_protocol: Option<ProxyProtocol>,
+    retry_budget: Option<RetryBudgetSpec>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct ProxyProtocol {
+    version: ProxyProtocolVersion,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase", deny_unknown_fields)]
+struct RetryBudgetSpec {
+    percent: Option<PercentValue>,
+    min_retry_concurrency: Option<Number<0, { u32::MAX }>>,
+    budget_interval: Option<Time>,
+}
+
+impl From<RetryBudgetSpec> for RetryBudget {
+    fn from(fields: RetryBudgetSpec) -> Self {
+        Self {
+            share: Share { millionths: fields.percent.map_or(200_000, |PercentValue(share)| share) },
+            min_retries: fields.min_retry_concurrency.and_then(Number::non_zero).unwrap_or(3),
+            interval: fields.budget_interval.map(|Time(time)| time).filter(|time| time.as_millis() > 0),
+        }
+    }
 }
 
 #[derive(Deserialize)]
@@ -66,25 +89,31 @@ impl TryFrom<List<PortFields, 1_000>> for Ports {
 
 impl From<Fields> for Policies {
     fn from(fields: Fields) -> Self {
-        let policy =
-            policy(fields.load_balancer, fields.connection_pool, fields.outlier_detection, fields.tls);
+        let policy = TrafficPolicy {
+            tcp_timeouts: fields
+                .connection_pool
+                .as_ref()
+                .map(ConnectionPool::tcp_timeouts)
+                .unwrap_or_default(),
+            retry_budget: fields.retry_budget.map(Into::into),
+            proxy_protocol: fields.proxy_protocol.map(|protocol| protocol.version),
+            ..policy(fields.load_balancer, fields.connection_pool, fields.outlier_detection, fields.tls)
+        };
         Self { policy, ports: fields.port_level_settings.0 }
     }
 }
 
 fn policy(
-    balancer: LoadBalancer,
+    LoadBalancer(balancer): LoadBalancer,
     pool: Option<ConnectionPool>,
     outliers: Option<OutlierDetectionSpec>,
     tls: Option<Tls>,
 ) -> TrafficPolicy {
     TrafficPolicy {
-        balancing: balancer.balancing,
-        warm_up: balancer.warm_up,
-        locality: balancer.locality,
         limits: pool.map(Into::into),
         outliers: outliers.map(Into::into),
         tls: tls.map(|Tls(mode)| mode),
+        ..balancer
     }
 }
 
@@ -103,16 +132,15 @@ struct OutlierDetectionSpec {
     base_ejection_time: Option<PositiveTime>,
     max_ejection_percent: Option<Percent>,
     min_health_percent: Option<Percent>,
-    outlier_detection_http_error_codes: Unsupported,
 }
 
 impl From<OutlierDetectionSpec> for OutlierDetection {
     fn from(fields: OutlierDetectionSpec) -> Self {
-        let deprecated = fields.consecutive_errors.and_then(Count::non_zero);
         let count = |count: Option<Count>| count.map(|count| count.0);
         Self {
-            server_errors: count(fields.consecutive_server_errors).or_else(|| deprecated.map(|_| 0)),
-            gateway_errors: count(fields.consecutive_gateway_errors).or(deprecated),
+            server_errors: count(fields.consecutive_server_errors),
+            gateway_errors: count(fields.consecutive_gateway_errors),
+            deprecated_errors: fields.consecutive_errors.and_then(Count::non_zero),
             local_errors: fields
                 .split_external_local_origin_errors
                 .then(|| fields.consecutive_local_origin_failures.and_then(Count::non_zero).unwrap_or(5)),

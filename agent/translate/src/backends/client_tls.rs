@@ -45,6 +45,7 @@ impl Context<'_> {
             }
             Some(TlsMode::Mesh) if self.settings.semantics.is_istio() => self.require_mtls(backend, None),
             Some(TlsMode::MeshWithSni(sni)) => self.require_mtls(backend, Some(&sni)),
+            Some(TlsMode::MeshWithNames { sni, .. }) => self.require_mtls(backend, sni.as_ref()),
             Some(TlsMode::Mesh) | None => {}
         }
         if let Some((tls, name)) = backend.policy.origination().zip(backend.secret()) {

@@ -16,6 +16,7 @@ use federation_model::{AppProtocol, Namespace, ServiceId};
 
 use super::client_tls::Caller;
 use super::external_endpoints::EndpointLists;
+use super::identities;
 use crate::ingress::admin_interface;
 use crate::translator::Context;
 
@@ -192,8 +193,10 @@ impl Context<'_> {
         let vip = if has_addresses { entry.single_addresses().collect() } else { Vec::new() };
         let port = PortEndpoints { vip, connect_timeout: CONNECT_TIMEOUT, ..endpoints };
         let sources = [host.source.clone()].into_iter().chain(sources).collect();
-        let mut backend = Backend { discovery, sources, ..Backend::new(id, port, policy) };
+        let semantics = self.settings.semantics;
+        let mut backend = Backend { discovery, sources, semantics, ..Backend::new(id, port, policy) };
         self.apply_connection_settings(&mut backend, &host.namespace, client, caller);
+        identities::restrict(&mut backend.port, self.accepted_identities(&backend.policy));
         Some(backend)
     }
 }

@@ -106,7 +106,7 @@ impl Context<'_> {
                     .into_iter()
                     .collect()
             }
-            (None, None) => entry.names.iter().filter_map(|name| name.parse().ok()).collect(),
+            (None, None) => entry.names.iter().filter_map(|name| self.identity(name)).collect(),
         };
         let via = Via::sidecar(port.number.get(), server_name(pod, host), ids);
         Endpoint {

@@ -49,6 +49,7 @@ pub(crate) fn pod_backends(service: &Backend, pods: &[SocketAddr]) -> Vec<Backen
         );
         Backend {
             sources: service.sources.clone(),
+            semantics: service.semantics,
             credentials: service.credentials.clone(),
             ..Backend::new(pod_id(&service.id, *pod), port, service.policy.clone())
         }

@@ -8,7 +8,7 @@ use agent_ir::Imports;
 use agent_objects::{LocalObjects, ObjectKey};
 use agent_policy::{
     DestinationRule, DestinationRules, Domain, EgressHost, EgressNamespace, Resolution, RuleHost,
-    ServiceEntry, ServiceRef, Sidecar, TlsMode,
+    ServiceEntry, ServiceRef, Sidecar, TcpTimeouts, TlsMode,
 };
 use federation_model::ServiceId;
 
@@ -68,12 +68,22 @@ pub(crate) fn size(json: serde_json::Result<Vec<u8>>) -> usize {
 }
 
 fn requires_mtls(rule: &DestinationRule) -> bool {
-    rule.policies().any(|policy| matches!(policy.tls, Some(TlsMode::Mesh | TlsMode::MeshWithSni(_))))
+    rule.policies().any(|policy| {
+        matches!(policy.tls, Some(TlsMode::Mesh | TlsMode::MeshWithSni(_) | TlsMode::MeshWithNames { .. }))
+    })
 }
 
 /// Whether a DestinationRule adds backends to a ServiceEntry, or gives each host its own endpoints.
 pub(super) fn multiplies(rule: &DestinationRule) -> bool {
     !rule.subsets.is_empty() || requires_mtls(rule)
+}
+
+/// Each sidecar gets a filter chain for the timeouts of a rule. Pods with timeouts of their own also need their own listeners.
+fn tcp_timeouts(rule: &DestinationRule, settings: &MeshSettings) -> usize {
+    if rule.tcp_timeouts(settings.semantics) == TcpTimeouts::default() {
+        return 0;
+    }
+    if rule.selector.is_empty() { NARROW_LISTENERS } else { WIDE_LISTENERS }
 }
 
 /// The listeners for the hosts of a Sidecar. Sidecars with the same hosts share them.
@@ -212,9 +222,12 @@ impl<'a> Targets<'a> {
                 (Some(host.to_string()), below.map(|(_, size)| *size).collect())
             }
         };
+        // An endpoint of another cluster can get a copy of the names.
+        let has_names = rule.policies().any(|it| matches!(it.tls, Some(TlsMode::MeshWithNames { .. })));
+        let endpoint = if has_names { 2 + policy } else { 2 };
         let of_services = services
             .into_iter()
-            .map(|(ports, endpoints)| product([ports, copies - 1, BACKEND + policy + 2 * endpoints]));
+            .map(|(ports, endpoints)| product([ports, copies - 1, BACKEND + policy + endpoint * endpoints]));
         let name = name.unwrap_or_default();
         let of_entries = self.entries(&name, &key.namespace).map(|(size, hosts)| {
             let backends = size.backends(hosts, 1 + rule.subsets.len(), requires_mtls(rule));
@@ -224,6 +237,6 @@ impl<'a> Targets<'a> {
             let paid = if is_for_all { size.backends(hosts, 1, false) } else { 0 };
             sum([product([backends, exports.max(1)]).saturating_sub(paid), policies])
         });
-        sum(of_services.chain(of_entries))
+        sum(of_services.chain(of_entries).chain([tcp_timeouts(rule, self.settings)]))
     }
 }

@@ -196,9 +196,12 @@ pub(crate) fn sidecars(objects: &LocalObjects, settings: &MeshSettings) -> Sidec
     sidecars
 }
 
-/// The id of an external service, in requests to the agent. `None` if it is not a complete DNS name.
+/// The id of an external service, in requests to the agent. `None` if it is not a complete DNS name. A name with one label ends with a dot.
 pub fn host_id(host: &str) -> Option<ServiceId> {
-    Hostname::try_from(host.to_owned()).ok()?.id()
+    if !host.contains('.') {
+        return None;
+    }
+    Hostname::try_from(host.strip_suffix('.').unwrap_or(host).to_owned()).ok()?.id()
 }
 
 /// The host with this id.

@@ -10,6 +10,7 @@ use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::{
     TcpProxy, UpstreamConnectMode, tcp_proxy,
 };
 use agent_envoy_api::envoy::r#type::v3::{HashPolicy, hash_policy};
+use agent_policy::TcpTimeouts;
 use prost::{Message, Name};
 
 use super::filter_state;
@@ -58,6 +59,15 @@ pub(crate) fn forward_to(cluster: &str, sticky: bool) -> TcpProxy {
         // Only the client and the service know how long a connection may be idle.
         idle_timeout: Some(duration(Duration::ZERO)),
         ..TcpProxy::default()
+    }
+}
+
+/// Closes connections as a DestinationRule says.
+pub(crate) fn with_timeouts(proxy: TcpProxy, timeouts: TcpTimeouts) -> TcpProxy {
+    TcpProxy {
+        idle_timeout: timeouts.idle.map(duration).or(proxy.idle_timeout),
+        max_downstream_connection_duration: timeouts.max_duration.map(duration),
+        ..proxy
     }
 }
 

@@ -3,12 +3,15 @@
 use std::collections::BTreeMap;
 
 use agent_data_plane::{ExpectedPeer, Via};
-use agent_envoy_api::envoy::config::core::v3::TransportSocket;
+use agent_envoy_api::envoy::config::core::v3::proxy_protocol_config::Version;
 use agent_envoy_api::envoy::config::core::v3::transport_socket::ConfigType;
+use agent_envoy_api::envoy::config::core::v3::{ProxyProtocolConfig, TransportSocket};
+use agent_envoy_api::envoy::extensions::transport_sockets::proxy_protocol::v3::ProxyProtocolUpstreamTransport;
 use agent_envoy_api::envoy::extensions::transport_sockets::raw_buffer::v3::RawBuffer;
 use agent_envoy_api::envoy::extensions::transport_sockets::tls::v3 as tls;
 use agent_envoy_api::envoy::r#type::matcher::v3::StringMatcher;
 use agent_ir::{Endpoint, PortEndpoints};
+use agent_policy::ProxyProtocolVersion;
 use federation_model::{SpiffeId, TrustDomain};
 use prost::{Message, Name};
 use tls::common_tls_context::{CombinedCertificateValidationContext, ValidationContextType};
@@ -71,6 +74,19 @@ pub fn modes(port: &PortEndpoints) -> BTreeMap<String, Mtls<'_>> {
 /// Plain TCP.
 pub fn plain() -> TransportSocket {
     socket("envoy.transport_sockets.raw_buffer", &RawBuffer {})
+}
+
+/// Sends a PROXY header before the data of `inner`.
+pub(crate) fn after_proxy_header(version: ProxyProtocolVersion, inner: TransportSocket) -> TransportSocket {
+    let version = match version {
+        ProxyProtocolVersion::V1 => Version::V1,
+        ProxyProtocolVersion::V2 => Version::V2,
+    };
+    let transport = ProxyProtocolUpstreamTransport {
+        config: Some(ProxyProtocolConfig { version: version.into() }),
+        transport_socket: Some(inner),
+    };
+    socket("envoy.transport_sockets.upstream_proxy_protocol", &transport)
 }
 
 /// mTLS to an endpoint. Envoy accepts only the expected SPIFFE ids, and only from the trust domain of the endpoint.

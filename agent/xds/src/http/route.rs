@@ -69,17 +69,24 @@ pub(crate) fn with_defaults(mut host: rds::VirtualHost, semantics: Semantics) ->
 }
 
 fn hash_policy(key: &HashKey) -> rds::route_action::HashPolicy {
-    use rds::route_action::hash_policy::{Cookie, FilterState, Header, PolicySpecifier, QueryParameter};
+    use rds::route_action::hash_policy::{
+        Cookie, CookieAttribute, FilterState, Header, PolicySpecifier, QueryParameter,
+    };
     let specifier = match key {
         HashKey::Client => PolicySpecifier::FilterState(FilterState { key: filter_state::CLIENT.to_owned() }),
         HashKey::Header(name) => PolicySpecifier::Header(Header { header_name: name.clone() }),
         HashKey::QueryParameter(name) => {
             PolicySpecifier::QueryParameter(QueryParameter { name: name.clone() })
         }
-        HashKey::Cookie { name, path, ttl } => PolicySpecifier::Cookie(Cookie {
+        HashKey::Cookie { name, path, ttl, attributes } => PolicySpecifier::Cookie(Cookie {
             name: name.clone(),
             ttl: ttl.map(duration),
             path: path.clone().unwrap_or_default(),
+            attributes: attributes
+                .iter()
+                .cloned()
+                .map(|(name, value)| CookieAttribute { name, value })
+                .collect(),
         }),
     };
     rds::route_action::HashPolicy { policy_specifier: Some(specifier), terminal: false }

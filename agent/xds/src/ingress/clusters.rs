@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use agent_ir::{BackendId, IngressGateway, RouteProtocol};
-use agent_policy::{Destination, Domain, HashKey};
+use agent_policy::{Destination, Domain, HashKey, TcpTimeouts};
 
 use crate::upstream;
 
@@ -16,13 +16,21 @@ pub(super) struct Cluster {
     pub(super) name: String,
     /// The key for consistent hashing.
     pub(super) hash: Option<HashKey>,
+    pub(super) timeouts: TcpTimeouts,
 }
 
 impl Clusters {
     pub(super) fn new(gateway: &IngressGateway) -> Self {
         let clusters = gateway.backends.iter().filter_map(|(key, backend)| {
             let backend = backend.as_ref().ok()?;
-            Some((key.clone(), Cluster { name: name(key, &backend.id), hash: backend.hash_key() }))
+            Some((
+                key.clone(),
+                Cluster {
+                    name: name(key, &backend.id),
+                    hash: backend.hash_key(),
+                    timeouts: backend.policy.tcp_timeouts,
+                },
+            ))
         });
         Self(clusters.collect())
     }

@@ -19,7 +19,7 @@ use agent_envoy_api::envoy::extensions::filters::listener::original_dst::v3::Ori
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3 as hcm;
 use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::{TcpProxy, tcp_proxy};
 use agent_envoy_api::envoy::r#type::v3::Int32Range;
-use agent_policy::{ConnectionLimits, HashKey};
+use agent_policy::{ConnectionLimits, HashKey, TcpTimeouts};
 use federation_model::AppProtocol;
 use lds::listener_filter_chain_match_predicate::{MatchSet, Rule as PortRule};
 use rds::route_action::ClusterSpecifier;
@@ -28,6 +28,7 @@ use super::destination::{ChainSelection, Unknown};
 use super::{destination, external};
 use crate::common::listener::{
     REFUSED, any_address, chain, filter, forward_to, listener_filter, refuse, tcp_proxy as forward,
+    with_timeouts,
 };
 use crate::common::messages::{KEEPALIVE, ads, duration};
 use crate::common::{filter_state, tls};
@@ -73,15 +74,13 @@ pub(crate) fn outbound(
 ) -> lds::Listener {
     let of_hosts = [
         (!unknown.http.is_empty()).then(|| chain(external::HTTP, http_filters(external::SELECTOR))),
-        (!unknown.tls.is_empty()).then(|| chain(external::TLS, vec![external::to_cluster(external::TLS)])),
+        (!unknown.tls.is_empty())
+            .then(|| chain(external::TLS, vec![external::to_cluster(external::TLS, TcpTimeouts::default())])),
     ];
     let of_services = [
         chain(destination::HTTP, http_filters(DESTINATION)),
-        chain(destination::TCP, tcp_filters()),
-        chain(
-            destination::IMPORTED_TCP,
-            [vec![filter_state::alpn(&tls::ALPN_UPSTREAM)], tcp_filters()].concat(),
-        ),
+        tcp_chain(destination::TCP, TcpTimeouts::default()),
+        tcp_chain(destination::IMPORTED_TCP, TcpTimeouts::default()),
     ];
     lds::Listener {
         name: LISTENER.to_owned(),
@@ -197,18 +196,25 @@ pub(crate) fn await_tcp_cluster() -> tcp_proxy::OnDemand {
     tcp_proxy::OnDemand { odcds_config: Some(ads()), timeout: Some(duration(DISCOVERY_TIMEOUT)) }
 }
 
-fn tcp_filters() -> Vec<lds::Filter> {
+/// The chain [`destination::TCP`] or [`destination::IMPORTED_TCP`]. With timeouts, its name contains them.
+pub(super) fn tcp_chain(base: &str, timeouts: TcpTimeouts) -> lds::FilterChain {
     // The filter state replaces the name of the cluster.
     let proxy = TcpProxy {
         on_demand: Some(await_tcp_cluster()),
         stat_prefix: "outbound".to_owned(),
         ..forward_to("none", true)
     };
-    vec![
+    let alpn = (base == destination::IMPORTED_TCP).then(|| filter_state::alpn(&tls::ALPN_UPSTREAM));
+    let filters = alpn.into_iter().chain([
         filter_state::client(),
         filter_state::cluster(DESTINATION),
-        filter("envoy.filters.network.tcp_proxy", &proxy),
-    ]
+        filter("envoy.filters.network.tcp_proxy", &with_timeouts(proxy, timeouts)),
+    ]);
+    let name = match [timeouts.idle, timeouts.max_duration].map(|time| time.unwrap_or_default().as_nanos()) {
+        [0, 0] => base.to_owned(),
+        [idle, max] => format!("{base}_idle_{idle}ns_max_{max}ns"),
+    };
+    chain(&name, filters.collect())
 }
 
 /// Matches connections to these ports, of which there must be at least two.

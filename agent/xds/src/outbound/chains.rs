@@ -1,16 +1,17 @@
 //! The filter chain for each destination of a sidecar.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use agent_data_plane::sidecars::OutboundTrafficPolicy;
 use agent_envoy_api::envoy::config::listener::v3::FilterChain;
-use agent_ir::{EgressScope, ExternalPort, Ir};
-use agent_policy::{Hostname, Resolution};
+use agent_ir::{ClientView, EgressScope, ExternalPort, Ir};
+use agent_policy::{Hostname, Resolution, TcpTimeouts};
 use federation_model::AppProtocol;
 
-use super::destination::{ChainSelection, Unknown};
-use super::{capture, external};
+use super::destination::{ChainSelection, HTTP, IMPORTED_TCP, TCP, Unknown};
+use super::{capture, external, timeouts};
 
 const ALL_ADDRESSES: [(IpAddr, u8); 2] =
     [(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0), (IpAddr::V6(Ipv6Addr::UNSPECIFIED), 0)];
@@ -30,6 +31,7 @@ pub(super) fn selects_by_host(port: &ExternalPort) -> bool {
 /// The filter chains for the addresses of services, and for ports of other addresses. An earlier one of `external` takes precedence.
 pub(super) fn destinations(
     ir: &Ir,
+    view: ClientView<'_>,
     scope: &EgressScope,
     external: &[&ExternalPort],
 ) -> (Vec<(SocketAddr, ChainSelection)>, Unknown) {
@@ -37,12 +39,19 @@ pub(super) fn destinations(
     for (id, app, entry) in
         ir.catalog.ports().filter(|(id, ..)| scope.includes(id, &id.port.service.namespace))
     {
-        known.extend(entry.addresses.iter().map(|address| {
-            (SocketAddr::new(*address, id.port.port.get()), ChainSelection::new(entry.spans_clusters, app))
-        }));
+        let selection = select(app, entry.spans_clusters, timeouts::of_port(view, &id), &mut unknown);
+        let address = |address: &IpAddr| SocketAddr::new(*address, id.port.port.get());
+        known.extend(entry.addresses.iter().map(address).map(|address| (address, selection.clone())));
     }
-    for external @ ExternalPort { host, port, .. } in external.iter().copied() {
-        let (number, mut protocol) = (port.number.get(), ChainSelection::new(false, port.app));
+    for backend in view.backends().filter(|backend| backend.policy.tcp_timeouts != TcpTimeouts::default()) {
+        if let Some(pod) = backend.pod() {
+            let selection = select(AppProtocol::Undeclared, false, backend.policy.tcp_timeouts, &mut unknown);
+            known.entry(SocketAddr::new(pod, backend.id.port.port.get())).or_insert(selection);
+        }
+    }
+    for external @ ExternalPort { id, host, port, .. } in external.iter().copied() {
+        let number = port.number.get();
+        let mut protocol = select(port.app, false, timeouts::of_port(view, id), &mut unknown);
         let has_routes = scope.streams(external).next().is_some();
         if port.app != AppProtocol::Tcp {
             unknown.http.insert(number);
@@ -54,7 +63,7 @@ pub(super) fn destinations(
             if has_routes {
                 protocol = ChainSelection::Declared(external::TLS.into());
             }
-        } else if let Some(chain) = tcp_chain(scope, external) {
+        } else if let Some(chain) = tcp_chain(view, scope, external) {
             let ranges = if host.entry.addresses.is_empty() {
                 ALL_ADDRESSES.as_slice()
             } else {
@@ -75,8 +84,30 @@ pub(super) fn destinations(
     (known.into_iter().collect(), unknown)
 }
 
+/// The chains for the addresses of a service port. Adds the chain for its timeouts to `unknown`.
+fn select(
+    app: AppProtocol,
+    spans_clusters: bool,
+    timeouts: TcpTimeouts,
+    unknown: &mut Unknown,
+) -> ChainSelection {
+    let mut tcp = |base: &'static str| {
+        if timeouts == TcpTimeouts::default() {
+            return Cow::Borrowed(base);
+        }
+        let chain = capture::tcp_chain(base, timeouts);
+        Cow::Owned(unknown.chains.entry(chain.name.clone()).or_insert(chain).name.clone())
+    };
+    match app {
+        AppProtocol::Http | AppProtocol::Http2 => ChainSelection::Declared(HTTP.into()),
+        AppProtocol::Tcp => ChainSelection::Declared(tcp(TCP)),
+        AppProtocol::Undeclared if spans_clusters => ChainSelection::Detected(tcp(IMPORTED_TCP)),
+        AppProtocol::Undeclared => ChainSelection::Detected(tcp(TCP)),
+    }
+}
+
 /// `None` if the default chain has the same effect. Connections for other hosts on the same port then keep their destination.
-fn tcp_chain(scope: &EgressScope, port: &ExternalPort) -> Option<FilterChain> {
+fn tcp_chain(view: ClientView<'_>, scope: &EgressScope, port: &ExternalPort) -> Option<FilterChain> {
     let entry = &port.host.entry;
     let is_transparent = scope.is_transparent(port);
     let keeps_address = is_transparent && entry.resolution == Resolution::Original;
@@ -91,12 +122,13 @@ fn tcp_chain(scope: &EgressScope, port: &ExternalPort) -> Option<FilterChain> {
         OutboundTrafficPolicy::RegistryOnly if keeps_address => {
             Some(capture::to_others(OutboundTrafficPolicy::AllowAny))
         }
-        _ => Some(external::chain(port, scope.streams(port).find(|route| route.sni.is_none()))),
+        _ => Some(external::chain(view, port, scope.streams(port).find(|route| route.sni.is_none()))),
     }
 }
 
 /// The chains for TLS by server name and port.
 pub(super) fn tls_chains<'a>(
+    view: ClientView<'_>,
     scope: &EgressScope,
     ports: &[&'a ExternalPort],
 ) -> BTreeMap<(&'a Hostname, u16), FilterChain> {
@@ -107,7 +139,8 @@ pub(super) fn tls_chains<'a>(
         for route in scope.streams(port).map(Some).chain([None]) {
             let name = host.common(route.and_then(|route| route.sni.as_ref()).unwrap_or(host));
             own.extend(
-                name.filter(|name| !own.contains_key(name)).map(|name| (name, external::chain(port, route))),
+                name.filter(|name| !own.contains_key(name))
+                    .map(|name| (name, external::chain(view, port, route))),
             );
         }
         // The routes of a wildcard do not replace the ServiceEntry of a single host.

@@ -11,7 +11,6 @@ use agent_envoy_api::envoy::extensions::matching::common_inputs::network::v3::{
 use agent_envoy_api::xds::core::v3::CidrRange;
 use agent_envoy_api::xds::r#type::matcher::v3::ip_matcher::IpRangeMatcher;
 use agent_envoy_api::xds::r#type::matcher::v3::{IpMatcher, Matcher};
-use federation_model::AppProtocol;
 
 use super::external;
 use crate::common::matcher::{
@@ -34,18 +33,7 @@ pub(crate) enum ChainSelection {
     /// This one.
     Declared(Cow<'static, str>),
     /// [`HTTP`] if the first bytes of the connection are HTTP, and otherwise this one.
-    Detected(&'static str),
-}
-
-impl ChainSelection {
-    pub(crate) fn new(spans_clusters: bool, app: AppProtocol) -> Self {
-        match (app, spans_clusters) {
-            (AppProtocol::Http | AppProtocol::Http2, _) => Self::Declared(HTTP.into()),
-            (AppProtocol::Tcp, _) => Self::Declared(TCP.into()),
-            (AppProtocol::Undeclared, true) => Self::Detected(IMPORTED_TCP),
-            (AppProtocol::Undeclared, _) => Self::Detected(TCP),
-        }
-    }
+    Detected(Cow<'static, str>),
 }
 
 /// Ports of other addresses whose connections are not all the same.
@@ -57,7 +45,7 @@ pub(crate) struct Unknown {
     pub(crate) tls: BTreeSet<u16>,
     /// The filter chains for TCP, by port and by range with its prefix length.
     pub(crate) ranges: BTreeMap<u16, BTreeMap<(IpAddr, u8), String>>,
-    /// These chains by their names.
+    /// These chains, and those of services with timeouts, by their names.
     pub(crate) chains: BTreeMap<String, FilterChain>,
 }
 
@@ -74,19 +62,21 @@ pub(crate) fn matcher(
     for (address, protocol) in ports {
         services.entry(address.ip()).or_default().insert(address.port(), protocol);
     }
-    let mut addresses: BTreeMap<Protocols, BTreeSet<IpAddr>> = BTreeMap::new();
+    let single = |address: &IpAddr| (*address, if address.is_ipv4() { 32_u32 } else { 128 });
+    // A pod with timeouts has an entry like a service.
+    let is_listed = |pod: &&(IpAddr, u32)| **pod == single(&pod.0) && services.contains_key(&pod.0);
+    let pod_ranges: Vec<_> = pods.iter().filter(|pod| !is_listed(pod)).copied().map(range).collect();
+    let mut addresses: BTreeMap<(Protocols, bool), BTreeSet<IpAddr>> = BTreeMap::new();
     for (address, protocols) in services {
-        addresses.entry(protocols).or_default().insert(address);
+        addresses.entry((protocols, pods.contains(&single(&address)))).or_default().insert(address);
     }
-    let of_service = |address: &IpAddr| range(address, if address.is_ipv4() { 32 } else { 128 });
-    let range_matchers = addresses.iter().map(|(protocols, addresses)| IpRangeMatcher {
-        ranges: addresses.iter().map(of_service).collect(),
-        on_match: Some(nested(by_port(protocols))),
+    let range_matchers = addresses.iter().map(|((protocols, is_pod), addresses)| IpRangeMatcher {
+        ranges: addresses.iter().map(single).map(range).collect(),
+        // A Service refuses connections to other ports. So does the agent, which has no cluster for them.
+        on_match: Some(nested(by_port(protocols, if *is_pod { detect(TCP) } else { chain(TCP) }))),
     });
-    let pods = (!pods.is_empty()).then(|| IpRangeMatcher {
-        ranges: pods.iter().map(|(address, length)| range(address, *length)).collect(),
-        on_match: Some(detect(TCP)),
-    });
+    let pods =
+        (!pod_ranges.is_empty()).then(|| IpRangeMatcher { ranges: pod_ranges, on_match: Some(detect(TCP)) });
     let ranges = IpMatcher { range_matchers: range_matchers.chain(pods).collect() };
     let others = by_unknown_port(unknown).map(nested);
     tree(&DestinationIpInput {}, TreeType::CustomMatch(extension("ranges", &ranges)), others)
@@ -103,7 +93,7 @@ fn by_unknown_port(Unknown { http, tls, ranges, .. }: &Unknown) -> Option<Matche
                 // A name in the SNI is more specific than a range with all addresses.
                 let ranges = ranges.iter().filter(|((_, length), _)| *length > 0 || !tls.contains(&port));
                 let ranges = ranges.map(|((address, length), name)| IpRangeMatcher {
-                    ranges: vec![range(address, (*length).into())],
+                    ranges: vec![range((*address, (*length).into()))],
                     on_match: Some(chain(name)),
                 });
                 let ranges = extension("ranges", &IpMatcher { range_matchers: ranges.collect() });
@@ -125,16 +115,15 @@ fn detect(otherwise: &str) -> OnMatch {
     nested(by_protocol(&HTTP_DETECTED, chain(HTTP), chain(otherwise)))
 }
 
-fn by_port(protocols: &Protocols) -> Matcher {
+fn by_port(protocols: &Protocols, others: OnMatch) -> Matcher {
     let of = |protocol: &ChainSelection| match protocol {
         ChainSelection::Declared(name) => chain(name),
         ChainSelection::Detected(otherwise) => detect(otherwise),
     };
     let ports = protocols.iter().map(|(port, protocol)| (port.to_string(), of(protocol)));
-    // A Service refuses connections to other ports. So does the agent, which has no cluster for them.
-    tree(&DestinationPortInput {}, exact(ports), Some(chain(TCP)))
+    tree(&DestinationPortInput {}, exact(ports), Some(others))
 }
 
-fn range(address: &IpAddr, length: u32) -> CidrRange {
+fn range((address, length): (IpAddr, u32)) -> CidrRange {
     CidrRange { address_prefix: address.to_string(), prefix_len: Some(length) }
 }

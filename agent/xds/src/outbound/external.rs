@@ -9,20 +9,18 @@ use std::time::Duration;
 
 use agent_data_plane::sidecars::OutboundTrafficPolicy;
 use agent_envoy_api::envoy::config::cluster::v3::Cluster;
-use agent_envoy_api::envoy::config::core::v3::proxy_protocol_config::Version;
-use agent_envoy_api::envoy::config::core::v3::{ProxyProtocolConfig, TrafficDirection};
+use agent_envoy_api::envoy::config::core::v3::TrafficDirection;
 use agent_envoy_api::envoy::config::listener::v3 as lds;
 use agent_envoy_api::envoy::config::route::v3 as rds;
 use agent_envoy_api::envoy::extensions::filters::listener::proxy_protocol::v3::ProxyProtocol;
 use agent_envoy_api::envoy::extensions::filters::listener::tls_inspector::v3::TlsInspector;
 use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
-use agent_envoy_api::envoy::extensions::transport_sockets::proxy_protocol::v3::ProxyProtocolUpstreamTransport;
-use agent_ir::{ExternalPort, StreamRoute};
-use agent_policy::Hostname;
+use agent_ir::{ClientView, ExternalPort, StreamRoute};
+use agent_policy::{Hostname, ProxyProtocolVersion, TcpTimeouts};
 use rds::route_action::ClusterSpecifier;
 
-use super::capture;
 use super::capture::{PASSTHROUGH, await_tcp_cluster};
+use super::{capture, timeouts};
 use crate::common::listener::{REFUSED, filter, forward_to, listener_filter};
 use crate::common::messages::{address, duration};
 use crate::common::{filter_state, listener, tls};
@@ -63,11 +61,18 @@ pub(crate) fn others(policy: OutboundTrafficPolicy) -> rds::VirtualHost {
     host
 }
 
-/// The filter chain for the connections to a port that follow a route, or none.
-pub(crate) fn chain(port: &ExternalPort, route: Option<&StreamRoute>) -> lds::FilterChain {
+/// The filter chain for the connections to a port that follow a route, or none. As in Istio, a route has the timeouts of its first
+/// destination.
+pub(crate) fn chain(
+    view: ClientView<'_>,
+    port: &ExternalPort,
+    route: Option<&StreamRoute>,
+) -> lds::FilterChain {
     let name = upstream::name(&port.id);
+    let first = route.and_then(|route| route.to.first()?.0.as_ref());
+    let timeouts = timeouts::of_port(view, first.unwrap_or(&port.id));
     let Some(StreamRoute { to, sni, .. }) = route else {
-        return listener::chain(&name, vec![filter_state::client(), to_cluster(&name)]);
+        return listener::chain(&name, vec![filter_state::client(), to_cluster(&name, timeouts)]);
     };
     let names: Vec<_> =
         to.iter().map(|(id, _)| id.as_ref().map_or_else(|| REFUSED.to_owned(), upstream::name)).collect();
@@ -75,7 +80,7 @@ pub(crate) fn chain(port: &ExternalPort, route: Option<&StreamRoute>) -> lds::Fi
     let filters = vec![
         filter_state::client(),
         filter_state::set(&filter_state::weighted_cluster(&weighted)),
-        to_cluster(REFUSED),
+        to_cluster(REFUSED, timeouts),
     ];
     listener::chain(&sni.iter().fold(name, |name, sni| format!("{name}/{sni}")), filters)
 }
@@ -111,9 +116,9 @@ pub(crate) fn tls_listener(
 }
 
 /// Forwards connections to a cluster that Envoy may not know yet.
-pub(crate) fn to_cluster(name: &str) -> lds::Filter {
+pub(crate) fn to_cluster(name: &str, timeouts: TcpTimeouts) -> lds::Filter {
     let proxy = TcpProxy { on_demand: Some(await_tcp_cluster()), ..forward_to(name, true) };
-    filter("envoy.filters.network.tcp_proxy", &proxy)
+    filter("envoy.filters.network.tcp_proxy", &listener::with_timeouts(proxy, timeouts))
 }
 
 /// The cluster with the listener for TLS.
@@ -123,10 +128,6 @@ pub(crate) fn tls_cluster() -> Cluster {
 
 /// A cluster with another listener of this Envoy. The PROXY protocol tells it the original destination.
 pub(crate) fn proxy_protocol_cluster(name: &str, listener: SocketAddr) -> Cluster {
-    let transport = ProxyProtocolUpstreamTransport {
-        config: Some(ProxyProtocolConfig { version: Version::V2.into() }),
-        transport_socket: Some(tls::plain()),
-    };
-    let socket = tls::socket("envoy.transport_sockets.upstream_proxy_protocol", &transport);
+    let socket = tls::after_proxy_header(ProxyProtocolVersion::V2, tls::plain());
     Cluster { transport_socket: Some(socket), ..cluster::single_endpoint(name.to_owned(), listener) }
 }

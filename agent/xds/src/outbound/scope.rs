@@ -41,9 +41,9 @@ impl Scope {
         // An address that several ServiceEntries name belongs to the oldest.
         all.sort_by_key(|(port, _)| &port.host.entry.created);
         let oldest_first = with_listener(&all);
-        let (known, unknown) = destinations(ir, scope, &oldest_first);
+        let (known, unknown) = destinations(ir, view, scope, &oldest_first);
         let tls = (!unknown.tls.is_empty())
-            .then(|| external::tls_listener(tls_chains(scope, &ports), scope.outbound));
+            .then(|| external::tls_listener(tls_chains(view, scope, &ports), scope.outbound));
         let tls_upstream = tls.is_some().then(|| Upstream::inline(&external::tls_cluster()));
         // The last cluster with a name replaces the others.
         let upstreams = all.iter().rev().flat_map(|(_, upstreams)| *upstreams).chain(&tls_upstream);

@@ -13,7 +13,8 @@ use std::time::Duration;
 use agent_data_plane::HTTP_POOL_ALPN;
 use agent_envoy_api::envoy::config::cluster::v3 as cds;
 use agent_envoy_api::envoy::config::core::v3::{
-    BindConfig, HttpProtocolOptions as CommonHttpProtocolOptions, SocketOption, socket_option,
+    BindConfig, HttpProtocolOptions as CommonHttpProtocolOptions, KeepaliveSettings, SocketOption,
+    socket_option,
 };
 use agent_envoy_api::envoy::extensions::upstreams::http::v3::{HttpProtocolOptions, http_protocol_options};
 use agent_envoy_api::envoy::r#type::v3::Percent;
@@ -170,6 +171,12 @@ pub(crate) fn protocol(
 ) -> BTreeMap<String, prost_types::Any> {
     let (http1, mut http2) = (http1_options(), http2_options());
     http2.max_concurrent_streams = limits.concurrent_streams;
+    if app == AppProtocol::Http2 {
+        http2.connection_keepalive = limits.pings.map(|pings| KeepaliveSettings {
+            interval: Some(duration(pings.interval)),
+            timeout: Some(duration(pings.timeout)),
+        });
+    }
     if path.is_distant() {
         http2.initial_stream_window_size = Some(DISTANT_STREAM_WINDOW);
     }

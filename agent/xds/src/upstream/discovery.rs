@@ -7,17 +7,25 @@ use agent_envoy_api::envoy::extensions::upstreams::http::v3::HttpProtocolOptions
 use agent_ir::{Backend, Discovery, Endpoint};
 use agent_policy::TlsMode;
 use cluster::{DiscoveryType, DnsLookupFamily, LbConfig, LbPolicy, OriginalDstLbConfig};
+use federation_model::AppProtocol;
 use prost::Message;
 
+use super::cluster::{Path, protocol};
 use super::endpoint;
 use crate::common::messages::{any, host_address};
 use crate::common::tls;
 
 pub(super) fn apply(backend: &Backend, cluster: &mut Cluster) {
     if let Some(TlsMode::Server(tls)) = &backend.policy.tls
-        && backend.id.host().starts_with('*')
+        && (backend.semantics.is_istio() || backend.id.host().starts_with('*'))
         && tls.sni.is_none()
+        && backend.tls.is_none()
     {
+        // HTTP routes can also lead to a port for TLS.
+        if cluster.typed_extension_protocol_options.is_empty() {
+            let limits = backend.policy.limits.clone().unwrap_or_default();
+            cluster.typed_extension_protocol_options = protocol(AppProtocol::Http, Path::Direct, &limits);
+        }
         name_requested_host(cluster, !tls.is_unverified && tls.names.is_empty());
     }
     let discovery = match &backend.discovery {
@@ -33,8 +41,8 @@ pub(super) fn apply(backend: &Backend, cluster: &mut Cluster) {
         Discovery::OriginalDestination(port) => {
             let config = OriginalDstLbConfig { upstream_port_override: Some(port.get().into()) };
             cluster.lb_policy = LbPolicy::ClusterProvided.into();
-            cluster.lb_config =
-                (*port != backend.id.port.port).then_some(LbConfig::OriginalDstLbConfig(config));
+            // A route can lead here from another port.
+            cluster.lb_config = Some(LbConfig::OriginalDstLbConfig(config));
             DiscoveryType::OriginalDst
         }
         Discovery::Dns { hosts, first_only } => {
@@ -59,7 +67,7 @@ fn resolved((host, target): (&String, &Endpoint)) -> eds::LbEndpoint {
     eds::LbEndpoint { load_balancing_weight: Some(target.weight), ..endpoint::at(address) }
 }
 
-/// Uses the host of the request as SNI, because that of a wildcard is not known before.
+/// Uses the host of the request as SNI, as Istio does. That of a wildcard is not known before.
 fn name_requested_host(cluster: &mut Cluster, is_verified: bool) {
     for options in cluster.typed_extension_protocol_options.values_mut() {
         if let Ok(mut decoded) = HttpProtocolOptions::decode(options.value.as_slice()) {

@@ -2,33 +2,35 @@
 
 use std::time::Duration;
 
-use agent_envoy_api::envoy::config::cluster::v3::{Cluster, OutlierDetection, cluster as cds};
+use agent_envoy_api::envoy::config::cluster::v3::circuit_breakers::thresholds::RetryBudget;
+use agent_envoy_api::envoy::config::cluster::v3::{Cluster, OutlierDetection};
 use agent_envoy_api::envoy::config::core::v3::TcpKeepalive;
 use agent_envoy_api::envoy::r#type::v3::Percent;
-use agent_policy::{Balancing, ConnectionLimits, HttpVersion, Keepalive, TrafficPolicy};
-use cds::{LbConfig, LbPolicy, LeastRequestLbConfig, RoundRobinLbConfig, SlowStartConfig};
+use agent_ir::Backend;
+use agent_policy::{ConnectionLimits, HttpVersion, Keepalive, ProxyProtocolVersion};
 use federation_model::AppProtocol;
 
+use super::balancing;
 use super::cluster::{Path, circuit_breakers, default_outlier_detection, protocol};
 use crate::common::messages::duration;
+use crate::common::tls;
 
-/// Changes a cluster as the policy says.
-pub(super) fn apply(policy: &TrafficPolicy, app: AppProtocol, path: Path, cluster: &mut Cluster) {
-    if let Some(balancing) = &policy.balancing {
-        cluster.lb_policy = match balancing {
-            Balancing::RoundRobin | Balancing::Passthrough => LbPolicy::RoundRobin,
-            Balancing::LeastRequest => LbPolicy::LeastRequest,
-            Balancing::Random => LbPolicy::Random,
-            Balancing::Hash(_) => LbPolicy::Maglev,
-        }
-        .into();
-    }
-    cluster.lb_config = policy.warm_up.and_then(|time| slow_start(time, cluster.lb_policy()));
+/// Changes a cluster as the policy of its backend says.
+pub(super) fn apply(backend: &Backend, path: Path, cluster: &mut Cluster) {
+    let policy = &backend.policy;
+    balancing::apply(backend, cluster);
     if let Some(limits) = &policy.limits {
-        apply_limits(limits, app, path, cluster);
+        apply_limits(limits, backend.port.app, path, cluster);
+    }
+    for thresholds in cluster.circuit_breakers.iter_mut().flat_map(|breakers| &mut breakers.thresholds) {
+        thresholds.retry_budget = policy.retry_budget.map(|budget| RetryBudget {
+            budget_percent: Some(balancing::percent(budget.share)),
+            min_retry_concurrency: Some(budget.min_retries),
+            budget_interval: budget.interval.map(duration),
+        });
     }
     if let Some(outliers) = &policy.outliers {
-        cluster.outlier_detection = Some(outlier_detection(outliers, path));
+        cluster.outlier_detection = Some(outlier_detection(outliers, backend, path));
         if let (Some(percent), Some(common)) = (outliers.min_healthy_percent, &mut cluster.common_lb_config) {
             common.healthy_panic_threshold = Some(Percent { value: percent.into() });
         }
@@ -57,29 +59,35 @@ pub(crate) fn apply_limits(limits: &ConnectionLimits, app: AppProtocol, path: Pa
     }
 }
 
-/// New endpoints get more and more requests.
-fn slow_start(time: Duration, balancing: LbPolicy) -> Option<LbConfig> {
-    let slow_start_config = Some(SlowStartConfig { slow_start_window: Some(duration(time)) });
-    match balancing {
-        LbPolicy::RoundRobin => Some(LbConfig::RoundRobinLbConfig(RoundRobinLbConfig { slow_start_config })),
-        LbPolicy::LeastRequest => {
-            Some(LbConfig::LeastRequestLbConfig(LeastRequestLbConfig { slow_start_config }))
-        }
-        _ => None,
+/// Begins each connection with a PROXY header. It precedes TLS, which east-west gateways would not accept.
+pub(super) fn send_proxy_header(version: ProxyProtocolVersion, path: Path, cluster: &mut Cluster) {
+    let is_direct = path == Path::Direct;
+    let matches = cluster.transport_socket_matches.iter_mut();
+    let sockets = matches.filter(|it| is_direct || it.name == tls::PLAIN).map(|it| &mut it.transport_socket);
+    for socket in sockets.chain(is_direct.then_some(&mut cluster.transport_socket)) {
+        *socket = socket.take().map(|inner| tls::after_proxy_header(version, inner));
     }
 }
 
 /// Adds responses with errors to what ejects an endpoint. They say nothing about a gateway that is a target, because they come from
 /// one workload behind it.
-fn outlier_detection(outliers: &agent_policy::OutlierDetection, path: Path) -> OutlierDetection {
+fn outlier_detection(
+    outliers: &agent_policy::OutlierDetection,
+    backend: &Backend,
+    path: Path,
+) -> OutlierDetection {
     let default = default_outlier_detection();
+    // A failover between clusters depends on the ejection of unreachable endpoints.
+    let is_as_in_istio = backend.semantics.is_istio() && !backend.spans_clusters;
+    let deprecated_errors = if backend.semantics.is_istio() { None } else { outliers.deprecated_errors };
+    let gateway_errors = outliers.gateway_errors.or(deprecated_errors);
     let errors = |count: Option<u32>| count.filter(|count| *count > 0 && !path.has_gateway_target());
     let enforcing = |count: Option<u32>| Some(if errors(count).is_some() { 100 } else { 0 });
     OutlierDetection {
         consecutive_5xx: errors(outliers.server_errors),
         enforcing_consecutive_5xx: enforcing(outliers.server_errors),
-        consecutive_gateway_failure: errors(outliers.gateway_errors),
-        enforcing_consecutive_gateway_failure: enforcing(outliers.gateway_errors),
+        consecutive_gateway_failure: errors(gateway_errors),
+        enforcing_consecutive_gateway_failure: enforcing(gateway_errors),
         interval: outliers.interval.map(duration).or(default.interval),
         base_ejection_time: outliers.ejection_time.map(duration).or(default.base_ejection_time),
         // Envoy's own maximum of 300 s would otherwise be less than what the user wants.
@@ -89,7 +97,8 @@ fn outlier_detection(outliers: &agent_policy::OutlierDetection, path: Path) -> O
             .or(default.max_ejection_time),
         max_ejection_percent: outliers.max_ejected_percent.or(default.max_ejection_percent),
         consecutive_local_origin_failure: outliers.local_errors.or(default.consecutive_local_origin_failure),
-        always_eject_one_host: Some(true),
+        split_external_local_origin_errors: !is_as_in_istio || outliers.local_errors.is_some(),
+        always_eject_one_host: Some(!is_as_in_istio),
         ..default
     }
 }

@@ -13,9 +13,8 @@ pub(super) fn first_error(entry: &ServiceEntry) -> Option<(FieldPath, &'static s
     let (endpoints, resolution) = (&entry.endpoints, entry.resolution);
     let has_names =
         |endpoint: &WorkloadEntry| endpoint.address.parse::<IpAddr>().is_err() && endpoint.socket().is_none();
-    if entry.hosts.is_empty() || entry.ports.is_empty() {
-        let missing = if entry.hosts.is_empty() { "hosts" } else { "ports" };
-        return Some((field(missing), "is missing or empty"));
+    if entry.hosts.is_empty() {
+        return Some((field("hosts"), "is missing or empty"));
     }
     if endpoints.iter().any(|endpoint| endpoint.socket().is_some())
         && (endpoints.len() > 1 || resolution != Resolution::Static)
@@ -34,7 +33,6 @@ pub(super) fn first_error(entry: &ServiceEntry) -> Option<(FieldPath, &'static s
         Resolution::Original if has_endpoints => {
             return Some((field("resolution"), "NONE has no endpoints: use STATIC or DNS"));
         }
-        Resolution::Static if !has_endpoints => return Some((field("endpoints"), "is required for STATIC")),
         Resolution::Static => {
             if let Some(index) = endpoints.iter().position(has_names) {
                 let field = field("endpoints").index(index).key("address");
