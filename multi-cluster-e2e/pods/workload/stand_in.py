@@ -43,6 +43,10 @@ class Handler(BaseHTTPRequestHandler):
         body = json.dumps(own | answers).encode()
         # As an external authorizer, it denies this user.
         self.send_response(403 if self.path.startswith("/check/") and self.headers.get("end-user") == "guest" else 200)
+        # As a login proxy, it returns the token in a session cookie.
+        if self.path.startswith("/check/") and (token := self.headers.get("cookie", "").partition("session=")[2]):
+            self.send_header("authorization", f"Bearer {token}")
+            self.send_header("x-login-user", "ana")
         self.send_header("content-length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
