@@ -34,7 +34,11 @@ settings:
     - name: istio-ingressgateway
       namespace: istio-system
       labels: {istio: ingressgateway}
-      ports: [{port: 80, target_port: 8080}, {port: 443, target_port: 8443}, {port: 31400}, {port: 15443}]
+      ports:
+      - {name: http2, port: 80, target_port: 8080}
+      - {name: https, port: 443, target_port: 8443}
+      - {name: tcp, port: 31400}
+      - {name: tls, port: 15443}
   authorizers:
     grpc: {service: 'demo/authorizer:81', protocol: grpc, timeout_millis: 5000}
     http:
