@@ -14,6 +14,8 @@ use crate::probes::{FIRST_PORT, MAX_PROBES};
 const OUTBOUND_PORT: u16 = 15_001;
 /// Its listener for incoming connections.
 const INBOUND_PORT: u16 = 15_006;
+/// Nothing listens here. Connections that name a listener of the sidecar end at this port, or it would forward them to itself forever.
+const CLOSED_PORT: u16 = 15_007;
 /// The address of its listener that detects HTTP a second time, with the same port.
 const LATE_DETECTION: &str = "127.0.0.6";
 /// Connections to this port reach the readiness endpoint, but only with these rules.
@@ -59,6 +61,7 @@ table inet isthmus {{
   }}
   chain inbound {{
     type nat hook prerouting priority -100
+    tcp dport {{ {OUTBOUND_PORT}, {INBOUND_PORT} }} redirect to :{CLOSED_PORT}
     tcp dport {STARTED_PORT} redirect to :{READY_PORT}
 {inbound}    meta l4proto tcp redirect to :{INBOUND_PORT}
   }}
