@@ -6,6 +6,7 @@
 mod builder;
 mod chain;
 mod client_certificate;
+pub(crate) mod grpc_web;
 pub(crate) mod late_detection;
 mod selection;
 
@@ -47,20 +48,22 @@ pub(crate) const LISTENER: &str = "inbound";
 /// The port to which connections are redirected.
 const INBOUND_PORT: u16 = 15_006;
 
-/// The ports that require mTLS, the declared protocols, the ports with [`late_detection`] if it has those chains, the ports that lead to other addresses, and whether
-/// the pod has IPv6.
+/// The ports that require mTLS, the declared protocols, the ports with [`late_detection`] if it has those chains, the ports with [`grpc_web`], the ports that lead
+/// to other addresses, and whether the pod has IPv6.
 type ListenerInput =
-    (PortSet, BTreeMap<u16, AppProtocol>, Option<BTreeSet<u16>>, BTreeMap<u16, SocketAddr>, bool);
+    (PortSet, BTreeMap<u16, AppProtocol>, Option<BTreeSet<u16>>, BTreeSet<u16>, BTreeMap<u16, SocketAddr>, bool);
 
 /// The listener. Its filter chains depend only on what must close their connections: the first moment at which
 /// all ports require mTLS, and the first port with late detection. [`peers`] and [`security`] have the rules.
-fn listener((required, protocols, late, forwards, ipv6): &ListenerInput, settings: HttpSettings) -> lds::Listener {
+fn listener((required, protocols, late, grpc_web, forwards, ipv6): &ListenerInput, settings: HttpSettings) -> lds::Listener {
     let refused =
         lds::FilterChain { name: REFUSED.to_owned(), filters: vec![refuse()], ..lds::FilterChain::default() };
     let late_chains = if late.is_none() { &[][..] } else { &Chain::LATE };
+    let grpc_web_chains = if grpc_web.is_empty() { &[][..] } else { &Chain::GRPC_WEB };
     let chains = Chain::USUAL
         .iter()
         .chain(late_chains)
+        .chain(grpc_web_chains)
         .copied()
         .filter(|chain| chain.is_mtls() || *required != PortSet::all());
     let filter_chains =
@@ -80,6 +83,7 @@ fn listener((required, protocols, late, forwards, ipv6): &ListenerInput, setting
             required,
             protocols,
             late.as_ref().unwrap_or(&BTreeSet::new()),
+            grpc_web,
         )),
         filter_chains,
         traffic_direction: TrafficDirection::Inbound.into(),
@@ -95,9 +99,13 @@ fn filter_chain(chain: Chain, forwards: &BTreeMap<u16, SocketAddr>, semantics: S
     let mut filters = if chain.is_mtls() { peers::network_filters().into() } else { Vec::new() };
     filters.extend((!forwards.is_empty()).then(|| filter_state::address_by_port(forwards)));
     match chain {
-        Chain::MtlsHttp | Chain::PlainHttp => {
+        Chain::MtlsHttp | Chain::PlainHttp | Chain::MtlsGrpcWeb | Chain::PlainGrpcWeb => {
             let checks = [peers::http_filter()].into_iter().chain(security::http_filters()).collect();
-            let mut manager = http_manager(APPLICATION, chain.is_mtls(), checks);
+            let mut manager = if Chain::GRPC_WEB.contains(&chain) {
+                grpc_web::manager(chain.is_mtls(), checks)
+            } else {
+                http_manager(APPLICATION, chain.is_mtls(), checks)
+            };
             if chain.is_mtls() && semantics.is_istio() {
                 client_certificate::append(&mut manager);
             }

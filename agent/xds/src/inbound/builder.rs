@@ -1,6 +1,6 @@
 //! Shares inbound listeners between pods with the same settings.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, LazyLock};
 
@@ -9,7 +9,7 @@ use agent_ir::memo::Cache;
 use agent_ir::{Proxy, Workload};
 use agent_policy::HttpSettings;
 
-use super::{LISTENER, ListenerInput, late_detection, listener};
+use super::{LISTENER, ListenerInput, grpc_web, late_detection, listener};
 use crate::node::NodeMeta;
 use crate::outbound::capture;
 use crate::resource::{Resource, ResourceSet, ResourceType, Snapshot};
@@ -59,8 +59,17 @@ impl InboundBuilder {
             snapshot.add(ResourceType::Listener, LATE_LISTENER.clone());
             snapshot.add(ResourceType::Cluster, LATE_CLUSTER.clone());
         }
-        let key = (mtls_required, protocols, has_late_chains.then_some(late), forwards, ipv6);
         let settings = proxy.ir.policies.all.http;
+        let grpc_web = match pod {
+            Some(pod) if settings.semantics.is_istio() => grpc_web::ports(pod, &protocols),
+            _ => BTreeSet::new(),
+        };
+        if !grpc_web.is_empty() {
+            let limits = proxy.view().sidecar().and_then(|(_, sidecar)| sidecar.inbound_limits.clone());
+            let cluster = grpc_web::cluster(&limits.unwrap_or_default());
+            snapshot.add(ResourceType::Cluster, [(cluster.name.clone(), Resource::new(&cluster))].into());
+        }
+        let key = (mtls_required, protocols, has_late_chains.then_some(late), grpc_web, forwards, ipv6);
         let listener = self
             .0
             .get(settings, key, |input| [(LISTENER.to_owned(), Resource::new(&listener(input, settings)))].into());
