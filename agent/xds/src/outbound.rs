@@ -16,7 +16,7 @@ use agent_ir::{
     Backend, BackendId, Backends, Catalog, ClientView, EgressScope, Endpoint, ExternalPort, Ir, RouteTable,
     Topology,
 };
-use agent_policy::{Client, ClientClass};
+use agent_policy::{Client, ClientClass, HttpSettings};
 use federation_model::Namespace;
 
 use self::pod_destinations::{PodRanges, range_of};

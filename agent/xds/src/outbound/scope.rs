@@ -8,6 +8,7 @@ use agent_policy::{Client, Semantics};
 use super::chains::{addresses, destinations, selects_by_host, tls_chains};
 use super::pod_destinations::PodRanges;
 use super::{capture, external};
+use crate::http::settings;
 use crate::http::virtual_host::VirtualHost;
 use crate::resource::{Resource, ResourceSet, Resources};
 use crate::upstream;
@@ -49,6 +50,7 @@ impl Scope {
         let upstreams = all.iter().rev().flat_map(|(_, upstreams)| *upstreams).chain(&tls_upstream);
         let listeners = [false, true].map(|ipv6| {
             let outbound = capture::outbound(&known, pods, &unknown, scope.outbound, ipv6);
+            let outbound = settings::apply(outbound, ir.policies.all.http);
             Resources::shared(
                 [&outbound]
                     .into_iter()
