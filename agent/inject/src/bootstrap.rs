@@ -7,6 +7,7 @@ mod application;
 mod lua;
 mod metrics;
 mod probes;
+mod status;
 mod telemetry;
 
 use federation_model::TrustDomain;
@@ -18,6 +19,8 @@ use crate::{Settings, as_object};
 
 /// The port of the readiness endpoint.
 pub const READY_PORT: u16 = 15_021;
+/// The port at which the proxies of Istio serve readiness and merged metrics.
+pub const STATUS_PORT: u16 = 15_020;
 /// The port of the Prometheus metrics.
 pub const METRICS_PORT: u16 = 15_090;
 /// The header with the token.
@@ -62,6 +65,8 @@ pub fn secret_files() -> [(&'static str, String); 2] {
 pub struct Pod {
     /// Whether it belongs to an ingress gateway.
     pub is_gateway: bool,
+    /// Whether Envoy listens on [`STATUS_PORT`].
+    pub has_status_port: bool,
     /// Its probes and hooks.
     pub probes: Vec<Probe>,
     /// Where its application serves metrics.
@@ -94,17 +99,16 @@ pub fn render(settings: &Settings, pod: &Pod) -> String {
     let metrics = if settings.telemetry {
         metrics::listener(&pod.scrape_targets)
     } else {
-        http_listener("metrics", METRICS_PORT, &to_admin(metrics::ALL_STATS))
+        http_listener("metrics", METRICS_PORT, &manager(ADMIN, metrics::ALL_STATS, Vec::new()))
     };
-    let mut listeners = vec![
-        with_loopback(http_listener("ready", READY_PORT, &to_admin("/ready")), READY_PORT),
-        with_loopback(metrics, METRICS_PORT),
-    ];
+    let mut listeners = status::listeners(pod, settings.telemetry);
+    listeners.push(with_loopback(metrics, METRICS_PORT));
     let admin =
         if settings.telemetry { metrics::with_buffer_limit(admin_cluster()) } else { admin_cluster() };
     let mut clusters = vec![agent_cluster(settings), admin];
     listeners.extend(probes::listeners(probes));
     clusters.extend(probes::clusters(probes).chain(metrics::clusters(&pod.scrape_targets)));
+    clusters.extend(status::cluster(pod));
     let mut bootstrap = json!({
         "node": {
             "id": "$(POD_NAME)",
@@ -157,6 +161,12 @@ pub fn render(settings: &Settings, pod: &Pod) -> String {
         },
     });
     as_object(&mut bootstrap).append(as_object(&mut more));
+    if settings.istio_semantics
+        && let Some(flags) = bootstrap.pointer_mut("/layered_runtime/layers/0/static_layer")
+    {
+        // Envoy then removes the fragment before policies and routes see the path.
+        as_object(flags).insert("envoy.reloadable_features.http_reject_path_with_fragment".to_owned(), false.into());
+    }
     if settings.telemetry {
         telemetry::enable(&mut bootstrap, &pod.application);
     }
@@ -225,11 +235,6 @@ fn agent_cluster(settings: &Settings) -> Value {
 
 fn agent_id(trust_domain: &TrustDomain) -> String {
     format!("spiffe://{trust_domain}/isthmus/agent")
-}
-
-/// Forwards requests for one page of the admin interface.
-fn to_admin(path: &str) -> Value {
-    manager(ADMIN, path, Vec::new())
 }
 
 pub(crate) fn admin_cluster() -> Value {

@@ -53,8 +53,8 @@ pub struct GatewayPods {
     pub ports: Vec<(NonZeroU16, bool)>,
     /// How clients reach it.
     pub exposure: Exposure,
-    /// For a [`DeclaredGateway`]: the published ports of its Service, with those of the pods.
-    pub declared_ports: Option<BTreeMap<NonZeroU16, NonZeroU16>>,
+    /// The first ports of its Service, for a [`DeclaredGateway`] and for a Gateway that gets the Service of Istio.
+    pub declared_ports: Option<Vec<DeclaredPort>>,
     /// Changes of the objects.
     pub parameters: Parameters,
 }
@@ -109,7 +109,7 @@ impl GatewayPods {
 
     /// Whether the operator declared it in the settings of the agent.
     pub fn is_declared(&self) -> bool {
-        self.declared_ports.is_some()
+        self.declared_ports.is_some() && self.uid.is_none()
     }
 
     fn selector(&self) -> BTreeMap<String, String> {
@@ -149,7 +149,7 @@ impl GatewayPods {
         let options = PodOptions::default();
         let envoy = Container {
             resources: Some(self.parameters.resources.of_gateway(&settings.resources, &options)),
-            ..envoy(settings, &options)
+            ..envoy(settings, &options, settings.istio_semantics)
         };
         let mut node_selector = self.parameters.node_selector.clone().unwrap_or_default();
         node_selector.insert(OS_LABEL.into(), "linux".into());
@@ -178,8 +178,8 @@ impl GatewayPods {
     }
 }
 
-fn envoy(settings: &Settings, options: &PodOptions) -> Container {
-    let pod = bootstrap::Pod { is_gateway: true, ..bootstrap::Pod::default() };
+fn envoy(settings: &Settings, options: &PodOptions, has_status_port: bool) -> Container {
+    let pod = bootstrap::Pod { is_gateway: true, has_status_port, ..bootstrap::Pod::default() };
     let lifecycle = Some(Lifecycle { pre_stop: Some(drain::hook()), ..Default::default() });
     Container { lifecycle, ..containers::proxy(settings, options, &pod) }
 }

@@ -58,6 +58,9 @@ pub struct Settings {
     /// Whether Istio's annotations mean the same as ours.
     #[serde(default)]
     pub istio_annotations: bool,
+    /// Whether proxies start as in Istio: they listen on its status port, and remove `#fragment` from paths instead of rejecting them.
+    #[serde(default)]
+    pub istio_semantics: bool,
     /// Secrets for pulling the images, in the namespace of the pod.
     #[serde(default)]
     pub pull_secrets: Vec<String>,
@@ -153,6 +156,7 @@ pub fn inject(pod: &mut Value, settings: &Settings) -> Result<(), NotInjected> {
     let scrape = scrape_targets.as_ref().map(|_| scrape::annotations()).unwrap_or_default();
     let for_bootstrap = bootstrap::Pod {
         is_gateway: false,
+        has_status_port: has_status_port(pod, settings),
         application: WorkloadInfo::new("", "", &texts(pod, "labels")).canonical_service,
         probes: probes::redirect(pod),
         scrape_targets: scrape_targets.unwrap_or_default(),
@@ -175,6 +179,16 @@ pub fn inject(pod: &mut Value, settings: &Settings) -> Result<(), NotInjected> {
         object(metadata, "annotations").insert(annotation, value.into());
     }
     Ok(())
+}
+
+/// Whether the proxy listens on Istio's status port. It leaves the port to a container that declares it, and to the node.
+fn has_status_port(pod: &Value, settings: &Settings) -> bool {
+    let list = |name| field(pod, &["spec", name]).and_then(Value::as_array).into_iter().flatten();
+    let others = list("initContainers").chain(list("containers")).filter(|it| it["name"] != "istio-proxy");
+    let mut ports = others.filter_map(|container| container["ports"].as_array()).flatten();
+    settings.istio_semantics
+        && field(pod, &["spec", "hostNetwork"]) != Some(&Value::Bool(true))
+        && !ports.any(|port| port["containerPort"] == bootstrap::STATUS_PORT)
 }
 
 /// Adds the volumes and pull secrets that the proxy needs.

@@ -1,7 +1,7 @@
 //! Points the Prometheus annotations of a pod at its proxy, which adds the metrics of the application to its own. Prometheus has no
 //! certificate, so it could not reach the application where mTLS is required.
 
-use crate::bootstrap::METRICS_PORT;
+use crate::bootstrap::{METRICS_PORT, READY_PORT};
 use crate::options::{Annotations, MERGE_METRICS};
 
 /// The path of the merged metrics.
@@ -54,7 +54,7 @@ pub(crate) fn targets(annotations: &Annotations) -> Option<Vec<ScrapeTarget>> {
 
 fn target(port: &str, path: &str) -> Option<ScrapeTarget> {
     // The copy of a pod with a sidecar has the port of the proxy.
-    let port = port.trim().parse().ok().filter(|port| ![0, METRICS_PORT].contains(port))?;
+    let port = port.trim().parse().ok().filter(|port| ![0, READY_PORT, METRICS_PORT].contains(port))?;
     let path = match path.trim() {
         "" => PATH.to_owned(),
         path => format!("/{}", path.strip_prefix('/').unwrap_or(path)),

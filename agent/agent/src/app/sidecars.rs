@@ -81,6 +81,7 @@ impl SidecarTasks {
             proxy_image: sidecars.proxy_image.clone(),
             capture_image: sidecars.capture_image.clone(),
             istio_annotations: sidecars.istio_annotations,
+            istio_semantics: sidecars.semantics.is_istio(),
             pull_secrets: sidecars.pull_secrets.clone(),
             resources: sidecars.resources.clone(),
             telemetry: sidecars.telemetry.is_some(),

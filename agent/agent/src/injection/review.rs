@@ -56,6 +56,7 @@ mod tests {
             proxy_image: "envoy:1".to_owned(),
             capture_image: Some("isthmus:1".to_owned()),
             istio_annotations: false,
+            istio_semantics: false,
             telemetry: false,
             pull_secrets: Vec::new(),
             resources: Default::default(),

@@ -5,7 +5,9 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::sync::Arc;
 
-use agent_inject::bootstrap::{DIRECTORY, METRICS_PORT, Pod, READY_PORT, TOKEN_HEADER, render, secret_files};
+use agent_inject::bootstrap::{
+    DIRECTORY, METRICS_PORT, Pod, READY_PORT, STATUS_PORT, TOKEN_HEADER, render, secret_files,
+};
 use agent_xds::bootstrap::XdsProtocol;
 use federation_kit::testing::eventually;
 use federation_trust::SharedIdentity;
@@ -94,21 +96,31 @@ async fn check(pod: Pod) {
     within_deadline(await_token(&agent, &new, "second")).await;
 
     for address in [pod_ip, loopback] {
-        for (port, path) in [(READY_PORT, "/ready"), (METRICS_PORT, "/stats/prometheus")] {
+        // The status port of a sidecar's address responds only if the rules of its pod redirect it.
+        let status = (pod.is_gateway || address == loopback).then_some(200);
+        for (port, path, expected) in [
+            (READY_PORT, "/ready", Some(200)),
+            (READY_PORT, "/healthz/ready", Some(200)),
+            (METRICS_PORT, "/stats/prometheus", Some(200)),
+            (READY_PORT, "/stats/prometheus", Some(if pod.is_gateway { 404 } else { 200 })),
+            (STATUS_PORT, "/quitquitquit", status),
+            (STATUS_PORT, "/healthz/ready", status),
+            (STATUS_PORT, "/stats/prometheus", status),
+        ] {
             let address = SocketAddr::new(address, port);
             let responds =
-                async || http_get(address, "pod", path).await.is_ok_and(|(status, _)| status == 200);
-            assert!(eventually(DEADLINE, responds).await.is_ok(), "{address}");
+                async || http_get(address, "pod", path).await.ok().map(|(status, _)| status) == expected;
+            assert!(eventually(DEADLINE, responds).await.is_ok(), "{address}{path}");
         }
     }
 }
 
 #[tokio::test]
 async fn sidecar_follows_its_token_and_ca_without_inotify_and_listens_on_loopback() {
-    check(Pod::default()).await;
+    check(Pod { has_status_port: true, ..Pod::default() }).await;
 }
 
 #[tokio::test]
 async fn gateway_follows_its_token_and_ca_without_inotify_and_listens_on_loopback() {
-    check(Pod { is_gateway: true, ..Pod::default() }).await;
+    check(Pod { is_gateway: true, has_status_port: true, ..Pod::default() }).await;
 }

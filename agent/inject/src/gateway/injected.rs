@@ -4,19 +4,20 @@ use serde_json::{Value, json};
 
 use super::{envoy, unprivileged_ports};
 use crate::options::{Annotations, PodOptions};
-use crate::{Settings, VERSION_ANNOTATION, array, as_object, object, object_value, scrape};
+use crate::{Settings, VERSION_ANNOTATION, array, as_object, has_status_port, object, object_value, scrape};
 
 /// The label of gateway pods whose Deployment the user owns.
 pub const GATEWAY_POD_LABEL: &str = "isthmus.dev/gateway";
 
 /// Replaces the container `istio-proxy` with the image `auto`. Returns whether there is one.
 pub(crate) fn complete(pod: &mut Value, settings: &Settings, options: &PodOptions) -> bool {
+    let has_status_port = has_status_port(pod, settings);
     let is_placeholder =
         |container: &Value| container["name"] == "istio-proxy" && container["image"] == "auto";
     let mut containers =
         pod.pointer_mut("/spec/containers").and_then(Value::as_array_mut).into_iter().flatten();
     let Some(container) = containers.find(|container| is_placeholder(container)) else { return false };
-    let mut placeholder = std::mem::replace(container, json!(envoy(settings, options)));
+    let mut placeholder = std::mem::replace(container, json!(envoy(settings, options, has_status_port)));
     let (container, placeholder) = (as_object(container), as_object(&mut placeholder));
     // Services can name these ports.
     for list in ["ports", "volumeMounts"] {

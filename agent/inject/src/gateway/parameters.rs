@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::num::NonZeroU16;
 
-use federation_model::{Namespace, ServiceName};
+use federation_model::{Namespace, PortName, ServiceName};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
@@ -40,13 +40,31 @@ pub struct DeclaredGateway {
 }
 
 /// A port of a Service.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DeclaredPort {
     /// The port of the Service.
     pub port: NonZeroU16,
     /// The port of the pods. Default: the same.
     pub target_port: Option<NonZeroU16>,
+    /// Its name, to which the annotations of load balancers refer. Default: `tcp-PORT`.
+    pub name: Option<PortName>,
+    /// The port of the nodes. Default: Kubernetes selects one. A Service of type ClusterIP has none.
+    pub node_port: Option<NonZeroU16>,
+    /// The `appProtocol` of the port.
+    pub app_protocol: Option<String>,
+}
+
+impl DeclaredPort {
+    /// A port with the defaults.
+    pub fn new(port: NonZeroU16) -> Self {
+        Self { port, target_port: None, name: None, node_port: None, app_protocol: None }
+    }
+
+    /// The port of the pods.
+    pub fn target(&self) -> NonZeroU16 {
+        self.target_port.unwrap_or(self.port)
+    }
 }
 
 /// Changes of the Deployment and the Service of a gateway.

@@ -11,7 +11,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{DeclaredGateway, GatewayPods, MAX_NAME};
+use super::{DeclaredGateway, DeclaredPort, GatewayPods, MAX_NAME};
 use crate::ambient::WAYPOINT_CLASSES;
 use crate::istio::Topology;
 
@@ -95,19 +95,17 @@ impl Exposure {
         classes
     }
 
-    /// The published ports of a gateway, with those of its pods.
-    pub fn ports_of(&self, gateway: &DeclaredGateway) -> BTreeMap<NonZeroU16, NonZeroU16> {
+    /// The published ports of a gateway. Of several with the same number, the first applies.
+    pub fn ports_of(&self, gateway: &DeclaredGateway) -> Vec<DeclaredPort> {
         let default = |port: &u16| {
-            let target = PORTS_OF_ISTIO
-                .iter()
-                .find(|(published, _)| published == port)
-                .map_or(port, |(_, target)| target);
-            NonZeroU16::new(*port).zip(NonZeroU16::new(*target))
+            let target = PORTS_OF_ISTIO.iter().find(|(published, _)| published == port);
+            let target_port = target.and_then(|(_, target)| NonZeroU16::new(*target));
+            Some(DeclaredPort { target_port, ..DeclaredPort::new(NonZeroU16::new(*port)?) })
         };
-        match &gateway.ports {
-            Some(ports) => ports.iter().map(|it| (it.port, it.target_port.unwrap_or(it.port))).collect(),
-            None => self.published_ports.iter().filter_map(default).collect(),
-        }
+        let defaults = || self.published_ports.iter().filter_map(default).collect();
+        let (mut ports, mut numbers) = (gateway.ports.clone().unwrap_or_else(defaults), BTreeSet::new());
+        ports.retain(|it| numbers.insert(it.port));
+        ports
     }
 }
 
@@ -117,29 +115,26 @@ pub fn internal_name(name: &str) -> String {
     name.chars().take(MAX_NAME - SUFFIX.len()).chain(SUFFIX.chars()).collect()
 }
 
-/// A port of a Service, that of the pods, and whether it is for UDP.
-type Port = (u16, u16, bool);
+/// A port of a Service, and whether it is for UDP.
+type Port = (DeclaredPort, bool);
 
 impl GatewayPods {
     pub(super) fn services(&self) -> Vec<Value> {
         let service_type = self.parameters.service_type.unwrap_or(self.exposure.service_type);
         let is_internal = INTERNAL.iter().any(|word| self.name.contains(word));
         let publishes_all = self.uid.is_some() || service_type == ServiceType::ClusterIP;
-        let declared =
-            self.declared_ports.iter().flatten().map(|(port, target)| (port.get(), target.get(), false));
-        let is_declared = |(port, ..): &Port| declared.clone().any(|(declared, ..)| declared == *port);
+        let declared = self.declared_ports.as_deref().unwrap_or_default();
+        let is_declared = |(own, is_udp): &Port| !is_udp && declared.iter().any(|it| it.port == own.port);
         let is_published = |port: &Port| match self.declared_ports {
             _ if publishes_all => true,
             Some(_) => is_declared(port),
-            None => !is_internal && self.exposure.published_ports.contains(&port.0),
+            None => !is_internal && self.exposure.published_ports.contains(&port.0.port.get()),
         };
-        let own = self
-            .ports
-            .iter()
-            .map(|(port, is_udp)| (port.get(), port.get(), *is_udp))
-            .filter(|port| !is_declared(port));
-        let (published, others): (Vec<_>, Vec<_>) =
-            declared.clone().chain(own).chain(self.ports_of_istio()).partition(is_published);
+        let own = self.ports.iter().map(|(port, is_udp)| (DeclaredPort::new(*port), *is_udp));
+        // Some load balancers check the health of the first port.
+        let first = declared.iter().map(|port| (port.clone(), false));
+        let all = first.chain(own.filter(|port| !is_declared(port))).chain(self.ports_of_istio());
+        let (published, others): (Vec<_>, Vec<_>) = all.partition(is_published);
         let services = [(service_type, published), (ServiceType::ClusterIP, others)]
             .into_iter()
             .filter(|(_, ports)| !ports.is_empty());
@@ -151,14 +146,24 @@ impl GatewayPods {
     }
 
     fn service(&self, name: String, kind: ServiceType, ports: &[Port]) -> Service {
-        let port = |&(port, target, is_udp): &Port| {
-            let protocol = if is_udp { "UDP" } else { "TCP" };
+        let mut names = BTreeSet::new();
+        let port = |(declared, is_udp): &Port| {
+            let protocol = if *is_udp { "UDP" } else { "TCP" };
+            let default = || format!("{}-{}", protocol.to_lowercase(), declared.port);
+            let mut name = declared.name.as_ref().map_or_else(default, ToString::to_string);
+            // The API server would reject the whole Service.
+            if !names.insert(name.clone()) {
+                let mut others = (2..=u32::MAX).map(|count| format!("{}-{count}", default()));
+                name = others.find(|other| names.insert(other.clone())).unwrap_or(name);
+            }
+            let node_port = if kind == ServiceType::ClusterIP { None } else { declared.node_port };
             ServicePort {
-                name: Some(format!("{}-{port}", protocol.to_lowercase())),
-                port: port.into(),
-                target_port: Some(IntOrString::Int(target.into())),
+                name: Some(name),
+                port: declared.port.get().into(),
+                target_port: Some(IntOrString::Int(declared.target().get().into())),
+                node_port: node_port.map(|port| port.get().into()),
                 protocol: Some(protocol.into()),
-                ..Default::default()
+                app_protocol: declared.app_protocol.clone(),
             }
         };
         let mut spec = ServiceSpec {
@@ -189,7 +194,10 @@ impl GatewayPods {
         let is_used = move |(port, target): &(u16, u16)| {
             self.uid.is_none() && self.declared_ports.is_none() && has(*target) && !has(*port)
         };
-        PORTS_OF_ISTIO.into_iter().filter(is_used).map(|(port, target)| (port, target, false))
+        PORTS_OF_ISTIO.into_iter().filter(is_used).filter_map(|(port, target)| {
+            let port = DeclaredPort::new(NonZeroU16::new(port)?);
+            Some((DeclaredPort { target_port: NonZeroU16::new(target), ..port }, false))
+        })
     }
 }
 

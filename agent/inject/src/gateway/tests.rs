@@ -83,6 +83,33 @@ fn ingress_gateway_objects() {
 }
 
 #[test]
+fn declared_ports_keep_their_order_names_and_node_ports() {
+    let gateway = json!({ "name": "edge", "namespace": "shop", "ports": [
+        { "port": 15021, "name": "status-port", "node_port": 31021 },
+        { "port": 80, "target_port": 8080, "name": "http2", "node_port": 31080 },
+        { "port": 80, "name": "again" },
+        { "port": 443, "name": "tcp-81", "app_protocol": "https" },
+    ] });
+    let declared_ports = Some(Exposure::default().ports_of(&serde_json::from_value(gateway).unwrap()));
+    let ports = [80, 81].map(|port: u16| (port.try_into().unwrap(), false)).into();
+    let mut pods = GatewayPods { uid: None, declared_ports, ports, ..pods() };
+    let mut ports_of = |kind| {
+        pods.parameters.service_type = Some(kind);
+        pods.services()[0]["spec"]["ports"].clone()
+    };
+    assert_eq!(
+        ports_of(ServiceType::NodePort),
+        json!([
+            { "name": "status-port", "port": 15021, "targetPort": 15021, "nodePort": 31021, "protocol": "TCP" },
+            { "name": "http2", "port": 80, "targetPort": 8080, "nodePort": 31080, "protocol": "TCP" },
+            { "name": "tcp-81", "port": 443, "targetPort": 443, "appProtocol": "https", "protocol": "TCP" },
+        ])
+    );
+    let internal = ports_of(ServiceType::ClusterIP);
+    assert_eq!((internal[0].get("nodePort"), &internal[3]["name"]), (None, &json!("tcp-81-2")));
+}
+
+#[test]
 fn parameters_cannot_add_images_or_privileges() {
     let read = |pod: &str| {
         let patch = "spec: {replicas: 3, template: {spec: POD}}".replace("POD", pod);

@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use agent_inject::gateway::{Exposure, GatewayPods, Parameters, ServiceType, resource_name};
+use agent_inject::bootstrap::READY_PORT;
+use agent_inject::gateway::{DeclaredPort, Exposure, GatewayPods, Parameters, ServiceType, resource_name};
 use agent_inject::istio::{ProxyConfig, Topology};
 use agent_ir::GatewayMembers;
 use agent_objects::gateway::Infrastructure;
 use agent_objects::{Gateway, ObjectKey};
-use agent_policy::{GatewayTarget, GatewayTopology, Ingress};
+use agent_policy::{ENVOY_PORTS, GatewayTarget, GatewayTopology, Ingress};
 use federation_model::ServiceId;
 
 use super::contents::{Contents, content};
@@ -125,6 +126,21 @@ pub(super) fn of_gateway(
         ..pods(key, name, exposure)
     };
     (pods, topology(config.unwrap_or_default().topology, exposure), error.map_or(Ok(()), Err))
+}
+
+/// The ports of the Service that Istio creates for a Gateway: one for health checks, and those of the listeners with their names.
+pub(super) fn ports_of_istio(gateway: &Gateway) -> Vec<DeclaredPort> {
+    let named = |port, name: &str, protocol: &str| DeclaredPort {
+        name: name.replace('.', "-").parse().ok(),
+        app_protocol: Some(protocol.to_ascii_lowercase()),
+        ..DeclaredPort::new(port)
+    };
+    let status = READY_PORT.try_into().ok().map(|port| named(port, "status-port", "TCP"));
+    let mut used = BTreeSet::from(ENVOY_PORTS);
+    let listeners = gateway.spec.listeners.iter().filter(|listener| {
+        ["HTTP", "HTTPS", "TLS", "TCP"].contains(&listener.protocol.as_str()) && used.insert(listener.port.get())
+    });
+    status.into_iter().chain(listeners.map(|it| named(it.port, &it.name, &it.protocol))).collect()
 }
 
 /// The ConfigMap that `parametersRef` names, or the error for another kind.

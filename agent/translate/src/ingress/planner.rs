@@ -77,11 +77,19 @@ fn plan(input: &PlanInput, settings: &MeshSettings) -> Ingresses {
     let (exposure, global_hosts) = (&settings.ingress, &settings.global_hosts);
     let mut planned =
         super::plan(super::Input { objects, namespaces, ports, contents, states, exposure, global_hosts });
+    if settings.semantics.is_istio() {
+        for (key, gateway) in objects.gateways.iter().filter(|(_, it)| it.spec.gateway_class_name == "istio") {
+            if let Some(pods) = planned.gateways.get_mut(key).and_then(|it| it.pods.as_mut()) {
+                pods.declared_ports = Some(super::deployment::ports_of_istio(gateway));
+            }
+        }
+    }
     let istio = istio::plan(objects, contents, workloads, settings);
     planned.gateways.extend(istio.envoys);
     planned.problems.extend(istio.problems);
 
     for gateway in planned.gateways.values_mut() {
+        Arc::make_mut(&mut gateway.ingress).semantics = settings.semantics;
         gateway.is_waiting = !gateway.sources.is_disjoint(incomplete);
         // With the PriorityClass, the pods of a team would preempt those of other namespaces.
         if let Some(pods) = &mut gateway.pods

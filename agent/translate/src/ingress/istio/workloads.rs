@@ -130,13 +130,14 @@ fn for_selector(key: &ObjectKey, exposure: &Exposure) -> GatewayWorkload {
 }
 
 fn declared(gateway: &DeclaredGateway, MeshSettings { ingress, .. }: &MeshSettings) -> GatewayWorkload {
-    let (key, target_ports) = (key(&gateway.namespace, gateway.name.as_str()), ingress.ports_of(gateway));
+    let (key, ports) = (key(&gateway.namespace, gateway.name.as_str()), ingress.ports_of(gateway));
+    let target_ports = ports.iter().map(|it| (it.port, it.target())).collect();
     let mut labels = gateway.labels.clone();
     labels.entry("app".to_owned()).or_insert_with(|| gateway.name.to_string());
     let pods = GatewayPods {
         account: format!("{}-service-account", gateway.name),
         labels: labels.clone(),
-        declared_ports: Some(target_ports.clone()),
+        declared_ports: Some(ports),
         parameters: gateway.parameters.clone(),
         ..deployment::pods(&key, gateway.name.to_string(), ingress)
     };
