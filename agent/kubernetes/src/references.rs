@@ -20,7 +20,7 @@ use futures::stream::FuturesUnordered;
 use http::StatusCode;
 use kube::Client;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use serde::Deserialize;
 use tokio::sync::watch;
@@ -104,7 +104,7 @@ fn store(contents: &mut Arc<Contents>, reference: &Reference, texts: Option<Text
     match reference {
         Reference::Certificate(key) => set!(certificates, key, certificate),
         Reference::Authorities(key) => set!(authorities, key, authorities),
-        Reference::SecretAuthorities(key) => set!(secret_authorities, key, authorities),
+        Reference::SecretAuthorities(key) => set!(secret_authorities, key, authorities_with_revocations),
         Reference::Parameters(key) => set!(parameters, key, Parameters::from_patches),
     }
     true
@@ -148,7 +148,8 @@ async fn read(client: &Client, reference: &Reference) -> Result<Texts, Outcome> 
                 if !is_secret {
                     return Some(value);
                 }
-                String::from_utf8(BASE64_STANDARD.decode(value).ok()?).ok()
+                // A binary revocation list must be invalid, and not missing.
+                Some(String::from_utf8_lossy(&BASE64_STANDARD.decode(value).ok()?).into_owned())
             };
             Ok(Ok(object.data.into_iter().filter_map(|(key, value)| Some((key, decode(value)?))).collect()))
         }
@@ -159,13 +160,15 @@ async fn read(client: &Client, reference: &Reference) -> Result<Texts, Outcome> 
     }
 }
 
+/// The text in the key of Kubernetes, or else in that of Istio. An empty text counts as missing.
+fn text<'a>(data: &'a BTreeMap<String, String>, key: &str, of_istio: &str) -> Result<&'a String, String> {
+    let found = [key, of_istio].into_iter().filter_map(|key| data.get(key)).find(|text| !text.is_empty());
+    found.ok_or_else(|| format!("has no text in the key {key}"))
+}
+
 /// Envoy would reject the whole configuration for one invalid certificate.
 fn certificate(data: &BTreeMap<String, String>) -> Result<Arc<Certificate>, String> {
-    let text = |key: &str, of_istio| {
-        let found = data.get(key).or_else(|| data.get(of_istio));
-        found.ok_or_else(|| format!("has no text in the key {key}"))
-    };
-    let (chain, key) = (text("tls.crt", "cert")?, text("tls.key", "key")?);
+    let (chain, key) = (text(data, "tls.crt", "cert")?, text(data, "tls.key", "key")?);
     let certificates = CertificateDer::pem_slice_iter(chain.as_bytes()).collect::<Result<Vec<_>, _>>();
     let certificates = certificates.ok().filter(|chain| is_x509(chain));
     let certificates = certificates.ok_or("has no valid certificate in the key tls.crt")?;
@@ -178,11 +181,30 @@ fn certificate(data: &BTreeMap<String, String>) -> Result<Arc<Certificate>, Stri
 }
 
 fn authorities(data: &BTreeMap<String, String>) -> Result<String, String> {
-    let pem = data.get("ca.crt").or_else(|| data.get("cacert")).ok_or("has no text in the key ca.crt")?;
+    let pem = text(data, "ca.crt", "cacert")?;
     let certificates = CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<Vec<_>, _>>();
     match certificates {
         Ok(certificates) if is_x509(&certificates) => Ok(pem.clone()),
         _ => Err("has no valid CA certificates in the key ca.crt".to_owned()),
+    }
+}
+
+/// Envoy enforces the certificate revocation lists that follow its CA certificates.
+fn authorities_with_revocations(data: &BTreeMap<String, String>) -> Result<String, String> {
+    let authorities = authorities(data)?;
+    let Ok(pem) = text(data, "ca.crl", "crl") else { return Ok(authorities) };
+    let is_valid = |der: &CertificateRevocationListDer<'_>| x509_parser::parse_x509_crl(der).is_ok();
+    match CertificateRevocationListDer::pem_slice_iter(pem.as_bytes()).collect::<Result<Vec<_>, _>>() {
+        Ok(lists) if !lists.is_empty() && lists.iter().all(is_valid) => {
+            // Another block, such as a certificate, would become trusted.
+            let block = |der: &CertificateRevocationListDer<'_>| {
+                let encoded = BASE64_STANDARD.encode(der);
+                let lines: Vec<_> = encoded.as_bytes().chunks(64).map(String::from_utf8_lossy).collect();
+                format!("-----BEGIN X509 CRL-----\n{}\n-----END X509 CRL-----\n", lines.join("\n"))
+            };
+            Ok(format!("{}\n{}", authorities.trim_end(), lists.iter().map(block).collect::<String>()))
+        }
+        _ => Err("has no valid PEM revocation list in the key ca.crl".to_owned()),
     }
 }
 

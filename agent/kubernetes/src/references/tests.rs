@@ -98,6 +98,41 @@ async fn invalid_name_is_an_error_without_a_request() {
     }
 }
 
+const CA: &str = "-----BEGIN CERTIFICATE-----
+MIIBTzCB9qADAgECAhQrIB7SOIlxChE3c2cCmhYCdPYxtTAKBggqhkjOPQQDAjAN
+MQswCQYDVQQDDAJjYTAgFw0yNjEyMzAxNzAzNDlaGA8yMTI2MTIwNjE3MDM0OVow
+DTELMAkGA1UEAwwCY2EwWTATBgcqhkjOPQIBBggqhkjOPQMBBwNCAARvp8w22a0m
++9HaSPHBmh4qvraPExIS0wKrAIWdLsnJ/WmsMRs2/b6tP4tKmZZctJXV2FR9hwug
+VTgW1bT6Mr9DozIwMDAPBgNVHRMBAf8EBTADAQH/MB0GA1UdDgQWBBR20+/NgpXm
+84qp1dvTx/DdJH2WgjAKBggqhkjOPQQDAgNIADBFAiEAtReh47w20nFaz90DwDB/
+IJ5DWobUkVcCVsrHRYelE90CIEi0bBW57AsiVODoYjKslTpx8v+0pxLM6kUWpxdl
+gvtj
+-----END CERTIFICATE-----
+";
+const CRL: &str = "-----BEGIN X509 CRL-----
+MIG9MGUCAQEwCgYIKoZIzj0EAwIwDTELMAkGA1UEAwwCY2EXDTI2MTIzMDE3MDM0
+OVoYDzIxMjYxMjA2MTcwMzQ5WjAVMBMCAhSrFw0yNjEyMzAxNzAzNDlaoA4wDDAK
+BgNVHRQEAwIBATAKBggqhkjOPQQDAgNIADBFAiB8LMPUElOLDY61H3hgswr/NldE
+OzbGlXZoMmUebvfuogIhAK/QezmalNCAUlRVNoG2pPLRKxKixD0rHFFvHaVcLizM
+-----END X509 CRL-----
+";
+
+#[test]
+fn revocation_list_follows_the_ca_certificates_or_makes_them_invalid() {
+    let both = Some(format!("{CA}{CRL}"));
+    for (key, list, expected) in [
+        ("ca.crl", CRL.to_owned(), both.clone()),
+        ("crl", format!("{CRL}{CA}"), both),
+        ("crl", String::new(), Some(CA.to_owned())),
+        ("ca.crl", "not PEM".to_owned(), None),
+        ("ca.crl", CA.replace("CERTIFICATE", "X509 CRL"), None),
+    ] {
+        let data = [("ca.crt", String::new()), ("cacert", CA.to_owned()), (key, list)];
+        let data = data.map(|(key, text)| (key.to_owned(), text)).into();
+        assert_eq!(authorities_with_revocations(&data).ok(), expected, "{data:?}");
+    }
+}
+
 #[test]
 fn ca_certificate_must_be_x509() {
     let pem = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";

@@ -62,15 +62,21 @@ async fn servers_use_secrets_of_the_pods_namespace_with_their_tls_settings() {
 }
 
 #[tokio::test]
-async fn listener_option_requires_client_certificates() {
+async fn listener_option_requires_valid_and_unrevoked_client_certificates() {
     let ((mut gateway, port), ca) = (Gateway::start_http().await, WebCa::new());
     let mut listener = tls_listener(port, "HTTPS", HOST, "shop");
     listener["tls"]["options"] = json!({"gateway.istio.io/tls-terminate-mode": "MUTUAL"});
-    gateway.cluster.extend([secret_with_ca("demo", "shop", &ca), edge([listener])]);
+    let (mut secret, (revoked, list)) = (secret_with_ca("demo", "shop", &ca), ca.issue_revoked());
+    // As the agent joins the keys `ca.crt` and `ca.crl`.
+    secret["stringData"]["ca.crt"] = format!("{}{list}", ca.pem()).into();
+    gateway.cluster.extend([secret, edge([listener])]);
     gateway.apply(&hosts(&[(HOST, to(&[("web", 1)]))])).await;
-    for (certificate, succeeds) in
-        [(Some(ca.issue("till")), true), (Some(WebCa::new().issue("till")), false), (None, false)]
-    {
+    for (certificate, succeeds) in [
+        (Some(ca.issue("till")), true),
+        (Some(revoked), false),
+        (Some(WebCa::new().issue("till")), false),
+        (None, false),
+    ] {
         assert_eq!(
             connect(gateway.at(port), ca.client(certificate.as_deref(), &[])).await.is_some(),
             succeeds
