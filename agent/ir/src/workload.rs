@@ -41,6 +41,8 @@ pub struct Workload {
     pub protocols: BTreeMap<u16, AppProtocol>,
     /// The targets of the service port 80. A server there is not expected to speak first.
     pub web_ports: BTreeSet<u16>,
+    /// The ports for which a Service declares gRPC-Web.
+    pub grpc_web_ports: BTreeSet<u16>,
     /// The ports of Services of which it is an endpoint, ready or not.
     pub services: BTreeSet<ServicePortId>,
     /// The first Service for each of its ports.
@@ -100,6 +102,7 @@ impl Workload {
             mtls_sources: Vec::new(),
             protocols: BTreeMap::new(),
             web_ports: BTreeSet::new(),
+            grpc_web_ports: BTreeSet::new(),
             services: BTreeSet::new(),
             port_services: BTreeMap::new(),
             topology: Vec::new(),

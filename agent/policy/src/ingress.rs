@@ -1,6 +1,6 @@
 //! What the Envoys of an ingress gateway accept from clients outside of the mesh, and where it goes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::num::NonZeroU16;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use std::sync::Arc;
 use agent_data_plane::ServicePortId;
 use serde::{Deserialize, Serialize};
 
-use crate::{Destination, Domain, Hostname, PortRoutes, Source};
+use crate::{Destination, Domain, Hostname, PortRoutes, Semantics, Source};
 
 /// The port of the admin interface of sidecars and gateways, on their loopback address.
 pub const ENVOY_ADMIN_PORT: u16 = 15_000;
@@ -30,6 +30,12 @@ pub struct Ingress {
     pub target_ports: BTreeMap<NonZeroU16, NonZeroU16>,
     /// What lies between clients and the gateway.
     pub topology: GatewayTopology,
+    /// By port: sorted sets of TLS hosts. A connection for one host of a set can request the others too.
+    pub shared_routes: BTreeMap<NonZeroU16, Vec<Vec<Hostname>>>,
+    /// The HTTP ports that translate gRPC-Web to gRPC.
+    pub grpc_web: BTreeSet<NonZeroU16>,
+    /// With those of Istio, requests get the headers that its gateways add.
+    pub semantics: Semantics,
 }
 
 impl Ingress {
@@ -86,6 +92,16 @@ pub enum TlsHost {
         /// What happens to the data.
         then: Decrypted,
     },
+}
+
+impl TlsHost {
+    /// The routes, if the decrypted data is HTTP.
+    pub fn http(&self) -> Option<&HttpHosts> {
+        match self {
+            Self::Mesh(Decrypted::Http(hosts)) | Self::Terminate { then: Decrypted::Http(hosts), .. } => Some(hosts),
+            _ => None,
+        }
+    }
 }
 
 /// What happens to decrypted data.

@@ -64,6 +64,10 @@ pub(crate) fn workloads(
                 pod.addresses.iter().filter_map(|address| served.get(address)).flatten()
             {
                 add_service(&mut workload, id, port, target);
+                let is_grpc_web = mesh.services.get(id).is_some_and(|it| it.grpc_web.contains(&port.port));
+                if is_grpc_web && id.namespace == workload.namespace {
+                    workload.grpc_web_ports.insert(target);
+                }
             }
         }
         Some(workload)

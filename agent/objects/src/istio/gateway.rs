@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::gateway_tls::TlsFields;
 use super::host::Export;
-use super::values::{Port, Unsupported};
+use super::values::Port;
 use super::{Manifest, resource};
 use crate::checks::short;
 use crate::list::List;
@@ -38,6 +38,9 @@ pub struct Server {
     pub kind: ServerKind,
     /// The hosts that clients can request.
     pub hosts: Vec<ServerHost>,
+    /// Whether its protocol is `GRPC-WEB`.
+    #[serde(default)]
+    pub is_grpc_web: bool,
 }
 
 /// A host of a server.
@@ -54,7 +57,7 @@ pub struct ServerHost {
 pub enum ServerKind {
     /// HTTP without TLS.
     Http {
-        /// Whether all requests are redirected to HTTPS.
+        /// Whether requests are redirected to HTTPS, unless a trusted proxy has received them with it.
         redirect: bool,
     },
     /// HTTP over TLS.
@@ -95,17 +98,13 @@ struct Spec {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(dead_code, reason = "unsupported fields are checked while they are read")]
+#[expect(dead_code, reason = "fields without an effect are allowed")]
 struct ServerFields {
     port: PortFields,
     #[serde(default)]
     hosts: List<HostFields, MAX>,
     tls: Option<TlsFields>,
     name: Option<String>,
-    #[serde(default)]
-    bind: Unsupported,
-    #[serde(default)]
-    default_endpoint: Unsupported,
 }
 
 #[derive(Deserialize)]
@@ -140,6 +139,7 @@ impl TryFrom<Port> for GatewayPort {
 #[serde(try_from = "String")]
 pub(super) enum ServerProtocol {
     Http,
+    GrpcWeb,
     Https,
     Tls,
     Tcp,
@@ -150,7 +150,8 @@ impl TryFrom<String> for ServerProtocol {
 
     fn try_from(name: String) -> Result<Self, String> {
         match name.to_ascii_uppercase().as_str() {
-            "HTTP" | "HTTP2" | "GRPC" | "GRPC-WEB" => Ok(Self::Http),
+            "HTTP" | "HTTP2" | "GRPC" => Ok(Self::Http),
+            "GRPC-WEB" => Ok(Self::GrpcWeb),
             "HTTPS" => Ok(Self::Https),
             "TLS" => Ok(Self::Tls),
             "TCP" | "MONGO" | "MYSQL" | "REDIS" => Ok(Self::Tcp),
@@ -187,6 +188,7 @@ impl ServerFields {
             port: self.port.number.0,
             kind: TlsFields::into_kind(self.tls, self.port.protocol)?,
             hosts: self.hosts.0.into_iter().map(host).collect(),
+            is_grpc_web: self.port.protocol == ServerProtocol::GrpcWeb,
         })
     }
 }

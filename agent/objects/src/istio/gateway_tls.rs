@@ -4,7 +4,7 @@ use agent_policy::{ClientCertificateMode, TlsOptions, TlsVersion};
 use serde::Deserialize;
 
 use super::gateway::{ServerKind, ServerProtocol, ServerTls};
-use super::values::{Name, Unsupported};
+use super::values::Name;
 use crate::checks::{self, short};
 use crate::list::List;
 use crate::{FieldPath, Finding};
@@ -43,11 +43,7 @@ pub(super) struct TlsFields {
     server_certificate: Option<String>,
     private_key: Option<String>,
     ca_certificates: Option<String>,
-    ca_crl: Unsupported,
-    tls_certificates: Unsupported,
     subject_alt_names: List<Name, 1_000>,
-    verify_certificate_spki: Unsupported,
-    verify_certificate_hash: Unsupported,
     cipher_suites: List<String, 100>,
 }
 
@@ -126,12 +122,12 @@ impl TlsFields {
         let error = |field: &[&str], message: &str| Err(Finding::new(FieldPath::of(field), message));
         let Some(tls) = tls else {
             return match protocol {
-                ServerProtocol::Http => Ok(ServerKind::Http { redirect: false }),
+                ServerProtocol::Http | ServerProtocol::GrpcWeb => Ok(ServerKind::Http { redirect: false }),
                 ServerProtocol::Tcp => Ok(ServerKind::Tcp),
                 ServerProtocol::Https | ServerProtocol::Tls => error(&["tls"], "is missing"),
             };
         };
-        if protocol == ServerProtocol::Http {
+        if matches!(protocol, ServerProtocol::Http | ServerProtocol::GrpcWeb) {
             return match tls.mode {
                 Mode::Passthrough => Ok(ServerKind::Http { redirect: tls.https_redirect }),
                 Mode::Terminate(_) | Mode::Mesh => error(&["tls", "mode"], "needs the protocol HTTPS or TLS"),

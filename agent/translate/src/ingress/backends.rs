@@ -19,6 +19,7 @@ use federation_model::{AppProtocol, Namespace};
 use crate::backends::client_tls::Caller;
 use crate::backends::external_endpoints::EndpointLists;
 use crate::backends::traffic_split;
+use crate::ingress::istio::default_ports;
 use crate::ingress::{Ingresses, PlannedGateway, admin_interface};
 use crate::translator::Context;
 
@@ -50,6 +51,17 @@ impl Context<'_> {
                 {
                     Arc::make_mut(&mut listeners).udp.remove(&port);
                 }
+            }
+            let ambiguous = |to: &Destination| match self.catalog.resolve(to, Origin::Ingress) {
+                Err(Unresolved::Port(ports)) if to.port.is_none() => Some(ports),
+                _ => None,
+            };
+            if self.settings.semantics.is_istio()
+                && destinations(&listeners).into_iter().any(|(to, _)| ambiguous(to).is_some())
+            {
+                default_ports::complete(Arc::make_mut(&mut listeners), |to, port| {
+                    ambiguous(to).is_some_and(|ports| ports.contains(&port))
+                });
             }
             let caller = match planned.members {
                 GatewayMembers::Account(_) => Caller::ManagedGateway,

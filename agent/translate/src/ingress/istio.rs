@@ -1,10 +1,11 @@
 //! Istio Gateways: what their Envoys accept.
 //!
 //! Reading order: `workloads` (the pods that a Gateway can select) → [`servers`] → `bindings` (VirtualServices at a Gateway)
-//! → `hosts` → `streams`; `certificates`.
+//! → `hosts` → `streams`; `certificates`; [`default_ports`].
 
 mod bindings;
 mod certificates;
+pub(super) mod default_ports;
 mod hosts;
 pub(crate) mod servers;
 mod streams;
@@ -16,7 +17,8 @@ use std::sync::Arc;
 
 use agent_objects::source_state::{Reason, Severity};
 use agent_objects::{FieldPath, IstioGateway, Kind, LocalObjects, ObjectKey, ServerKind};
-use agent_policy::{Decrypted, Hostname, Ingress, Source, TcpPort, TlsHost};
+use agent_policy::{Client, Decrypted, Hostname, Ingress, Semantics, Source, TcpPort, TlsHost};
+use federation_model::Namespace;
 
 use self::bindings::Binding;
 use self::certificates::Certificates;
@@ -44,6 +46,8 @@ pub struct IstioGateways {
 struct Bound<'a> {
     server: &'a PlannedServer<'a>,
     bindings: &'a [Binding<'a>],
+    /// What the conditions of rules on their client apply to.
+    pods: Client<'a>,
 }
 
 /// Plans the Envoys of all Gateways.
@@ -59,9 +63,14 @@ pub fn plan(
     let known: Vec<_> = servers::by_selector(&objects.istio_gateways, settings)
         .filter_map(|server| server.finding())
         .collect();
+    let semantics = settings.semantics;
     for workload in workloads {
+        let namespace: Option<Namespace> = workload.key.namespace.parse().ok();
+        // Clients of a gateway have no pod in the mesh. Istio applies such conditions to the gateway itself.
+        let own = Client { namespace: namespace.as_ref(), labels: workload.planned.target.labels() };
+        let pods = if semantics.is_istio() { own } else { Client::UNKNOWN };
         let bindings = workload.gateways(objects).map(|(key, _)| {
-            (key, bindings::of_gateway(key, objects, &workload.key.namespace, settings.semantics))
+            (key, bindings::of_gateway(key, objects, &workload.key.namespace, semantics))
         });
         let bindings: BTreeMap<_, _> = bindings.collect();
         unserved.retain(|key| !bindings.contains_key(key));
@@ -74,19 +83,28 @@ pub fn plan(
                 .entry(workload.target_port(port))
                 .or_insert_with(|| (port, Vec::new()))
                 .1
-                .push(Bound { server, bindings });
+                .push(Bound { server, bindings, pods });
         }
         let mut certificates = Certificates::new(contents, objects, workload, settings);
-        let ingress = Ingress {
+        let mut ingress = Ingress {
             tcp: listeners
                 .values()
-                .map(|(port, servers)| (*port, tcp_port(*port, servers, &mut certificates)))
+                .map(|(port, servers)| (*port, tcp_port(*port, servers, &mut certificates, semantics)))
                 .collect(),
             certificates: certificates.used,
             target_ports: workload.target_ports.clone(),
             topology: workload.topology,
             ..Ingress::default()
         };
+        if semantics.is_istio() {
+            for (port, servers) in listeners.values() {
+                ingress.shared_routes.insert(*port, servers.iter().filter_map(shared_hosts).collect());
+                // The servers of a port share their filters, so the oldest one decides.
+                if servers.first().is_some_and(|first| first.server.server.is_grpc_web) {
+                    ingress.grpc_web.insert(*port);
+                }
+            }
+        }
         for finding in servers.iter().filter_map(PlannedServer::finding).chain(certificates.problems) {
             if !known.contains(&finding) && !planned.problems.contains(&finding) {
                 planned.problems.push(finding);
@@ -105,12 +123,25 @@ message: "selects no gateway pod of Isthmus: inject a Deployment with these labe
     planned
 }
 
-fn tcp_port(port: NonZeroU16, servers: &[Bound<'_>], certificates: &mut Certificates<'_>) -> TcpPort {
+/// The hosts of a server for HTTP over TLS.
+fn shared_hosts(bound: &Bound<'_>) -> Option<Vec<Hostname>> {
+    let server = bound.server.server;
+    let hosts: BTreeSet<&Hostname> = server.hosts.iter().map(|host| &host.name).collect();
+    matches!(server.kind, ServerKind::Https(_) | ServerKind::Mesh { is_http: true })
+        .then(|| hosts.into_iter().cloned().collect())
+}
+
+fn tcp_port(
+    port: NonZeroU16,
+    servers: &[Bound<'_>],
+    certificates: &mut Certificates<'_>,
+    semantics: Semantics,
+) -> TcpPort {
     match servers.first().map(|first| &first.server.server.kind) {
-        Some(ServerKind::Http { .. }) => TcpPort::Http(hosts::of_servers(servers, port)),
+        Some(ServerKind::Http { .. }) => TcpPort::Http(hosts::of_servers(servers, port, semantics)),
         Some(ServerKind::Tcp) | None => TcpPort::Tcp(streams::tcp(servers, port, None)),
         _ => {
-            let hosts = servers.iter().flat_map(|bound| tls_hosts(port, *bound, servers, certificates));
+            let hosts = servers.iter().flat_map(|bound| tls_hosts(port, *bound, servers, certificates, semantics));
             TcpPort::Tls(hosts.collect())
         }
     }
@@ -122,18 +153,21 @@ fn tls_hosts(
     bound: Bound<'_>,
     all: &[Bound<'_>],
     certificates: &mut Certificates<'_>,
+    semantics: Semantics,
 ) -> BTreeMap<Hostname, TlsHost> {
     let only = std::slice::from_ref(&bound);
     let (tls, http) = match &bound.server.server.kind {
-        ServerKind::Https(tls) => (Some(tls), Some(hosts::of_servers(only, port))),
+        ServerKind::Https(tls) => (Some(tls), Some(hosts::of_servers(only, port, semantics))),
         ServerKind::Tls(tls) => (Some(tls), None),
-        ServerKind::Mesh { is_http } => (None, is_http.then(|| hosts::of_servers(only, port))),
+        ServerKind::Mesh { is_http } => (None, is_http.then(|| hosts::of_servers(only, port, semantics))),
         _ => return streams::passthrough(bound, port, all),
     };
-    // The name that the client sends (SNI) limits the hosts that it can request on the connection. That of a sidecar is fixed.
+    // Each name that a client can send (SNI) has the hosts below it, unless it is the fixed name that a sidecar sends.
+    // With Istio's semantics, `shared_hosts` combines them.
+    let has_all_hosts = tls.is_none() && !semantics.is_istio();
     let then = |sni: &Hostname| match &http {
         Some(hosts) => {
-            let hosts = hosts.iter().filter(|(host, _)| tls.is_none() || sni.covers(host));
+            let hosts = hosts.iter().filter(|(host, _)| has_all_hosts || sni.covers(host));
             Decrypted::Http(hosts.map(|(host, rules)| (host.clone(), Arc::clone(rules))).collect())
         }
         None => Decrypted::Tcp(streams::tcp(only, port, Some(sni))),

@@ -11,11 +11,16 @@ pub(super) enum Chain {
     MtlsLate,
     /// The same for `PlainTcp`.
     PlainLate,
+    /// Like `MtlsHttp`, with [`super::grpc_web`].
+    MtlsGrpcWeb,
+    /// The same for `PlainHttp`.
+    PlainGrpcWeb,
 }
 
 impl Chain {
     pub(super) const USUAL: [Self; 4] = [Self::MtlsHttp, Self::MtlsTcp, Self::PlainHttp, Self::PlainTcp];
     pub(super) const LATE: [Self; 2] = [Self::MtlsLate, Self::PlainLate];
+    pub(super) const GRPC_WEB: [Self; 2] = [Self::MtlsGrpcWeb, Self::PlainGrpcWeb];
 
     pub(super) fn name(self) -> &'static str {
         match self {
@@ -25,10 +30,12 @@ impl Chain {
             Self::PlainTcp => "plain_tcp",
             Self::MtlsLate => "mtls_late",
             Self::PlainLate => "plain_late",
+            Self::MtlsGrpcWeb => "mtls_grpc_web",
+            Self::PlainGrpcWeb => "plain_grpc_web",
         }
     }
 
     pub(super) fn is_mtls(self) -> bool {
-        matches!(self, Self::MtlsHttp | Self::MtlsTcp | Self::MtlsLate)
+        matches!(self, Self::MtlsHttp | Self::MtlsTcp | Self::MtlsLate | Self::MtlsGrpcWeb)
     }
 }

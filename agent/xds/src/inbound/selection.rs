@@ -24,12 +24,14 @@ struct Port {
     app: AppProtocol,
     requires_mtls: bool,
     has_late_detection: bool,
+    is_grpc_web: bool,
 }
 
 pub(super) fn matcher(
     required: &PortSet,
     protocols: &BTreeMap<u16, AppProtocol>,
     late: &BTreeSet<u16>,
+    grpc_web: &BTreeSet<u16>,
 ) -> Matcher {
     let ports: BTreeSet<u16> = protocols.keys().chain(&required.exceptions).chain(late).copied().collect();
     let by_port = |select: fn(Port) -> OnMatch| {
@@ -37,6 +39,7 @@ pub(super) fn matcher(
             app: AppProtocol::Undeclared,
             requires_mtls: required.by_default,
             has_late_detection: false,
+            is_grpc_web: false,
         });
         if ports.is_empty() {
             return others;
@@ -46,6 +49,7 @@ pub(super) fn matcher(
                 app: protocols.get(number).copied().unwrap_or(AppProtocol::Undeclared),
                 requires_mtls: required.contains(*number),
                 has_late_detection: late.contains(number),
+                is_grpc_web: grpc_web.contains(number),
             };
             (number.to_string(), select(port))
         };
@@ -55,9 +59,10 @@ pub(super) fn matcher(
     tree(&ServerNameInput {}, peers, Some(by_port(without_mtls)))
 }
 
-fn with_mtls(Port { app, has_late_detection, .. }: Port) -> OnMatch {
+fn with_mtls(Port { app, has_late_detection, is_grpc_web, .. }: Port) -> OnMatch {
     let [http, tcp, late] = [Chain::MtlsHttp, Chain::MtlsTcp, Chain::MtlsLate].map(Chain::name).map(chain);
     match app {
+        _ if is_grpc_web => chain(Chain::MtlsGrpcWeb.name()),
         AppProtocol::Http | AppProtocol::Http2 => http,
         AppProtocol::Tcp => tcp,
         AppProtocol::Undeclared => {
@@ -68,10 +73,11 @@ fn with_mtls(Port { app, has_late_detection, .. }: Port) -> OnMatch {
     }
 }
 
-fn without_mtls(Port { app, requires_mtls, has_late_detection }: Port) -> OnMatch {
+fn without_mtls(Port { app, requires_mtls, has_late_detection, is_grpc_web }: Port) -> OnMatch {
     let [http, tcp, late] = [Chain::PlainHttp, Chain::PlainTcp, Chain::PlainLate].map(Chain::name).map(chain);
     let plaintext = match app {
         _ if requires_mtls => return chain(REFUSED),
+        _ if is_grpc_web => chain(Chain::PlainGrpcWeb.name()),
         AppProtocol::Tcp => return tcp,
         AppProtocol::Http | AppProtocol::Http2 => http,
         AppProtocol::Undeclared if has_late_detection => nested(by_protocol(&HTTP_DETECTED, http, late)),

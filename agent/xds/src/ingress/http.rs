@@ -1,11 +1,12 @@
 //! Settings of HTTP connections from the internet (Envoy's "Configuring Envoy as an edge proxy").
 
+use std::num::NonZeroU16;
 use std::time::Duration;
 
 use agent_envoy_api::envoy::config::core::v3::{Http2ProtocolOptions, HttpProtocolOptions};
 use agent_envoy_api::envoy::config::listener::v3::Filter;
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3 as hcm;
-use agent_policy::ClientCertificateMode;
+use agent_policy::{ClientCertificateMode, Ingress};
 use hcm::http_connection_manager::{
     ForwardClientCertDetails, InternalAddressConfig, PathWithEscapedSlashesAction,
     SetCurrentClientCertDetails,
@@ -15,6 +16,7 @@ use crate::common::filter_state;
 use crate::common::listener::filter;
 use crate::common::messages::duration;
 use crate::http::rules;
+use crate::inbound::grpc_web;
 use crate::outbound::capture::await_cluster;
 use crate::security::peers;
 use crate::{http, security};
@@ -40,10 +42,14 @@ pub(super) enum Peers {
     Mesh,
 }
 
-/// Handles requests with the routes `name`.
-pub(super) fn filters(name: &str, clients: Peers, trusted_proxies: u32) -> Vec<Filter> {
-    // The backends of an egress gateway are outside of the mesh, and need not learn its identities.
-    let certificates = if let Peers::Certificates(mode) = clients { Some(mode) } else { None };
+/// Handles the requests to `port` with the routes `name`.
+pub(super) fn filters(name: &str, clients: Peers, ingress: &Ingress, port: NonZeroU16) -> Vec<Filter> {
+    let certificates = match clients {
+        Peers::Certificates(mode) => Some(mode),
+        Peers::Mesh if ingress.semantics.is_istio() => Some(ClientCertificateMode::Required),
+        // The backends of an egress gateway are outside of the mesh, and need not learn its identities.
+        Peers::Mesh | Peers::Anonymous => None,
+    };
     let first = (clients == Peers::Mesh).then(peers::http_filter).into_iter();
     let manager = hcm::HttpConnectionManager {
         route_specifier: Some(http::rds(name)),
@@ -59,7 +65,7 @@ pub(super) fn filters(name: &str, clients: Peers, trusted_proxies: u32) -> Vec<F
         }),
         request_headers_timeout: Some(duration(HEADERS_TIMEOUT)),
         use_remote_address: Some(true),
-        xff_num_trusted_hops: trusted_proxies,
+        xff_num_trusted_hops: ingress.topology.trusted_proxies,
         // Clients with private addresses are clients too.
         internal_address_config: Some(InternalAddressConfig {}),
         // Otherwise `/public/../admin` would follow the rules of `/public`. Escaped and double slashes remain, because the names of
@@ -78,6 +84,7 @@ pub(super) fn filters(name: &str, clients: Peers, trusted_proxies: u32) -> Vec<F
             // A route can name a new service before Envoy has its endpoints.
             first
                 .chain(security::http_filters())
+                .chain(ingress.grpc_web.contains(&port).then(grpc_web::filter))
                 .chain(rules::gateway_filters())
                 .chain([await_cluster()])
                 .collect(),

@@ -1,5 +1,6 @@
 //! LDS: the listeners, and what their filters refer to.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use super::clusters::Clusters;
 use super::http::Peers;
 use super::routes::{self, TlsConnection};
 use super::{BUFFER_LIMIT, http, tls, udp};
-use crate::common::listener::{REFUSED, any_address, discovered, forward_to, listener_filter, refuse};
+use crate::common::listener::{REFUSED, any_address, discovered, forward_to, listener_filter, refuse, with_timeouts};
 use crate::common::messages::{KEEPALIVE, duration, extension};
 use crate::common::{filter_state, tls as mesh_tls};
 use crate::ingress::MESH_CHAIN;
@@ -74,7 +75,8 @@ impl<'a> Ports<'a> {
         let chain = |filters| lds::FilterChain { name: name.clone(), filters, ..lds::FilterChain::default() };
         let (mut listener_filters, filter_chains) = match port {
             TcpPort::Http(hosts) => {
-                (Vec::new(), vec![chain(self.http(&name, number, hosts, None, Peers::Anonymous))])
+                self.add_routes(&name, number, hosts, None);
+                (Vec::new(), vec![chain(http::filters(&name, Peers::Anonymous, self.ingress, number))])
             }
             TcpPort::Tcp(targets) => {
                 (Vec::new(), vec![chain(self.tcp(&name, targets, RouteProtocol::Tcp, Stage::Accept))])
@@ -82,10 +84,14 @@ impl<'a> Ports<'a> {
             // Envoy would reject a listener without filter chains, and keep the routes that were deleted.
             TcpPort::Tls(hosts) if hosts.is_empty() => (Vec::new(), vec![chain(vec![refuse()])]),
             TcpPort::Tls(hosts) => {
-                let all: Vec<&Hostname> = hosts.keys().collect();
-                let chains = hosts
-                    .iter()
-                    .map(|(host, then)| self.tls(&name, number, TlsConnection { host, hosts: &all }, then));
+                let sets = self.ingress.shared_routes.get(&number).into_iter().flatten();
+                let shared: BTreeMap<&Hostname, &[Hostname]> =
+                    sets.flat_map(|set| set.iter().map(move |host| (host, set.as_slice()))).collect();
+                let chains = hosts.iter().map(|(host, then)| {
+                    let set = shared.get(host).copied();
+                    let own = set.unwrap_or_else(|| std::slice::from_ref(host));
+                    self.tls(&name, number, (host, then), TlsConnection { own, is_shared: set.is_some(), hosts })
+                });
                 (vec![listener_filter("tls_inspector", &TlsInspector {})], chains.collect())
             }
         };
@@ -108,18 +114,19 @@ impl<'a> Ports<'a> {
         &mut self,
         listener: &str,
         number: NonZeroU16,
+        (host, then): (&Hostname, &TlsHost),
         connection: TlsConnection<'_>,
-        then: &TlsHost,
     ) -> lds::FilterChain {
         let prefix = if matches!(then, TlsHost::Mesh(_)) { MESH_CHAIN } else { "" };
-        let name = format!("{prefix}{listener}/{}", connection.host);
+        let name = format!("{prefix}{listener}/{host}");
+        let routes = format!("{prefix}{listener}/{}", connection.own.first().unwrap_or(host));
         let (filters, transport_socket) = match then {
             TlsHost::Passthrough(targets) => {
                 (self.tcp(&name, targets, RouteProtocol::Tls, Stage::Accept), None)
             }
             TlsHost::Mesh(then) => {
                 let filters = match then {
-                    Decrypted::Http(hosts) => self.http(&name, number, hosts, None, Peers::Mesh),
+                    Decrypted::Http(_) => self.https(&routes, number, connection, Peers::Mesh),
                     Decrypted::Tcp(targets) => [
                         vec![peers::tcp_gate()],
                         self.tcp(&name, targets, RouteProtocol::Tcp, Stage::Handshake),
@@ -136,9 +143,7 @@ impl<'a> Ports<'a> {
                 let (filters, alpn) = match then {
                     // Envoy would wait for a missing certificate, and not open the port.
                     _ if certificates.is_empty() => (vec![refuse()], [].as_slice()),
-                    Decrypted::Http(hosts) => {
-                        (self.http(&name, number, hosts, Some(connection), peers), HTTPS.as_slice())
-                    }
+                    Decrypted::Http(_) => (self.https(&routes, number, connection, peers), HTTPS.as_slice()),
                     Decrypted::Tcp(targets) => {
                         (self.tcp(&name, targets, RouteProtocol::Tcp, Stage::Handshake), [].as_slice())
                     }
@@ -147,8 +152,7 @@ impl<'a> Ports<'a> {
                 (filters, (!certificates.is_empty()).then_some(socket))
             }
         };
-        let server_names =
-            if *connection.host == Hostname::any() { Vec::new() } else { vec![connection.host.to_string()] };
+        let server_names = if *host == Hostname::any() { Vec::new() } else { vec![host.to_string()] };
         lds::FilterChain {
             filter_chain_match: Some(lds::FilterChainMatch {
                 server_names,
@@ -163,17 +167,23 @@ impl<'a> Ports<'a> {
         }
     }
 
-    fn http(
+    /// The hosts of a connection share the routes `name`, so that their size does not grow with the square of their number.
+    fn https(
         &mut self,
         name: &str,
         number: NonZeroU16,
-        hosts: &HttpHosts,
-        tls: Option<TlsConnection<'_>>,
+        connection: TlsConnection<'_>,
         clients: Peers,
     ) -> Vec<lds::Filter> {
-        let routes = routes::configuration(name, number.get(), hosts, tls, self.clusters);
+        if !self.routes.contains_key(name) {
+            self.add_routes(name, number, &connection.routes(), (clients != Peers::Mesh).then_some(connection));
+        }
+        http::filters(name, clients, self.ingress, number)
+    }
+
+    fn add_routes(&mut self, name: &str, number: NonZeroU16, hosts: &HttpHosts, tls: Option<TlsConnection<'_>>) {
+        let routes = routes::configuration(name, number.get(), hosts, tls, (self.ingress, self.clusters));
         self.routes.insert(name.to_owned(), Resource::new(&routes));
-        http::filters(name, clients, self.ingress.topology.trusted_proxies)
     }
 
     /// Forwards connections to weighted destinations. Those for a missing one are closed.
@@ -196,6 +206,9 @@ impl<'a> Ports<'a> {
             on_demand: Some(await_tcp_cluster()),
             ..forward_to(REFUSED, true)
         };
+        // As in Istio, a route has the timeouts of its first destination.
+        let destination = targets.iter().find_map(|(to, _)| self.clusters.get(to.as_ref()?, protocol));
+        let proxy = with_timeouts(proxy, destination.map(|cluster| cluster.timeouts).unwrap_or_default());
         let first = [filter_state::client_address(), discovered::<SetFilterState>(&backends)];
         first.into_iter().chain(security::authorized_tcp_proxy(stage, proxy)).collect()
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use agent_objects::{LocalObjects, ObjectKey, Server, ServerHost, VirtualService};
-use agent_policy::{Clients, Hostname, HttpRoutes, Semantics};
+use agent_policy::{Clients, Hostname, HttpRoutes, Semantics, cluster_domain};
 
 use crate::routing::delegates::with_delegates;
 
@@ -11,7 +11,7 @@ use crate::routing::delegates::with_delegates;
 #[derive(Debug)]
 pub(super) struct Binding<'a> {
     pub(super) key: &'a ObjectKey,
-    hosts: &'a [Hostname],
+    hosts: Vec<Hostname>,
     /// The HTTP routes, with those of its delegates.
     pub(super) routes: Arc<HttpRoutes>,
     /// The other rules.
@@ -41,11 +41,20 @@ pub(super) fn of_gateway<'a>(
         let delegates = delegates.filter_map(|one| at_gateway(&one.to)).collect();
         let routes =
             Arc::new(semantics.complete_routes(with_delegates(key, &service, &delegates).into_owned()));
+        let hosts = hosts.iter().map(|host| completed(host, &key.namespace, semantics)).collect();
         Some(Binding { key, hosts, routes, service })
     };
     let mut bindings: Vec<_> = all.iter().filter_map(bind).collect();
     bindings.sort_by(|a, b| (&a.routes.created, a.key).cmp(&(&b.routes.created, b.key)));
     bindings
+}
+
+/// In Istio, a host without a dot is the name of a Service, also at a gateway.
+fn completed(host: &Hostname, namespace: &str, semantics: Semantics) -> Hostname {
+    if !semantics.is_istio() || host.as_str().contains(['.', '*']) {
+        return host.clone();
+    }
+    format!("{host}.{namespace}.svc.{}", cluster_domain()).try_into().unwrap_or_else(|_| host.clone())
 }
 
 impl Binding<'_> {
