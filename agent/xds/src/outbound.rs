@@ -32,7 +32,7 @@ use crate::used_clusters::MAX_PRELOADED;
 
 pub(crate) use self::pod_destinations::PodDestinations;
 
-type ScopeInput = (Arc<Catalog>, Arc<Vec<Arc<ExternalPort>>>, Arc<PodRanges>, Arc<Timeouts>);
+type ScopeInput = (Arc<Catalog>, Arc<Vec<Arc<ExternalPort>>>, Arc<PodRanges>, Arc<Timeouts>, HttpSettings);
 /// The backends, the names of the clusters that every sidecar needs, and the pods that it gets ahead.
 type ClusterInput = (Arc<Backends>, BTreeSet<String>, Vec<Endpoint>);
 type OwnUpstreams = Cache<Arc<Backends>, Vec<Topology>, [ResourceSet; 2]>;
@@ -84,6 +84,7 @@ impl OutboundBuilder {
             view.external_ports().clone(),
             self.pod_ranges.clone(),
             self.timeouts.clone(),
+            ir.policies.all.http,
         );
         let scope = self.scopes.get(input, (view.egress_scope(), timeouts::own(view)), |(scope, _)| {
             let upstreams =

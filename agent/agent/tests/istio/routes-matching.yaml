@@ -110,6 +110,23 @@
     seen: {host: 'web:82', protocol: HTTP/2.0, headers: *mtls}
   - {url: 'h2c://web:91/shop.Cart/Add', method: POST, headers: *grpc, seen: {host: 'web:91', protocol: HTTP/2.0, headers: *mtls}}
 
+- name: HTTP/1.0 without a host reaches the server
+  resources:
+    ServiceEntry external:
+      hosts: [external.example.com]
+      ports: [{number: 80, name: http, protocol: HTTP}, {number: 9091, name: auto}]
+      resolution: DNS
+  requests:
+  - {url: 'greeting://web:91', prefix: &old "GET / HTTP/1.0\r\n\r\n"}
+  - {url: 'greeting://external.example.com:80', prefix: *old}
+  - {url: 'greeting://external.example.com:9091', prefix: *old}
+
+- name: HTTP/1.0 also reaches a port that is declared as HTTP
+  differs: Istio responds with status 426.
+  general: HTTP/1.0 on an HTTP port
+  requests:
+  - {url: 'greeting://web:80', prefix: *old}
+
 - name: sidecars refuse connections to their own listeners
   requests:
   - {url: 'tcp://10.0.0.21:15001', closed: true}
