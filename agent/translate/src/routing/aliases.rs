@@ -122,7 +122,10 @@ fn declared_names(objects: &LocalObjects, root: &RootNamespaces) -> BTreeSet<Ser
 fn target<'a>(mut name: &'a ExternalName, mesh: &'a MeshObjects) -> Option<ServiceRef> {
     for _ in 0..MAX_CHAIN {
         let Some((domain, id)) = service_named(&name.host) else {
-            let id = Hostname::try_from(name.host.clone()).ok()?.id()?;
+            let id = Hostname::try_from(name.host.clone())
+                .ok()
+                .filter(|host| host.as_str().contains('.'))?
+                .id()?;
             return Some(ServiceRef { id, domain: Some(Domain::External) });
         };
         match mesh.services.get(&id).and_then(|service| service.external_name.as_ref()) {
