@@ -10,6 +10,7 @@
 
 mod access;
 mod action;
+mod alias;
 mod client_tls;
 mod cluster_domain;
 mod connection_pool;
@@ -46,6 +47,7 @@ pub use access::{
     selects_gateways,
 };
 pub use action::{Action, HeaderChanges, PathRewrite, Redirect, RedirectPort};
+pub use alias::AliasRoutes;
 pub use client_tls::{ServerTls, TlsFiles, TlsMode};
 pub use cluster_domain::{DEFAULT_CLUSTER_DOMAIN, cluster_domain, set_cluster_domain};
 pub use connection_pool::{
@@ -73,5 +75,5 @@ pub use semantics::{ISTIO_ROOT, Semantics};
 pub use service_entry::{EntryPort, ExternalHost, Resolution, ServiceEntry, WorkloadEntry};
 pub use sidecar::{EgressHost, EgressNamespace, IngressListener, Sidecar, Sidecars};
 pub use source::Source;
-pub use tcp::{StreamRule, TcpRule};
+pub use tcp::{ClientMatch, StreamRule, TcpRule};
 pub use text::{Path, Pattern, PatternError, Text};
