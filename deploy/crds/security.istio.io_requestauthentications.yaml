@@ -47,20 +47,20 @@ spec:
                     matchLabels: {<<: &map {type: object, nullable: true, additionalProperties: {type: string}}, description: Labels that the pods must have.}
                 targetRef:
                   <<: *object
-                  description: "A Gateway that it applies to, in place of the selector."
+                  description: "A Gateway, Service or GatewayClass that it applies to, in place of the selector."
                   properties:
-                    group: {type: string, nullable: true, description: gateway.networking.k8s.io.}
-                    kind: {type: string, nullable: true, description: Gateway.}
-                    name: {type: string, nullable: true, description: The name of the Gateway.}
+                    group: {type: string, nullable: true, description: "gateway.networking.k8s.io, or empty for a Service."}
+                    kind: {type: string, nullable: true, description: "Gateway, Service or GatewayClass."}
+                    name: {type: string, nullable: true, description: Its name.}
                 targetRefs:
                   <<: &list {type: array, nullable: true}
-                  description: Several such Gateways.
+                  description: Several such targets.
                   items:
                     <<: *object
                     properties:
-                      group: {type: string, nullable: true, description: gateway.networking.k8s.io.}
-                      kind: {type: string, nullable: true, description: Gateway.}
-                      name: {type: string, nullable: true, description: The name of the Gateway.}
+                      group: {type: string, nullable: true, description: "gateway.networking.k8s.io, or empty for a Service."}
+                      kind: {type: string, nullable: true, description: "Gateway, Service or GatewayClass."}
+                      name: {type: string, nullable: true, description: Its name.}
                 jwtRules:
                   <<: *list
                   description: The accepted issuers.

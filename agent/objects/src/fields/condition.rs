@@ -1,4 +1,4 @@
-//! The condition of a row: `[not] PATH [~ REGEX]`, joined by `and`.
+//! The condition of a row: `[not] PATH [~ REGEX | !~ REGEX]`, joined by `and`.
 
 use regex::Regex;
 use serde_json::Value;
@@ -11,6 +11,8 @@ pub(super) struct Condition(Vec<Clause>);
 struct Clause {
     is_negated: bool,
     path: &'static str,
+    /// Whether a value must not match the pattern.
+    is_inverted: bool,
     /// `None`: any value.
     pattern: Option<Regex>,
 }
@@ -27,11 +29,12 @@ impl Condition {
     pub(super) fn parse(text: &'static str) -> Result<Self, regex::Error> {
         let clause = |text: &'static str| -> Result<Clause, regex::Error> {
             let positive = text.strip_prefix("not ").unwrap_or(text);
-            let (path, pattern) = match positive.split_once(" ~ ") {
+            let (path, pattern) = match positive.split_once("~ ") {
                 Some((path, pattern)) => (path, Some(Regex::new(&format!("^(?s:{pattern})$"))?)),
                 None => (positive, None),
             };
-            Ok(Clause { is_negated: positive != text, path, pattern })
+            let (is_inverted, path) = (path.ends_with('!'), path.trim_end_matches([' ', '!']));
+            Ok(Clause { is_negated: positive != text, path, is_inverted, pattern })
         };
         text.split(" and ").map(clause).collect::<Result<_, _>>().map(Self)
     }
@@ -65,8 +68,8 @@ impl Clause {
                 .is_some_and(|field| items(field).iter().any(|item| self.matches(item, rest)));
         }
         self.pattern.as_ref().is_none_or(|pattern| match value {
-            Value::String(text) => pattern.is_match(text),
-            other => pattern.is_match(&other.to_string()),
+            Value::String(text) => pattern.is_match(text) != self.is_inverted,
+            other => pattern.is_match(&other.to_string()) != self.is_inverted,
         })
     }
 }

@@ -116,6 +116,8 @@ fn conditions_read_the_value_its_siblings_and_the_spec() {
         ("hosts", "port.number ~ 80|443", true),
         ("port", ".tls and not .name and /hosts ~ b.local", true),
         ("port", "tls", false),
+        ("port", "hosts !~ b.local", true),
+        ("port", "missing !~ a", false),
         ("off", ". ~ false", true),
         ("missing", "not . ~ a", false),
     ] {

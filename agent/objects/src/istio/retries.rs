@@ -39,9 +39,6 @@ struct Fields {
     attempts: Option<Count>,
     per_try_timeout: Option<PositiveTime>,
     retry_on: Conditions,
-    /// Retries always can go to other localities.
-    retry_remote_localities: Option<bool>,
-    retry_ignore_previous_hosts: OtherEndpoint,
     backoff: Option<PositiveTime>,
 }
 
@@ -90,18 +87,5 @@ impl TryFrom<String> for Conditions {
             conditions.on.push(STATUS_CODES.to_owned());
         }
         Ok(conditions)
-    }
-}
-
-/// `retryIgnorePreviousHosts`: a retry goes to another endpoint. Isthmus always does that.
-#[derive(Default, Deserialize)]
-#[serde(try_from = "bool")]
-struct OtherEndpoint;
-
-impl TryFrom<bool> for OtherEndpoint {
-    type Error = &'static str;
-
-    fn try_from(other: bool) -> Result<Self, Self::Error> {
-        if other { Ok(Self) } else { Err("false is not supported") }
     }
 }

@@ -81,7 +81,7 @@ fn errors_in_rules_name_the_field() {
         (json!({ "match": [{ "headers": { "a b": {} } }] }), ".match[0].headers"),
         (json!({ "match": [{ "queryParams": { "": {} } }] }), ".match[0].queryParams.: is empty or longer"),
         (json!({ "match": [{ "port": 0 }] }), ".match[0].port: 0 is not a port number"),
-        (json!({ "match": [{ "statPrefix": "a" }] }), ".match[0].statPrefix: is not supported"),
+        (json!({ "fault": { "abort": { "http2Error": "a" } } }), ".fault.abort.http2Error: is not supported"),
         (json!({ "match": vec![json!({}); 101] }), ".match: has more than 100 entries"),
         (json!({ "timeout": "5" }), ".timeout: \"5\" is not a duration such as"),
         (json!({ "timeout": "-1s" }), ".timeout: \"-1s\" is not a duration"),
