@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Federation, Member, NodeConfig, Peer, PodConfig, Route};
 
-/// The newest version of [`Changes`]. Version 2 adds the routes of classes. `docs/design/protocols.md` has the rules for a new one.
+/// The newest version of [`Changes`]. Version 2 adds the routes of classes, and the waypoints of other clusters.
+/// `docs/design/protocols.md` has the rules for a new one.
 pub const PROTOCOL_VERSION: u32 = 2;
 
 /// A backend, and the waypoint that routes its requests.
@@ -64,8 +65,17 @@ impl Changes {
 
     /// Leaves out what a node proxy with an earlier [`PROTOCOL_VERSION`] cannot read.
     #[must_use]
-    pub fn in_version(self, version: u32) -> Self {
-        if version < 2 { Self { classes: Vec::new(), class_routes: Vec::new(), ..self } } else { self }
+    pub fn in_version(mut self, version: u32) -> Self {
+        if version >= 2 {
+            return self;
+        }
+        for pod in self.pods.iter_mut().filter_map(|(_, pod)| pod.as_mut()) {
+            let member = Arc::make_mut(pod).member.as_mut().map(Arc::make_mut);
+            if let Some(waypoint) = member.and_then(|member| member.waypoint.as_mut()) {
+                waypoint.equals.clear();
+            }
+        }
+        Self { classes: Vec::new(), class_routes: Vec::new(), ..self }
     }
 
     /// Updates the configuration.

@@ -36,6 +36,8 @@ pub struct Member {
 pub struct Inbound {
     /// The verified identity of the client. `None` without mTLS.
     pub client: Option<SpiffeId>,
+    /// If the client is the waypoint of other pods: the client whose requests it has routed.
+    pub routed_for: Option<SpiffeId>,
     /// The address of the client, or of its east-west gateway.
     pub source: IpAddr,
     /// The address of the application.
@@ -91,7 +93,26 @@ impl Member {
             return Err("the client is not the waypoint of the pod".to_owned());
         }
         let decision = self.checks(federation, inbound.hop).decide(inbound.service.as_ref(), inbound.call());
-        if decision.verdict == Verdict::Allowed { Ok(()) } else { Err(decision.reason) }
+        if decision.verdict != Verdict::Allowed {
+            return Err(decision.reason);
+        }
+        self.authorize_routed(federation, inbound)
+    }
+
+    /// A client must not gain access by the identity of a waypoint, unless a policy names that waypoint.
+    fn authorize_routed(&self, federation: &Federation, inbound: &Inbound) -> Result<(), String> {
+        let (Some(waypoint), Some(client)) = (&inbound.client, &inbound.routed_for) else { return Ok(()) };
+        let (rules, sent) = match &self.waypoint {
+            Some(own) if inbound.hop == Hop::ToWaypoint => (&own.rules, Sent::Any),
+            _ => (&self.policy.rules, Sent::Tcp),
+        };
+        let mut call = Call { client: Some(client), sent, ..inbound.call() };
+        call.connection.source = None;
+        let own = &federation.trust.trust_domain;
+        if rules.favors(own, waypoint, Some(client)) && rules.decide(own, call, true).verdict != Verdict::Allowed {
+            return Err(format!("the policies treat {client} worse than the waypoint that has routed its requests"));
+        }
+        Ok(())
     }
 
     /// Whether the waypoint denies all new requests on a connection.

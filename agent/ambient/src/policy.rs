@@ -14,7 +14,7 @@ use crate::Hop;
 pub struct ConnectionPolicy {
     /// The ports that accept only mTLS.
     pub required: PortSet,
-    rules: Authorization,
+    pub(crate) rules: Authorization,
     /// Whether the rules for requests differ from `rules`.
     has_http_rules: bool,
     /// A RequestAuthentication or RateLimitPolicy. It closes all ports except `tcp_ports`.

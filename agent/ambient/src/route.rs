@@ -59,18 +59,18 @@ impl Route {
     }
 }
 
-/// Replaces the local endpoints. The Envoys of the waypoint get the priority and the total weight of the first ones.
+/// Replaces the endpoints that the waypoint can reach. Its Envoys get the priority and the total weight of the first ones.
 fn through(waypoint: &Waypoint, mut port: PortEndpoints, id: &BackendId, local: &ClusterId) -> PortEndpoints {
     let count = u32::try_from(waypoint.endpoints.len()).unwrap_or(u32::MAX);
-    let is_local = |endpoint: &Endpoint| endpoint.cluster == *local;
+    let is_replaced = |endpoint: &Endpoint| waypoint.follows_istio || endpoint.cluster == *local;
     let priorities = Arc::make_mut(&mut port.priorities);
     if priorities.is_empty() {
         priorities.push(Priority::default());
     }
     let first =
-        priorities.iter().position(|priority| priority.endpoints.iter().any(is_local)).unwrap_or_default();
+        priorities.iter().position(|priority| priority.endpoints.iter().any(is_replaced)).unwrap_or_default();
     for (index, Priority { endpoints }) in priorities.iter_mut().enumerate() {
-        let removed = endpoints.extract_if(.., |endpoint| is_local(endpoint));
+        let removed = endpoints.extract_if(.., |endpoint| is_replaced(endpoint));
         let total = removed.map(|endpoint| endpoint.weight).fold(0, u32::saturating_add);
         if index == first {
             // Dividing a small total between the Envoys would change the share of the other clusters.

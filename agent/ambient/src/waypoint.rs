@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use agent_ir::waypoint::{CLIENT_ALPN, pod_name};
+use agent_ir::waypoint::{CLIENT_ALPN, OWN_IDENTITY_ALPN, pod_name};
 use agent_ir::{Ir, Workload};
 use agent_policy::{Authorization, EffectivePolicies, USE_WAYPOINT};
 use federation_model::{AppProtocol, SpiffeId};
@@ -28,6 +28,9 @@ pub struct PodWaypoint {
     addresses: Vec<IpAddr>,
     /// The rules that it enforces.
     pub(crate) rules: Authorization,
+    /// The same waypoint in other clusters. Each can name the clients of its trust domain.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) equals: Vec<SpiffeId>,
 }
 
 /// Where a connection to a pod goes.
@@ -57,6 +60,7 @@ impl PodWaypoint {
             protocols: pod.protocols.clone(),
             addresses: pod.addresses.clone(),
             rules: policies.http.clone(),
+            equals: waypoint.map(|waypoint| waypoint.equals.clone()).unwrap_or_default(),
         })
     }
 
@@ -70,7 +74,8 @@ impl PodWaypoint {
 }
 
 impl Inbound {
-    /// Replaces the waypoint by the client that it names in its ALPN protocols.
+    /// Replaces the waypoint of the pod by the client that it names in its ALPN protocols. Another one of Istio's waypoints stays the
+    /// client, and what it names can only deny the connection.
     ///
     /// # Errors
     /// If another peer names a client. It can be the previous waypoint, whose identity must not decide.
@@ -82,10 +87,19 @@ impl Inbound {
         let Some(named) = protocols.iter().find_map(|name| name.strip_prefix(CLIENT_ALPN.as_bytes())) else {
             return Ok(());
         };
-        if !self.is_from(waypoint) {
-            return Err("only the waypoint of the pod can name a client");
-        }
         let (source, client) = parse_client(named).ok_or("the waypoint has named an invalid client")?;
+        if !self.is_from(waypoint) {
+            let peer = self.client.as_ref().filter(|peer| peer.trust_domain() == client.trust_domain());
+            let peer = peer.ok_or("a waypoint can name only the clients of its trust domain")?;
+            if waypoint.is_some_and(|waypoint| waypoint.equals.contains(peer)) {
+                self.client = Some(client);
+            } else if protocols.iter().any(|name| **name == *OWN_IDENTITY_ALPN.as_bytes()) {
+                self.routed_for = Some(client);
+            } else {
+                return Err("only the waypoint of the pod can name a client");
+            }
+            return Ok(());
+        }
         (self.source, self.client) = (source.to_canonical(), Some(client));
         // The waypoint can have used another IP family than the client.
         let mut addresses = waypoint.iter().flat_map(|waypoint| &waypoint.addresses);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use agent_policy::{EffectivePolicies, GatewayTarget, PolicySet, PolicyTarget, SecurityPolicies};
+use agent_policy::{EffectivePolicies, GatewayTarget, PolicySet, PolicyTarget, RoutedPort, SecurityPolicies};
 use federation_model::Namespace;
 
 /// Workloads that no selector can tell apart.
@@ -13,6 +13,8 @@ pub enum WorkloadClass {
     Pods(Namespace, Option<Arc<BTreeMap<String, String>>>),
     /// An ingress gateway.
     Ingress(Namespace, GatewayTarget),
+    /// The routes of a service port in a waypoint.
+    Routes(Namespace, RoutedPort),
 }
 
 impl WorkloadClass {
@@ -21,6 +23,7 @@ impl WorkloadClass {
         match self {
             Self::Pods(namespace, labels) => (namespace, PolicyTarget::Pod(labels.as_deref())),
             Self::Ingress(namespace, gateway) => (namespace, PolicyTarget::Gateway(gateway)),
+            Self::Routes(namespace, port) => (namespace, PolicyTarget::Routes(port)),
         }
     }
 }

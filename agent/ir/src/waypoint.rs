@@ -5,15 +5,17 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use agent_data_plane::{ExpectedPeer, Via};
-use agent_policy::{Domain, USE_WAYPOINT};
+use agent_policy::{Domain, PortRoute, USE_WAYPOINT};
 use federation_model::{AppProtocol, ClusterId, Namespace, SpiffeId};
 
-use crate::{BackendId, Endpoint, Ir, Workload};
+use crate::{Backend, BackendId, DataPlaneMode, Endpoint, Ir, Routes, Workload, WorkloadClass};
 
 /// The port of all waypoints.
 pub const PORT: u16 = 15_008;
 /// The beginning of the ALPN protocol in which a waypoint names the client of routed requests: `<address> <SPIFFE id>`.
 pub const CLIENT_ALPN: &str = "isthmus-client ";
+/// The ALPN protocol with which a waypoint lets a pod that is not its own take it for the client.
+pub const OWN_IDENTITY_ALPN: &str = "isthmus-waypoint";
 
 /// The waypoints by the namespace and name of their Gateway.
 pub type Waypoints = BTreeMap<(Namespace, String), Arc<Waypoint>>;
@@ -31,6 +33,12 @@ pub struct Waypoint {
     pub pods: BTreeMap<String, Arc<Workload>>,
     /// The addresses of these pods.
     pub addresses: BTreeSet<IpAddr>,
+    /// Whether it has Istio's class and semantics. Its routes then also lead to other pods and clusters.
+    pub follows_istio: bool,
+    /// If it does: the ports of the Services that use it, each with the class of the policies that precede its routes.
+    pub routed: BTreeMap<BackendId, WorkloadClass>,
+    /// If it does: its identity in each trust domain that is an alias of the local one.
+    pub equals: Vec<SpiffeId>,
 }
 
 /// The types of the records about the client in the PROXY header of a node proxy. A record without a value is absent.
@@ -70,7 +78,7 @@ impl Waypoint {
         self.endpoints.iter().map(move |address| Endpoint::new(*address, cluster.clone(), via.clone()))
     }
 
-    /// Whether it can route to a local endpoint. Any other pod would take the waypoint for the client.
+    /// Whether a local endpoint lets it name the client. Any other pod takes the waypoint for the client.
     pub fn serves(&self, endpoint: &Endpoint) -> bool {
         endpoint.via != Via::Plain && self.addresses.contains(&endpoint.address.ip())
     }
@@ -82,11 +90,17 @@ impl Ir {
         self.waypoints.get(&(pod.namespace.clone(), pod.labels.get(USE_WAYPOINT)?.clone()))
     }
 
-    /// The waypoint that routes the requests of ambient clients to a service port. It must serve the local endpoints of all destinations, and
-    /// there must be one. Without routes, only HTTP/2 needs it, to balance requests.
+    /// The waypoint that routes the requests of ambient clients to a service port. Unless it follows Istio, it must serve the local
+    /// endpoints of all destinations, and there must be one. Without routes, only HTTP/2 needs it, to balance requests.
     pub fn routing_waypoint(&self, id: &BackendId) -> Option<&Arc<Waypoint>> {
         if self.waypoints.is_empty() || id.domain == Domain::External {
             return None;
+        }
+        let namespace = &id.port.service.namespace;
+        let local = self.waypoints.range((namespace.clone(), String::new())..);
+        let mut local = local.take_while(|((own, _), _)| own == namespace).map(|(_, waypoint)| waypoint);
+        if let Some(waypoint) = local.find(|waypoint| waypoint.routed.contains_key(id)) {
+            return self.needs_routing(waypoint, id)?.then_some(waypoint);
         }
         let view = self.for_waypoints();
         let (backend, routes) = (view.backend(id)?, view.routes().get(id));
@@ -110,6 +124,67 @@ impl Ir {
             }
         }
         let waypoint = self.waypoint(local.first()?.workload.as_ref()?)?;
-        local.iter().all(|endpoint| waypoint.serves(endpoint)).then_some(waypoint)
+        (!waypoint.follows_istio && local.iter().all(|endpoint| waypoint.serves(endpoint))).then_some(waypoint)
+    }
+
+    /// Whether one of Istio's waypoints has work for a port, and reaches all its endpoints. `None` if a destination is external.
+    fn needs_routing(&self, waypoint: &Waypoint, id: &BackendId) -> Option<bool> {
+        let (view, routes) = (self.for_waypoints(), self.own_routes(id));
+        let backend = view.backend(id)?;
+        let destinations = routes.as_ref().and_then(|routes| routes.backends_of(view.client));
+        let has_work = destinations.is_some()
+            || backend.port.app == AppProtocol::Http2
+            || backend.spans_clusters
+            || !backend.sources.is_empty();
+        if !has_work {
+            return Some(false);
+        }
+        for to in destinations.into_iter().flatten().chain([id]) {
+            if to.domain == Domain::External {
+                return None;
+            }
+            let backend = view.backend(to)?;
+            if !backend.port.endpoints().all(|endpoint| self.can_route(waypoint, backend, endpoint)) {
+                return Some(false);
+            }
+        }
+        Some(true)
+    }
+
+    /// The routes of a port at one of Istio's waypoints. Those of other namespaces must not use its identity.
+    pub fn own_routes(&self, id: &BackendId) -> Option<Arc<Routes>> {
+        let mut routes = Arc::clone(self.for_waypoints().routes().get(id)?);
+        let namespace = id.port.service.namespace.as_str();
+        let is_own = |rule: &PortRoute| rule.source.key.split('/').next() == Some(namespace);
+        if !routes.aliases.is_empty() || !routes.rules.0.iter().all(is_own) {
+            let routes = Arc::make_mut(&mut routes);
+            routes.rules.0.retain(is_own);
+            routes.aliases.retain(|alias| alias.rules.0.iter().all(is_own));
+        }
+        Some(routes)
+    }
+
+    /// Whether a waypoint may send routed requests to an endpoint of a backend.
+    ///
+    /// A local pod that takes the waypoint for the client must not treat it better than that client. A node proxy checks this for each
+    /// client itself, but only by identities.
+    pub fn can_route(&self, waypoint: &Waypoint, backend: &Backend, endpoint: &Endpoint) -> bool {
+        if endpoint.cluster != self.trust().cluster {
+            return waypoint.follows_istio;
+        }
+        if waypoint.serves(endpoint) {
+            return true;
+        }
+        let Some(pod) = &endpoint.workload else { return false };
+        if !waypoint.follows_istio || pod.mode == DataPlaneMode::Gateway || backend.policy.origination().is_some() {
+            return false;
+        }
+        if pod.mode == DataPlaneMode::Outside {
+            return true;
+        }
+        let policies = self.policies.get(&pod.class());
+        let is_checked = pod.mode == DataPlaneMode::Ambient || endpoint.via == Via::Plain;
+        !policies.http.reads_addresses()
+            && (is_checked || !policies.http.favors(&self.trust().trust_domain, &waypoint.id, None))
     }
 }

@@ -4,12 +4,14 @@
 //! workload has no policies of [`PolicyAction::Allow`], or if one of them matches.
 
 mod aliases;
+mod attachment;
 mod authorizer;
 mod checks;
 mod decide;
 mod effective;
 mod evaluate;
 mod glob;
+mod http_settings;
 mod limits;
 mod path;
 mod policies;
@@ -27,11 +29,13 @@ use crate::Text;
 
 pub use agent_data_plane::client_rules::{ClientIdentity, Glob};
 pub use aliases::TrustDomainAliases;
-pub use authorizer::{Authorizer, AuthorizerProtocol};
+pub use attachment::{Attachment, NamespaceTargets, PortMap, RoutedPort, TargetService};
+pub use authorizer::{Authorizer, AuthorizerBody, AuthorizerProtocol, HttpAuthorizer};
 pub use checks::{ConnectionChecks, ExportScopes, PolicyStage};
 pub use decide::{Call, Connection, Decision, Sent, Verdict};
 pub use effective::{Authorization, EffectivePolicies, NamedRule, RuleSet};
 pub use glob::glob_regex;
+pub use http_settings::{HttpSettings, PathNormalization};
 pub use limits::{LimitScope, RateLimitPolicy, RequestLimit};
 pub use path::{AMBIGUOUS_PATH, any_reading, path_condition};
 pub use policies::{

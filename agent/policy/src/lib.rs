@@ -37,6 +37,7 @@ pub mod telemetry;
 mod text;
 
 pub use access::{
+    Attachment, NamespaceTargets, PortMap, RoutedPort, TargetService,
     AMBIGUOUS_PATH, Attribute, Authorization, AuthorizationPolicy, AuthorizationRule, Authorizer,
     AuthorizerBody, AuthorizerProtocol, ByNamespace, Call, ClaimHeader, ClientIdentity, Condition,
     Connection, ConnectionChecks, Decision, EffectivePolicies, ExportScopes, GatewayTarget, Glob,

@@ -23,7 +23,7 @@ mod topology;
 
 use agent_exports::derive::{cluster_ip_ports, service_backends};
 use agent_exports::local::InvalidExport;
-pub use ambient::AmbientSettings;
+pub use ambient::{AmbientSettings, waypoint_labels};
 pub use endpoints::EndpointFilter;
 
 use crate::ingress::NamespaceLabels;
@@ -47,6 +47,8 @@ pub struct MeshObjects {
     pub pods_without_sidecar: BTreeMap<ObjectKey, Arc<MeshPod>>,
     /// The pods whose labels ask for ambient mode.
     pub ambient: BTreeMap<ObjectKey, Arc<MeshPod>>,
+    /// The name of the waypoint of each Service that has one.
+    pub service_waypoints: BTreeMap<ServiceId, String>,
     /// The zones of nodes.
     pub zones: BTreeMap<Arc<str>, Arc<Zone>>,
     /// The routes of services and Gateways, for their status.
@@ -128,6 +130,10 @@ pub struct MeshService {
     pub hints: TopologyHints,
     /// Its TCP ports whose name or `appProtocol` begins with `grpc-web`.
     pub grpc_web: BTreeSet<NonZeroU16>,
+    /// The labels of its pods. Empty if users write its EndpointSlices.
+    pub selector: BTreeMap<String, String>,
+    /// Its [`waypoint_labels`].
+    pub waypoint_labels: BTreeMap<String, String>,
     /// Set for the type `ExternalName`. Such a Service has nothing else.
     pub external_name: Option<ExternalName>,
 }
@@ -216,6 +222,8 @@ impl MeshService {
             node_local,
             hints: topology::hints(slices),
             grpc_web: all.iter().filter(is_grpc_web).map(|port| port.port).collect(),
+            selector: spec.selector.clone().unwrap_or_default(),
+            waypoint_labels: waypoint_labels(&service.metadata),
             external_name: None,
         }))
     }

@@ -19,6 +19,7 @@ mod listeners;
 pub(crate) mod planner;
 mod status;
 mod waiting;
+pub(crate) mod waypoints;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -2,11 +2,13 @@
 
 mod quota;
 pub mod shared;
+mod targets;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use agent_ir::memo::{Memo, MemoTable};
+use agent_ir::waypoint::Waypoints;
 use agent_ir::{Policies, Workloads};
 use agent_objects::{LocalObjects, Table};
 use agent_policy::{AuthorizationPolicy, ByNamespace, HttpSettings, RootNamespaces, SecurityPolicies};
@@ -79,13 +81,15 @@ impl Translator {
         input: Input<'_>,
         workloads: &Workloads,
         ingresses: &Ingresses,
+        waypoints: &Waypoints,
     ) -> (Arc<Policies>, Vec<AnalysisFinding>) {
         let all = self.security_policies(
             input.objects,
             input.shared_policies,
             &input.clusterset.trust.trust_domain,
         );
-        let mut all = SecurityPolicies { jwks: input.jwks.clone(), ..Arc::unwrap_or_clone(all) };
+        let targets = targets::targets(&all, input.mesh, workloads, waypoints).into();
+        let mut all = SecurityPolicies { jwks: input.jwks.clone(), targets, ..Arc::unwrap_or_clone(all) };
         let last = self.security.effective.last().cloned();
         if let Some(last) = &last {
             all.wait_for_keys(&last.all);
@@ -99,6 +103,9 @@ impl Translator {
         }
         for class in ingresses.gateways.iter().filter_map(crate::ingress::backends::class) {
             classes.entry(class.target().0.clone()).or_default().insert(class, 0);
+        }
+        for class in waypoints.values().flat_map(|waypoint| waypoint.routed.values()) {
+            *classes.entry(class.target().0.clone()).or_default().entry(class.clone()).or_default() += 1;
         }
         // A JWKS can be much larger than its policy, and an Envoy can connect before its pod is known.
         for namespace in all.tokens.keys().filter_map(|namespace| namespace.parse().ok()) {

@@ -156,7 +156,8 @@ impl Translator {
 
         let scoped = self.scoped_tables(&context, objects);
         let (mut references, planned) = self.gateways.plan(input, settings);
-        let (policies, over_quota) = self.effective_policies(input, &workloads, &planned);
+        let waypoints = context.waypoints(objects);
+        let (policies, over_quota) = self.effective_policies(input, &workloads, &planned, &waypoints);
         let ingresses = context.ingress_gateways(&planned, &scoped.external, &policies);
         let secrets = client_tls::used_secrets(&scoped.client_backends, ingresses.values());
         if settings.may_read_secrets() {
@@ -171,7 +172,7 @@ impl Translator {
             nodes: self
                 .nodes
                 .get(workloads.clone(), |all| workloads::ambient_nodes(all, settings.ambient.as_ref())),
-            waypoints: context.waypoints(objects).into(),
+            waypoints: waypoints.into(),
             ingresses,
             authorizers: self.authorizers(&catalog).into(),
             catalog,

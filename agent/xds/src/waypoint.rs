@@ -6,14 +6,13 @@ mod routing;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use agent_data_plane::SNI_PREFIX;
 use agent_envoy_api::envoy::config::listener::v3::Listener;
 use agent_envoy_api::envoy::extensions::filters::listener::tls_inspector::v3::TlsInspector;
 use agent_envoy_api::envoy::extensions::matching::common_inputs::network::v3::ServerNameInput;
 use agent_ir::memo::MemoTable;
-use agent_ir::waypoint::{PORT, Waypoint, pod_name};
+use agent_ir::waypoint::{PORT, Waypoint, pod_name, service_name};
 use agent_ir::{Backend, BackendId, Ir};
-use agent_policy::EffectivePolicies;
+use agent_policy::{EffectivePolicies, HttpSettings};
 use federation_model::{Namespace, SpiffeId};
 
 use self::pod::PodResources;
@@ -22,7 +21,7 @@ use crate::common::matcher::{chain, prefixes, tree};
 use crate::common::messages::KEEPALIVE;
 use crate::resource::{ByName, Resource, ResourceType, Resources, Snapshot};
 use crate::security::forwarded;
-use crate::upstream;
+use crate::{http, upstream};
 use crate::upstream::{ClientKind, Upstream};
 
 pub(crate) use self::routing::cluster_name;
@@ -33,13 +32,13 @@ pub(crate) const POD: &str = "waypoint_pod";
 /// The beginning of the names of the chains that lead to these listeners.
 pub(crate) const TUNNEL: &str = "waypoint_tunnel";
 
-/// The policies of a pod, and the backends of authorizers.
+/// The policies of a pod or a service port, and the backends of authorizers.
 type FilterInput = (Arc<EffectivePolicies>, Arc<BTreeMap<String, BackendId>>);
 
-/// Encodes what has changed for one waypoint. Pods are keyed by their UID.
+/// Encodes what has changed for one waypoint. Pods are keyed by their UID, and service ports by their SNI.
 #[derive(Debug, Default)]
 pub(crate) struct WaypointBuilder {
-    pods: MemoTable<String, SpiffeId, PodResources>,
+    pods: MemoTable<String, (SpiffeId, HttpSettings), PodResources>,
     filters: MemoTable<String, FilterInput, ByName>,
     upstreams: MemoTable<String, Backend, Upstream>,
 }
@@ -52,14 +51,18 @@ impl WaypointBuilder {
         waypoint: &Waypoint,
         ipv6: bool,
     ) -> Snapshot {
-        let ids = waypoint.pods.iter().map(|(uid, pod)| (uid.clone(), pod.id.clone()));
-        let pods = self.pods.update(ids, |uid, id| PodResources::new(uid, id));
-        let policies = waypoint
-            .pods
-            .iter()
-            .map(|(uid, pod)| (uid.clone(), (ir.checks(pod).policies, Arc::clone(&ir.authorizers))));
-        let filters =
-            self.filters.update(policies, |uid, (policies, _)| forwarded::filters(ir, policies, uid));
+        let settings = ir.policies.all.http;
+        let ids = waypoint.pods.iter().map(|(uid, pod)| (uid.clone(), (pod.id.clone(), settings)));
+        let pods = self.pods.update(ids, |uid, (id, settings)| PodResources::new(uid, id, *settings));
+        let of_pods = waypoint.pods.iter().map(|(uid, pod)| (uid.clone(), ir.checks(pod).policies));
+        let of_ports = waypoint.routed.iter().map(|(id, class)| (service_name(id), ir.policies.get(class)));
+        let policies =
+            of_pods.chain(of_ports).map(|(key, policies)| (key, (policies, Arc::clone(&ir.authorizers))));
+        let filters = self.filters.update(policies, |key, (policies, _)| {
+            let encode =
+                if waypoint.pods.contains_key(key) { forwarded::filters } else { forwarded::routing_filters };
+            encode(ir, policies, key)
+        });
 
         let authorizers = ir
             .authorizers
@@ -74,28 +77,28 @@ impl WaypointBuilder {
         let [clusters, endpoints] =
             upstream::by_type(routed.chain(pods.iter().flat_map(|(_, pod)| &pod.clusters)));
 
-        let by_name = pods
-            .iter()
-            .map(|(uid, pod)| (pod_name(uid), chain(&pod.tunnel.name)))
-            .chain([(SNI_PREFIX.to_owned(), chain(routing::NAME))]);
+        let tunnels = pods.iter().map(|(uid, pod)| (pod_name(uid), pod.tunnel.clone()));
+        let chains: Vec<_> = tunnels.chain(routing::chains(waypoint)).collect();
+        let by_name = chains.iter().map(|(name, selected)| (name.clone(), chain(&selected.name)));
+        let matcher = tree(&ServerNameInput {}, prefixes(by_name), None);
         let entry = Listener {
             name: LISTENER.to_owned(),
             address: Some(any_address(PORT, ipv6)),
             listener_filters: vec![listener_filter("tls_inspector", &TlsInspector {})],
-            filter_chain_matcher: Some(tree(&ServerNameInput {}, prefixes(by_name), None)),
-            filter_chains: pods.iter().map(|(_, pod)| pod.tunnel.clone()).chain([routing::chain()]).collect(),
+            filter_chain_matcher: Some(matcher),
+            filter_chains: chains.into_iter().map(|(_, selected)| selected).collect(),
             tcp_keepalive: Some(KEEPALIVE),
             ..Listener::default()
         };
         let listeners = pods
             .iter()
             .map(|(_, pod)| pod.listener.clone())
-            .chain([(LISTENER.to_owned(), Resource::new(&entry))]);
+            .chain([(LISTENER.to_owned(), Resource::new(&http::settings::apply(entry, settings)))]);
         let resources = [
             (ResourceType::Listener, listeners.collect()),
             (
                 ResourceType::Route,
-                [(routing::NAME.to_owned(), Resource::new(&routing::routes(ir, namespace)))].into(),
+                [(routing::NAME.to_owned(), Resource::new(&routing::routes(ir, namespace, waypoint)))].into(),
             ),
             (ResourceType::Cluster, clusters),
             (ResourceType::Endpoint, endpoints),

@@ -129,6 +129,7 @@ async fn connect(
         (handshake, handshake.hop(&member, destination.port()));
     let mut inbound = Inbound {
         client: peer.as_ref().map(|peer| peer.id.clone()),
+        routed_for: None,
         source: source.ip(),
         destination,
         service: sni::parse(server_name)

@@ -89,6 +89,7 @@ mod tests {
     fn proxy_header_is_that_of_the_previous_release() {
         let inbound = Inbound {
             client: Some(parse("spiffe://west.lab/ns/demo/sa/client")),
+            routed_for: None,
             source: parse("10.0.0.7"),
             destination: parse("10.0.0.1:8080"),
             server_name: "outbound_.80_._.web.demo.svc.clusterset.local".to_owned(),

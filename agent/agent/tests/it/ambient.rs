@@ -125,6 +125,7 @@ fn update(config: &mut NodeConfig, last: Option<&Ir>, ir: &Ir) {
 fn authorize(config: &NodeConfig, client: Option<&str>) -> Result<(), String> {
     let inbound = Inbound {
         client: client.map(|id| parse(&format!("spiffe://{id}"))),
+        routed_for: None,
         source: parse("10.0.0.2"),
         destination: parse(WEB),
         server_name: String::new(),

@@ -17,6 +17,7 @@ fn node_proxy_parses_the_client_in_the_alpn_names() {
         protocols: BTreeMap::new(),
         addresses: vec![parse("10.0.0.1"), parse("fd00::1")],
         rules: Authorization::default(),
+        equals: Vec::new(),
     };
     for address in ["10.0.0.7", "fd00::7"] {
         let names = format
@@ -25,6 +26,7 @@ fn node_proxy_parses_the_client_in_the_alpn_names() {
         let names: Vec<Box<[u8]>> = names.split(',').map(|name| name.as_bytes().into()).collect();
         let mut inbound = Inbound {
             client: waypoint.id.clone(),
+            routed_for: None,
             source: parse("10.0.0.9"),
             destination: parse("10.0.0.1:8080"),
             server_name: String::new(),

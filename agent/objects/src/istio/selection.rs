@@ -30,6 +30,34 @@ impl From<Selector> for Selection {
     }
 }
 
+const GATEWAY_API: &str = "gateway.networking.k8s.io";
+
+/// The same as [`selection`] for a security policy, which can also name Services and the class of waypoints.
+pub(crate) fn policy_selection(
+    selector: Option<Selector>,
+    target: Option<TargetRef>,
+    targets: Vec<TargetRef>,
+) -> Result<Selection, Finding> {
+    let targets: Vec<TargetRef> = target.into_iter().chain(targets).collect();
+    if selector.is_some() || targets.iter().all(|target| target.kind == "Gateway") {
+        return selection(selector, None, targets);
+    }
+    let (mut gateways, mut services, mut all_waypoints) = (Vec::new(), Vec::new(), false);
+    for (index, TargetRef { group, kind, name }) in targets.into_iter().enumerate() {
+        match (group.as_str(), kind.as_str()) {
+            (GATEWAY_API, "Gateway") => gateways.push(name),
+            (GATEWAY_API, "GatewayClass") if name == "istio-waypoint" => all_waypoints = true,
+            ("" | "core", "Service") => services.push(name),
+            _ => {
+                let field = FieldPath::of(&["spec", "targetRefs"]).index(index).key("kind");
+                let message = "is not supported: only Services, Gateways and the GatewayClass istio-waypoint are";
+                return Err(Finding::new(field, message));
+            }
+        }
+    }
+    Ok(Selection::Attached { gateways, services, all_waypoints })
+}
+
 /// Pods with labels, or Gateways.
 pub(crate) fn selection(
     selector: Option<Selector>,
@@ -45,7 +73,7 @@ pub(crate) fn selection(
         return Err(Finding::new(field, "cannot be combined with selector"));
     }
     let name = |(index, target): (usize, TargetRef)| {
-        if target.group == "gateway.networking.k8s.io" && target.kind == "Gateway" {
+        if target.group == GATEWAY_API && target.kind == "Gateway" {
             return Ok(target.name);
         }
         let message = "is not supported: only Gateways of the group gateway.networking.k8s.io are";

@@ -6,13 +6,16 @@ use std::sync::Arc;
 use federation_model::Namespace;
 use serde::{Deserialize, Serialize};
 
-use super::{AuthorizationPolicy, Authorizer, RateLimitPolicy, RequestAuthentication};
+use super::{
+    AuthorizationPolicy, Authorizer, HttpSettings, NamespaceTargets, RateLimitPolicy, RequestAuthentication,
+    RoutedPort,
+};
 use crate::{RootNamespaces, matches_labels};
 
 /// Policies by their namespace and name.
 pub type ByNamespace<T> = BTreeMap<Arc<str>, BTreeMap<Arc<str>, Arc<T>>>;
 
-/// The label of an ambient pod or its namespace with the name of its waypoint.
+/// The label of an ambient pod, its Service or its namespace with the name of its waypoint.
 pub const USE_WAYPOINT: &str = "isthmus.dev/use-waypoint";
 
 /// What a policy applies to.
@@ -22,6 +25,15 @@ pub enum Selection {
     Pods(BTreeMap<String, String>),
     /// Gateways of its namespace with one of these names, and the pods that use them as their waypoint.
     Gateways(Vec<String>),
+    /// More than Gateways. Only AuthorizationPolicies and RequestAuthentications can have it.
+    Attached {
+        /// As in [`Self::Gateways`].
+        gateways: Vec<String>,
+        /// Services of its namespace, and so their pods.
+        services: Vec<String>,
+        /// Whether it names the GatewayClass of waypoints, and so each of them.
+        all_waypoints: bool,
+    },
 }
 
 /// A policy that applies to some workloads.
@@ -40,6 +52,8 @@ pub enum PolicyTarget<'a> {
     Pod(Option<&'a BTreeMap<String, String>>),
     /// An ingress gateway.
     Gateway(&'a GatewayTarget),
+    /// The routes of a service port in a waypoint. Only attached policies apply to them.
+    Routes(&'a RoutedPort),
 }
 
 /// An ingress gateway, as policies select it.
@@ -91,6 +105,10 @@ pub struct SecurityPolicies {
     pub limits: ByNamespace<RateLimitPolicy>,
     /// The services that policies can name.
     pub authorizers: Arc<BTreeMap<String, Authorizer>>,
+    /// What proxies do with requests before the policies.
+    pub http: HttpSettings,
+    /// The Services and waypoints that policies can be attached to.
+    pub targets: Arc<BTreeMap<Namespace, NamespaceTargets>>,
 }
 
 /// The labels of an Istio Gateway as text, for example `istio=ingressgateway`.
@@ -122,13 +140,31 @@ impl Selection {
     pub fn labels(&self) -> Option<&BTreeMap<String, String>> {
         match self {
             Self::Pods(labels) => Some(labels),
-            Self::Gateways(_) => None,
+            Self::Gateways(_) | Self::Attached { .. } => None,
         }
     }
 
-    /// Whether it includes a workload. `None`: the labels of the pod are not known yet.
+    /// The names of its Services.
+    pub fn services(&self) -> &[String] {
+        match self {
+            Self::Attached { services, .. } => services,
+            Self::Pods(_) | Self::Gateways(_) => &[],
+        }
+    }
+
+    /// Whether it includes the waypoint with this Gateway.
+    pub fn names_waypoint(&self, name: &str) -> bool {
+        match self {
+            Self::Pods(_) => false,
+            Self::Attached { all_waypoints: true, .. } => true,
+            Self::Gateways(gateways) | Self::Attached { gateways, .. } => gateways.iter().any(|it| it == name),
+        }
+    }
+
+    /// Whether it includes a workload, apart from its Services. `None`: the labels of the pod are not known yet.
     pub fn includes(&self, workload: PolicyTarget<'_>) -> Option<bool> {
         match (self, workload) {
+            (_, PolicyTarget::Routes(_)) => Some(false),
             (Self::Pods(selector), PolicyTarget::Pod(_)) if selector.is_empty() => Some(true),
             (Self::Pods(selector), PolicyTarget::Pod(labels)) => {
                 labels.map(|labels| matches_labels(selector, labels))
@@ -136,9 +172,11 @@ impl Selection {
             (Self::Pods(_), PolicyTarget::Gateway(gateway)) => {
                 self.includes(PolicyTarget::Pod(Some(&gateway.labels)))
             }
-            (Self::Gateways(names), PolicyTarget::Gateway(gateway)) => Some(names.contains(&gateway.name)),
-            (Self::Gateways(names), PolicyTarget::Pod(labels)) => Some(
-                labels.and_then(|labels| labels.get(USE_WAYPOINT)).is_some_and(|name| names.contains(name)),
+            (Self::Gateways(gateways) | Self::Attached { gateways, .. }, PolicyTarget::Gateway(gateway)) => {
+                Some(gateways.contains(&gateway.name))
+            }
+            (_, PolicyTarget::Pod(labels)) => Some(
+                labels.and_then(|labels| labels.get(USE_WAYPOINT)).is_some_and(|name| self.names_waypoint(name)),
             ),
         }
     }
@@ -182,7 +220,20 @@ impl SecurityPolicies {
         namespace: &'a Namespace,
         workload: PolicyTarget<'_>,
     ) -> Option<Vec<(&'a str, &'a str, &'a T)>> {
-        select(self.in_scope(policies, namespace), workload)
+        select(self.candidates(policies, namespace), workload)
+    }
+
+    /// Those in scope that can apply to a namespace. In Istio, `targetRefs` names only the Gateways of the policy's own namespace.
+    pub(super) fn candidates<'a, T: Selective>(
+        &'a self,
+        policies: &'a ByNamespace<T>,
+        namespace: &'a Namespace,
+    ) -> impl Iterator<Item = (&'a str, &'a str, &'a T)> {
+        self.in_scope(policies, namespace).filter(move |(own, _, policy)| {
+            *own == namespace.as_str()
+                || !self.http.semantics.is_istio()
+                || matches!(policy.selection(), Selection::Pods(_) | Selection::Attached { all_waypoints: true, .. })
+        })
     }
 }
 

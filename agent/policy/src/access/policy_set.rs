@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use federation_model::Namespace;
 
-use super::{ByNamespace, PolicyTarget, SecurityPolicies};
+use super::{Attachment, ByNamespace, PolicyTarget, SecurityPolicies};
 
 /// The namespace and name of a policy.
 pub type PolicyKey = (Arc<str>, Arc<str>);
@@ -36,19 +36,24 @@ pub struct SelectedPolicies {
     pub tokens: Vec<PolicyKey>,
     /// RateLimitPolicies.
     pub limits: Vec<PolicyKey>,
+    /// How those with `targetRefs` apply.
+    pub attachment: Attachment,
 }
 
 impl SecurityPolicies {
     /// Selects the policies of a workload.
     pub fn policy_set(&self, namespace: &Namespace, workload: PolicyTarget<'_>) -> PolicySet {
         let selected = || {
-            Some(SelectedPolicies {
+            let mut selected = SelectedPolicies {
                 is_ingress: matches!(workload, PolicyTarget::Gateway(_)),
                 rules: keys(self.select(&self.rules, namespace, workload)?),
                 shared: keys(self.select_shared(namespace, workload)?),
                 tokens: keys(self.select(&self.tokens, namespace, workload)?),
                 limits: keys(self.select(&self.limits, namespace, workload)?),
-            })
+                attachment: Attachment::default(),
+            };
+            self.attach(namespace, workload, &mut selected)?;
+            Some(selected)
         };
         selected().map_or(PolicySet::UnknownLabels, PolicySet::Selected)
     }

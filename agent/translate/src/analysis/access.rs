@@ -215,13 +215,17 @@ impl Checker<'_> {
     pub(super) fn open_service(&mut self, service: &Service) {
         let Some(labels) = service.spec.as_ref().and_then(|spec| spec.selector.as_ref()) else { return };
         let enforced = self.objects.authorization_policies.iter().filter(|(_, policy)| policy.can_deny());
+        let is_attached = enforced.clone().any(|(key, policy)| {
+            key.namespace == self.key.namespace
+                && policy.selection.services().iter().any(|name| **name == *self.key.name)
+        });
         let mut selectors = enforced.filter_map(|(key, policy)| Some((key, policy.selection.labels()?)));
         let has_others = selectors.clone().any(|(key, _)| key.namespace == self.key.namespace);
         let could_apply = selectors.any(|(key, selector)| {
             self.reaches(key, &self.key.namespace)
                 && selector.iter().all(|(key, value)| labels.get(key).is_none_or(|own| own == value))
         });
-        if has_others && !could_apply {
+        if has_others && !could_apply && !is_attached {
             let message = "its pods allow all clients, because no AuthorizationPolicy applies to them, although the namespace has \
                            some";
             let field = FieldPath::of(&["spec", "selector"]);

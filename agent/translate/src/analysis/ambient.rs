@@ -1,22 +1,52 @@
-//! Policies that a node proxy cannot enforce as they are written.
+//! Policies that a node proxy cannot enforce as they are written, and Services in `targetRefs` whose pods enforce none.
+
+use std::collections::BTreeMap;
 
 use agent_objects::source_state::Reason;
 use agent_objects::{FieldPath, Kind, LocalObjects, ObjectKey, Resource};
 use agent_policy::{
-    AuthorizationPolicy, RateLimitPolicy, RequestAuthentication, Selection, USE_WAYPOINT, matches_labels,
+    AuthorizationPolicy, Domain, RateLimitPolicy, RequestAuthentication, Selection, USE_WAYPOINT, matches_labels,
 };
+use federation_model::{Namespace, ServiceId};
 
 use super::Checker;
 
 impl Checker<'_> {
+    fn named_services(&self, selection: &Selection) -> Vec<ServiceId> {
+        let key = |name: &String| ObjectKey { name: name.as_str().into(), ..self.key.clone() };
+        selection.services().iter().filter_map(|name| key(name).service_id()).collect()
+    }
+
+    fn needs_proxies(&mut self, selection: &Selection) {
+        let inventory = self.inventory;
+        if inventory.pods.is_none() {
+            return;
+        }
+        for id in self.named_services(selection) {
+            let message = if inventory.catalog.get(Domain::Cluster, &id).is_none() {
+                format!("there is no Service {id}; create it or correct the name")
+            } else if inventory.endpoints.get(&id).into_iter().flatten().any(|labels| labels.is_empty()) {
+                format!("Service {id} has pods without a proxy, which allow all local clients; add them to the mesh")
+            } else {
+                continue;
+            };
+            self.warn(Reason::SelectsNothing, FieldPath::of(&["spec", "targetRefs"]), message);
+        }
+    }
+
     fn needs_http(&mut self, selection: &Selection, effect: &str) {
-        let Selection::Pods(selector) = selection else { return };
-        let mut pods = self.inventory.ambient.iter();
-        if let Some((namespace, _)) = pods.find(|(namespace, labels)| {
-            self.reaches(self.key, namespace.as_str())
-                && matches_labels(selector, labels)
-                && !labels.contains_key(USE_WAYPOINT)
-        }) {
+        let (inventory, services) = (self.inventory, self.named_services(selection));
+        let is_selected = |namespace: &Namespace, labels: &BTreeMap<String, String>| match selection.labels() {
+            Some(selector) => self.reaches(self.key, namespace.as_str()) && matches_labels(selector, labels),
+            None => services.iter().any(|id| {
+                id.namespace == *namespace
+                    && inventory.endpoints.get(id).into_iter().flatten().any(|own| **own == *labels)
+            }),
+        };
+        let mut pods = inventory.ambient.iter();
+        if let Some((namespace, _)) =
+            pods.find(|(namespace, labels)| !labels.contains_key(USE_WAYPOINT) && is_selected(namespace, labels))
+        {
             let message = format!(
                 "selects ambient pods in {namespace}, whose node proxy does not read HTTP: it denies {effect}; give these pods a waypoint or a sidecar"
             );
@@ -29,6 +59,12 @@ pub(super) fn check(
     objects: &LocalObjects,
     check: &mut impl FnMut(&'static Resource, &ObjectKey, &dyn Fn(&mut Checker<'_>)),
 ) {
+    for (key, policy) in &objects.authorization_policies {
+        check(&AuthorizationPolicy::RESOURCE, key, &|checker| checker.needs_proxies(&policy.selection));
+    }
+    for (key, policy) in &objects.request_authentications {
+        check(&RequestAuthentication::RESOURCE, key, &|checker| checker.needs_proxies(&policy.selection));
+    }
     let mut needs_http =
         |kind, key, selection, effect| check(kind, key, &|checker| checker.needs_http(selection, effect));
     for (key, policy) in objects

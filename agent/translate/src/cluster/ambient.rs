@@ -6,10 +6,22 @@ use std::sync::Arc;
 
 use agent_inject::ambient::is_requested;
 use agent_objects::Table;
-use agent_policy::{USE_WAYPOINT, WorkloadEntry};
+use agent_policy::{USE_WAYPOINT, WorkloadEntry, matches_labels};
 use federation_model::Namespace;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::{MeshObjects, MeshPod, machines};
+use super::{MeshObjects, MeshPod, MeshService, machines};
+
+/// The name of no waypoint.
+const NONE: &str = "none";
+
+type Labels = BTreeMap<String, String>;
+
+/// The labels of a Service that are about waypoints.
+pub fn waypoint_labels(metadata: &ObjectMeta) -> Labels {
+    let labels = metadata.labels.iter().flatten().filter(|(key, _)| key.contains("use-waypoint"));
+    labels.map(|(key, value)| (key.clone(), value.clone())).collect()
+}
 
 /// The settings of ambient mode.
 #[derive(Debug, Clone)]
@@ -25,9 +37,22 @@ pub struct AmbientSettings {
 }
 
 impl AmbientSettings {
-    /// Fills [`MeshObjects::ambient`], and makes the pods with redirected connections peers.
+    /// Fills [`MeshObjects::ambient`] and [`MeshObjects::service_waypoints`], and makes the pods with redirected connections peers.
     pub fn enroll(&self, objects: &MeshObjects, entries: &Table<WorkloadEntry>) -> MeshObjects {
         let mut enrolled = objects.clone();
+        // The Services of the namespaces in which one of them names a waypoint.
+        let mut labeled: BTreeMap<&Namespace, Vec<&MeshService>> = BTreeMap::new();
+        for (id, service) in &objects.services {
+            let own = self.named_waypoint(&service.waypoint_labels, &id.namespace);
+            if own.is_some() {
+                labeled.entry(&id.namespace).or_default();
+            }
+            let name = own.or_else(|| self.waypoint_of_namespace(&id.namespace, objects));
+            enrolled.service_waypoints.extend(name.filter(|name| name != NONE).map(|name| (id.clone(), name)));
+        }
+        for (id, service) in &objects.services {
+            labeled.entry(&id.namespace).and_modify(|services| services.push(service));
+        }
         let machines = if self.has_machines { machines::as_pods(objects, entries) } else { BTreeMap::new() };
         for (key, pod) in objects.pods_without_sidecar.iter().chain(&machines) {
             let Some(network) = pod.network.as_ref().filter(|network| !network.has_proxy) else { continue };
@@ -35,7 +60,7 @@ impl AmbientSettings {
             if network.machine.is_some()
                 || self.selects(pod, objects).unwrap_or_else(|| network.is_redirected())
             {
-                let pod = self.with_waypoint(pod, objects);
+                let pod = self.with_waypoint(pod, labeled.get(&pod.namespace).map_or(&[], Vec::as_slice), objects);
                 enrolled.ambient.insert(key.clone(), Arc::clone(&pod));
                 if network.is_redirected() {
                     enrolled.pods_without_sidecar.remove(key);
@@ -47,22 +72,49 @@ impl AmbientSettings {
     }
 
     /// Resolves the label [`USE_WAYPOINT`], so that later steps need only the labels of the pod.
-    fn with_waypoint(&self, pod: &Arc<MeshPod>, objects: &MeshObjects) -> Arc<MeshPod> {
-        let named =
-            [&pod.labels].into_iter().chain(objects.namespaces.get(&pod.namespace)).find_map(|labels| {
-                labels.get(USE_WAYPOINT).or_else(|| {
-                    if self.reads_istio_label { labels.get("istio.io/use-waypoint") } else { None }
-                })
-            });
+    fn with_waypoint(&self, pod: &Arc<MeshPod>, services: &[&MeshService], objects: &MeshObjects) -> Arc<MeshPod> {
+        let named = self
+            .named_waypoint(&pod.labels, &pod.namespace)
+            .or_else(|| self.waypoint_of_services(pod, services))
+            .or_else(|| self.waypoint_of_namespace(&pod.namespace, objects));
         let mut resolved = Arc::clone(pod);
         if let Some(name) = named {
             let labels = Arc::make_mut(&mut Arc::make_mut(&mut resolved).labels);
             labels.remove(USE_WAYPOINT);
-            if name != "none" {
-                labels.insert(USE_WAYPOINT.to_owned(), name.clone());
+            if name != NONE {
+                labels.insert(USE_WAYPOINT.to_owned(), name);
             }
         }
         resolved
+    }
+
+    /// That of the first Service of the pod that names one. [`NONE`] only if all its Services say so.
+    fn waypoint_of_services(&self, pod: &MeshPod, services: &[&MeshService]) -> Option<String> {
+        let own = services.iter().filter(|service| {
+            if !service.selector.is_empty() {
+                return matches_labels(&service.selector, &pod.labels);
+            }
+            let mut endpoints = service.ports.iter().flat_map(|port| port.endpoints.iter().chain(&port.unready));
+            endpoints.any(|endpoint| pod.addresses.contains(&endpoint.ip()))
+        });
+        let names = own.map(|service| self.named_waypoint(&service.waypoint_labels, &pod.namespace));
+        names.min_by_key(|name| (name.as_deref() == Some(NONE), name.is_none())).flatten()
+    }
+
+    fn waypoint_of_namespace(&self, namespace: &Namespace, objects: &MeshObjects) -> Option<String> {
+        self.named_waypoint(objects.namespaces.get(namespace)?, namespace)
+    }
+
+    /// A waypoint of another namespace gets a name that no Gateway can have, so that no local one takes its place.
+    fn named_waypoint(&self, labels: &Labels, namespace: &Namespace) -> Option<String> {
+        if labels.contains_key(USE_WAYPOINT) || !self.reads_istio_label {
+            return labels.get(USE_WAYPOINT).cloned();
+        }
+        let name = labels.get("istio.io/use-waypoint")?;
+        Some(match labels.get("istio.io/use-waypoint-namespace") {
+            Some(other) if other != namespace.as_str() && name != NONE => format!("{other}/{name}"),
+            _ => name.clone(),
+        })
     }
 
     fn selects(&self, pod: &MeshPod, objects: &MeshObjects) -> Option<bool> {

@@ -10,13 +10,13 @@ use std::sync::Arc;
 
 use agent_data_plane::client_rules::{ClientCondition, ClientRule, ClientRules};
 use agent_exports::local::{LocalExport, LocalView};
-use agent_ir::Workloads;
+use agent_ir::{Workload, Workloads};
 use agent_objects::LocalObjects;
 use agent_policy::{
-    Attribute, AuthorizationPolicy, AuthorizationRule, Condition, PolicyAction, SecurityPolicies, Selection,
+    Attribute, AuthorizationPolicy, AuthorizationRule, Condition, PolicyAction, PolicyTarget, SecurityPolicies, Selection,
     matches_labels, selects_gateways,
 };
-use federation_model::ServicePort;
+use federation_model::{ServiceId, ServicePort};
 use federation_model::export::Protocol;
 
 use crate::security::shared::{export_label, selector};
@@ -48,6 +48,7 @@ pub(super) fn add_gateway_access(
             .iter()
             .chain(&own.udp_backends)
             .filter_map(|backend| workloads.at(backend.address.ip()));
+        let attached = attached(policies, &own.source, &pods.clone().map(Arc::as_ref).collect::<Vec<_>>());
         let foreign: BTreeSet<_> = pods
             .filter(|pod| pod.namespace != id.namespace && !pod.is_machine())
             .map(|pod| (&pod.namespace, &pod.labels))
@@ -58,7 +59,7 @@ pub(super) fn add_gateway_access(
             of_pod.retain(|candidate| candidate.is_certain);
             groups.extend([of_pod, candidates(policies.shared_in(namespace), labels)]);
         }
-        if groups.iter().all(Vec::is_empty) {
+        if attached.is_empty() && groups.iter().all(Vec::is_empty) {
             continue;
         }
         let mut unchecked = BTreeSet::new();
@@ -69,7 +70,11 @@ pub(super) fn add_gateway_access(
             let mut gateway = Gateway { ports, unchecked: &mut unchecked };
             // Each group must allow a client.
             let mut all = ClientRules::default();
-            for ClientRules { deny, allow } in groups.iter().map(|candidates| gateway.rules(candidates)) {
+            let mut rules: Vec<_> = groups.iter().map(|candidates| gateway.rules(candidates)).collect();
+            // The conditions of an attached policy can also name the port of the Service.
+            gateway.ports.insert(number.get());
+            rules.push(gateway.rules(&attached));
+            for ClientRules { deny, allow } in rules {
                 all.deny.extend(deny);
                 all.allow.extend(allow);
             }
@@ -113,6 +118,29 @@ fn candidates<'a>(
         })
     });
     candidates.collect()
+}
+
+/// The policies whose `targetRefs` name the Service, or another Service of its pods. Of those for their waypoints, only the ones that deny.
+fn attached<'a>(policies: &'a SecurityPolicies, id: &'a ServiceId, pods: &[&Workload]) -> Vec<Candidate<'a>> {
+    let mut found = Vec::new();
+    for (namespace, name, policy) in policies.in_scope(&policies.rules, &id.namespace) {
+        if policy.selection.labels().is_some() || !policy.can_deny() {
+            continue;
+        }
+        let is_named = |service: &ServiceId| {
+            service.namespace.as_str() == namespace
+                && policy.selection.services().iter().any(|name| name == service.name.as_str())
+        };
+        let reaches = |pod: &&Workload| {
+            pod.services.iter().any(|port| is_named(&port.service))
+                || (policy.action != PolicyAction::Allow
+                    && policy.selection.includes(PolicyTarget::Pod(Some(&pod.labels))) == Some(true))
+        };
+        if is_named(id) || pods.iter().any(reaches) {
+            found.push(Candidate { name: format!("{namespace}/{name}"), policy, is_certain: is_named(id) });
+        }
+    }
+    found
 }
 
 /// What a gateway can check.

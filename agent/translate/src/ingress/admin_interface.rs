@@ -1,7 +1,7 @@
 //! Keeps routes away from the admin interface of a gateway's Envoy, which listens on a loopback port.
 //!
 //! Each backend of a gateway passes this check, whichever resources define its endpoints. A waypoint needs none: it connects only to
-//! the addresses of its pods.
+//! the addresses of pods and east-west gateways.
 
 use agent_ir::{Backend, Discovery, Endpoint};
 use agent_policy::ENVOY_ADMIN_PORT;

@@ -1,6 +1,8 @@
 //! The filters of a pod in its waypoint. A node proxy forwards the connection, so its attributes are in the filter state.
+//!
+//! Those that precede the routes of a service port also have names of their own, but see the client directly.
 
-use agent_envoy_api::envoy::config::core::v3::CidrRange;
+use agent_envoy_api::envoy::config::core::v3::{CidrRange, TypedExtensionConfig};
 use agent_envoy_api::envoy::config::rbac::v3::permission::Rule;
 use agent_envoy_api::envoy::config::rbac::v3::principal::{Authenticated, Identifier};
 use agent_envoy_api::envoy::config::rbac::v3::{Permission, Principal};
@@ -12,7 +14,7 @@ use agent_envoy_api::xds::core::v3 as xds;
 use agent_ir::Ir;
 use agent_policy::EffectivePolicies;
 
-use super::{http_configs, rules};
+use super::{PEER, http_configs, rules};
 use crate::common::messages::header;
 use crate::resource::{ByName, Resource};
 use crate::telemetry::filters::PRINCIPAL;
@@ -36,8 +38,22 @@ pub(crate) fn filters(ir: &Ir, policies: &EffectivePolicies, uid: &str) -> ByNam
         policy.principals.iter_mut().for_each(rewrite_principal);
         policy.permissions.iter_mut().for_each(rewrite_permission);
     }
-    let configs = http_configs(ir, policies, &stages, CLIENT).into_iter().map(|mut config| {
-        config.name = format!("{}/{uid}", config.name);
+    named(http_configs(ir, policies, &stages, CLIENT), uid)
+}
+
+/// The same for the service port with this SNI. They keep the tokens, because the pod validates them again.
+pub(crate) fn routing_filters(ir: &Ir, policies: &EffectivePolicies, server_name: &str) -> ByName {
+    let mut policies = policies.clone();
+    for issuer in policies.authentications.iter_mut().flat_map(|(_, policy)| &mut policy.issuers) {
+        issuer.is_forwarded = true;
+    }
+    let (stages, _tcp) = rules::filters(&policies, &ir.trust().trust_domain);
+    named(http_configs(ir, &policies, &stages, PEER), server_name)
+}
+
+fn named(configs: Vec<TypedExtensionConfig>, suffix: &str) -> ByName {
+    let configs = configs.into_iter().map(|mut config| {
+        config.name = format!("{}/{suffix}", config.name);
         (config.name.clone(), Resource::new(&config))
     });
     configs.collect()

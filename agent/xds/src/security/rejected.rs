@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use agent_ir::waypoint::service_name;
 use agent_ir::{Ir, Proxy, Role};
 use agent_policy::{EffectivePolicies, Source};
 
@@ -14,15 +15,16 @@ pub(crate) fn is_check(filter: &str) -> bool {
     !filter.ends_with(BACKENDS_SUFFIX)
 }
 
-/// Filters that deny all clients. At a waypoint, only those of the pods with a `rejected` filter.
+/// Filters that deny all clients. At a waypoint, only those of the pods and service ports with a `rejected` filter.
 pub(crate) fn deny_all(ir: &Ir, role: Role<'_>, rejected: &BTreeSet<String>) -> ResourceSet {
     let policies = EffectivePolicies::deny_all("rejected policies", "Envoy rejected the policies");
     let Role::Waypoint(_, waypoint) = role else { return filters(ir, &policies).shared_set().clone() };
-    // A filter without the UID of a pod is for all of them.
+    // A filter without the UID of a pod or the SNI of a port is for all of them.
     let affected: Option<BTreeSet<&str>> =
         rejected.iter().map(|name| Some(name.split_once('/')?.1)).collect();
-    let is_affected = |uid: &&String| affected.as_ref().is_none_or(|uids| uids.contains(uid.as_str()));
-    waypoint.pods.keys().filter(is_affected).flat_map(|uid| forwarded::filters(ir, &policies, uid)).collect()
+    let is_affected = |name: &String| affected.as_ref().is_none_or(|names| names.contains(name.as_str()));
+    let names = waypoint.pods.keys().cloned().chain(waypoint.routed.keys().map(service_name));
+    names.filter(is_affected).flat_map(|name| forwarded::filters(ir, &policies, &name)).collect()
 }
 
 /// The policies that a filter can contain. Envoy's error does not say which of them is invalid.
@@ -31,7 +33,10 @@ pub(crate) fn sources(proxy: Proxy<'_>, filter: &str) -> Vec<String> {
         (_, None) => (filter, proxy.checks().policies),
         (Role::Waypoint(_, waypoint), Some((stage, uid))) => match waypoint.pods.get(uid) {
             Some(pod) => (stage, proxy.ir.checks(pod).policies),
-            None => return Vec::new(),
+            None => match waypoint.routed.iter().find(|(id, _)| service_name(id) == uid) {
+                Some((_, class)) => (stage, proxy.ir.policies.get(class)),
+                None => return Vec::new(),
+            },
         },
         _ => return Vec::new(),
     };

@@ -14,6 +14,7 @@ use agent_envoy_api::envoy::extensions::filters::network::http_connection_manage
 use agent_envoy_api::envoy::extensions::filters::network::set_filter_state::v3::Config;
 use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
 use agent_ir::waypoint::{Record, pod_name};
+use agent_policy::HttpSettings;
 use federation_model::SpiffeId;
 
 use super::{POD, TUNNEL};
@@ -60,7 +61,7 @@ pub(super) struct PodResources {
 }
 
 impl PodResources {
-    pub(super) fn new(uid: &str, id: &SpiffeId) -> Self {
+    pub(super) fn new(uid: &str, id: &SpiffeId, settings: HttpSettings) -> Self {
         let [name, tunnel] = [POD, TUNNEL].map(|kind| format!("{kind}/{uid}"));
         let socket = Address { address: Some(address::Address::Pipe(Pipe { path: format!("@{name}") })) };
         let proxy = TcpProxy {
@@ -97,7 +98,7 @@ impl PodResources {
                 transport_socket: Some(tls::from_only(id)),
                 ..chain(&tunnel, filters.collect())
             },
-            listener: (name, Resource::new(&listener)),
+            listener: (name, Resource::new(&crate::http::settings::apply(listener, settings))),
             clusters: [&to_listener, &to_pod].map(Upstream::inline),
         }
     }

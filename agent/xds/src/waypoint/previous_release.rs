@@ -9,7 +9,7 @@ use federation_kit::testing::fixtures;
 
 #[test]
 fn waypoint_keeps_the_format_of_its_alpn_names() {
-    let configs = super::routing::chain().filters.into_iter().filter_map(|filter| {
+    let configs = super::routing::chain(None).filters.into_iter().filter_map(|filter| {
         let Some(ConfigType::TypedConfig(config)) = filter.config_type else { return None };
         config.to_msg::<Config>().ok()
     });

@@ -31,6 +31,7 @@ fn inbound(account: &str, hop: Hop) -> Inbound {
     let client = Some(parse(&format!("spiffe://east.lab/ns/demo/sa/{account}")));
     Inbound {
         client,
+        routed_for: None,
         source: parse("10.0.0.9"),
         destination: parse(WEB),
         server_name: String::new(),

@@ -8,6 +8,7 @@ use agent_mcs::content::DerivedContent;
 use agent_mcs::observed::{ObjectName, ObservedObject};
 use agent_mcs::parse;
 use agent_objects::{DerivedService, Document, Finding, Kind, ObjectKey, Resource, decode, put};
+use agent_translate::cluster::waypoint_labels;
 use federation_model::ServiceId;
 use k8s_openapi::api::core::v1::{Service, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -131,7 +132,7 @@ fn load_balancer(service: &Service) -> LoadBalancer {
     }
 }
 
-/// Drops the fields that neither exports nor the gateways need.
+/// Drops the fields that neither exports nor proxies need.
 fn reduced(service: Service) -> Service {
     let spec = service.spec.map(|spec| ServiceSpec {
         type_: spec.type_,
@@ -148,6 +149,7 @@ fn reduced(service: Service) -> Service {
         ip_families: spec.ip_families,
         ..ServiceSpec::default()
     });
+    let labels = Some(waypoint_labels(&service.metadata)).filter(|labels| !labels.is_empty());
     let ObjectMeta { namespace, name, .. } = service.metadata;
-    Service { metadata: ObjectMeta { namespace, name, ..ObjectMeta::default() }, spec, status: None }
+    Service { metadata: ObjectMeta { namespace, name, labels, ..ObjectMeta::default() }, spec, status: None }
 }
