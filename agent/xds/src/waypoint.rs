@@ -56,8 +56,10 @@ impl WaypointBuilder {
         let pods = self.pods.update(ids, |uid, (id, settings)| PodResources::new(uid, id, *settings));
         let of_pods = waypoint.pods.iter().map(|(uid, pod)| (uid.clone(), ir.checks(pod).policies));
         let of_ports = waypoint.routed.iter().map(|(id, class)| (service_name(id), ir.policies.get(class)));
-        let policies =
-            of_pods.chain(of_ports).map(|(key, policies)| (key, (policies, Arc::clone(&ir.authorizers))));
+        let policies: BTreeMap<_, _> = of_pods
+            .chain(of_ports)
+            .map(|(key, policies)| (key, (policies, Arc::clone(&ir.authorizers))))
+            .collect();
         let filters = self.filters.update(policies, |key, (policies, _)| {
             let encode =
                 if waypoint.pods.contains_key(key) { forwarded::filters } else { forwarded::routing_filters };

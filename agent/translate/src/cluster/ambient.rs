@@ -60,7 +60,7 @@ impl AmbientSettings {
             if network.machine.is_some()
                 || self.selects(pod, objects).unwrap_or_else(|| network.is_redirected())
             {
-                let pod = self.with_waypoint(pod, labeled.get(&pod.namespace).map_or(&[], Vec::as_slice), objects);
+                let pod = self.with_waypoint(pod, labeled.get(&pod.namespace).map_or(&[][..], Vec::as_slice), objects);
                 enrolled.ambient.insert(key.clone(), Arc::clone(&pod));
                 if network.is_redirected() {
                     enrolled.pods_without_sidecar.remove(key);

@@ -84,6 +84,7 @@ fn plan(input: &PlanInput, settings: &MeshSettings) -> Ingresses {
             }
         }
     }
+    super::waypoints::rename(objects, settings.semantics, &mut planned);
     let istio = istio::plan(objects, contents, workloads, settings);
     planned.gateways.extend(istio.envoys);
     planned.problems.extend(istio.problems);

@@ -17,7 +17,7 @@ use crate::translator::Context;
 impl Context<'_> {
     pub(crate) fn waypoints(&self, objects: &LocalObjects) -> Waypoints {
         let gateways = owned_gateways(objects).filter(|(_, gateway)| is_waypoint(gateway));
-        let mut waypoints = BTreeMap::new();
+        let mut waypoints: BTreeMap<(Namespace, String), Waypoint> = BTreeMap::new();
         for (ObjectKey { namespace, name }, gateway) in gateways {
             let Ok(namespace) = namespace.parse::<Namespace>() else { continue };
             let waypoint = self.waypoint(&namespace, name, follows_istio(gateway, self.settings.semantics));

@@ -74,7 +74,7 @@ pub(super) fn chain(port: Option<&str>) -> FilterChain {
 pub(super) fn routes(ir: &Ir, namespace: &Namespace, waypoint: &Waypoint) -> RouteConfiguration {
     let view = ir.for_waypoints();
     let ports = of_namespace(ir, namespace).map(|backend| &backend.id).filter(|id| id.subset.is_none());
-    let hosts = ports.filter(|id| !waypoint.follows_istio || waypoint.routed.contains_key(id)).map(|id| {
+    let hosts = ports.filter(|id| !waypoint.follows_istio || waypoint.routed.contains_key(*id)).map(|id| {
         let default = Routes { hash: Some(HashKey::Client), ..Routes::default() };
         let routes = if waypoint.follows_istio { ir.own_routes(id) } else { view.routes().get(id).cloned() };
         let routes = routes.filter(|routes| !routes.are_for_others(id, view.client));

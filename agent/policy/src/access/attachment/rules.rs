@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU16;
+use std::sync::Arc;
 
 use federation_model::{SpiffeId, TrustDomain};
 
@@ -24,7 +25,7 @@ impl Attachment {
         [local, shared]: Policies<'_>,
         lower: impl Fn(Policies<'_>) -> Authorization,
     ) -> Authorization {
-        let scope = |namespace: &str, name: &str| self.scopes.get(&(namespace.into(), name.into()));
+        let scope = |namespace: &str, name: &str| self.scopes.get(&(Arc::from(namespace), Arc::from(name)));
         let mut selecting = local.to_vec();
         selecting.retain(|(namespace, name, _)| scope(namespace, name).is_none());
         let mut stages = lower([selecting.as_slice(), shared]);
