@@ -52,7 +52,7 @@ fn adds_built_in_filter(patch: &Value) -> bool {
 /// The configuration of the statistics filter is in fields, or in a text with JSON.
 fn changes_metrics(value: &Value) -> bool {
     match value {
-        Value::String(text) => serde_json::from_str(text).is_ok_and(|inner| changes_metrics(&inner)),
+        Value::String(text) => serde_json::from_str::<Value>(text).is_ok_and(|inner| changes_metrics(&inner)),
         Value::Array(items) => items.iter().any(changes_metrics),
         Value::Object(fields) => fields.iter().any(|(name, field)| match name.as_str() {
             "definitions" | "tags_to_remove" | "drop" => true,

@@ -54,8 +54,8 @@ pub struct Comparison {
 impl Comparison {
     /// For an object without known differences.
     pub fn same(object: &Value) -> Self {
-        let [kind, namespace, name] =
-            ["/kind", "/metadata/namespace", "/metadata/name"].map(|pointer| text(object, pointer).to_owned());
+        let [kind, namespace, name] = ["/kind", "/metadata/namespace", "/metadata/name"]
+            .map(|pointer| text(object, pointer).to_owned());
         Self { result: Verdict::Same, kind, namespace, name, details: Vec::new() }
     }
 

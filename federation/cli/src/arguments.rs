@@ -370,7 +370,7 @@ pub enum Verb {
     Analyze(AnalyzeArgs),
     /// Compare an Istio installation with Isthmus, and derive chart values from it. Changes nothing.
     ///
-    /// Each resource is the same, differs, or is unsupported. Fails if one is unsupported.
+    /// Each resource is the same, differs, is unsupported, or is not needed. Fails if one is unsupported, or if a file does not parse.
     #[command(after_help = migrate::EXAMPLES)]
     Migrate(MigrateArgs),
     /// Inspect authorization for the services of a cluster.

@@ -1,68 +1,74 @@
 //! Compares the resources of an Istio installation with Isthmus, and derives chart values from them.
 //!
-//! Reading order: [`Migration::new`] → `operator` → `mesh_config` → `gateways` → `workloads` → `differences`.
+//! Reading order: `input` → [`Migration::new`] → `releases` and `values` (find the configuration) → `charts` → `operator` → `mesh_config` →
+//! `gateways`; `controllers` → `workloads` → `ambient` → `differences`. The verdicts of resources come from [`agent_manifests::verdict`].
 
+mod ambient;
+mod charts;
+mod controllers;
 mod differences;
 mod gateways;
+mod input;
 mod mesh_config;
 mod operator;
+mod releases;
+mod values;
 mod workloads;
 
-use std::fmt;
+use std::collections::BTreeSet;
 use std::path::Path;
 
-use agent_manifests::object::Contents;
-use agent_manifests::yaml;
-use agent_objects::source_state::{Reason, Severity};
+use agent_manifests::istio::is_mesh_api;
+use agent_manifests::verdict::{self, Comparison, Verdict};
+use agent_objects::source_state::Problem;
+use agent_policy::Hostname;
+use agent_translate::MeshSettings;
+use federation_model::Namespace;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use self::controllers::{Controllers, Owner};
+pub(crate) use self::input::{Input, Source};
 use crate::json::{Fields, merged};
 use crate::output::note;
 
-/// An object, with its position if it is from a file.
-pub(crate) struct Source {
-    pub(crate) file: Option<String>,
-    pub(crate) object: Value,
-}
-
 /// The result of a comparison.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 pub(crate) struct Migration {
     /// All resources that concern the mesh, the unsupported ones last.
-    pub(crate) resources: Vec<Comparison>,
+    pub(crate) resources: Vec<Resource>,
     /// The chart values that the results assume.
     pub(crate) values: Value,
+    /// Number of Gateways, Ingresses, their classes and routes that belong to other controllers.
+    pub(crate) other_controllers: usize,
+    /// Number of documents without a setting of Istio.
+    pub(crate) unrelated: usize,
+    /// The files that do not parse.
+    pub(crate) unreadable: Vec<Problem>,
+    /// What the input lacks, and steps that the values need.
+    pub(crate) warnings: Vec<String>,
 }
 
 #[derive(Debug, Serialize)]
-pub(crate) struct Comparison {
-    pub(crate) result: Verdict,
-    pub(crate) kind: String,
-    pub(crate) namespace: String,
-    pub(crate) name: String,
+pub(crate) struct Resource {
+    #[serde(flatten)]
+    pub(crate) comparison: Comparison,
     #[serde(skip_serializing_if = "Option::is_none")]
-    file: Option<String>,
-    /// What differs, or what to use instead.
-    pub(crate) details: Vec<String>,
+    pub(crate) file: Option<String>,
 }
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Verdict {
-    Same,
-    Differs,
-    Unsupported,
-}
-
-/// The differences of a resource, or why it has no effect.
-type Outcome = Result<Vec<String>, String>;
 
 /// What is known about the whole installation.
+#[derive(Default)]
 struct Installation {
     values: Value,
     /// The labels of gateway pods that the user owns.
     own_gateways: Vec<Value>,
+    /// Each `meshConfig`, as written.
+    mesh_configs: Vec<Value>,
+    ambient_namespaces: BTreeSet<String>,
+    /// Whether the input is from a cluster in which Istio's ambient mode runs.
+    runs_ztunnel: bool,
+    warnings: Vec<String>,
 }
 
 impl Installation {
@@ -81,97 +87,103 @@ impl Installation {
             self.set(path, [list, &[entry]].concat());
         }
     }
+
+    /// Reports what the input lacks for an object. The verdict stays, because the rest can be in other files.
+    fn warn(&mut self, Comparison { kind, namespace, name, .. }: &Comparison, message: &str) {
+        let key = format!("{namespace}/{name}");
+        let subject = format!("{kind} {}", key.trim_start_matches('/'));
+        self.warnings.push(format!("{}: {message}", subject.trim_end()));
+    }
+
+    /// The settings of an agent with these values, as far as the translation of files depends on them.
+    fn settings(&self) -> MeshSettings {
+        let names = self.values.list("/sidecars/rootNamespaces").iter();
+        let root = names.filter_map(|name| name.text("").parse::<Namespace>().ok()).collect();
+        MeshSettings { root, ..MeshSettings::default() }
+    }
 }
 
 impl Migration {
-    pub(crate) fn new(sources: &[Source]) -> Self {
+    pub(crate) fn new(Input { sources, unreadable, warnings }: Input) -> Self {
         let values = json!({"semantics": "istio", "sidecars": {"enabled": true}, "ingress": {"enabled": true}, "telemetry": {"enabled": true}});
-        let mut installation = Installation { values, own_gateways: Vec::new() };
-        let is_routed = |Source { object, .. }: &&Source| {
-            is_mesh_api(object.text("/apiVersion")) && operator::spec(object).is_none()
-        };
-        // Resources refer to the providers and gateways of the installation.
-        let (last, first): (Vec<_>, Vec<_>) = sources.iter().partition(is_routed);
-        let compared = first.into_iter().chain(last).filter_map(|source @ Source { file, object }| {
-            let outcome = match operator::spec(object) {
-                Some(spec) => Ok(operator::convert(spec, &mut installation)),
-                None if is_routed(&source) => compare(object, &mut installation)?,
-                None => workloads::compare(object, sources, &mut installation)?,
-            };
-            let (result, details) = match outcome {
-                Ok(details) => (if details.is_empty() { Verdict::Same } else { Verdict::Differs }, details),
-                Err(reason) => (Verdict::Unsupported, vec![reason]),
-            };
-            let [namespace, name] =
-                ["/metadata/namespace", "/metadata/name"].map(|field| object.text(field).to_owned());
-            let kind = object.at("/kind").as_str().unwrap_or("meshConfig").to_owned();
-            Some(Comparison { result, kind, namespace, name, file: file.clone(), details })
+        let mut installation = Installation { values, warnings, ..Installation::default() };
+        let mut migration = Self { unreadable, ..Self::default() };
+        // Resources refer to the providers, classes and gateways of the installation.
+        let mut objects = Vec::new();
+        for source in &sources {
+            match charts::compare(source, &mut installation) {
+                Some(comparison) => migration.push(source, comparison),
+                None => objects.push(source),
+            }
+        }
+        let controllers = Controllers::new(&sources, &installation);
+        let (mut resources, mut unrelated) = (Vec::new(), Vec::new());
+        for source in objects {
+            match controllers.owner(&source.object) {
+                Owner::Other => migration.other_controllers += 1,
+                Owner::Istio(comparison) => migration.push(source, comparison),
+                Owner::Mesh if is_mesh_api(source.object.text("/apiVersion")) => resources.push(source),
+                Owner::Mesh => match workloads::compare(&source.object, &sources, &mut installation) {
+                    Some(comparison) => migration.push(source, comparison),
+                    None => unrelated.push(source),
+                },
+            }
+        }
+        if let Ok(domain) = Hostname::try_from(installation.values.text("/clusterDomain").to_owned()) {
+            agent_policy::set_cluster_domain(domain);
+        }
+        let services = sources.iter().filter(|source| source.object.text("/kind") == "Service");
+        let translated: Vec<_> = resources.iter().copied().chain(services).map(|source| &source.object).collect();
+        for (source, compared) in resources.into_iter().zip(verdict::compare(&translated, installation.settings())) {
+            match compared {
+                Some(mut comparison) => {
+                    differences::add(&source.object, &mut comparison, &mut installation);
+                    migration.push(source, comparison);
+                }
+                None => migration.other_controllers += 1,
+            }
+        }
+        migration.finish(installation, &unrelated)
+    }
+
+    fn push(&mut self, source: &Source, comparison: Comparison) {
+        self.resources.push(Resource { comparison, file: source.file.clone() });
+    }
+
+    fn finish(mut self, mut installation: Installation, unrelated: &[&Source]) -> Self {
+        ambient::add_label(&mut installation);
+        let Installation { values, mesh_configs, mut warnings, .. } = installation;
+        if mesh_configs.len() > 1 {
+            let count = mesh_configs.len();
+            warnings.push(format!("the values combine {count} meshConfigs, and the last one wins: pass those of one cluster"));
+        }
+        warnings.extend(input::not_understood(unrelated));
+        if self.resources.is_empty() {
+            warnings.push("the input has no resource and no configuration of Istio".to_owned());
+        }
+        self.resources.sort_by_key(|Resource { comparison: it, .. }| {
+            (it.result, it.namespace.clone(), it.kind.clone(), it.name.clone())
         });
-        let mut resources: Vec<_> = compared.collect();
-        resources.sort_by_key(|it| (it.result, it.namespace.clone(), it.kind.clone(), it.name.clone()));
-        Self { resources, values: installation.values }
+        Self { values, warnings, unrelated: unrelated.len(), ..self }
     }
 
     pub(crate) fn count(&self, verdict: Verdict) -> usize {
-        self.resources.iter().filter(|resource| resource.result == verdict).count()
+        self.resources.iter().filter(|resource| resource.comparison.result == verdict).count()
     }
-}
-
-/// Decodes a resource as the agent does. `None` if it is for another controller.
-fn compare(object: &Value, installation: &mut Installation) -> Option<Outcome> {
-    let (_, problems) = Contents::parse(object.to_string().as_bytes()).into_parts("");
-    match problems.first() {
-        None => Some(differences::find(object, installation)),
-        Some(problem) if problem.reason == Reason::NotRead => None,
-        Some(problem) => {
-            let field =
-                problem.field.iter().filter(|field| *field != "kind").map(|field| format!("{field}: "));
-            let effect = if object.text("/apiVersion").starts_with("security.") {
-                "; a stricter policy replaces it"
-            } else {
-                ""
-            };
-            Some(Err(format!("{}{}{effect}", field.collect::<String>(), problem.message)))
-        }
-    }
-}
-
-/// Whether an `apiVersion` or the name of a CRD belongs to Istio or to the Gateway API.
-pub(crate) fn is_mesh_api(name: &str) -> bool {
-    let group = name.split('/').next().unwrap_or_default();
-    [".istio.io", "gateway.networking.k8s.io", "gateway.networking.x-k8s.io"]
-        .iter()
-        .any(|api| group.ends_with(api))
-}
-
-/// The objects of a file, also those in lists.
-pub(crate) fn parse(name: &str, bytes: &[u8]) -> Result<Vec<Source>, String> {
-    let documents =
-        yaml::documents(bytes).map_err(|error| error.into_problem(Severity::Error, name).to_string())?;
-    let objects = documents.iter().map(yaml::Node::to_json);
-    let objects = objects.flat_map(|it| {
-        if it.text("/kind").ends_with("List") { it.list("/items").to_vec() } else { vec![it] }
-    });
-    Ok(objects.map(|object| Source { file: Some(name.to_owned()), object }).collect())
 }
 
 /// The chart values for a file that configures Istio. Prints what they leave out. `None` for other files, which Helm reads.
 pub(crate) fn values_of_file(path: &Path) -> Option<Value> {
     // A pipe can be read only once.
     let bytes = path.is_file().then(|| std::fs::read(path).ok())??;
-    let sources = parse("", &bytes)
-        .ok()
-        .filter(|all| all.iter().any(|source| operator::spec(&source.object).is_some()))?;
-    let Migration { resources, values } = Migration::new(&sources);
-    for detail in resources.iter().flat_map(|resource| &resource.details) {
+    let input = Input::from_files(&[(String::new(), bytes)]);
+    if !input.sources.iter().any(releases::is_unambiguous) {
+        return None;
+    }
+    let Migration { resources, values, warnings, .. } = Migration::new(input);
+    for detail in resources.iter().flat_map(|resource| &resource.comparison.details).chain(&warnings) {
         note(format_args!("{}: {detail}", path.display()));
     }
     note("Istio's injection labels need --set sidecars.istio=true, once Istio no longer runs");
     Some(values)
-}
-
-impl fmt::Display for Verdict {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.serialize(f)
-    }
 }

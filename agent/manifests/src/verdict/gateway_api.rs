@@ -35,7 +35,9 @@ pub(super) fn add_differences(object: &Value, comparison: &mut Comparison) {
 
 fn gateway(spec: &Value, comparison: &mut Comparison) {
     let addresses = list(spec, "/addresses");
-    if addresses.len() > 1 || addresses.iter().any(|address| !matches!(text(address, "/type"), "" | "IPAddress")) {
+    if addresses.len() > 1
+        || addresses.iter().any(|address| !matches!(text(address, "/type"), "" | "IPAddress"))
+    {
         let detail = "spec.addresses: only one IPAddress is supported; for a Deployment of your own, use an Istio Gateway";
         comparison.add(Verdict::Unsupported, detail);
     }
@@ -45,16 +47,21 @@ fn gateway(spec: &Value, comparison: &mut Comparison) {
     }
     let is_waypoint = text(spec, "/gatewayClassName").ends_with("-waypoint");
     for (index, listener) in list(spec, "/listeners").iter().enumerate() {
-        let mut differs = |detail: &str| comparison.add(Verdict::Differs, format!("spec.listeners[{index}]{detail}"));
-        let protocols: &[&str] =
-            if is_waypoint { &["HBONE", "isthmus.dev/mesh"] } else { &["HTTP", "HTTPS", "TLS", "TCP", "UDP"] };
+        let mut differs =
+            |detail: &str| comparison.add(Verdict::Differs, format!("spec.listeners[{index}]{detail}"));
+        let protocols: &[&str] = if is_waypoint {
+            &["HBONE", "isthmus.dev/mesh"]
+        } else {
+            &["HTTP", "HTTPS", "TLS", "TCP", "UDP"]
+        };
         if !protocols.contains(&text(listener, "/protocol")) {
             differs(".protocol: is not supported, so the listener is not accepted");
         }
         if ENVOY_PORTS.iter().any(|port| listener.get("port").is_some_and(|own| *own == *port)) {
             differs(".port: Envoy itself uses it, so the listener is not accepted");
         }
-        for (name, value) in listener.pointer("/tls/options").and_then(Value::as_object).into_iter().flatten() {
+        for (name, value) in listener.pointer("/tls/options").and_then(Value::as_object).into_iter().flatten()
+        {
             let is_supported = name == TERMINATE_MODE && text(value, "").ends_with("MUTUAL");
             if name.contains("istio.io/") && !is_supported {
                 differs(&format!(".tls.options: {name} has no effect"));

@@ -3,7 +3,9 @@ use serde_json::json;
 use super::*;
 
 fn istio(kind: &str, name: &str, spec: &str) -> String {
-    format!("{{apiVersion: networking.istio.io/v1alpha3, kind: {kind}, metadata: {{name: {name}}}, spec: {spec}}}")
+    format!(
+        "{{apiVersion: networking.istio.io/v1alpha3, kind: {kind}, metadata: {{name: {name}}}, spec: {spec}}}"
+    )
 }
 
 fn gateway_api(kind: &str, spec: &str) -> String {
@@ -30,7 +32,10 @@ fn partial_input_and_errors_that_istio_shares_are_no_difference() {
 #[test]
 fn route_to_an_inference_pool_is_unsupported_in_each_definition() {
     let route = |backend: &str| {
-        gateway_api("HTTPRoute", &format!("{{parentRefs: [{{name: edge}}], rules: [{{backendRefs: [{backend}]}}]}}"))
+        gateway_api(
+            "HTTPRoute",
+            &format!("{{parentRefs: [{{name: edge}}], rules: [{{backendRefs: [{backend}]}}]}}"),
+        )
     };
     let pool = route("{group: inference.networking.k8s.io, kind: InferencePool, name: pool, port: 80}");
     let documents = [pool.clone(), route("{name: cart, port: 80}"), pool];
@@ -43,7 +48,9 @@ fn service_entry_that_another_one_hides_differs() {
     let entry = |name: &str| {
         let port = "{number: 80, name: http, protocol: HTTP}";
         let endpoint = format!("{{address: {name}.example.com}}");
-        let spec = format!("{{hosts: [pay.example.com], ports: [{port}], resolution: DNS, endpoints: [{endpoint}]}}");
+        let spec = format!(
+            "{{hosts: [pay.example.com], ports: [{port}], resolution: DNS, endpoints: [{endpoint}]}}"
+        );
         istio("ServiceEntry", name, &spec)
     };
     assert_verdicts(&[entry("a"), entry("b")], &[Verdict::Same, Verdict::Differs]);

@@ -6,6 +6,7 @@ pub(super) const EXAMPLES: &str = "\
 Examples:
   isthmus migrate --context prod --write-values values.yaml
   isthmus migrate istio-operator.yaml manifests/
+  isthmus migrate istiod-values.yaml manifests/
   helm template shop ./chart | isthmus migrate - -o json";
 
 /// What to compare.

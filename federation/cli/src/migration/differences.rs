@@ -1,151 +1,106 @@
-//! What a valid resource does differently than in Istio, with Istio's semantics.
+//! The differences of a resource that depend on the rest of the installation.
 
-use serde_json::Value;
+use agent_inject::{istio, texts};
+use agent_manifests::istio::CLASS;
+use agent_manifests::verdict::{Comparison, Verdict};
+use serde_json::{Value, json};
 
 use super::mesh_config::has_telemetry_provider;
-use super::{Installation, Outcome};
-use crate::json::Fields;
+use super::{Installation, ambient};
+use crate::json::{Fields, merged};
 use crate::setup::helm::with_defaults;
 
-/// Kinds, fields at any depth of their `spec`, and how these differ.
-const FIELDS: [(&str, &str, &str); 13] = [
-    (
-        "DestinationRule",
-        "zoneAwareLbSetting",
-        "clients use only their own zone while it has ready endpoints, whatever its capacity is",
-    ),
-    ("DestinationRule", "ringHash", "the algorithm is always Maglev"),
-    ("DestinationRule", "minimumRingSize", "the algorithm is always Maglev"),
-    ("DestinationRule", "tableSize", "the table always has 65,537 entries"),
-    (
-        "DestinationRule",
-        "clientCertificate",
-        "Envoy reads the file once, so restart the pods after a renewal or use credentialName",
-    ),
-    ("ServiceEntry", "network", "clients connect directly, and not through a gateway"),
-    ("WorkloadEntry", "network", "clients connect directly, and not through a gateway"),
-    ("ServiceEntry", "locality", "the endpoints of all localities get requests"),
-    ("WorkloadEntry", "locality", "the endpoints of all localities get requests"),
-    ("WorkloadEntry", "labels", "Services select only the entries of `isthmus machine token`"),
-    ("WorkloadGroup", "template", "its machines join with `isthmus machine token`, and have no sidecar"),
-    ("Gateway", "defaultScope", "has no effect"),
-    (
-        "BackendTLSPolicy",
-        "targetRefs",
-        "only gateways follow it, and only for Services; use a DestinationRule otherwise",
-    ),
-];
-/// Endings of hosts that no DNS server is likely to know.
-const PRIVATE_DOMAINS: [&str; 4] = [".internal", ".global", ".mesh", ".local"];
+/// Istio writes it to each Gateway that it deploys.
+const CONTROLLER_VERSION: &str = "gateway.istio.io/controller-version";
+const SERVICE_TYPE: &str = "networking.istio.io/service-type";
 
 /// Also sets the chart values that the resource needs.
-pub(super) fn find(object: &Value, installation: &mut Installation) -> Outcome {
-    let (kind, spec) = (object.text("/kind"), object.at("/spec"));
-    let has = |field| !fields(spec, field).is_empty();
-    let listed = FIELDS.iter().filter(|(of, field, _)| *of == kind && has(field));
-    let mut found: Vec<_> = listed.map(|(_, field, text)| format!("{field}: {text}")).collect();
-    let mut add = |applies: bool, text: &str| found.extend(applies.then(|| text.to_owned()));
-    let missing = |name: &str| {
-        format!("the provider {name} is not in the chart values: also pass the meshConfig that defines it")
-    };
-    let hosts = || spec.list("/hosts").iter().map(|host| host.text(""));
-    match kind {
-        "AuthorizationPolicy" if has("provider") => {
+pub(super) fn add(object: &Value, comparison: &mut Comparison, installation: &mut Installation) {
+    let spec = object.at("/spec");
+    let applies = matches!(comparison.result, Verdict::Same | Verdict::Differs);
+    match object.text("/kind") {
+        "Gateway" if spec.get("gatewayClassName").is_some() => gateway(object, comparison, installation),
+        _ if !applies => {}
+        "Gateway" if !selects_pods(spec, installation) => installation.warn(
+            comparison,
+            "its selector matches no known gateway; also pass its Deployment, or add it to ingress.gateways",
+        ),
+        "AuthorizationPolicy" if spec.get("provider").is_some() => {
+            // Unlike a missing collector, this denies requests.
             let name = spec.text("/provider/name");
-            add(installation.values.at("/sidecars/authorizers").get(name).is_none(), &missing(name));
-        }
-        "Telemetry" => {
-            for name in fields(spec, "providers")
-                .into_iter()
-                .flat_map(|all| all.list(""))
-                .map(|provider| provider.text("/name"))
-            {
-                add(!has_telemetry_provider(installation, name), &missing(name));
+            if installation.values.at("/sidecars/authorizers").get(name).is_none() {
+                comparison.add(Verdict::Differs, missing_provider(name, installation));
             }
         }
-        "DestinationRule" => {
-            let is_active = fields(spec, "localityLbSetting")
-                .iter()
-                .any(|it| *it.at("/enabled") != false && it.get("distribute").is_none());
-            add(
-                is_active && !has("outlierDetection"),
-                "localityLbSetting: it also applies without outlierDetection",
-            );
-        }
-        "ServiceEntry" => add(
-            (has("addresses") || has("endpoints"))
-                && !is_loopback(spec)
-                && hosts().any(|host| {
-                    !host.contains(".svc.")
-                        && host != "metadata.google.internal"
-                        && PRIVATE_DOMAINS.iter().any(|end| host.ends_with(end))
-                }),
-            "hosts: sidecars do not answer DNS queries; if clients rely on Istio's DNS proxy, add the hosts to CoreDNS",
-        ),
-        "VirtualService" => {
-            let gateways = spec.list("/gateways");
-            let is_for_sidecars = gateways.is_empty() || gateways.contains(&"mesh".into());
-            let has_service = hosts().any(|host| host.contains(".svc") || !host.contains('.'));
-            add(
-                is_for_sidecars && has_service && has("sniHosts"),
-                "tls: for a Service, sidecars follow the first route of a port whatever the SNI is",
-            );
-            add(
-                is_for_sidecars && hosts().any(|host| host == "*"),
-                "hosts: sidecars do not follow routes for *",
-            );
-            add(
-                !is_for_sidecars && (has("sourceLabels") || has("sourceNamespace")),
-                "match: gateways skip matches with a source",
-            );
-        }
+        "RequestAuthentication" => ambient::request_authentication(object, comparison, installation),
+        "ServiceEntry" => ambient::labels(object, comparison, installation),
+        "Telemetry" => telemetry(spec, comparison, installation),
         "EnvoyFilter" => {
             let namespace = object.at("/metadata/namespace").as_str().unwrap_or("default");
             if namespace != agent_policy::ISTIO_ROOT {
                 installation.add("sidecars/envoyFilterNamespaces", namespace.into());
             }
         }
-        "TCPRoute" | "TLSRoute" => add(
-            spec.list("/parentRefs").iter().any(|parent| parent.text("/kind") == "Service"),
-            "parentRefs: sidecars do not follow it for a Service; use a VirtualService",
-        ),
-        "Gateway" if has("gatewayClassName") => found.extend(gateway(object, installation)?),
-        "Gateway" => add(
-            !selects_pods(spec, installation),
-            "selector: matches no known gateway; also pass its Deployment, or add it to ingress.gateways",
-        ),
         _ => {}
     }
-    Ok(found)
+}
+
+fn telemetry(spec: &Value, comparison: &mut Comparison, installation: &mut Installation) {
+    for signal in ["/metrics", "/accessLogging", "/tracing"] {
+        for provider in spec.list(signal).iter().flat_map(|rule| rule.list("/providers")) {
+            let name = provider.text("/name");
+            if has_telemetry_provider(installation, name) {
+                continue;
+            }
+            let message = missing_provider(name, installation);
+            if is_defined(name, installation) {
+                comparison.add(Verdict::Differs, message);
+            } else {
+                installation.warn(comparison, &message);
+            }
+        }
+    }
+}
+
+/// Whether Istio has the provider, in a `meshConfig` or built in.
+fn is_defined(provider: &str, installation: &Installation) -> bool {
+    let mut all = installation.mesh_configs.iter().flat_map(|config| config.list("/extensionProviders"));
+    provider == "stackdriver" || all.any(|defined| defined.text("/name") == provider)
+}
+
+fn missing_provider(name: &str, installation: &Installation) -> String {
+    if is_defined(name, installation) {
+        format!("the provider {name} has no equivalent in the chart values")
+    } else {
+        format!("the provider {name} is not in the chart values: also pass the meshConfig that defines it")
+    }
 }
 
 /// A Gateway of the Gateway API.
-fn gateway(object: &Value, installation: &mut Installation) -> Outcome {
-    match object.text("/spec/gatewayClassName") {
-        "istio" => installation.set("ingress/istioClass", true),
-        class if class.starts_with("istio-") => {
-            return Err(format!("the class {class} is not supported: use sidecars and ServiceExports"));
+fn gateway(object: &Value, comparison: &mut Comparison, installation: &mut Installation) {
+    let class = object.text("/spec/gatewayClassName");
+    match class {
+        CLASS => installation.set("ingress/istioClass", true),
+        ambient::WAYPOINT_CLASS => ambient::waypoint(object, comparison, installation),
+        _ if class.starts_with("isthmus") => {}
+        "istio-remote" | "istio-east-west" => {
+            comparison
+                .add(Verdict::Unsupported, format!("the class {class} is not supported: use ServiceExports"));
         }
-        _ => {}
+        _ => comparison
+            .add(Verdict::Unsupported, format!("the class {class} is not supported: use the class {CLASS}")),
     }
-    if object.list("/spec/addresses").iter().any(|address| !matches!(address.text("/type"), "" | "IPAddress"))
-    {
-        return Err("spec.addresses: only an IPAddress is supported; for a Deployment of your own, use an Istio Gateway".to_owned());
-    }
-    let mut annotations = agent_inject::texts(object, "annotations");
-    annotations.retain(|name, value| name != "networking.istio.io/service-type" || value == "NodePort");
-    let unsupported = agent_inject::istio::unsupported(&annotations)
-        .into_iter()
-        .map(|name| format!("{name} has no effect"));
-    let parameters = object.pointer("/spec/infrastructure/parametersRef").map(|_| {
-        "parametersRef: only replicas, resources, the node selector and settings of the Service are supported".to_owned()
+    let annotations =
+        merged([object.at("/metadata/annotations"), object.at("/spec/infrastructure/annotations")]);
+    let mut annotations = texts(&json!({"metadata": {"annotations": annotations}}), "annotations");
+    let types: &[&str] =
+        if class == ambient::WAYPOINT_CLASS { &["ClusterIP"] } else { &["ClusterIP", "LoadBalancer"] };
+    annotations.retain(|name, value| {
+        name != CONTROLLER_VERSION && !(name == SERVICE_TYPE && types.contains(&value.as_str()))
     });
-    Ok(unsupported.chain(parameters).collect())
-}
-
-/// Whether a ServiceEntry names a container of the same pod. Its client is Envoy, which needs no DNS record.
-fn is_loopback(spec: &Value) -> bool {
-    spec.text("/endpoints/0/address") == "127.0.0.1"
+    for name in istio::unsupported(&annotations) {
+        comparison.add(Verdict::Differs, format!("{name} has no effect"));
+    }
 }
 
 fn selects_pods(spec: &Value, installation: &Installation) -> bool {
@@ -162,10 +117,4 @@ fn selects_pods(spec: &Value, installation: &Installation) -> bool {
             .flatten()
             .all(|(name, value)| labels.get(name) == Some(value))
     })
-}
-
-/// The values of all fields with a name.
-fn fields<'a>(value: &'a Value, name: &str) -> Vec<&'a Value> {
-    let inner = value.as_object().into_iter().flat_map(|fields| fields.values()).chain(value.list(""));
-    value.get(name).into_iter().chain(inner.flat_map(|inner| fields(inner, name))).collect()
 }

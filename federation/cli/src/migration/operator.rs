@@ -4,29 +4,39 @@ use agent_inject::fields::Fields;
 use agent_policy::ISTIO_ROOT;
 use serde_json::{Value, json};
 
-use super::{Installation, gateways, mesh_config};
+use super::{Installation, ambient, gateways, mesh_config};
 use crate::json::{Fields as _, merged};
 
 /// Fields that describe Istio's own images and components, and not the mesh.
-const OF_ISTIO: [&str; 15] = [
-    "/hub",
-    "/tag",
-    "/revision",
-    "/components/base",
-    "/components/pilot/enabled",
-    "/components/pilot/k8s/resources",
-    "/components/pilot/k8s/hpaSpec",
-    "/values/defaultRevision",
-    "/values/global/hub",
-    "/values/global/tag",
-    "/values/global/meshID",
-    "/values/global/configValidation",
-    "/values/global/istioNamespace",
-    "/values/global/proxy/holdApplicationUntilProxyStarts",
-    "/values/telemetry/v2/enabled",
+const OF_ISTIO: &str = "/hub /tag /revision /components/base /components/pilot/enabled /values/base /values/defaultRevision \
+    /values/revisionTags /values/global/hub /values/global/tag /values/global/variant /values/global/meshID /values/global/configValidation \
+    /values/global/istioNamespace /values/global/platform /values/global/logging /values/global/logAsJson /values/global/defaultResources \
+    /values/global/defaultPodDisruptionBudget /values/global/priorityClassName /values/global/proxy/holdApplicationUntilProxyStarts \
+    /values/telemetry/v2/enabled";
+/// The places with settings of the pods of these components, and such settings.
+const COMPONENTS: &str = "/components/pilot/k8s /components/cni/k8s /components/ztunnel/k8s /values /values/pilot /values/cni /values/ztunnel";
+const OF_COMPONENTS: &str = "affinity autoscaleEnabled autoscaleMax autoscaleMin cpu hpaSpec hub image logLevel memory nodeSelector \
+    podAnnotations podDisruptionBudget podLabels priorityClassName replicaCount resources revision tag tolerations \
+    topologySpreadConstraints variant";
+/// Values whose default describes what Isthmus does.
+const DEFAULTS: [(&str, &str); 7] = [
+    ("/values/global/proxy/excludeIPRanges", ""),
+    ("/values/global/proxy/excludeInboundPorts", ""),
+    ("/values/global/proxy/excludeOutboundPorts", ""),
+    ("/values/global/proxy/includeIPRanges", "*"),
+    ("/values/global/proxy/includeInboundPorts", "*"),
+    ("/values/global/proxy/includeOutboundPorts", ""),
+    ("/values/sidecarInjectorWebhook/reinvocationPolicy", "Never"),
 ];
+/// Each of them enables ambient mode.
+const AMBIENT: &str = "/components/ztunnel/enabled /values/cni/ambient/enabled /values/env/PILOT_ENABLE_AMBIENT \
+    /values/pilot/env/PILOT_ENABLE_AMBIENT /meshConfig/defaultConfig/proxyMetadata/ISTIO_META_ENABLE_HBONE \
+    /values/meshConfig/defaultConfig/proxyMetadata/ISTIO_META_ENABLE_HBONE";
+/// Each of them makes a DaemonSet redirect the connections of pods.
+const CNI: &str =
+    "/components/cni/enabled /values/cni/enabled /values/pilot/cni/enabled /values/istio_cni/enabled";
 /// What to use for fields with these parts.
-const INSTEAD: [(&str, &str); 7] = [
+const INSTEAD: [(&str, &str); 8] = [
     ("_DNS_", "sidecars do not answer DNS queries, so add the hosts of ServiceEntries to CoreDNS"),
     ("hpaSpec", "create a HorizontalPodAutoscaler for the Deployment"),
     ("Gateways[", "run the gateway in a Deployment of your own"),
@@ -34,23 +44,8 @@ const INSTEAD: [(&str, &str); 7] = [
     ("discoverySelectors", "the agent reads all namespaces"),
     ("ampling", "set randomSamplingPercentage in a Telemetry"),
     ("IPRanges", "use the pod annotation"),
+    ("boundPorts", "use the pod annotation"),
 ];
-
-/// The `spec` of an IstioOperator, or its equivalent for the values of Istio's chart and for its ConfigMap.
-pub(super) fn spec(object: &Value) -> Option<Value> {
-    let is_config = ["accessLogFile", "defaultConfig", "extensionProviders", "outboundTrafficPolicy"]
-        .iter()
-        .any(|key| object.get(key).is_some());
-    match object.text("/kind") {
-        "IstioOperator" => Some(merged([&json!({"profile": "default"}), object.at("/spec")])),
-        "ConfigMap" if object.name().starts_with("istio") => Some(
-            json!({"meshConfig": serde_saphyr::from_str::<Value>(object.at("/data/mesh").as_str()?).ok()?}),
-        ),
-        "" if object.get("meshConfig").is_some() => Some(json!({ "values": object })),
-        "" if is_config => Some(json!({ "meshConfig": object })),
-        _ => None,
-    }
-}
 
 /// Returns what has no equivalent.
 pub(super) fn convert(spec: Value, installation: &mut Installation) -> Vec<String> {
@@ -59,26 +54,17 @@ pub(super) fn convert(spec: Value, installation: &mut Installation) -> Vec<Strin
         .take("/namespace")
         .or_else(|| fields.take("/values/global/istioNamespace"))
         .unwrap_or_else(|| ISTIO_ROOT.to_owned());
-    for pointer in OF_ISTIO {
-        fields.take::<Value>(pointer);
+    remove_needless(&mut fields);
+    let mut differences = profiles(&mut fields, &namespace, installation);
+    if take_switches(&mut fields, AMBIENT) {
+        ambient::enable(installation);
     }
-    let mut differences = Vec::new();
-    if let Some(profile) = fields.take::<String>("/profile") {
-        if !["default", "demo", "minimal", "empty"].contains(&profile.as_str()) {
-            differences.push(format!(
-                "profile {profile} has no equivalent: each cluster gets an agent, and pods get sidecars"
-            ));
-        }
-        installation
-            .set("telemetry/defaultProviders/accessLogging", (profile == "demo").then_some(["envoy"]));
-        installation.set("ingress/istioClass", true);
-        gateways::of_operator(&mut fields, &profile, &namespace, installation);
-    }
+    installation.set("ambient/cni/binDir", fields.take::<String>("/values/cni/cniBinDir"));
+    installation.set("ambient/cni/confDir", fields.take::<String>("/values/cni/cniConfDir"));
     installation.set("network", fields.take::<String>("/values/global/network"));
     installation.set("clusterDomain", fields.take::<String>("/values/global/proxy/clusterDomain"));
     installation.set("sidecars/resources", fields.take::<Value>("/values/global/proxy/resources"));
-    installation
-        .set("sidecars/capture", (fields.take("/components/cni/enabled") == Some(true)).then_some("node"));
+    installation.set("sidecars/capture", take_switches(&mut fields, CNI).then_some("node"));
     installation.set(
         "telemetry/defaultProviders/metrics",
         (fields.take("/values/telemetry/enabled") == Some(false)).then_some([""; 0]),
@@ -91,12 +77,63 @@ pub(super) fn convert(spec: Value, installation: &mut Installation) -> Vec<Strin
     }
     let [of_chart, own] =
         ["/values/meshConfig", "/meshConfig"].map(|pointer| fields.take(pointer).unwrap_or_default());
-    let config = merged([&json!({"rootNamespace": namespace}), &of_chart, &own]);
+    let written = merged([&of_chart, &own]);
+    if written.text("/outboundTrafficPolicy/mode") == "REGISTRY_ONLY" {
+        let detail =
+            "addresses in the same range (/24, or /112 for IPv6) as a pod with a sidecar remain reachable";
+        differences.push(format!("meshConfig.outboundTrafficPolicy.mode: {detail}"));
+    }
+    let config = merged([&json!({"rootNamespace": namespace}), &written]);
+    if written != json!({}) && !installation.mesh_configs.contains(&written) {
+        installation.mesh_configs.push(written);
+    }
     let rest =
         mesh_config::convert(config, installation).into_iter().map(|field| format!("meshConfig.{field}"));
     differences.extend(fields.rest().into_iter().chain(rest).map(|field| describe(&field)));
     differences.dedup();
     differences
+}
+
+fn remove_needless(fields: &mut Fields) {
+    let of_components = COMPONENTS.split_whitespace().flat_map(|component| {
+        OF_COMPONENTS.split_whitespace().map(move |field| format!("{component}/{field}"))
+    });
+    for pointer in OF_ISTIO.split_whitespace().map(str::to_owned).chain(of_components) {
+        fields.take::<Value>(&pointer);
+    }
+    for (pointer, default) in DEFAULTS {
+        fields.accept(pointer, default);
+    }
+    fields.accept("/values/sidecarInjectorWebhook/rewriteAppHTTPProbe", true);
+    fields.accept("/values/sidecarInjectorWebhook/enableNamespacesByDefault", false);
+}
+
+/// Only the profile of an IstioOperator has gateways. That in the values of a chart changes defaults.
+fn profiles(fields: &mut Fields, namespace: &str, installation: &mut Installation) -> Vec<String> {
+    let [of_operator, of_chart] =
+        ["/profile", "/values/profile"].map(|pointer| fields.take::<String>(pointer));
+    let mut differences = Vec::new();
+    for profile in of_operator.iter().chain(&of_chart) {
+        match profile.as_str() {
+            "" | "default" | "minimal" | "empty" => {}
+            "demo" => installation.set("telemetry/defaultProviders/accessLogging", ["envoy"]),
+            "ambient" | "openshift-ambient" => ambient::enable(installation),
+            _ => differences.push(format!(
+                "profile {profile} has no equivalent: each cluster gets an agent, and pods get sidecars"
+            )),
+        }
+    }
+    if let Some(profile) = of_operator {
+        installation.set("ingress/istioClass", true);
+        differences.extend(gateways::of_operator(fields, &profile, namespace, installation));
+    }
+    differences
+}
+
+/// Removes all of these fields. Returns whether one is true, also as the text of an environment variable.
+fn take_switches(fields: &mut Fields, pointers: &str) -> bool {
+    let values: Vec<Value> = pointers.split_whitespace().filter_map(|pointer| fields.take(pointer)).collect();
+    values.contains(&json!(true)) || values.contains(&json!("true"))
 }
 
 fn describe(field: &str) -> String {

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use super::plain_text;
 use crate::arguments::{AnalyzeArgs, Format};
 use crate::failure::{Failure, Kind};
-use crate::output::{Report, print, write};
+use crate::output::{Report, note, print, write};
 
 /// What was found in manifests.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -45,6 +45,9 @@ pub async fn run(arguments: &AnalyzeArgs, output: Format) -> Result<(), Failure>
         findings.extend(plain_text::fetch(&arguments.cluster).await?.refused_by(&analysis));
     }
     let analysis = Analysis { files: files.len(), objects: analysis.objects, findings };
+    if analysis.objects == 0 && analysis.findings.is_empty() {
+        note("warning: the input has no resource for Isthmus");
+    }
     if arguments.sarif {
         write(format!("{:#}\n", analysis.to_sarif()).as_bytes())?;
     } else {

@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use agent_manifests::istio::is_mesh_api;
+use agent_manifests::verdict::Verdict;
 use serde_json::Value;
 
 use super::analyze;
@@ -9,20 +11,21 @@ use crate::arguments::{Format, MigrateArgs};
 use crate::failure::{Failure, Kind};
 use crate::json::Fields;
 use crate::kubectl;
-use crate::migration::{self, Migration, Source, Verdict};
+use crate::migration::{Input, Migration, Resource, Source};
 use crate::output::{Report, Table, note, print, write};
 
-/// Kinds of Kubernetes whose labels, annotations or containers can concern Istio.
-const BUILT_IN: &str = "namespaces,services,deployments,statefulsets,daemonsets,cronjobs,pods";
+/// Kinds of Kubernetes whose labels, annotations, containers or classes can concern Istio.
+const BUILT_IN: &str = "namespaces,services,deployments,statefulsets,daemonsets,cronjobs,pods,\
+    ingresses.networking.k8s.io,ingressclasses.networking.k8s.io";
 
-/// Prints the comparison and the chart values. Fails if a resource is unsupported.
+/// Prints the comparison and the chart values. Fails if a file does not parse, or if a resource is unsupported.
 pub async fn run(arguments: &MigrateArgs, output: Format) -> Result<(), Failure> {
-    let sources = if arguments.paths.is_empty() {
+    let input = if arguments.paths.is_empty() {
         read_cluster(arguments.context.as_deref()).await?
     } else {
         read_files(&arguments.paths)?
     };
-    let migration = Migration::new(&sources);
+    let migration = Migration::new(input);
     print(&migration, output)?;
     let values = serde_saphyr::to_string(&migration.values)
         .map_err(|error| Failure::new(Kind::Refused, error.to_string()))?;
@@ -34,6 +37,12 @@ pub async fn run(arguments: &MigrateArgs, output: Format) -> Result<(), Failure>
     } else if output != Format::Json {
         write(format!("\nChart values:\n{values}").as_bytes())?;
     }
+    if let Some(first) = migration.unreadable.first() {
+        let cause = format!("files that do not parse: {}; the first is {first}", migration.unreadable.len());
+        return Err(Failure::new(Kind::Usage, cause).hint(
+            "the result and the values lack their content; correct them, or pass the rendered templates",
+        ));
+    }
     match migration.count(Verdict::Unsupported) {
         0 => Ok(()),
         count => Err(Failure::new(Kind::Refused, format!("unsupported resources: {count}"))
@@ -41,46 +50,56 @@ pub async fn run(arguments: &MigrateArgs, output: Format) -> Result<(), Failure>
     }
 }
 
-fn read_files(paths: &[PathBuf]) -> Result<Vec<Source>, Failure> {
-    let (mut files, mut sources) = (Vec::new(), Vec::new());
+fn read_files(paths: &[PathBuf]) -> Result<Input, Failure> {
+    let mut files = Vec::new();
     paths.iter().try_for_each(|path| analyze::add(path, &mut files))?;
-    for (name, bytes) in files {
-        sources
-            .extend(migration::parse(&name, &bytes).map_err(|problem| Failure::new(Kind::Usage, problem))?);
-    }
-    Ok(sources)
+    Ok(Input::from_files(&files))
 }
 
-async fn read_cluster(context: Option<&str>) -> Result<Vec<Source>, Failure> {
+async fn read_cluster(context: Option<&str>) -> Result<Input, Failure> {
     let crds = kubectl::run(context, &["get", "customresourcedefinitions", "-o", "name"]).await?;
-    let kinds =
-        crds.lines().filter_map(|line| line.rsplit('/').next()).filter(|name| migration::is_mesh_api(name));
+    let kinds = crds.lines().filter_map(|line| line.rsplit('/').next()).filter(|name| is_mesh_api(name));
     let kinds = kinds.chain([BUILT_IN]).collect::<Vec<_>>().join(",");
-    let mut sources = Vec::new();
-    for selection in [[&kinds, "--selector="], ["configmaps", "--selector=istio.io/rev"]] {
-        let text = kubectl::run(
-            context,
-            &[&["get", "--all-namespaces", "-o", "json"], selection.as_slice()].concat(),
-        )
-        .await?;
-        let list: Value = serde_json::from_str(&text)
-            .map_err(|error| Failure::new(Kind::Refused, format!("kubectl printed invalid JSON: {error}")))?;
-        // The template of a pod is in its controller.
-        let objects = list
-            .list("/items")
-            .iter()
-            .filter(|it| it.text("/kind") != "Pod" || it.list("/metadata/ownerReferences").is_empty());
-        sources.extend(objects.map(|object| Source { file: None, object: object.clone() }));
+    let mut objects = list(context, &kinds, "--selector=").await?;
+    // The template of a pod is in its controller.
+    objects.retain(|it| it.text("/kind") != "Pod" || it.list("/metadata/ownerReferences").is_empty());
+    // The ConfigMap of istiod takes precedence, so it comes last.
+    for key in shared_mesh_configs(&objects) {
+        objects.extend(list(context, "configmaps", &format!("--field-selector={key}")).await?);
     }
-    Ok(sources)
+    objects.extend(list(context, "configmaps", "--selector=istio.io/rev").await?);
+    let mut input = Input::default();
+    input.sources.extend(objects.into_iter().map(|object| Source { file: None, object }));
+    Ok(input)
+}
+
+async fn list(context: Option<&str>, kinds: &str, selector: &str) -> Result<Vec<Value>, Failure> {
+    let text = kubectl::run(context, &["get", "--all-namespaces", "-o", "json", kinds, selector]).await?;
+    let list: Value = serde_json::from_str(&text)
+        .map_err(|error| Failure::new(Kind::Refused, format!("kubectl printed invalid JSON: {error}")))?;
+    Ok(list.list("/items").to_vec())
+}
+
+/// Field selectors for the second ConfigMap that istiod can read, as in managed installations.
+fn shared_mesh_configs(objects: &[Value]) -> Vec<String> {
+    let istiods = objects.iter().filter(|it| it.text("/spec/template/metadata/labels/app") == "istiod");
+    let selectors = istiods.filter_map(|istiod| {
+        let variables = istiod.list("/spec/template/spec/containers/0/env");
+        let name = variables.iter().find(|it| it.text("/name") == "SHARED_MESH_CONFIG")?.text("/value");
+        Some(format!("metadata.namespace={},metadata.name={name}", istiod.text("/metadata/namespace")))
+    });
+    selectors.collect()
 }
 
 impl Report for Migration {
     fn to_text(&self) -> String {
         let mut table = Table::new(&["RESULT", "KIND", "NAME", "DETAILS"]);
-        for resource in &self.resources {
-            let name =
-                [resource.namespace.as_str(), &resource.name].join("/").trim_start_matches('/').to_owned();
+        for Resource { comparison: resource, file } in &self.resources {
+            let name = match (resource.namespace.as_str(), resource.name.as_str()) {
+                (_, "") => file.clone().unwrap_or_default(),
+                ("", name) => name.to_owned(),
+                (namespace, name) => format!("{namespace}/{name}"),
+            };
             let mut cells = [resource.result.to_string(), resource.kind.clone(), name];
             for detail in
                 resource.details.iter().cloned().chain(resource.details.is_empty().then(String::new))
@@ -90,12 +109,19 @@ impl Report for Migration {
                 );
             }
         }
-        let counts = [Verdict::Same, Verdict::Differs, Verdict::Unsupported]
+        let counts = [Verdict::Same, Verdict::Differs, Verdict::Unsupported, Verdict::NotNeeded]
             .map(|verdict| format!("{verdict}: {}", self.count(verdict)));
-        format!(
-            "{}\n{}\nDefaults that differ for all resources: docs/reference/istio.md\n",
+        let mut lines = vec![
             table.to_text(),
-            counts.join(", ")
-        )
+            counts.join(", "),
+            format!(
+                "Left out: {} of other controllers, {} without a setting of Istio",
+                self.other_controllers, self.unrelated
+            ),
+            "Defaults that differ for all resources: docs/reference/istio.md".to_owned(),
+        ];
+        lines.extend(self.warnings.iter().map(|warning| format!("warning: {warning}")));
+        lines.extend(self.unreadable.iter().map(|problem| format!("not read: {problem}")));
+        lines.join("\n") + "\n"
     }
 }
