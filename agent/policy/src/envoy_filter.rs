@@ -8,7 +8,10 @@ use federation_model::Namespace;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{ByNamespace, Destination, PolicyTarget, RootNamespaces, Selection};
+use crate::{ByNamespace, Destination, Keepalive, PolicyTarget, RootNamespaces, Selection};
+
+/// What `proxyVersion` is compared with: the release of Istio that has the same Envoy.
+pub const ISTIO_VERSION: &str = "1.32.0";
 
 /// An `EnvoyFilter` resource.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,6 +73,25 @@ pub enum Operation {
     MergeRoutes(RouteMatch, RouteFields),
     /// Adds a cluster that a filter can name.
     AddCluster(Cluster),
+    /// Changes the settings of a listener, and can add a first listener filter.
+    MergeListener(ListenerSettings, Option<Extension>),
+    /// Nothing, because its `proxyVersion` does not match [`ISTIO_VERSION`].
+    OtherVersion,
+}
+
+/// Fields of a listener. `None` keeps a value.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ListenerSettings {
+    /// The buffer of each connection.
+    pub buffer_limit_bytes: Option<u32>,
+    /// How long listener filters wait for data.
+    pub filters_timeout: Option<Duration>,
+    /// Whether a connection continues after that time.
+    pub continues_after_timeout: bool,
+    /// TCP keepalive.
+    pub keepalive: Option<Keepalive>,
+    /// Whether all worker threads get the same number of connections.
+    pub has_exact_balance: bool,
 }
 
 /// Some routes of a gateway. A sidecar has one inbound route for all requests.
@@ -83,15 +105,48 @@ pub struct RouteMatch {
     pub rule: Option<String>,
 }
 
-/// What routes and virtual hosts tell to inserted filters.
+/// The headers that routes change, and what they tell to inserted filters.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RouteFields {
     /// Whether the virtual host gets the fields, instead of its routes.
     pub is_for_host: bool,
+    /// Whether the route configuration gets them, instead of its virtual hosts and routes. It has no rate limits.
+    #[serde(default)]
+    pub is_for_configuration: bool,
+    /// Changes of requests.
+    #[serde(default)]
+    pub request: HeaderPatch,
+    /// Changes of responses.
+    #[serde(default)]
+    pub response: HeaderPatch,
     /// Envoy's `RateLimit` messages.
     pub rate_limits: Vec<Value>,
     /// The entries of `typed_per_filter_config`.
     pub filters: Vec<Extension>,
+}
+
+/// Changes of headers.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HeaderPatch {
+    /// Names, and values in Envoy's format syntax.
+    pub add: Vec<(String, String, AppendAction)>,
+    /// Names.
+    pub remove: Vec<String>,
+}
+
+/// Envoy's `HeaderAppendAction`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+pub enum AppendAction {
+    /// Keeps the existing values.
+    #[default]
+    AppendIfExistsOrAdd,
+    /// Changes no existing header.
+    AddIfAbsent,
+    /// Replaces the existing values.
+    OverwriteIfExistsOrAdd,
+    /// Adds no header.
+    OverwriteIfExists,
 }
 
 /// A server that Envoy finds by DNS and connects to in plaintext.
@@ -158,6 +213,6 @@ impl EnvoyFilters {
             let patches = filter.patches.iter().cloned().enumerate();
             patches.map(move |(index, patch)| (format!("{namespace}/{name}[{index}]"), patch))
         });
-        named.collect()
+        named.filter(|(_, patch)| patch.operation != Operation::OtherVersion).collect()
     }
 }

@@ -238,7 +238,7 @@ impl Context<'_> {
         let mut routes = self.routing.tcp.get(&(*domain, service.clone())).into_iter().flatten();
         if subset.is_none()
             && matches!(backend.port.app, AppProtocol::Tcp | AppProtocol::Undeclared)
-            && let Some(route) = routes.find(|route| route.applies(client.namespace, *port))
+            && let Some(route) = routes.find(|route| route.applies(client, *port))
         {
             let destinations = route.rule.to.iter().filter_map(|(to, weight)| {
                 let id = self.catalog.resolve(to, Origin::Service(*domain, *port)).ok()?;

@@ -1,10 +1,11 @@
 //! Applies the patches of EnvoyFilters to finished listeners and routes.
 //!
-//! Reading order: [`patch`] → `chain` → `routes` → `json` → [`probe()`].
+//! Reading order: [`patch`] → `listener` → `chain` → `routes` → `json` → [`probe()`].
 
 mod chain;
 mod clusters;
 mod json;
+mod listener;
 pub(crate) mod patches;
 mod probe;
 mod routes;
@@ -13,11 +14,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use agent_envoy_api::envoy::config::core::v3::address::Address;
 use agent_envoy_api::envoy::config::core::v3::socket_address::PortSpecifier;
-use agent_envoy_api::envoy::config::listener::v3::listener_filter::ConfigType;
-use agent_envoy_api::envoy::config::listener::v3::{Listener, ListenerFilter};
+use agent_envoy_api::envoy::config::listener::v3::Listener;
 use agent_envoy_api::envoy::extensions::matching::common_inputs::network::v3::DestinationPortInput;
-use agent_policy::envoy_filter::{Operation, Patch, PatchContext, Position};
+use agent_policy::envoy_filter::{Operation, Patch, PatchContext};
 
+use self::listener::{apply_settings, insert_listener_filters};
 use super::telemetry::selection;
 use crate::common::matcher::{exact, nested, tree};
 use crate::inbound;
@@ -26,12 +27,13 @@ use crate::resource::Resource;
 
 pub(crate) use self::clusters::clusters;
 pub(crate) use self::probe::{PROBE, probe};
-pub(crate) use self::routes::patch_gateway;
+pub(crate) use self::routes::patch_routes;
 
 /// The listener with the patches that match it. Envoy drains the filter chains that change.
 pub(crate) fn patch(original: &Resource, patches: &[&Patch]) -> Resource {
     let Some((mut listener, patches)) = matching(original, patches) else { return original.clone() };
     insert_listener_filters(&mut listener, &patches);
+    apply_settings(&mut listener, &patches);
     let is_gateway = context(&listener) == PatchContext::Gateway;
     let for_port = |port| {
         Vec::from_iter(
@@ -81,7 +83,8 @@ fn matching<'a>(listener: &Resource, patches: &[&'a Patch]) -> Option<(Listener,
     let Address::SocketAddress(address) = listener.address.as_ref()?.address.as_ref()? else { return None };
     let own = context(&listener);
     let matches = |patch: &&Patch| {
-        let is_for_listener = matches!(patch.operation, Operation::InsertListenerFilter(..));
+        let is_for_listener =
+            matches!(patch.operation, Operation::InsertListenerFilter(..) | Operation::MergeListener(..));
         let has_port = patch.port.is_none_or(|port| match own {
             PatchContext::Gateway => {
                 address.port_specifier == Some(PortSpecifier::PortValue(port.get().into()))
@@ -101,31 +104,5 @@ fn context(listener: &Listener) -> PatchContext {
         inbound::LISTENER => PatchContext::SidecarInbound,
         capture::LISTENER | external::TLS => PatchContext::SidecarOutbound,
         _ => PatchContext::Gateway,
-    }
-}
-
-fn insert_listener_filters(Listener { listener_filters: filters, .. }: &mut Listener, patches: &[&Patch]) {
-    for Patch { operation, .. } in patches {
-        let Operation::InsertListenerFilter(position, filter) = operation else { continue };
-        let has_type = |other: &ListenerFilter| match &other.config_type {
-            Some(ConfigType::TypedConfig(config)) => json::type_of(config) == filter.type_url,
-            _ => false,
-        };
-        let names: Vec<_> = filters.iter().map(|other| other.name.as_str()).collect();
-        // The header of the PROXY protocol precedes what other filters read.
-        let position = if filter.type_url.ends_with(".ProxyProtocol") && *position == Position::Last {
-            &Position::First
-        } else {
-            position
-        };
-        if let Some(index) = chain::index(position, &names)
-            && !filters.iter().any(has_type)
-        {
-            let config_type = Some(ConfigType::TypedConfig(json::pack(&filter.type_url, &filter.config)));
-            filters.insert(
-                index,
-                ListenerFilter { name: filter.name.clone(), config_type, ..ListenerFilter::default() },
-            );
-        }
     }
 }

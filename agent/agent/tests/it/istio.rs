@@ -71,10 +71,13 @@ async fn apply(sidecar: &mut Sidecar, resources: &[Value]) {
     exchange(sidecar.address("idle"), "", "/", "").await;
 }
 
-/// The pods or statuses that answer some requests.
+/// The pods or statuses that answer some requests, at most three. The load balancer selects at random.
 async fn pods(sidecar: &Sidecar, service: &str, headers: &[(&str, &str)]) -> String {
     let mut pods = BTreeSet::new();
-    for _ in 0..6 {
+    for sent in 0..60 {
+        if pods.len() == 3 || (pods.len() == 1 && sent >= 15) {
+            break;
+        }
         pods.insert(sidecar.send("GET", service, "/", headers).await.pod());
     }
     Vec::from_iter(pods).join(" ")

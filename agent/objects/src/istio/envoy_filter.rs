@@ -1,6 +1,7 @@
-//! `EnvoyFilter`: inserts filters, and merges fields into the connection manager and into routes.
+//! `EnvoyFilter`: inserts filters, and merges fields into listeners, the connection manager and routes.
 
 mod cluster;
+mod listener;
 mod matching;
 mod routes;
 mod value;
@@ -11,7 +12,6 @@ use serde_json::Value;
 
 use self::matching::Match;
 use super::selection::{self, TargetRef, selection};
-use super::values::Unsupported;
 use super::workload_entry::Selector;
 use super::{Manifest, resource};
 use crate::list::List;
@@ -42,6 +42,7 @@ enum ApplyTo {
     ListenerFilter,
     NetworkFilter,
     HttpFilter,
+    RouteConfiguration,
     VirtualHost,
     HttpRoute,
     Cluster,
@@ -56,6 +57,7 @@ impl TryFrom<String> for ApplyTo {
             "LISTENER_FILTER" => Ok(Self::ListenerFilter),
             "NETWORK_FILTER" => Ok(Self::NetworkFilter),
             "HTTP_FILTER" => Ok(Self::HttpFilter),
+            "ROUTE_CONFIGURATION" => Ok(Self::RouteConfiguration),
             "VIRTUAL_HOST" => Ok(Self::VirtualHost),
             "HTTP_ROUTE" => Ok(Self::HttpRoute),
             "CLUSTER" => Ok(Self::Cluster),
@@ -69,13 +71,16 @@ impl TryFrom<String> for ApplyTo {
 struct Change {
     operation: String,
     value: Value,
-    filter_class: Unsupported,
 }
 
 impl ConfigPatch {
     /// Errors have a field below that of the patch.
     fn into_patch(self) -> Result<Patch, Finding> {
-        let Self { apply_to, matching, patch: Change { operation, value, .. } } = self;
+        let Self { apply_to, matching, patch: Change { operation, value } } = self;
+        if !matching.includes_this_version() {
+            let (context, operation, clusters) = (matching.context, Operation::OtherVersion, Vec::new());
+            return Ok(Patch { context, port: None, sni: None, proxy: None, operation, clusters });
+        }
         let error = |field: &[&str], message: &str| Finding::new(FieldPath::of(field), message);
         let anchor = matching.anchor(apply_to);
         let position = match operation.as_str() {
@@ -99,17 +104,14 @@ impl ConfigPatch {
                 value::filter(value).map(|it| Operation::InsertListenerFilter(at, it))
             }
             (ApplyTo::NetworkFilter, _, "MERGE") => value::proxy(value).map(Operation::Merge),
-            (ApplyTo::Listener, _, "MERGE") => {
-                value::listener(value).map(|it| Operation::InsertListenerFilter(Position::First, it))
-            }
-            (ApplyTo::VirtualHost | ApplyTo::HttpRoute, _, "MERGE") => {
+            (ApplyTo::Listener, _, "MERGE") => listener::read(value, context),
+            (ApplyTo::RouteConfiguration | ApplyTo::VirtualHost | ApplyTo::HttpRoute, _, "MERGE") => {
                 let mut routes = matching
                     .route_configuration
                     .routes(context)
                     .map_err(|message| error(&["match"], message))?;
                 port = routes.port.take_if(|_| context == PatchContext::SidecarInbound);
-                routes::fields(value, apply_to == ApplyTo::VirtualHost)
-                    .map(|it| Operation::MergeRoutes(routes, it))
+                routes::fields(value, apply_to, context).map(|it| Operation::MergeRoutes(routes, it))
             }
             (ApplyTo::Cluster, _, "ADD") => cluster::read(value).map(Operation::AddCluster),
             _ => {
@@ -120,7 +122,9 @@ impl ConfigPatch {
         };
         let operation = operation.map_err(invalid)?;
         let is_for_sidecars = matches!(context, PatchContext::SidecarInbound | PatchContext::SidecarOutbound);
-        if is_for_sidecars && port.is_some() && matches!(operation, Operation::InsertListenerFilter(..)) {
+        let is_for_listener =
+            matches!(operation, Operation::InsertListenerFilter(..) | Operation::MergeListener(..));
+        if is_for_sidecars && port.is_some() && is_for_listener {
             return Err(error(
                 &["match", "listener"],
                 "a port is not supported here, because a sidecar has one listener for all ports",

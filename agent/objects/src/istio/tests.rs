@@ -1,5 +1,6 @@
 mod bookinfo;
 mod destination_rules;
+mod envoy_filters;
 mod gateways;
 mod invalid;
 mod routes;

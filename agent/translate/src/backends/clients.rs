@@ -35,9 +35,16 @@ impl Context<'_> {
         };
         for (id, ..) in self.catalog.ports() {
             let routes = self.routing.tcp.get(&(id.domain, id.port.service.clone())).into_iter().flatten();
+            let by_labels = routes.clone().filter(|route| !route.rule.client.labels.is_empty());
+            let port = id.port.port;
+            let selected = by_labels.flat_map(|route| {
+                let all = classes.values().flatten();
+                all.filter(move |class| route.applies(class.client(), port)).map(|class| &class.namespace)
+            });
             let namespaces = self
                 .exceptions(&id.host(), &id.port.service.namespace)
                 .chain(routes.flat_map(|route| route.clients.listed()))
+                .chain(selected)
                 .collect();
             add(namespaces, &|class| self.port_backends(&id, headless, class.client()));
         }

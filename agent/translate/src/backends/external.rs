@@ -96,6 +96,7 @@ impl Context<'_> {
             .map(|StreamRule { source, clients, sni, rule }| StreamRoute {
                 source: source.clone(),
                 clients: clients.clone(),
+                client_labels: rule.client.labels.clone(),
                 sni: sni.clone(),
                 to: rule.to.iter().map(resolve).collect(),
             })

@@ -18,7 +18,10 @@ pub(super) fn patched(chain: &FilterChain, patches: &[&Patch]) -> FilterChain {
     for patch in patches {
         match &patch.operation {
             _ if !matches(patch, &chain) => {}
-            Operation::InsertListenerFilter(..) | Operation::AddCluster(_) => {}
+            Operation::InsertListenerFilter(..)
+            | Operation::MergeListener(..)
+            | Operation::AddCluster(_)
+            | Operation::OtherVersion => {}
             Operation::InsertNetworkFilter(position, filter) => {
                 insert_network(&mut chain.filters, position, filter)
             }

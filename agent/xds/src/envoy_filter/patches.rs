@@ -60,12 +60,12 @@ impl ProxyPatches {
             Resources::shared(patched.chain(probes.into_iter().map(|(_, probe)| probe)).collect())
         });
         listeners.clone_from(&patched);
-        if let Role::Ingress(Some((_, gateway))) = proxy.role {
-            let routes = snapshot.resources_mut(ResourceType::Route);
-            let key = (routes.version(), self.active.clone());
-            let patched = self.routes.get(key, |_| envoy_filter::patch_gateway(gateway, routes, &patches));
-            routes.clone_from(&patched);
-        }
+        let gateway =
+            if let Role::Ingress(Some((_, gateway))) = proxy.role { Some(&**gateway) } else { None };
+        let routes = snapshot.resources_mut(ResourceType::Route);
+        let key = (routes.version(), self.active.clone());
+        let patched = self.routes.get(key, |_| envoy_filter::patch_routes(gateway, routes, &patches));
+        routes.clone_from(&patched);
         let [clusters, endpoints] = envoy_filter::clusters(proxy.ir, proxy.namespace, &patches);
         snapshot.add(ResourceType::Cluster, clusters);
         snapshot.add(ResourceType::Endpoint, endpoints);

@@ -152,13 +152,17 @@ metadata: {name: local-rule, namespace: demo}
 spec:
   host: web
   trafficPolicy:
-    loadBalancer: {consistentHash: {httpCookie: {name: session, path: /, ttl: 60s}, ringHash: {minimumRingSize: 1024}}}
+    loadBalancer: {consistentHash: {httpCookie: {name: session, path: /, ttl: 60s, attributes: [{name: SameSite, value: Lax}]}, ringHash: {minimumRingSize: 1024}}}
     connectionPool:
-      tcp: {maxConnections: 10, connectTimeout: 1s, maxConnectionDuration: 1h, tcpKeepalive: {probes: 3, time: 60s, interval: 10s}}
-      http: {http1MaxPendingRequests: 10, http2MaxRequests: 10, maxRequestsPerConnection: 10, maxRetries: 3, idleTimeout: 1h, maxConcurrentStreams: 10}
+      tcp: {maxConnections: 10, connectTimeout: 1s, idleTimeout: 1h, maxConnectionDuration: 1h, tcpKeepalive: {probes: 3, time: 60s, interval: 10s}}
+      http: {http1MaxPendingRequests: 10, http2MaxRequests: 10, maxRequestsPerConnection: 10, maxRetries: 3, idleTimeout: 1h, maxConcurrentStreams: 10, http2KeepAlive: {interval: 30s, timeout: 5s}}
+    retryBudget: {percent: 20, minRetryConcurrency: 3, budgetInterval: 1s}
+    proxyProtocol: {version: V2}
     outlierDetection: {consecutive5xxErrors: 3, consecutiveGatewayErrors: 3, interval: 5s, baseEjectionTime: 30s, maxEjectionPercent: 50, minHealthPercent: 10}
   subsets:
   - {name: v1, labels: {version: v1}, trafficPolicy: {loadBalancer: {simple: ROUND_ROBIN, warmupDurationSecs: 30s}}}
+  - {name: warm, trafficPolicy: {loadBalancer: {warmup: {duration: 30s, minimumPercent: 5, aggression: 2}}}}
+  - {name: named, trafficPolicy: {tls: {mode: ISTIO_MUTUAL, subjectAltNames: ['spiffe://cluster.local/ns/demo/sa/web']}}}
   - {name: v2, labels: {version: v2}, trafficPolicy: {loadBalancer: {consistentHash: {httpHeaderName: x-a, maglev: {tableSize: 65537}}}}}
 ---
 apiVersion: networking.istio.io/v1

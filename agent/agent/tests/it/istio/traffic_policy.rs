@@ -36,18 +36,31 @@ DestinationRule store:
 }
 
 #[tokio::test]
-async fn outlier_detection_has_the_defaults_of_istio() {
+async fn tcp_timeouts_close_only_the_connections_of_their_service() {
     let mut sidecar = sidecar().await;
-    sidecar.add_service("store", &[("broken", "v1"), ("broken", "v1"), ("good", "v1")]).await;
-    apply(
-        &mut sidecar,
-        &yaml("DestinationRule store: {host: store, trafficPolicy: {outlierDetection: {}}}", &[]),
-    )
-    .await;
-    for _ in 0..8 {
-        assert_eq!(pods(&sidecar, "store", &[]).await, "500 good", "at most 10 % or one endpoint is ejected");
+    let backend = Backend::start("backend").await;
+    for name in ["limited", "other"] {
+        sidecar.add_endpoints(name, "tcp", &[backend.address()]);
     }
-    assert_eq!(sidecar.envoy.stats("store.*ejections_active").await.into_values().sum::<u64>(), 1);
+    apply(&mut sidecar, &[]).await;
+    let mut open = TcpStream::connect(sidecar.address("other")).await.unwrap();
+    open.write_all(b"GET / HTTP/1.1\r\nhost: other\r\n").await.unwrap();
+    let rule =
+        "DestinationRule limited: {host: limited, trafficPolicy: {connectionPool: {tcp: {$0: 50ms}}}, $1}";
+    for (field, scope, stat, count) in [
+        ("idleTimeout", "", "idle_timeout", 1),
+        ("maxConnectionDuration", "", "max_downstream_connection_duration", 1),
+        ("idleTimeout", "workloadSelector: {matchLabels: {app: client}}", "idle_timeout", 2),
+    ] {
+        apply(&mut sidecar, &yaml(rule, &[&field, &scope])).await;
+        let mut silent = TcpStream::connect(sidecar.address("limited")).await.unwrap();
+        let _ = within_deadline(silent.read_to_end(&mut Vec::new())).await;
+        sidecar.envoy.wait_stat(&format!("tcp.outbound.{stat}"), count).await;
+    }
+    open.write_all(b"connection: close\r\n\r\n").await.unwrap();
+    let mut response = String::new();
+    within_deadline(open.read_to_string(&mut response)).await.unwrap();
+    assert_has(&response, "HTTP/1.1 200");
 }
 
 #[tokio::test]
@@ -92,6 +105,7 @@ async fn locality_settings_prefer_the_zone_of_the_client() {
         ("loadBalancer: {zoneAwareLbSetting: {enabled: true}}", "v2"),
         ("loadBalancer: {localityLbSetting: {enabled: false}}, outlierDetection: {}", "v1 v2 v3"),
         ("loadBalancer: {localityLbSetting: {enabled: true}}, outlierDetection: {}", "v2"),
+        ("loadBalancer: {localityLbSetting: {enabled: true}}", "v1 v2 v3"),
         ("outlierDetection: {}", "v2"),
     ] {
         apply(&mut sidecar, &yaml("DestinationRule web: {host: web, trafficPolicy: {$0}}", &[&policy])).await;

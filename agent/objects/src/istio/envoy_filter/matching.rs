@@ -2,28 +2,52 @@
 
 use std::num::NonZeroU16;
 
-use agent_policy::envoy_filter::PatchContext;
+use agent_policy::envoy_filter::{ISTIO_VERSION, PatchContext};
+use regex::bytes::RegexBuilder;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
-use serde_json::Value;
 
 use super::ApplyTo;
 use super::routes::RouteConfiguration;
 use crate::checks::short;
-use crate::istio::values::{Port, is_default};
+use crate::istio::values::Port;
 
-const INTERNAL: &str = "is not supported, because it depends on how Istio configures Envoy";
+/// Longest `proxyVersion` that Istio evaluates, in bytes.
+const MAX_PATTERN: usize = 1_024;
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct Match {
     pub(super) context: PatchContext,
     listener: Listener,
-    proxy: Internal,
+    proxy: Proxy,
     pub(super) route_configuration: RouteConfiguration,
     /// Istio ignores it when a patch adds a cluster.
     cluster: IgnoredAny,
-    waypoint: Internal,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase", deny_unknown_fields)]
+struct Proxy {
+    proxy_version: Option<VersionMatch>,
+}
+
+/// Whether a regular expression matches a part of [`ISTIO_VERSION`].
+#[derive(Clone, Copy, Deserialize)]
+#[serde(try_from = "String")]
+struct VersionMatch(bool);
+
+impl TryFrom<String> for VersionMatch {
+    type Error = &'static str;
+
+    fn try_from(pattern: String) -> Result<Self, Self::Error> {
+        if pattern.len() > MAX_PATTERN {
+            return Ok(Self(false));
+        }
+        let regex = RegexBuilder::new(&pattern).unicode(false).size_limit(64 * 1024).build();
+        let regex = regex.map_err(|_| "is not a regular expression, or is too large")?;
+        Ok(Self(regex.is_match(ISTIO_VERSION.as_bytes())))
+    }
 }
 
 #[derive(Default, Deserialize)]
@@ -32,8 +56,6 @@ struct Listener {
     port_number: Option<Port>,
     filter_chain: FilterChain,
     listener_filter: Option<FilterName>,
-    name: Internal,
-    port_name: Internal,
 }
 
 #[derive(Default, Deserialize)]
@@ -42,9 +64,6 @@ struct FilterChain {
     sni: Option<String>,
     destination_port: Option<Port>,
     filter: Filter,
-    name: Internal,
-    transport_protocol: Internal,
-    application_protocols: Internal,
 }
 
 #[derive(Default, Deserialize)]
@@ -60,23 +79,6 @@ struct SubFilter {
     name: Option<FilterName>,
 }
 
-/// A field that must not be set.
-#[derive(Default, Deserialize)]
-#[serde(try_from = "Value")]
-pub(super) struct Internal;
-
-impl TryFrom<Value> for Internal {
-    type Error = String;
-
-    fn try_from(value: Value) -> Result<Self, String> {
-        if is_default(&value) {
-            Ok(Self)
-        } else {
-            Err(format!("{INTERNAL}: match by context, portNumber or sni"))
-        }
-    }
-}
-
 /// The current name of one of Envoy's filters, or the name of an inserted one.
 #[derive(Deserialize)]
 #[serde(try_from = "String")]
@@ -90,7 +92,10 @@ impl TryFrom<String> for FilterName {
             Some(old @ ("http_connection_manager" | "tcp_proxy")) => format!("envoy.filters.network.{old}"),
             Some(old @ ("router" | "cors" | "fault")) => format!("envoy.filters.http.{old}"),
             _ if name.starts_with("istio") => {
-                return Err(format!("{:?} {INTERNAL}: name a filter of Envoy", short(&name)));
+                return Err(format!(
+                    "{:?} is not supported, because it depends on how Istio configures Envoy: name a filter of Envoy",
+                    short(&name)
+                ));
             }
             _ => name,
         }))
@@ -98,13 +103,19 @@ impl TryFrom<String> for FilterName {
 }
 
 impl Match {
+    pub(super) fn includes_this_version(&self) -> bool {
+        self.proxy.proxy_version.is_none_or(|VersionMatch(matches)| matches)
+    }
+
     /// The filter that it names in a list.
     pub(super) fn anchor(&self, list: ApplyTo) -> Option<String> {
         let name = match list {
             ApplyTo::Listener | ApplyTo::ListenerFilter => &self.listener.listener_filter,
             ApplyTo::NetworkFilter => &self.listener.filter_chain.filter.name,
             ApplyTo::HttpFilter => &self.listener.filter_chain.filter.sub_filter.name,
-            ApplyTo::VirtualHost | ApplyTo::HttpRoute | ApplyTo::Cluster => &None,
+            ApplyTo::RouteConfiguration | ApplyTo::VirtualHost | ApplyTo::HttpRoute | ApplyTo::Cluster => {
+                &None
+            }
         };
         name.as_ref().map(|FilterName(name)| name.clone()).filter(|name| !name.is_empty())
     }

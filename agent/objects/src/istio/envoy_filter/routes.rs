@@ -1,13 +1,13 @@
-//! Patches of virtual hosts and routes.
+//! Patches of route configurations, virtual hosts and routes.
 
-use agent_policy::envoy_filter::{PatchContext, RouteFields, RouteMatch};
+use agent_policy::envoy_filter::{AppendAction, HeaderPatch, PatchContext, RouteFields, RouteMatch};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use super::matching::Internal;
+use super::ApplyTo;
 use super::value::{filter, parse};
 use crate::checks::short;
-use crate::istio::values::Port;
+use crate::istio::values::{Line, Port};
 
 /// The fields of Envoy's `RateLimit` that the agent can encode.
 const RATE_LIMIT_FIELDS: &str = "actions request_headers header_name descriptor_key skip_if_absent remote_address \
@@ -19,9 +19,6 @@ const RATE_LIMIT_FIELDS: &str = "actions request_headers header_name descriptor_
 pub(super) struct RouteConfiguration {
     port_number: Option<Port>,
     vhost: VirtualHost,
-    name: Internal,
-    port_name: Internal,
-    gateway: Internal,
 }
 
 #[derive(Default, Deserialize)]
@@ -54,8 +51,11 @@ impl RouteConfiguration {
             (PatchContext::SidecarInbound, "" | "inbound|http", "" | "default", "" | "ANY" | "ROUTE") => {
                 Ok(RouteMatch { port, ..RouteMatch::default() })
             }
+            (PatchContext::Any | PatchContext::SidecarOutbound, "", "", "" | "ANY") if port.is_none() => {
+                Ok(RouteMatch::default())
+            }
             _ => Err(
-                "is not supported: match routes of the context GATEWAY or SIDECAR_INBOUND, with any action",
+                "is not supported: match ports, hosts and routes in the context GATEWAY or SIDECAR_INBOUND, with any action",
             ),
         }
     }
@@ -68,7 +68,32 @@ struct Fields {
     rate_limits: Vec<Value>,
     #[serde(alias = "typedPerFilterConfig")]
     typed_per_filter_config: Map<String, Value>,
+    #[serde(alias = "requestHeadersToAdd")]
+    request_headers_to_add: Vec<HeaderOption>,
+    #[serde(alias = "requestHeadersToRemove")]
+    request_headers_to_remove: Vec<Line>,
+    #[serde(alias = "responseHeadersToAdd")]
+    response_headers_to_add: Vec<HeaderOption>,
+    #[serde(alias = "responseHeadersToRemove")]
+    response_headers_to_remove: Vec<Line>,
     route: RouteAction,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct HeaderOption {
+    header: Header,
+    /// Deprecated.
+    append: Option<bool>,
+    #[serde(default, alias = "appendAction")]
+    append_action: AppendAction,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Header {
+    key: Line,
+    value: Line,
 }
 
 #[derive(Default, Deserialize)]
@@ -78,17 +103,48 @@ struct RouteAction {
     rate_limits: Vec<Value>,
 }
 
-pub(super) fn fields(value: Value, is_for_host: bool) -> Result<RouteFields, String> {
-    let Fields { mut rate_limits, typed_per_filter_config, route } = parse(value)?;
-    rate_limits.extend(route.rate_limits);
+pub(super) fn fields(value: Value, apply_to: ApplyTo, context: PatchContext) -> Result<RouteFields, String> {
+    let fields: Fields = parse(value)?;
+    // The outbound routes of sidecars are shared, so their route configuration gets what is for all of them.
+    let is_for_configuration = apply_to == ApplyTo::RouteConfiguration
+        || matches!(context, PatchContext::Any | PatchContext::SidecarOutbound);
+    let mut rate_limits = [fields.rate_limits, fields.route.rate_limits].concat();
+    if is_for_configuration && !rate_limits.is_empty() {
+        let message = "rate_limits is not supported here: patch hosts or routes in the context GATEWAY or SIDECAR_INBOUND";
+        return Err(message.to_owned());
+    }
     rate_limits.iter_mut().try_for_each(check_rate_limit)?;
-    let filters = typed_per_filter_config.into_iter().map(|(name, config)| match name.as_str() {
+    let filters = fields.typed_per_filter_config.into_iter().map(|(name, config)| match name.as_str() {
         "envoy.filters.http.rbac" | "envoy.filters.http.jwt_authn" => {
             Err(format!("a configuration of {name} is not supported: use an AuthorizationPolicy"))
         }
         _ => filter(json!({"name": name, "typed_config": config})),
     });
-    Ok(RouteFields { is_for_host, rate_limits, filters: filters.collect::<Result<_, _>>()? })
+    Ok(RouteFields {
+        is_for_host: apply_to == ApplyTo::VirtualHost,
+        is_for_configuration,
+        request: headers(fields.request_headers_to_add, fields.request_headers_to_remove)?,
+        response: headers(fields.response_headers_to_add, fields.response_headers_to_remove)?,
+        rate_limits,
+        filters: filters.collect::<Result<_, _>>()?,
+    })
+}
+
+fn headers(add: Vec<HeaderOption>, remove: Vec<Line>) -> Result<HeaderPatch, String> {
+    let name = |Line(name): Line| {
+        if name.is_empty() || name.starts_with(':') || name.eq_ignore_ascii_case("host") {
+            return Err(format!("Envoy cannot change the header {:?}", short(&name)));
+        }
+        Ok(name)
+    };
+    let added = |HeaderOption { header, append, append_action }: HeaderOption| {
+        let action = if append == Some(false) { AppendAction::OverwriteIfExistsOrAdd } else { append_action };
+        name(header.key).map(|name| (name, header.value.0, action))
+    };
+    Ok(HeaderPatch {
+        add: add.into_iter().map(added).collect::<Result<_, _>>()?,
+        remove: remove.into_iter().map(name).collect::<Result<_, _>>()?,
+    })
 }
 
 /// Also removes the obsolete choice of a regex engine.

@@ -9,7 +9,6 @@ use serde_json::{Map, Value};
 use crate::DEFAULT_NAMESPACE;
 use crate::checks::short;
 use crate::istio::host::Host;
-use crate::istio::unsupported::INSTEAD_OF_WASM;
 
 /// Maximum nesting of a configuration. Each level is three protobuf messages, and decoders stop at 100.
 const MAX_DEPTH: usize = 24;
@@ -26,13 +25,6 @@ struct Filter {
     name: String,
     #[serde(alias = "typedConfig")]
     typed_config: Map<String, Value>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Listener {
-    #[serde(alias = "listenerFilters")]
-    listener_filters: Vec<Value>,
 }
 
 pub(super) fn parse<T: DeserializeOwned>(value: Value) -> Result<T, String> {
@@ -53,7 +45,7 @@ pub(super) fn filter(value: Value) -> Result<Extension, String> {
         _ => return Err("needs a typed_config with an @type".to_owned()),
     };
     if type_url.contains(".wasm.") {
-        return Err(format!("Wasm is not supported: {INSTEAD_OF_WASM}"));
+        return Err(format!("Wasm is not supported. {}", crate::fields::instead_of("WasmPlugin")));
     }
     if !type_url.starts_with("type.googleapis.com/envoy.extensions.") {
         return Err(format!("{:?} is not supported: use an extension of Envoy's API v3", short(&type_url)));
@@ -73,19 +65,6 @@ pub(super) fn proxy(value: Value) -> Result<Extension, String> {
     is_known
         .then_some(proxy)
         .ok_or_else(|| "is not supported: merge into an HttpConnectionManager or a TcpProxy".to_owned())
-}
-
-/// The filter that a merge adds to a listener. Each listener that needs a TLS inspector has one.
-pub(super) fn listener(value: Value) -> Result<Extension, String> {
-    let unsupported =
-        || "is not supported: a merge into a listener can only add one of listener_filters".to_owned();
-    let Listener { listener_filters } = serde_json::from_value(value).map_err(|_| unsupported())?;
-    let mut filters = listener_filters.into_iter().map(filter).collect::<Result<Vec<_>, _>>()?;
-    filters.retain(|filter| !filter.type_url.ends_with(".TlsInspector"));
-    match filters.pop() {
-        Some(filter) if filters.is_empty() => Ok(filter),
-        _ => Err(unsupported()),
-    }
 }
 
 /// The names `outbound|PORT|SUBSET|HOST` in a configuration, also inside of scripts.

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use agent_policy::{
-    Balancing, ConnectionLimits, DestinationRule, HashKey, OutlierDetection, TlsMode, TrafficPolicy,
+    Balancing, ConnectionLimits, DestinationRule, HashKey, OutlierDetection, Semantics, TlsMode,
+    TrafficPolicy,
 };
 use serde_json::{Value, json};
 
@@ -29,6 +30,7 @@ fn load_balancers_are_translated() {
                 name: "user".to_owned(),
                 path: None,
                 ttl: Some(Duration::ZERO),
+                attributes: Vec::new(),
             })),
         ),
     ] {
@@ -62,10 +64,51 @@ fn limits_of_zero_are_no_limits() {
 }
 
 #[test]
+fn idle_timeout_of_tcp_is_the_default_for_http_and_zero_disables_it() {
+    let seconds = |seconds| Some(Duration::from_secs(seconds));
+    for (pool, of_tcp, of_http) in [
+        (json!({ "tcp": { "idleTimeout": "9s" } }), seconds(9), seconds(9)),
+        (json!({ "tcp": { "idleTimeout": "9s" }, "http": { "idleTimeout": "1s" } }), seconds(9), seconds(1)),
+        (json!({ "tcp": { "idleTimeout": "0s" } }), None, seconds(0)),
+    ] {
+        let policy = policy(json!({ "connectionPool": pool }));
+        assert_eq!((policy.tcp_timeouts.idle, policy.limits.unwrap().idle_timeout), (of_tcp, of_http));
+    }
+}
+
+#[test]
+fn subset_replaces_the_whole_load_balancer_only_in_istio() {
+    let rule: DestinationRule = decode(&json!({
+        "host": "web",
+        "trafficPolicy": { "loadBalancer": { "warmupDurationSecs": "30s" }, "retryBudget": {} },
+        "subsets": [{ "name": "v1", "trafficPolicy": { "loadBalancer": { "simple": "ROUND_ROBIN" } } }],
+    }))
+    .unwrap();
+    for (semantics, has_warm_up) in [(Semantics::Isthmus, true), (Semantics::Istio, false)] {
+        let policy = rule.policy_with(semantics, 80, rule.subsets.get("v1"));
+        assert_eq!((policy.warm_up.is_some(), policy.retry_budget.is_some()), (has_warm_up, true));
+    }
+}
+
+#[test]
+fn locality_setting_with_other_labels_or_subzones_keeps_the_subsets() {
+    for setting in [
+        json!({ "failoverPriority": ["topology.kubernetes.io/zone", "rack"] }),
+        json!({ "distribute": [{ "from": "eu/a/rack-1", "to": { "eu/*": 100 } }] }),
+        json!({ "distribute": [{ "from": "eu/a/*", "to": { "eu/a/rack-1": 100 } }] }),
+    ] {
+        let policy = json!({ "loadBalancer": { "localityLbSetting": setting } });
+        let spec = json!({ "host": "web", "trafficPolicy": policy, "subsets": [{ "name": "v1" }] });
+        assert_eq!(decode::<DestinationRule>(&spec).unwrap().subsets.len(), 1);
+    }
+}
+
+#[test]
 fn outlier_detection_is_translated() {
     let none = OutlierDetection {
         server_errors: None,
         gateway_errors: None,
+        deprecated_errors: None,
         interval: None,
         ejection_time: None,
         max_ejected_percent: None,
@@ -86,8 +129,7 @@ fn outlier_detection_is_translated() {
         (
             json!({ "consecutiveErrors": 7, "maxEjectionPercent": 100, "minHealthPercent": 0 }),
             OutlierDetection {
-                server_errors: Some(0),
-                gateway_errors: Some(7),
+                deprecated_errors: Some(7),
                 max_ejected_percent: Some(100),
                 min_healthy_percent: Some(0),
                 ..none

@@ -133,10 +133,7 @@ fn errors_in_destination_rules_name_the_field() {
             policy(json!({ "portLevelSettings": [port, port] })),
             "trafficPolicy.portLevelSettings: has port 80 twice",
         ),
-        (
-            policy(json!({ "loadBalancer": { "localityLbSetting": { "failoverPriority": ["app"] } } })),
-            "trafficPolicy.loadBalancer.localityLbSetting.failoverPriority[0]: \"app\" is not supported",
-        ),
+        (policy(json!({ "tls": { "sni": "a" } })), "trafficPolicy.tls: is not supported without a mode"),
         (
             policy(
                 json!({ "loadBalancer": { "localityLbSetting": { "distribute": [{ "from": "eu/*", "to": { "us/*": 90 } }] } } }),

@@ -42,12 +42,11 @@ fn errors_in_service_entries_name_the_field() {
     };
     for (fields, expected) in [
         (json!({ "hosts": [] }), "hosts: is missing or empty"),
-        (json!({ "hosts": ["legacy"] }), "hosts[0]: legacy has no dot"),
+        (json!({ "hosts": [format!("a.{}", "b".repeat(70))] }), "hosts[0]: a.bbb"),
         (json!({ "hosts": ["*.example.com"] }), "hosts[0]: is a wildcard, which DNS cannot resolve"),
         (json!({ "addresses": ["10.0.0.0/33"] }), "addresses[0]: \"10.0.0.0/33\" is not an IP address"),
         (port("UDP"), "ports[0].protocol: UDP is not supported"),
         (json!({ "resolution": "DYNAMIC_DNS" }), "resolution: is not NONE, STATIC"),
-        (with("STATIC", json!({})), "endpoints: is required for STATIC"),
         (
             with("STATIC", endpoint(json!({ "address": "a.com" }))),
             "endpoints[0].address: is not an IP address",
