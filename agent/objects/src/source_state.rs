@@ -154,6 +154,8 @@ pub enum Reason {
     OpenService,
     /// A `CUSTOM` policy or a Telemetry names a provider that is not configured.
     UnknownProvider,
+    /// A `CUSTOM` policy denies without asking its authorizer.
+    AuthorizerNotAsked,
     /// An older Telemetry applies to the same workloads, so that this one is ignored.
     SameWorkloads,
     /// An Envoy rejects what the agent generates from the resource.
@@ -224,7 +226,7 @@ impl Reason {
     ];
 
     /// Every reason of a problem that [`Analyzer`](agent_translate::analysis::Analyzer) find.
-    pub const OF_ROUTES: [Self; 31] = [
+    pub const OF_ROUTES: [Self; 32] = [
         Self::NotRootNamespace,
         Self::UnknownService,
         Self::UnknownPort,
@@ -249,6 +251,7 @@ impl Reason {
         Self::TokenNotRequired,
         Self::OpenService,
         Self::UnknownProvider,
+        Self::AuthorizerNotAsked,
         Self::SameWorkloads,
         Self::RejectedByProxy,
         Self::AddressInUse,
@@ -305,6 +308,7 @@ impl Reason {
             Self::TokenNotRequired => "token_not_required",
             Self::OpenService => "open_service",
             Self::UnknownProvider => "unknown_provider",
+            Self::AuthorizerNotAsked => "authorizer_not_asked",
             Self::SameWorkloads => "same_workloads",
             Self::RejectedByProxy => "rejected_by_proxy",
             Self::AddressInUse => "address_in_use",

@@ -5,6 +5,7 @@
 
 mod access;
 mod ambient;
+mod authorizers;
 mod destination_rule;
 mod envoy_filter;
 mod external_hosts;

@@ -304,6 +304,20 @@ mod tests {
     }
 
     #[test]
+    fn trust_domains_are_principals() {
+        let rule = |rule: Value| decode(&json!({ "rules": [rule] })).unwrap();
+        let source = |source: Value| rule(json!({ "from": [{ "source": source }] }));
+        assert_eq!(
+            source(json!({ "trustDomains": ["west.lab", "*"], "notTrustDomains": ["cluster*"] })),
+            source(json!({ "principals": ["west.lab/*", "*"], "notPrincipals": ["cluster*", "cluster.local/*"] })),
+        );
+        assert_eq!(
+            rule(json!({ "when": [{ "key": "source.trustDomain", "values": ["west.lab"] }] })),
+            rule(json!({ "when": [{ "key": "source.principal", "values": ["west.lab/*"] }] })),
+        );
+    }
+
+    #[test]
     fn errors_in_authorization_policies_name_the_field() {
         let source = |source: Value| json!({ "rules": [{ "from": [{ "source": source }] }] });
         for (spec, expected) in [

@@ -40,7 +40,11 @@ impl PathNormalization {
         if self == Self::None {
             return path.to_owned();
         }
-        let decoded = self.decode(path).replace('\\', "/");
+        let without_parameters = path.split('/').map(|segment| match segment.split_once(';') {
+            Some((dots @ ("." | ".."), _)) => dots,
+            _ => segment,
+        });
+        let decoded = self.decode(&without_parameters.collect::<Vec<_>>().join("/")).replace('\\', "/");
         let (mut segments, mut is_directory) = (Vec::new(), false);
         for segment in decoded.split('/').skip(1) {
             match segment {
@@ -88,7 +92,7 @@ mod tests {
             ("/a/%2e./../%62%20%", ["/b%20%", "/b%20%", "/b%20%"]),
             (r"/a\/b//", ["/a//b//", "/a/b/", "/a/b/"]),
             ("/a%2F..%5cb", ["/a%2F..%5cb", "/a%2F..%5cb", "/b"]),
-            ("/%252e/..;/a", ["/%252e/..;/a", "/%252e/..;/a", "/%252e/..;/a"]),
+            ("/%252e;v/a/..;v/b", ["/%252e;v/b", "/%252e;v/b", "/%252e;v/b"]),
         ] {
             assert_eq!([Base, MergeSlashes, DecodeAndMergeSlashes].map(|level| level.apply(path)), expected);
         }

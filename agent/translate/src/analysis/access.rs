@@ -15,10 +15,6 @@ use super::root_namespace::selects_istio_gateway;
 use super::{Checker, list};
 use crate::workloads::peer_authentication::PeerPolicies;
 
-fn conditions(rule: &AuthorizationRule) -> impl Iterator<Item = &Condition> {
-    rule.from.iter().chain(&rule.to).flatten().chain(&rule.when)
-}
-
 /// Whether every request that matches `narrow` also matches `wide`.
 fn covers(wide: &AuthorizationRule, narrow: &AuthorizationRule) -> bool {
     let has_entries = |wide: &[Vec<Condition>], narrow: &[Vec<Condition>]| {
@@ -47,6 +43,7 @@ impl Checker<'_> {
             let field = FieldPath::of(&["spec", "provider", "name"]);
             self.add(Severity::Error, Reason::UnknownProvider, field, message);
         }
+        self.authorizer(policy);
         let Selection::Pods(selector) = &policy.selection else { return };
         self.selection(selector);
         for (index, rule) in policy.rules.iter().enumerate() {
@@ -75,7 +72,7 @@ impl Checker<'_> {
 
     /// Clients that do not exist.
     fn clients(&mut self, field: &FieldPath, rule: &AuthorizationRule) {
-        let identities = conditions(rule).filter_map(|condition| match &condition.attribute {
+        let identities = rule.conditions().filter_map(|condition| match &condition.attribute {
             Attribute::Identity(identities) => Some(identities),
             _ => None,
         });
@@ -122,7 +119,7 @@ impl Checker<'_> {
         policy: &AuthorizationPolicy,
         selector: &BTreeMap<String, String>,
     ) {
-        let has_identity = conditions(rule)
+        let has_identity = rule.conditions()
             .any(|condition| !condition.is_negated && matches!(condition.attribute, Attribute::Identity(_)));
         let peers = || PeerPolicies::new(&self.objects.peer_authentications, self.root);
         let is_strict = || peers().required_by_labels(&self.key.namespace, selector).by_default;
@@ -141,20 +138,11 @@ impl Checker<'_> {
         policy: &AuthorizationPolicy,
         selector: &BTreeMap<String, String>,
     ) {
-        let names_ports = conditions(rule).any(|condition| matches!(condition.attribute, Attribute::Port(_)));
-        if names_ports || !conditions(rule).any(|condition| condition.attribute.is_about_requests()) {
+        let names_ports = rule.conditions().any(|condition| matches!(condition.attribute, Attribute::Port(_)));
+        if names_ports || !rule.conditions().any(|condition| condition.attribute.is_about_requests()) {
             return;
         }
-        let mut services =
-            self.inventory.endpoints.iter().filter(|(id, _)| self.reaches(self.key, id.namespace.as_str()));
-        let is_tcp = services.find_map(|(id, endpoints)| {
-            let is_selected =
-                endpoints.iter().any(|labels| !labels.is_empty() && matches_labels(selector, labels));
-            let service = self.inventory.catalog.get(Domain::Cluster, id)?;
-            let port = service.tcp.iter().find(|(_, app)| **app == AppProtocol::Tcp)?;
-            is_selected.then(|| format!("port {} of Service {id} is TCP", port.0))
-        });
-        if let Some(port) = is_tcp {
+        if let Some(port) = self.tcp_port(selector) {
             let effect = match policy.action {
                 PolicyAction::Allow => "allows nothing there",
                 _ => "ignores these conditions there, and denies more",
@@ -164,6 +152,19 @@ impl Checker<'_> {
             );
             self.warn(Reason::NotHttp, field.clone(), message);
         }
+    }
+
+    /// Describes a TCP port of the selected pods.
+    pub(super) fn tcp_port(&self, selector: &BTreeMap<String, String>) -> Option<String> {
+        let mut services =
+            self.inventory.endpoints.iter().filter(|(id, _)| self.reaches(self.key, id.namespace.as_str()));
+        services.find_map(|(id, endpoints)| {
+            let is_selected =
+                endpoints.iter().any(|labels| !labels.is_empty() && matches_labels(selector, labels));
+            let service = self.inventory.catalog.get(Domain::Cluster, id)?;
+            let port = service.tcp.iter().find(|(_, app)| **app == AppProtocol::Tcp)?;
+            is_selected.then(|| format!("port {} of Service {id} is TCP", port.0))
+        })
     }
 
     /// Rules that allow only what another policy denies.
@@ -192,16 +193,15 @@ impl Checker<'_> {
 
     pub(super) fn request_authentication(&mut self, policy: &RequestAuthentication) {
         let requires_token = |policy: &AuthorizationPolicy| {
-            let is_about_tokens = |condition: &Condition| {
-                matches!(condition.attribute, Attribute::TokenSubject(_) | Attribute::Claim(..))
-            };
-            policy.rules.iter().flat_map(conditions).any(is_about_tokens)
+            let mut conditions = policy.rules.iter().flat_map(AuthorizationRule::conditions);
+            conditions.any(|condition| condition.attribute.is_about_tokens())
         };
         let is_in_scope = |key: &ObjectKey| {
             self.reaches(key, &self.key.namespace) || self.reaches(self.key, &key.namespace)
         };
         let mut policies = self.objects.authorization_policies.iter();
         if !policy.issuers.is_empty()
+            && !policy.issuers.iter().any(|issuer| issuer.is_required)
             && !policies.any(|(key, policy)| is_in_scope(key) && requires_token(policy))
         {
             let message = "requests without a token are allowed; require one with an AuthorizationPolicy that has requestPrincipals: \

@@ -181,3 +181,35 @@ impl Provider<'_> {
         Some(json!({"protocol": protocol, "service": service, "text": text, "fields": fields}))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn authorizer_keeps_its_settings_and_reports_what_envoy_would_reject() {
+        let added = json!({"x-return-to": "https://%REQ(:authority)%%REQ(:path)%"});
+        let login = json!({
+            "service": "login.sso.svc.cluster.local", "port": "80", "timeout": "2s", "statusOnError": "503",
+            "includeHeadersInCheck": ["cookie"], "includeAdditionalHeadersInCheck": added,
+            "includeRequestBodyInCheck": {"maxRequestBytes": 4096, "allowPartialMessage": true},
+            "headersToUpstreamOnAllow": ["x-login-*"], "headersToDownstreamOnAllow": ["set-cookie"],
+        });
+        let odd = json!({
+            "service": "odd.sso.svc.cluster.local", "port": 80,
+            "statusOnError": "599", "includeAdditionalHeadersInCheck": {"a": "%UNKNOWN%"},
+        });
+        let providers = json!([{"name": "login", "envoyExtAuthzHttp": login}, {"name": "odd", "envoyExtAuthzHttp": odd}]);
+        let config = json!({"pathNormalization": {"normalization": "MERGE_SLASHES"}, "extensionProviders": providers});
+        let mut installation = Installation::default();
+        let rest = convert(config, &mut installation);
+        assert!(rest.len() == 2 && rest.iter().all(|field| field.contains("[1]")), "{rest:?}");
+        let expected = json!({
+            "service": "sso/login:80", "protocol": "http", "timeoutMillis": 2000, "statusOnFailure": 503,
+            "requestHeaders": ["cookie"], "addedHeaders": added, "maxBodyBytes": 4096, "allowPartialBody": true,
+            "forwardedHeaders": ["x-login-*"], "responseHeaders": ["set-cookie"],
+        });
+        assert_eq!(*installation.values.at("/sidecars/authorizers/login"), expected);
+        assert_eq!(*installation.values.at("/sidecars/pathNormalization"), "MERGE_SLASHES");
+    }
+}

@@ -24,7 +24,7 @@ impl Edge {
         Self { gateway, port }
     }
 
-    /// Applies these documents for the Gateway.
+    /// Applies these documents. Those without a selector target the Gateway.
     pub(super) async fn apply(&mut self, documents: &[Value]) {
         let target = json!({ "group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "edge" });
         let document = |(index, document): (usize, &Value)| {
@@ -33,7 +33,9 @@ impl Edge {
                 document["apiVersion"] = "security.istio.io/v1".into();
             }
             document["metadata"] = json!({ "name": format!("p{index}") });
-            document["spec"]["targetRefs"] = json!([target]);
+            if document["spec"]["selector"].is_null() {
+                document["spec"]["targetRefs"] = json!([target]);
+            }
             document
         };
         let documents: Vec<Value> = documents.iter().enumerate().map(document).collect();
