@@ -126,6 +126,7 @@ struct Match {
 
 /// Walks a resource and the table together. The table bounds the depth.
 struct Search<'a> {
+    resource: &'a Value,
     spec: &'a Value,
     minimum: Status,
     matches: Vec<Match>,
@@ -134,7 +135,7 @@ struct Search<'a> {
 impl<'a> Search<'a> {
     fn run(kind: &str, object: &'a Value, minimum: Status) -> Vec<Match> {
         let (Some(table), Some(spec)) = (KINDS.get(kind), object.get("spec")) else { return Vec::new() };
-        let mut search = Self { spec, minimum, matches: Vec::new() };
+        let mut search = Self { resource: object, spec, minimum, matches: Vec::new() };
         search.visit(table, spec, &FieldPath::of(&["spec"]));
         search.matches
     }
@@ -145,8 +146,9 @@ impl<'a> Search<'a> {
             let known = table.fields.get_key_value(key.as_str()).or_else(|| table.fields.get_key_value("*"));
             let Some((&name, field)) = known.filter(|(_, field)| field.worst >= minimum) else { continue };
             let path = path.clone().key(key);
+            let scope = Scope { resource: self.resource, spec: self.spec, parent, value };
             for row in field.rows.iter().filter(|row| row.status >= minimum) {
-                let has_effect = row.condition.holds(Scope { spec: self.spec, parent, value });
+                let has_effect = row.condition.holds(scope);
                 if has_effect || field.is_always_removed() {
                     self.matches.push(Match { field: path.clone(), name, row, has_effect });
                 }

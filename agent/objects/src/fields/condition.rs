@@ -20,6 +20,7 @@ struct Clause {
 /// A field, and the objects that the paths of a condition start from.
 #[derive(Clone, Copy)]
 pub(super) struct Scope<'a> {
+    pub(super) resource: &'a Value,
     pub(super) spec: &'a Value,
     pub(super) parent: &'a Value,
     pub(super) value: &'a Value,
@@ -54,6 +55,7 @@ impl Clause {
     fn holds(&self, scope: Scope<'_>) -> bool {
         let (start, path) = match self.path.split_at_checked(1) {
             Some((".", path)) => (scope.value, path),
+            Some(("$", path)) => (scope.resource, path),
             Some(("/", path)) => (scope.spec, path),
             _ => (scope.parent, self.path),
         };

@@ -121,7 +121,7 @@ fn conditions_read_the_value_its_siblings_and_the_spec() {
         ("off", ". ~ false", true),
         ("missing", "not . ~ a", false),
     ] {
-        let scope = Scope { spec: &spec, parent: &spec, value: &spec[field] };
+        let scope = Scope { resource: &spec, spec: &spec, parent: &spec, value: &spec[field] };
         assert_eq!(
             condition::Condition::parse(condition).unwrap().holds(scope),
             expected,
