@@ -154,8 +154,8 @@ pub fn check(objects: &LocalObjects, inventory: &Inventory, settings: &MeshSetti
     for (key, entry) in &objects.service_entries {
         check(&ServiceEntry::RESOURCE, key, &|checker| checker.service_entry(entry));
     }
-    for key in objects.envoy_filters.keys() {
-        check(&EnvoyFilter::RESOURCE, key, &|checker| checker.envoy_filter());
+    for (key, filter) in &objects.envoy_filters {
+        check(&EnvoyFilter::RESOURCE, key, &|checker| checker.envoy_filter(filter));
     }
     for (key, telemetry) in &objects.telemetries {
         check(&Telemetry::RESOURCE, key, &|checker| checker.telemetry(telemetry));
