@@ -33,7 +33,12 @@ pub(super) fn add(object: &Value, comparison: &mut Comparison, installation: &mu
             }
         }
         "RequestAuthentication" => ambient::request_authentication(object, comparison, installation),
-        "ServiceEntry" => ambient::labels(object, comparison, installation),
+        "ServiceEntry" => {
+            ambient::labels(object, comparison, installation);
+            for name in istio::unsupported(&texts(object, "annotations")) {
+                comparison.add(Verdict::Differs, format!("{name} has no effect"));
+            }
+        }
         "Telemetry" => telemetry(spec, comparison, installation),
         "EnvoyFilter" => {
             let namespace = object.at("/metadata/namespace").as_str().unwrap_or("default");

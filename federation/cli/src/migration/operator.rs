@@ -80,7 +80,8 @@ pub(super) fn convert(spec: Value, installation: &mut Installation) -> Vec<Strin
     let written = merged([&of_chart, &own]);
     if written.text("/outboundTrafficPolicy/mode") == "REGISTRY_ONLY" {
         let detail =
-            "addresses in the same range (/24, or /112 for IPv6) as a pod with a sidecar remain reachable";
+            "addresses in the same range (/24, or /112 for IPv6) as a pod with a sidecar remain reachable, \
+            and the pods of headless Services outside of these ranges need a ServiceEntry";
         differences.push(format!("meshConfig.outboundTrafficPolicy.mode: {detail}"));
     }
     let config = merged([&json!({"rootNamespace": namespace}), &written]);
