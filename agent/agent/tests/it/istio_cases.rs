@@ -53,7 +53,6 @@ files!(
     routes_actions,
     routes_hosts,
     routes_matching,
-    services,
     tokens
 );
 

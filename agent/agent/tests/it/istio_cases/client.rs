@@ -123,7 +123,7 @@ impl<'a> Client<'a> {
             prefix: request.prefix.clone(),
             tls,
             http,
-            line: if scheme == "greeting" { "" } else { "\0not HTTP\n" },
+            line: if scheme == "greeting" { "" } else { "\0this line is not HTTP\r\n" },
         })
     }
 
