@@ -111,6 +111,7 @@
   - {url: 'h2c://web:91/shop.Cart/Add', method: POST, headers: *grpc, seen: {host: 'web:91', protocol: HTTP/2.0, headers: *mtls}}
 
 - name: HTTP/1.0 without a host reaches the server
+  reported: without a protocol
   resources:
     ServiceEntry external:
       hosts: [external.example.com]
