@@ -132,6 +132,7 @@
   - {from: web-v1, url: 'http://both.example.org/', token: {}, status: 403}
 
 - name: an egress gateway originates tls with the secret of a destination rule
+  reported: Without `subjectAltNames`
   resources:
     Gateway egress: {selector: *pods, servers: [{port: *https, hosts: [&store store.other.svc.cluster.local], tls: {mode: ISTIO_MUTUAL}}]}
     DestinationRule egress:

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::headers::HeaderName;
 use super::selection::{Selector, TargetRef, policy_selection};
-use super::values::{Line, PositiveTime};
+use super::values::Line;
 use super::{Manifest, security_resource};
 use crate::fail_closed::NO_KEYS;
 use crate::list::List;
@@ -47,9 +47,6 @@ struct JwtRule {
     forward_original_token: bool,
     #[serde(default)]
     output_claim_to_headers: Vec<ClaimToHeader>,
-    #[serde(default)]
-    #[expect(dead_code, reason = "accepted without effect")]
-    timeout: Option<PositiveTime>,
     #[serde(default)]
     space_delimited_claims: List<String, 64>,
     #[serde(default)]

@@ -4,9 +4,7 @@ use std::num::NonZeroU16;
 use std::time::Duration;
 
 use agent_policy::Share;
-use serde::de::Error;
-use serde::{Deserialize, Deserializer};
-use serde_json::Value;
+use serde::Deserialize;
 
 use crate::checks::short;
 
@@ -15,32 +13,6 @@ const MAX_DURATION: Duration = Duration::from_nanos(i64::MAX.unsigned_abs());
 
 /// Longest text of a header that Envoy accepts, in bytes.
 const MAX_LINE: usize = 16_384;
-
-/// A field that Isthmus does not support yet. It may only have the value that it has by default.
-#[derive(Debug, Default)]
-pub(super) struct Unsupported;
-
-impl<'de> Deserialize<'de> for Unsupported {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        if is_default(&Value::deserialize(deserializer)?) {
-            Ok(Self)
-        } else {
-            Err(D::Error::custom("is not supported"))
-        }
-    }
-}
-
-/// Whether a field with this value could as well be absent.
-pub(super) fn is_default(value: &Value) -> bool {
-    match value {
-        Value::Null => true,
-        Value::Bool(value) => !value,
-        Value::Number(number) => number.as_f64() == Some(0.0),
-        Value::String(text) => text.is_empty(),
-        Value::Array(entries) => entries.is_empty(),
-        Value::Object(fields) => fields.is_empty(),
-    }
-}
 
 /// A number from `MIN` to `MAX`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
