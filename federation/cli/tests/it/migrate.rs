@@ -73,7 +73,7 @@ fn each_resource_of_istio_gets_a_result() {
         ("annotated", "differs", "proxyImage has no effect"),
         ("tunnel", "unsupported", "trafficPolicy.tunnel"),
         ("unknown", "unsupported", "does not support"),
-        ("plugin", "unsupported", "use a Lua filter"),
+        ("plugin", "unsupported", "Use a Lua filter"),
     ];
     assert_eq!((code, resources.len()), (1, expected.len()), "{report:#}");
     for (found, (name, result, detail)) in resources.iter().zip(expected) {
