@@ -9,6 +9,7 @@ import pytest
 
 from support.callers import Caller
 from support.istio import EAST, INGRESS, OUTSIDER, configured_as_istio, east, get, stand_in, start_client, status
+from support.istio_ambient import AMBIENT_MODE, allow_to_service, check_policies, enroll
 from support.lab import STATE, Json, apply, kubectl, run, wait_for, wait_ready
 from support.resources import resource
 
@@ -41,15 +42,16 @@ def application(request: pytest.FixtureRequest) -> Iterator[None]:
     run("ln", "-sfn", request.config.option.bookinfo, SAMPLE)
     start_client(OUTSIDER, {})
     with configured_as_istio(*CLUSTERS):
-        deploy()
+        deploy({"istio-injection": "enabled"}, "bookinfo-details-v2")
+        east("apply", "-f", f"{SAMPLE}/networking/bookinfo-gateway.yaml")
         yield
 
 
-def deploy() -> None:
+def deploy(labels: dict[str, str], addition: str) -> None:
     for cluster in CLUSTERS:
-        start_client(Caller(cluster, DEFAULT), {"istio-injection": "enabled"})
+        start_client(Caller(cluster, DEFAULT), labels)
     everywhere(resource("ConfigMap", "trust", DEFAULT) | {"data": {"ca-certificates.crt": OUTSIDER.exec("cat", "/tmp/tls.crt")}})
-    files = (f"--filename={SAMPLE}/platform/kube/{name}.yaml" for name in ("bookinfo", "bookinfo-details-v2"))
+    files = (f"--filename={SAMPLE}/platform/kube/{name}.yaml" for name in ("bookinfo", addition))
     objects = list(map(json.loads, east("create", "--dry-run=client", "-o", 'jsonpath={@}{"\\n"}', *files).splitlines()))
     everywhere(*(found for found in objects if found["kind"] != "Deployment"))
     apply(resource("ServiceExport", "ratings", DEFAULT), cluster=EAST)
@@ -61,7 +63,6 @@ def deploy() -> None:
         cluster = "west" if name == "reviews-v3" else EAST
         apply(pods, cluster=cluster)
         wait_ready(DEFAULT, name, cluster)
-    east("apply", "-f", f"{SAMPLE}/networking/bookinfo-gateway.yaml")
 
 
 @pytest.fixture(autouse=True)
@@ -147,3 +148,53 @@ def test_local_name_fails_over_when_the_local_pods_end() -> None:
     wait_for(lambda: {page().split()[1] for _ in range(10)}, {"reviews-v1", "reviews-v2"})
     east("delete", "deployment", "reviews-v1", "reviews-v2")
     wait_for(lambda: {page() for _ in range(10)}, {"details-v1 reviews-v3 ratings-v1"})
+
+
+class TestAmbient:
+    """Istio's guide to ambient mode. It replaces the pods with sidecars, so it comes last."""
+
+    GATEWAY = "bookinfo-gateway-istio"
+
+    @pytest.fixture(scope="class", autouse=True)
+    def ambient_pods(self, application: None) -> None:
+        kinds = "gateways.gateway.networking.k8s.io,virtualservices,destinationrules,deployments"
+        for cluster in CLUSTERS:
+            kubectl("delete", kinds, "--all", "--cascade=foreground", cluster=cluster)
+        deploy(AMBIENT_MODE, "bookinfo-versions")
+        apply(resource("ServiceExport", "reviews-v3", DEFAULT), cluster="west")
+        east("apply", "-f", f"{SAMPLE}/gateway-api/bookinfo-gateway.yaml")
+        wait_for(lambda: self.page().split()[0], "details-v1", 120)
+
+    @pytest.fixture(autouse=True)
+    def all_v1(self) -> None:
+        """Replaces the fixture for sidecars. Each test continues with the resources of the previous one."""
+
+    def page(self) -> str:
+        return page(gateway=f"{self.GATEWAY}.{DEFAULT}")
+
+    def route(self, name: str) -> None:
+        for cluster in CLUSTERS:
+            kubectl("apply", "-f", f"{SAMPLE}/gateway-api/route-{name}.yaml", cluster=cluster)
+
+    def test_policies_give_the_results_of_the_guide(self) -> None:
+        check_policies(DEFAULT, self.GATEWAY, "default")
+
+    def test_waypoint_splits_the_traffic(self) -> None:
+        for cluster in CLUSTERS:
+            enroll(DEFAULT, cluster)
+        v1, v2 = "details-v1 reviews-v1", "details-v1 reviews-v2 ratings-v1"
+        self.route("reviews-v1")
+        wait_for(lambda: {self.page() for _ in range(15)}, {v1})
+        self.route("reviews-90-10")
+        wait_for(self.page, v2, 120)
+        pages = Counter(self.page() for _ in range(60))
+        assert set(pages) <= {v1, v2} and pages[v1] >= 42, pages
+
+    def test_waypoint_of_the_other_cluster_sees_the_real_client(self) -> None:
+        v3 = "details-v1 reviews-v3 ratings-v1"
+        self.route("reviews-v3")
+        everywhere(allow_to_service("reviews", DEFAULT, "bookinfo-productpage"))
+        wait_for(lambda: [status(Caller(cluster, DEFAULT), "reviews:9080") for cluster in CLUSTERS], [403, 403])
+        wait_for(lambda: {self.page() for _ in range(15)}, {v3})
+        apply(allow_to_service("reviews", DEFAULT, "default"), cluster="west")
+        wait_for(self.page, "details-v1 403")

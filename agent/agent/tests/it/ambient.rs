@@ -1,6 +1,7 @@
 //! From resources to the configuration of a node proxy, and its decisions. `multi-cluster-e2e/pods/ambient` tests real pods.
 
 mod control;
+mod istio;
 mod machines;
 mod processes;
 mod protocol;

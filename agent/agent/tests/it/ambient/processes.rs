@@ -2,6 +2,7 @@
 //! the binaries of `make programs`. The API server and its token review are fakes, and the pods are bare processes.
 
 mod host;
+mod istio_waypoint;
 mod late_detection;
 mod machine;
 mod node_proxy;
