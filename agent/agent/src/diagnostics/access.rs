@@ -121,7 +121,11 @@ pub fn reported_access(ir: &Ir) -> BTreeMap<ServiceId, Vec<RouteRule>> {
         for workload in labels.into_iter().map(|labels| PolicyTarget::Pod(Some(labels))) {
             let local = all.select(&all.rules, &service.namespace, workload);
             let shared = all.select_shared(&service.namespace, workload);
-            for (namespace, name, policy) in local.into_iter().chain(shared).flatten() {
+            let attached = all.in_scope(&all.rules, &service.namespace).filter(|(namespace, _, policy)| {
+                *namespace == service.namespace.as_str()
+                    && policy.selection.services().iter().any(|name| name == service.name.as_str())
+            });
+            for (namespace, name, policy) in local.into_iter().chain(shared).flatten().chain(attached) {
                 if seen.insert((namespace, name)) {
                     // A policy without rules has one line if it allows nothing.
                     let is_empty = policy.rules.is_empty() && policy.action == PolicyAction::Allow;
