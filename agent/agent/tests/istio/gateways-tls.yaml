@@ -37,7 +37,6 @@
   - {from: internet, url: 'https://unknown.example.com/', closed: true}
 
 - name: a server without its secret closes connections and leaves other servers alone
-  reported: does not exist
   resources:
     Gateway edge:
       selector: *pods
@@ -158,7 +157,6 @@
   - {url: 'http://store.other.svc.cluster.local/other-ca', status: 503}
 
 - name: a gateway sends no request without the secret of a destination rule
-  reported: does not exist
   resources:
     Gateway egress: {selector: *pods, servers: [{port: {number: 80, name: http, protocol: HTTP}, hosts: ['*']}]}
     VirtualService store:
