@@ -73,28 +73,6 @@ impl WebCa {
         (Arc::new(Certificate { chain, key: key.serialize_pem() }), list)
     }
 
-    /// A client certificate, and the revocation list that has it.
-    pub fn issue_revoked(&self) -> (Arc<Certificate>, String) {
-        let (key, serial_number) = (KeyPair::generate().unwrap(), rcgen::SerialNumber::from(7_u64));
-        let mut params = CertificateParams::new(vec!["revoked.example.com".to_owned()]).unwrap();
-        params.distinguished_name = DistinguishedName::new();
-        params.serial_number = Some(serial_number.clone());
-        let chain = params.signed_by(&key, &self.issuer).unwrap().pem();
-        let revocation_time = rcgen::date_time_ymd(2020, 1, 1);
-        let revoked =
-            rcgen::RevokedCertParams { serial_number, revocation_time, reason_code: None, invalidity_date: None };
-        let list = rcgen::CertificateRevocationListParams {
-            this_update: revocation_time,
-            next_update: rcgen::date_time_ymd(2100, 1, 1),
-            crl_number: 1_u64.into(),
-            issuing_distribution_point: None,
-            revoked_certs: vec![revoked],
-            key_identifier_method: rcgen::KeyIdMethod::Sha256,
-        };
-        let list = list.signed_by(&self.issuer).unwrap().pem().unwrap();
-        (Arc::new(Certificate { chain, key: key.serialize_pem() }), list)
-    }
-
     /// A client that trusts this CA, and has a certificate or none.
     pub fn client(&self, own: Option<&Certificate>, alpn: &[&str]) -> ClientConfig {
         let config = ClientConfig::builder().with_root_certificates(self.roots());
