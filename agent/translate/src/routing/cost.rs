@@ -129,7 +129,7 @@ impl EntrySize<'_> {
         };
         let cluster = BACKEND + of_endpoints + entry.names.len() + entry.addresses.len() / SHARED_ENDPOINTS;
         let clusters = product([hosts, subsets + entry.single_addresses().count(), cluster]);
-        product([entry.ports.len(), sum([clusters, product([subsets, endpoints, 2])])])
+        product([entry.ports.len().max(1), sum([clusters, product([subsets, endpoints, 2])])])
     }
 }
 

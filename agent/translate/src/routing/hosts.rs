@@ -46,7 +46,8 @@ impl RouteHosts {
         imports: &Imports,
         semantics: Semantics,
     ) -> Self {
-        let local = mesh.services_with_ports().map(|(id, _)| (Domain::Cluster, id));
+        let with_tcp = mesh.services.iter().filter(|(_, service)| !service.ports.is_empty());
+        let local = with_tcp.map(|(id, _)| (Domain::Cluster, id));
         let imported = imports.keys().map(|id| (Domain::Clusterset, &id.service));
         let implied =
             if semantics.is_istio() { implied_hosts(objects, mesh, imports) } else { BTreeMap::new() };

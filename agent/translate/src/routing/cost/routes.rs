@@ -76,8 +76,8 @@ impl Targets<'_> {
         let implied = if self.settings.semantics.is_istio() { sum(local.iter().copied()) } else { 0 };
         sum(routes.parents.iter().zip(local).map(|(parent, local)| {
             let name = parent.service.external_id().map(|id| Domain::External.host(&id)).unwrap_or_default();
-            let external =
-                self.entries(&name, &key.namespace).map(|(size, hosts)| hosts * size.entry.ports.len());
+            let entries = self.entries(&name, &key.namespace);
+            let external = entries.map(|(size, hosts)| hosts * size.entry.ports.len().max(1));
             match sum(external.chain([local])) {
                 0 => 1 + implied.min(MAX_IMPLIED_PORTS),
                 ports => ports,
@@ -190,7 +190,7 @@ impl Targets<'_> {
             let entry = self.objects.service_entries.get(&parent)?;
             let applies = parent.namespace == key.namespace
                 || (self.counts_foreign && !self.settings.is_local_entry(&parent.namespace));
-            applies.then(|| entry.hosts.len() * entry.ports.len())
+            applies.then(|| entry.hosts.len() * entry.ports.len().max(1))
         });
         sum(of_entries)
     }
