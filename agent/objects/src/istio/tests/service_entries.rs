@@ -46,7 +46,7 @@ fn errors_in_service_entries_name_the_field() {
         (json!({ "hosts": ["*.example.com"] }), "hosts[0]: is a wildcard, which DNS cannot resolve"),
         (json!({ "addresses": ["10.0.0.0/33"] }), "addresses[0]: \"10.0.0.0/33\" is not an IP address"),
         (port("UDP"), "ports[0].protocol: UDP is not supported"),
-        (json!({ "resolution": "DYNAMIC_DNS" }), "resolution: is not NONE, STATIC"),
+        (json!({ "resolution": "DYNAMIC_DNS" }), "resolution: is not supported. Use `NONE`"),
         (
             with("STATIC", endpoint(json!({ "address": "a.com" }))),
             "endpoints[0].address: is not an IP address",
