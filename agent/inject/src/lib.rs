@@ -152,11 +152,14 @@ pub fn inject(pod: &mut Value, settings: &Settings) -> Result<(), NotInjected> {
         }
     }
     check(pod, settings.user)?;
-    let scrape_targets = if settings.telemetry { scrape::targets(&annotations) } else { None };
+    let has_status_port = has_status_port(pod, settings);
+    let mut scrape_targets = if settings.telemetry { scrape::targets(&annotations) } else { None };
+    // Annotations that name the status port lead to the proxy already.
+    scrape_targets.take_if(|all| has_status_port && all.iter().any(|it| it.port == bootstrap::STATUS_PORT));
     let scrape = scrape_targets.as_ref().map(|_| scrape::annotations()).unwrap_or_default();
     let for_bootstrap = bootstrap::Pod {
         is_gateway: false,
-        has_status_port: has_status_port(pod, settings),
+        has_status_port,
         application: WorkloadInfo::new("", "", &texts(pod, "labels")).canonical_service,
         probes: probes::redirect(pod),
         scrape_targets: scrape_targets.unwrap_or_default(),
