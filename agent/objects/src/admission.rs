@@ -65,9 +65,8 @@ pub fn review(object: &Value) -> Option<Objection> {
 }
 
 fn is_invalid_in_istio(message: &str) -> bool {
-    // Istio reads a field without a value as absent, and needs no issuer beside a `jwksUri`.
-    let is_optional =
-        message.starts_with("invalid type: null") || message.starts_with("missing field `issuer`");
+    // Istio reads a field without a value as absent.
+    let is_optional = message.starts_with("invalid type: null");
     !message.starts_with(NOT_SUPPORTED)
         && !is_optional
         && INVALID_IN_ISTIO.iter().any(|part| message.contains(part))

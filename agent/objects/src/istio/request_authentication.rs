@@ -80,7 +80,7 @@ impl JwtRule {
     fn issuer(self, field: &FieldPath) -> Result<TokenIssuer, Finding> {
         let invalid = |name: &str, message: &str| Err(Finding::new(field.clone().key(name), message));
         if self.issuer.is_empty() && self.jwks_uri.is_empty() {
-            return invalid("issuer", "is missing: only a rule with jwksUri needs none");
+            return invalid("issuer", "is empty: only a rule with jwksUri needs none");
         }
         let is_url = |url: &str| url.starts_with("https://") || url.starts_with("http://");
         let keys = match (self.jwks.is_empty(), self.jwks_uri.is_empty()) {
@@ -163,7 +163,7 @@ mod tests {
         assert_eq!(keys(json!({ "issuer": "a", "jwks": jwks })), Ok(None));
         for (rule, expected) in [
             (json!({ "issuer": "a", "jwksUri": "file:///etc/keys" }), "is not an HTTP URL"),
-            (json!({ "jwks": jwks }), "spec.jwtRules[0].issuer: is missing"),
+            (json!({ "jwks": jwks }), "spec.jwtRules[0].issuer: is empty"),
             (json!({ "issuer": "a", "jwks": "{}" }), "spec.jwtRules[0].jwks: is not a JWK set"),
             (json!({ "issuer": "a", "jwks": jwks, "jwksUri": url }), "cannot be combined"),
             (

@@ -7,11 +7,11 @@ pub(super) const CUSTOM_SPEC: &str = "\
     credentialNames delay delegate destination distribute egress endpoints exact exportTo failover failoverPriority fault filters fixedDelay \
     from gatewayClassName gateways group host hostname hostnames hosts http idleTimeout ingress ipBlocks ipFamilies ips issuer jwtRules \
     kind kinds limits listeners loadBalancer localityLbSetting location match matches method methods metrics mirror mirrors mode mtls name \
-    namespace namespaces notHosts notIpBlocks notMethods notNamespaces notPaths notPorts notPrincipals operation order outboundTrafficPolicy \
-    outlierDetection parentRefs patch path paths perTryTimeout port portLevelSettings ports prefix principals protocol provider providers \
+    namespace namespaces notHosts notIpBlocks notMethods notNamespaces notPaths notPorts notPrincipals notTrustDomains operation order outboundTrafficPolicy \
+    outlierDetection parentRefs patch path paths perTryTimeout port portLevelSettings ports prefix presence principals protocol provider providers \
     regex remoteIpBlocks request requestMirror resolution retries retryOn rewrite route rules scope sectionName servers service \
     serviceAccount serviceAccounts services sessionAffinity simple sni sniHosts source subjectAltNames subset subsets targetRef targetRefs \
-    tcp timeout timeouts tls to tracing trafficPolicy type uri";
+    tcp timeout timeouts tls to tracing trafficPolicy trustDomains type uri";
 
 /// Fields of a custom resource with values of headers, parameters or claims. Only the `name` or `key` of their entries stays.
 pub(super) const ENTRY_LISTS: &str = "headers queryParams requestHeaderModifier responseHeaderModifier when";
@@ -71,7 +71,7 @@ pub(super) const SETTINGS: &str = "\
     address advertise_servers agent agent_ca agent_token_file ambient api api_listen cache capture_image cert cluster cluster_domain \
     clusterset cni dashboard data_dir egress_ports envoy_filter_namespaces fallthrough forward gateway_accounts gateway_service \
     hbone_listen health http_listen import internal_listen ip_families ipv4 ipv6 kubernetes lameduck listen loadbalance lock_dir machine_agent network \
-    outbound_traffic_policy pods priority_class private_gateways prometheus protocol proxy_image published_ports raft raft_listen region relays \
+    outbound_traffic_policy path_normalization pods priority_class private_gateways prometheus protocol proxy_image published_ports raft raft_listen region relays \
     reload root_namespaces semantics server_overrides servers service service_type token_file trust_domain trust_domain_aliases upstream webhook zone";
 
 pub(super) fn has(list: &str, word: &str) -> bool {
