@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use agent_data_plane::{ExpectedPeer, Via};
-use agent_policy::{Domain, PortRoute, USE_WAYPOINT};
+use agent_policy::{Authorization, Domain, PortRoute, USE_WAYPOINT};
 use federation_model::{AppProtocol, ClusterId, Namespace, SpiffeId};
 
 use crate::{Backend, BackendId, DataPlaneMode, Endpoint, Ir, Routes, Workload, WorkloadClass};
@@ -132,10 +132,16 @@ impl Ir {
         let (view, routes) = (self.for_waypoints(), self.own_routes(id));
         let backend = view.backend(id)?;
         let destinations = routes.as_ref().and_then(|routes| routes.backends_of(view.client));
+        let is_only_enforcer = || {
+            let policies = waypoint.routed.get(id).map(|class| self.policies.get(class)).unwrap_or_default();
+            (policies.http != Authorization::default() || !policies.authentications.is_empty())
+                && backend.port.endpoints().any(|endpoint| endpoint.via == Via::Plain)
+        };
         let has_work = destinations.is_some()
             || backend.port.app == AppProtocol::Http2
             || backend.spans_clusters
-            || !backend.sources.is_empty();
+            || !backend.sources.is_empty()
+            || is_only_enforcer();
         if !has_work {
             return Some(false);
         }

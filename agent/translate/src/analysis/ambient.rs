@@ -26,7 +26,7 @@ impl Checker<'_> {
             let message = if inventory.catalog.get(Domain::Cluster, &id).is_none() {
                 format!("there is no Service {id}; create it or correct the name")
             } else if inventory.endpoints.get(&id).into_iter().flatten().any(|labels| labels.is_empty()) {
-                format!("Service {id} has pods without a proxy, which allow all local clients; add them to the mesh")
+                format!("Service {id} has pods without a proxy, which local clients can reach without this policy; add them to the mesh")
             } else {
                 continue;
             };

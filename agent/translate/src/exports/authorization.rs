@@ -71,7 +71,10 @@ pub(super) fn add_gateway_access(
             // Each group must allow a client.
             let mut all = ClientRules::default();
             let mut rules: Vec<_> = groups.iter().map(|candidates| gateway.rules(candidates)).collect();
-            // The conditions of an attached policy can also name the port of the Service.
+            // The conditions of an attached policy name the port of its Service. That of another Service is not known here.
+            if attached.iter().all(|candidate| candidate.is_certain) {
+                gateway.ports.clear();
+            }
             gateway.ports.insert(number.get());
             rules.push(gateway.rules(&attached));
             for ClientRules { deny, allow } in rules {

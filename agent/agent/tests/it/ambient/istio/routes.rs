@@ -3,10 +3,11 @@
 use agent_ambient::{Hop, Inbound, NodeConfig};
 use agent_ir::Ir;
 use federation_model::testing::parse;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{object, policy, route, translate};
 use crate::ambient::update;
+use crate::support::resources::{pod, service};
 
 const WAYPOINT: &str = "east.lab/ns/demo/sa/waypoint";
 
@@ -58,6 +59,15 @@ fn route_leads_to_a_sidecar_only_if_the_waypoint_gains_nothing_there() {
         let spec = format!("{{action: {action}, rules: [{{from: [{{source: {{{source}}}}}]}}]}}");
         assert_eq!(is_routed(&[to_till.clone(), policy("sidecars/till", &spec)]), expected, "{spec}");
     }
+}
+
+#[test]
+fn waypoint_enforces_the_policy_of_a_service_whose_pods_have_no_proxy() {
+    let mut resources = service("api", "10.96.0.2", ("http", 80), &[parse("10.0.0.7:9080")]);
+    resources.push(pod("api", "api", "10.0.0.7", json!({"istio.io/dataplane-mode": "none"})));
+    assert!(!is_routed(&resources));
+    resources.push(policy("api", "{targetRefs: [{kind: Service, name: api}]}"));
+    assert!(is_routed(&resources));
 }
 
 #[test]
