@@ -111,7 +111,7 @@ impl Analyzer {
 /// Checks all resources.
 pub fn check(objects: &LocalObjects, inventory: &Inventory, settings: &MeshSettings) -> Vec<AnalysisFinding> {
     let mut resolved = Cow::Borrowed(objects);
-    inventory.aliases.resolve(&mut resolved, &settings.root);
+    inventory.aliases.resolve(&mut resolved, settings);
     let objects = &*resolved;
     let entries = service_entries::entries(objects);
     let (root, rules) = (&settings.root, destination_rules(&objects.destination_rules, settings));

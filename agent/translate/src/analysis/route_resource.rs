@@ -211,8 +211,7 @@ impl Checker<'_> {
         match (reason, self.find(service)) {
             (Unresolved::Service, _) if self.inventory.aliases.get(service).is_some() => {
                 let message = format!(
-                    "{name} is of type ExternalName, which only a VirtualService can use, and only for a Service or a ServiceEntry: name \
-                     the target"
+                    "{name} is of type ExternalName, and this route cannot follow it: name its target"
                 );
                 return self.add(severity, Reason::UnsupportedBackend, field(fields.service), message);
             }

@@ -23,6 +23,7 @@ impl Context<'_> {
             ports.map(|(id, ..)| id).filter(|id| id.domain == Domain::Cluster && id.address.is_none());
         let with_rules = headless.filter(|id @ BackendId { port: ServicePortId { service, .. }, .. }| {
             self.routing.http.contains_key(&(id.domain, service.clone()))
+                || self.routing.aliases.contains_key(&(id.domain, service.clone()))
                 || self.routing.destination_rules.usable(&id.host(), &service.namespace).next().is_some()
         });
         let pods = |id: &BackendId| {

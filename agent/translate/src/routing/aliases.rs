@@ -2,6 +2,7 @@
 //!
 //! The target replaces such a destination before any other step reads the VirtualService. So an alias leads only to what the author could
 //! have named, and passes the same checks. Routes of the Gateway API keep it, because it would avoid their ReferenceGrants.
+//! The owner of an alias chooses its target, so without Istio's semantics it can lead the routes of others only to its own Services.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,9 +13,10 @@ use agent_data_plane::ServicePortId;
 use agent_ir::Imports;
 use agent_objects::LocalObjects;
 use agent_policy::{Destination, Domain, Hostname, RootNamespaces, ServiceRef};
-use federation_model::ServiceId;
+use federation_model::{Namespace, ServiceId};
 
 use super::HTTP_PORT;
+use crate::MeshSettings;
 use crate::addresses::service_named;
 use crate::cluster::{ExternalName, MeshObjects};
 
@@ -30,6 +32,8 @@ pub(crate) struct Aliases(BTreeMap<ServiceId, Alias>);
 pub(crate) struct Alias {
     /// `None` for a loop, and for a name that no route can have as its destination.
     target: Option<ServiceRef>,
+    /// The namespaces of the aliases in its chain that lead out of their namespace.
+    redirected_by: BTreeSet<Namespace>,
     ports: BTreeSet<NonZeroU16>,
     /// Whether its short name also means an import other than its target.
     is_ambiguous: bool,
@@ -47,6 +51,12 @@ impl Alias {
         if self.ports.is_empty() { [HTTP_PORT].into() } else { self.ports.clone() }
     }
 
+    fn serves(&self, route_namespace: &str, settings: &MeshSettings) -> bool {
+        let mut owners = self.redirected_by.iter().map(Namespace::as_str);
+        settings.semantics.is_istio()
+            || owners.all(|owner| owner == route_namespace || settings.root.contains(owner))
+    }
+
     fn replace(&self, to: &mut Destination) {
         let Some(target) = &self.target else { return };
         to.service = target.clone();
@@ -60,12 +70,13 @@ impl Aliases {
     pub(crate) fn new(mesh: &MeshObjects, imports: &Imports) -> Self {
         let aliases = mesh.services.iter().filter_map(|(id, service)| {
             let name = service.external_name.as_ref()?;
-            let target = target(name, mesh);
+            let mut redirected_by = BTreeSet::new();
+            let target = target(id.namespace.clone(), name, mesh, &mut redirected_by);
             let first = ServicePortId { service: id.clone(), port: NonZeroU16::MIN };
             let is_imported = imports.range(first..).next().is_some_and(|(port, _)| port.service == *id);
             let is_ambiguous = is_imported
                 && target != Some(ServiceRef { id: id.clone(), domain: Some(Domain::Clusterset) });
-            Some((id.clone(), Alias { target, ports: name.ports.clone(), is_ambiguous }))
+            Some((id.clone(), Alias { target, redirected_by, ports: name.ports.clone(), is_ambiguous }))
         });
         Self(aliases.collect())
     }
@@ -79,23 +90,26 @@ impl Aliases {
     }
 
     /// Replaces the aliases among the destinations of VirtualServices.
-    pub(crate) fn resolve(&self, objects: &mut Cow<'_, LocalObjects>, root: &RootNamespaces) {
+    pub(crate) fn resolve(&self, objects: &mut Cow<'_, LocalObjects>, settings: &MeshSettings) {
         if self.0.is_empty() {
             return;
         }
-        let declared = declared_names(objects, root);
-        let find = |Destination { service, .. }: &Destination| {
-            if service.domain.is_some() && declared.contains(&service.id) { None } else { self.get(service) }
+        let declared = declared_names(objects, &settings.root);
+        let find = |namespace: &str, Destination { service, .. }: &Destination| {
+            if service.domain.is_some() && declared.contains(&service.id) {
+                return None;
+            }
+            self.get(service).filter(|alias| alias.serves(namespace, settings))
         };
         let with_alias = objects
             .virtual_services
             .iter()
-            .filter(|(_, service)| service.destinations().any(|to| find(to).is_some()));
+            .filter(|(key, service)| service.destinations().any(|to| find(&key.namespace, to).is_some()));
         let with_alias: Vec<_> =
             with_alias.map(|(key, service)| (key.clone(), Arc::clone(service))).collect();
         for (key, mut service) in with_alias {
             for to in Arc::make_mut(&mut service).destinations_mut() {
-                if let Some(alias) = find(to) {
+                if let Some(alias) = find(&key.namespace, to) {
                     alias.replace(to);
                 }
             }
@@ -119,15 +133,23 @@ fn declared_names(objects: &LocalObjects, root: &RootNamespaces) -> BTreeSet<Ser
     names
 }
 
-fn target<'a>(mut name: &'a ExternalName, mesh: &'a MeshObjects) -> Option<ServiceRef> {
+/// Follows the chain that begins with an alias of `owner`, and fills [`Alias::redirected_by`].
+fn target<'a>(
+    mut owner: Namespace,
+    mut name: &'a ExternalName,
+    mesh: &'a MeshObjects,
+    redirected_by: &mut BTreeSet<Namespace>,
+) -> Option<ServiceRef> {
     for _ in 0..MAX_CHAIN {
         let Some((domain, id)) = service_named(&name.host) else {
-            let id = Hostname::try_from(name.host.clone())
-                .ok()
-                .filter(|host| host.as_str().contains('.'))?
-                .id()?;
-            return Some(ServiceRef { id, domain: Some(Domain::External) });
+            redirected_by.insert(owner);
+            let host =
+                Hostname::try_from(name.host.clone()).ok().filter(|host| host.as_str().contains('.'))?;
+            return Some(ServiceRef { id: host.id()?, domain: Some(Domain::External) });
         };
+        if id.namespace != owner {
+            redirected_by.insert(std::mem::replace(&mut owner, id.namespace.clone()));
+        }
         match mesh.services.get(&id).and_then(|service| service.external_name.as_ref()) {
             Some(next) if domain == Domain::Cluster => name = next,
             _ => return Some(ServiceRef { id, domain: Some(domain) }),

@@ -79,7 +79,7 @@ impl Admission {
         if entries != objects.service_entries {
             objects.to_mut().service_entries = entries;
         }
-        Aliases::new(mesh, imports).resolve(&mut objects, &settings.root);
+        Aliases::new(mesh, imports).resolve(&mut objects, settings);
         let resources = LocalObjects {
             gateways: objects.gateways.clone(),
             listener_sets: objects.listener_sets.clone(),

@@ -6,8 +6,8 @@ use agent_ir::{Origin, Routes};
 use agent_objects::LocalObjects;
 use agent_objects::source_state::Reason;
 use agent_policy::{Client, Domain, Request, Semantics};
-use federation_model::Namespace;
 use federation_model::testing::parse;
+use federation_model::{Namespace, ServiceId};
 use serde_json::{Value, json};
 
 use crate::analysis::check_files;
@@ -16,7 +16,7 @@ use crate::testing::resources::{istio, objects};
 use crate::testing::{clusterset, translate};
 use crate::{MeshSettings, Translation};
 
-/// The resources with the Service `shop/web`, and with aliases in the namespace `team`.
+/// The resources with the Service `shop/web`, and with aliases.
 fn with_services(resources: &[Value]) -> LocalObjects {
     let alias = |host: &str| json!({"type": "ExternalName", "externalName": host});
     let mut all = objects(resources);
@@ -27,6 +27,7 @@ fn with_services(resources: &[Value]) -> LocalObjects {
         ("team/loop", alias("loop.team.svc.cluster.local")),
         ("team/admin", alias("localhost")),
         ("team/api", alias("api.example.com")),
+        ("shop/front", alias("web.shop.svc.cluster.local")),
     ] {
         all.services.insert(parse(id), Arc::new(serde_json::from_value(json!({"spec": spec})).unwrap()));
     }
@@ -54,16 +55,20 @@ fn responding(key: &str, host: &str, name: &str) -> Value {
 fn destination_is_the_target_of_its_alias() {
     let ports = json!([{"number": 80, "name": "http", "protocol": "HTTP"}]);
     let entry = json!({"hosts": ["api.example.com"], "ports": ports, "resolution": "DNS"});
-    for (alias, expected) in [
-        ("web.team", Some("web.shop.svc.cluster.local")),
-        ("chain.team.svc.cluster.local", Some("web.shop.svc.cluster.local")),
-        ("api.team", Some("api.example.com")),
-        ("loop.team", None),
-        ("admin.team", None),
+    for (namespace, alias, expected) in [
+        ("team", "web", Some("web.shop.svc.cluster.local")),
+        ("team", "chain.team.svc.cluster.local", Some("web.shop.svc.cluster.local")),
+        ("team", "api", Some("api.example.com")),
+        ("team", "loop", None),
+        ("team", "admin", None),
+        // The owner of an alias can lead other namespaces only to its own Services.
+        ("team", "front.shop", Some("web.shop.svc.cluster.local")),
+        ("shop", "chain.team", None),
+        ("shop", "api.team", None),
     ] {
-        let spec = json!({"hosts": ["web"], "http": [{"route": [{"destination": {"host": alias}}]}]});
-        let resources =
-            [istio("VirtualService", "shop/web", spec), istio("ServiceEntry", "shop/api", entry.clone())];
+        let spec = json!({"hosts": ["web.shop"], "http": [{"route": [{"destination": {"host": alias}}]}]});
+        let key = format!("{namespace}/a");
+        let resources = [istio("VirtualService", &key, spec), istio("ServiceEntry", &key, entry.clone())];
         let routes = routes_of_web(&translated(&resources));
         let backend = routes.destinations.values().flatten().next();
         assert_eq!(backend.map(|id| id.host()).as_deref(), expected, "{alias}");
@@ -123,7 +128,7 @@ fn wildcard_pays_for_its_services() {
         check_files(all, &settings).iter().any(|finding| finding.reason == Reason::QuotaExceeded)
     };
     assert!(!exceeds_quota(&all));
-    let web = Arc::clone(all.services.values().next().unwrap());
+    let web = Arc::clone(&all.services[&parse::<ServiceId>("shop/web")]);
     all.services.extend((0..100).map(|number| (parse(&format!("shop/web-{number}")), Arc::clone(&web))));
     assert!(exceeds_quota(&all));
 }
