@@ -2,6 +2,7 @@
 
 use agent_policy::{Balancing, HashKey, Share, TrafficPolicy, WarmUpCurve};
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use super::headers::HeaderName;
@@ -93,15 +94,11 @@ struct HashFields {
     use_source_ip: bool,
     http_query_parameter_name: Option<Name>,
     ring_hash: Value,
-    maglev: Option<Maglev>,
+    /// Its table always has the default size.
+    maglev: Option<IgnoredAny>,
     /// Deprecated.
     minimum_ring_size: Value,
 }
-
-/// Its table always has the default size.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Maglev {}
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
