@@ -109,8 +109,12 @@ impl Member {
         let mut call = Call { client: Some(client), sent, ..inbound.call() };
         call.connection.source = None;
         let own = &federation.trust.trust_domain;
-        if rules.favors(own, waypoint, Some(client)) && rules.decide(own, call, true).verdict != Verdict::Allowed {
-            return Err(format!("the policies treat {client} worse than the waypoint that has routed its requests"));
+        if rules.favors(own, waypoint, Some(client))
+            && rules.decide(own, call, true).verdict != Verdict::Allowed
+        {
+            return Err(format!(
+                "the policies treat {client} worse than the waypoint that has routed its requests"
+            ));
         }
         Ok(())
     }

@@ -165,7 +165,8 @@ pub fn render(settings: &Settings, pod: &Pod) -> String {
         && let Some(flags) = bootstrap.pointer_mut("/layered_runtime/layers/0/static_layer")
     {
         // Envoy then removes the fragment before policies and routes see the path.
-        as_object(flags).insert("envoy.reloadable_features.http_reject_path_with_fragment".to_owned(), false.into());
+        as_object(flags)
+            .insert("envoy.reloadable_features.http_reject_path_with_fragment".to_owned(), false.into());
     }
     if settings.telemetry {
         telemetry::enable(&mut bootstrap, &pod.application);

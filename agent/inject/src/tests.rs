@@ -23,7 +23,8 @@ pub(crate) fn settings() -> Settings {
 #[test]
 fn status_port_stays_free_for_an_application_unless_the_semantics_are_those_of_istio() {
     for (istio_semantics, port, expected) in [(false, 80, false), (true, 80, true), (true, 15_020, false)] {
-        let mut pod = json!({ "spec": { "containers": [{ "name": "app", "ports": [{ "containerPort": port }] }] } });
+        let mut pod =
+            json!({ "spec": { "containers": [{ "name": "app", "ports": [{ "containerPort": port }] }] } });
         inject(&mut pod, &Settings { istio_semantics, istio_annotations: true, ..settings() }).unwrap();
         let bootstrap = pod["spec"]["initContainers"][1]["args"][1].as_str().unwrap();
         assert_eq!(bootstrap.contains(r#""port_value":15020"#), expected, "{istio_semantics} {port}");

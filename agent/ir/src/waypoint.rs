@@ -124,7 +124,8 @@ impl Ir {
             }
         }
         let waypoint = self.waypoint(local.first()?.workload.as_ref()?)?;
-        (!waypoint.follows_istio && local.iter().all(|endpoint| waypoint.serves(endpoint))).then_some(waypoint)
+        (!waypoint.follows_istio && local.iter().all(|endpoint| waypoint.serves(endpoint)))
+            .then_some(waypoint)
     }
 
     /// Whether one of Istio's waypoints has work for a port, and reaches all its endpoints. `None` if a destination is external.
@@ -182,7 +183,10 @@ impl Ir {
             return true;
         }
         let Some(pod) = &endpoint.workload else { return false };
-        if !waypoint.follows_istio || pod.mode == DataPlaneMode::Gateway || backend.policy.origination().is_some() {
+        if !waypoint.follows_istio
+            || pod.mode == DataPlaneMode::Gateway
+            || backend.policy.origination().is_some()
+        {
             return false;
         }
         if pod.mode == DataPlaneMode::Outside {

@@ -92,9 +92,8 @@ pub use gateway_api::{
     backend_tls_policy, gateway, listener,
 };
 pub use istio::{
-    check_headers,
     Delegation, ForGateways, IstioGateway, ProxyConfig, Server, ServerHost, ServerKind, ServerTls, TlsRule,
-    TrafficExtension, VirtualService, WasmPlugin, WorkloadGroup, is_key_set, parse_duration,
+    TrafficExtension, VirtualService, WasmPlugin, WorkloadGroup, check_headers, is_key_set, parse_duration,
 };
 pub use key::{ObjectKey, Table};
 pub use kind::{AnyKind, AnyObject, Kind, Stored, decode};

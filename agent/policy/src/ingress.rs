@@ -98,7 +98,9 @@ impl TlsHost {
     /// The routes, if the decrypted data is HTTP.
     pub fn http(&self) -> Option<&HttpHosts> {
         match self {
-            Self::Mesh(Decrypted::Http(hosts)) | Self::Terminate { then: Decrypted::Http(hosts), .. } => Some(hosts),
+            Self::Mesh(Decrypted::Http(hosts)) | Self::Terminate { then: Decrypted::Http(hosts), .. } => {
+                Some(hosts)
+            }
             _ => None,
         }
     }

@@ -37,15 +37,14 @@ pub mod telemetry;
 mod text;
 
 pub use access::{
-    Attachment, NamespaceTargets, PortMap, RoutedPort, TargetService,
-    AMBIGUOUS_PATH, Attribute, Authorization, AuthorizationPolicy, AuthorizationRule, Authorizer,
+    AMBIGUOUS_PATH, Attachment, Attribute, Authorization, AuthorizationPolicy, AuthorizationRule, Authorizer,
     AuthorizerBody, AuthorizerProtocol, ByNamespace, Call, ClaimHeader, ClientIdentity, Condition,
     Connection, ConnectionChecks, Decision, EffectivePolicies, ExportScopes, GatewayTarget, Glob,
-    HttpAuthorizer, HttpSettings, IpRange, LimitScope, NamedRule, PathNormalization, PolicyAction, PolicyKey,
-    PolicySet, PolicyStage, PolicyTarget, RateLimitPolicy, RequestAuthentication, RequestLimit, RuleSet,
-    SecurityPolicies, SelectedPolicies, Selection, Selective, Sent, TokenHeader, TokenIssuer, TokenKeys,
-    TrustDomainAliases, USE_WAYPOINT, Verdict, any_reading, gateway_labels, glob_regex, path_condition,
-    selects_gateways,
+    HttpAuthorizer, HttpSettings, IpRange, LimitScope, NamedRule, NamespaceTargets, PathNormalization,
+    PolicyAction, PolicyKey, PolicySet, PolicyStage, PolicyTarget, PortMap, RateLimitPolicy,
+    RequestAuthentication, RequestLimit, RoutedPort, RuleSet, SecurityPolicies, SelectedPolicies, Selection,
+    Selective, Sent, TargetService, TokenHeader, TokenIssuer, TokenKeys, TrustDomainAliases, USE_WAYPOINT,
+    Verdict, any_reading, gateway_labels, glob_regex, path_condition, selects_gateways,
 };
 pub use action::{Action, HeaderChanges, PathRewrite, Redirect, RedirectPort};
 pub use alias::AliasRoutes;

@@ -50,12 +50,21 @@ const INBOUND_PORT: u16 = 15_006;
 
 /// The ports that require mTLS, the declared protocols, the ports with [`late_detection`] if it has those chains, the ports with [`grpc_web`], the ports that lead
 /// to other addresses, and whether the pod has IPv6.
-type ListenerInput =
-    (PortSet, BTreeMap<u16, AppProtocol>, Option<BTreeSet<u16>>, BTreeSet<u16>, BTreeMap<u16, SocketAddr>, bool);
+type ListenerInput = (
+    PortSet,
+    BTreeMap<u16, AppProtocol>,
+    Option<BTreeSet<u16>>,
+    BTreeSet<u16>,
+    BTreeMap<u16, SocketAddr>,
+    bool,
+);
 
 /// The listener. Its filter chains depend only on what must close their connections: the first moment at which
 /// all ports require mTLS, and the first port with late detection. [`peers`] and [`security`] have the rules.
-fn listener((required, protocols, late, grpc_web, forwards, ipv6): &ListenerInput, settings: HttpSettings) -> lds::Listener {
+fn listener(
+    (required, protocols, late, grpc_web, forwards, ipv6): &ListenerInput,
+    settings: HttpSettings,
+) -> lds::Listener {
     let refused =
         lds::FilterChain { name: REFUSED.to_owned(), filters: vec![refuse()], ..lds::FilterChain::default() };
     let late_chains = if late.is_none() { &[][..] } else { &Chain::LATE };
@@ -93,7 +102,11 @@ fn listener((required, protocols, late, grpc_web, forwards, ipv6): &ListenerInpu
     http::settings::apply(listener, settings)
 }
 
-fn filter_chain(chain: Chain, forwards: &BTreeMap<u16, SocketAddr>, semantics: Semantics) -> lds::FilterChain {
+fn filter_chain(
+    chain: Chain,
+    forwards: &BTreeMap<u16, SocketAddr>,
+    semantics: Semantics,
+) -> lds::FilterChain {
     let cluster = if Chain::LATE.contains(&chain) { late_detection::NAME } else { APPLICATION };
     let tcp_proxy = |stage| security::authorized_tcp_proxy(stage, forward_to(cluster, false));
     let mut filters = if chain.is_mtls() { peers::network_filters().into() } else { Vec::new() };

@@ -21,8 +21,8 @@ use crate::common::matcher::{chain, prefixes, tree};
 use crate::common::messages::KEEPALIVE;
 use crate::resource::{ByName, Resource, ResourceType, Resources, Snapshot};
 use crate::security::forwarded;
-use crate::{http, upstream};
 use crate::upstream::{ClientKind, Upstream};
+use crate::{http, upstream};
 
 pub(crate) use self::routing::cluster_name;
 

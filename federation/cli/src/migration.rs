@@ -133,8 +133,11 @@ impl Migration {
             agent_policy::set_cluster_domain(domain);
         }
         let services = sources.iter().filter(|source| source.object.text("/kind") == "Service");
-        let translated: Vec<_> = resources.iter().copied().chain(services).map(|source| &source.object).collect();
-        for (source, compared) in resources.into_iter().zip(verdict::compare(&translated, installation.settings())) {
+        let translated: Vec<_> =
+            resources.iter().copied().chain(services).map(|source| &source.object).collect();
+        for (source, compared) in
+            resources.into_iter().zip(verdict::compare(&translated, installation.settings()))
+        {
             match compared {
                 Some(mut comparison) => {
                     differences::add(&source.object, &mut comparison, &mut installation);
@@ -155,7 +158,9 @@ impl Migration {
         let Installation { values, mesh_configs, mut warnings, .. } = installation;
         if mesh_configs.len() > 1 {
             let count = mesh_configs.len();
-            warnings.push(format!("the values combine {count} meshConfigs, and the last one wins: pass those of one cluster"));
+            warnings.push(format!(
+                "the values combine {count} meshConfigs, and the last one wins: pass those of one cluster"
+            ));
         }
         warnings.extend(input::not_understood(unrelated));
         if self.resources.is_empty() {

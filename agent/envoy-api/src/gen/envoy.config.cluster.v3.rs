@@ -100,6 +100,8 @@ pub mod circuit_breakers {
             >,
             #[prost(message, optional, tag = "2")]
             pub min_retry_concurrency: ::core::option::Option<u32>,
+            #[prost(message, optional, tag = "3")]
+            pub budget_interval: ::core::option::Option<::prost_types::Duration>,
         }
         impl ::prost::Name for RetryBudget {
             const NAME: &'static str = "RetryBudget";
@@ -229,7 +231,7 @@ pub struct Cluster {
     pub connection_pool_per_downstream_connection: bool,
     #[prost(oneof = "cluster::ClusterDiscoveryType", tags = "2")]
     pub cluster_discovery_type: ::core::option::Option<cluster::ClusterDiscoveryType>,
-    #[prost(oneof = "cluster::LbConfig", tags = "34, 37, 56")]
+    #[prost(oneof = "cluster::LbConfig", tags = "23, 34, 37, 56")]
     pub lb_config: ::core::option::Option<cluster::LbConfig>,
 }
 /// Nested message and enum types in `Cluster`.
@@ -298,10 +300,18 @@ pub mod cluster {
             "type.googleapis.com/envoy.config.cluster.v3.Cluster.CommonLbConfig".into()
         }
     }
-    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+    #[derive(Clone, PartialEq, ::prost::Message)]
     pub struct SlowStartConfig {
         #[prost(message, optional, tag = "1")]
         pub slow_start_window: ::core::option::Option<::prost_types::Duration>,
+        #[prost(message, optional, tag = "2")]
+        pub aggression: ::core::option::Option<
+            super::super::super::core::v3::RuntimeDouble,
+        >,
+        #[prost(message, optional, tag = "3")]
+        pub min_weight_percent: ::core::option::Option<
+            super::super::super::super::r#type::v3::Percent,
+        >,
     }
     impl ::prost::Name for SlowStartConfig {
         const NAME: &'static str = "SlowStartConfig";
@@ -314,6 +324,23 @@ pub mod cluster {
         }
     }
     #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct RingHashLbConfig {
+        #[prost(message, optional, tag = "1")]
+        pub minimum_ring_size: ::core::option::Option<u64>,
+        #[prost(message, optional, tag = "4")]
+        pub maximum_ring_size: ::core::option::Option<u64>,
+    }
+    impl ::prost::Name for RingHashLbConfig {
+        const NAME: &'static str = "RingHashLbConfig";
+        const PACKAGE: &'static str = "envoy.config.cluster.v3";
+        fn full_name() -> ::prost::alloc::string::String {
+            "envoy.config.cluster.v3.Cluster.RingHashLbConfig".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "type.googleapis.com/envoy.config.cluster.v3.Cluster.RingHashLbConfig".into()
+        }
+    }
+    #[derive(Clone, PartialEq, ::prost::Message)]
     pub struct RoundRobinLbConfig {
         #[prost(message, optional, tag = "1")]
         pub slow_start_config: ::core::option::Option<SlowStartConfig>,
@@ -329,7 +356,7 @@ pub mod cluster {
                 .into()
         }
     }
-    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+    #[derive(Clone, PartialEq, ::prost::Message)]
     pub struct LeastRequestLbConfig {
         #[prost(message, optional, tag = "3")]
         pub slow_start_config: ::core::option::Option<SlowStartConfig>,
@@ -522,8 +549,10 @@ pub mod cluster {
         #[prost(enumeration = "DiscoveryType", tag = "2")]
         Type(i32),
     }
-    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum LbConfig {
+        #[prost(message, tag = "23")]
+        RingHashLbConfig(RingHashLbConfig),
         #[prost(message, tag = "34")]
         OriginalDstLbConfig(OriginalDstLbConfig),
         #[prost(message, tag = "37")]

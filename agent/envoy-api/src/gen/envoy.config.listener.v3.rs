@@ -185,6 +185,10 @@ pub struct Listener {
     pub tcp_fast_open_queue_length: ::core::option::Option<u32>,
     #[prost(enumeration = "super::super::core::v3::TrafficDirection", tag = "16")]
     pub traffic_direction: i32,
+    #[prost(message, optional, tag = "20")]
+    pub connection_balance_config: ::core::option::Option<
+        listener::ConnectionBalanceConfig,
+    >,
     #[prost(message, optional, tag = "29")]
     pub enable_reuse_port: ::core::option::Option<bool>,
     #[prost(message, optional, tag = "24")]
@@ -203,6 +207,47 @@ pub struct Listener {
     pub tcp_keepalive: ::core::option::Option<super::super::core::v3::TcpKeepalive>,
     #[prost(message, repeated, tag = "22")]
     pub access_log: ::prost::alloc::vec::Vec<super::super::accesslog::v3::AccessLog>,
+}
+/// Nested message and enum types in `Listener`.
+pub mod listener {
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct ConnectionBalanceConfig {
+        #[prost(oneof = "connection_balance_config::BalanceType", tags = "1")]
+        pub balance_type: ::core::option::Option<connection_balance_config::BalanceType>,
+    }
+    /// Nested message and enum types in `ConnectionBalanceConfig`.
+    pub mod connection_balance_config {
+        #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+        pub struct ExactBalance {}
+        impl ::prost::Name for ExactBalance {
+            const NAME: &'static str = "ExactBalance";
+            const PACKAGE: &'static str = "envoy.config.listener.v3";
+            fn full_name() -> ::prost::alloc::string::String {
+                "envoy.config.listener.v3.Listener.ConnectionBalanceConfig.ExactBalance"
+                    .into()
+            }
+            fn type_url() -> ::prost::alloc::string::String {
+                "type.googleapis.com/envoy.config.listener.v3.Listener.ConnectionBalanceConfig.ExactBalance"
+                    .into()
+            }
+        }
+        #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+        pub enum BalanceType {
+            #[prost(message, tag = "1")]
+            ExactBalance(ExactBalance),
+        }
+    }
+    impl ::prost::Name for ConnectionBalanceConfig {
+        const NAME: &'static str = "ConnectionBalanceConfig";
+        const PACKAGE: &'static str = "envoy.config.listener.v3";
+        fn full_name() -> ::prost::alloc::string::String {
+            "envoy.config.listener.v3.Listener.ConnectionBalanceConfig".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "type.googleapis.com/envoy.config.listener.v3.Listener.ConnectionBalanceConfig"
+                .into()
+        }
+    }
 }
 impl ::prost::Name for Listener {
     const NAME: &'static str = "Listener";

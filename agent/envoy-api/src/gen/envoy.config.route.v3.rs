@@ -9,6 +9,14 @@ pub struct VirtualHost {
     pub routes: ::prost::alloc::vec::Vec<Route>,
     #[prost(message, repeated, tag = "6")]
     pub rate_limits: ::prost::alloc::vec::Vec<RateLimit>,
+    #[prost(message, repeated, tag = "7")]
+    pub request_headers_to_add: ::prost::alloc::vec::Vec<
+        super::super::core::v3::HeaderValueOption,
+    >,
+    #[prost(message, repeated, tag = "10")]
+    pub response_headers_to_add: ::prost::alloc::vec::Vec<
+        super::super::core::v3::HeaderValueOption,
+    >,
     #[prost(string, repeated, tag = "13")]
     pub request_headers_to_remove: ::prost::alloc::vec::Vec<
         ::prost::alloc::string::String,
@@ -233,6 +241,8 @@ pub mod weighted_cluster {
         pub response_headers_to_remove: ::prost::alloc::vec::Vec<
             ::prost::alloc::string::String,
         >,
+        #[prost(string, tag = "11")]
+        pub host_rewrite_literal: ::prost::alloc::string::String,
     }
     impl ::prost::Name for ClusterWeight {
         const NAME: &'static str = "ClusterWeight";
@@ -435,7 +445,7 @@ pub mod route_action {
                 .into()
         }
     }
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    #[derive(Clone, PartialEq, ::prost::Message)]
     pub struct HashPolicy {
         #[prost(bool, tag = "4")]
         pub terminal: bool,
@@ -461,6 +471,24 @@ pub mod route_action {
             }
         }
         #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+        pub struct CookieAttribute {
+            #[prost(string, tag = "1")]
+            pub name: ::prost::alloc::string::String,
+            #[prost(string, tag = "2")]
+            pub value: ::prost::alloc::string::String,
+        }
+        impl ::prost::Name for CookieAttribute {
+            const NAME: &'static str = "CookieAttribute";
+            const PACKAGE: &'static str = "envoy.config.route.v3";
+            fn full_name() -> ::prost::alloc::string::String {
+                "envoy.config.route.v3.RouteAction.HashPolicy.CookieAttribute".into()
+            }
+            fn type_url() -> ::prost::alloc::string::String {
+                "type.googleapis.com/envoy.config.route.v3.RouteAction.HashPolicy.CookieAttribute"
+                    .into()
+            }
+        }
+        #[derive(Clone, PartialEq, ::prost::Message)]
         pub struct Cookie {
             #[prost(string, tag = "1")]
             pub name: ::prost::alloc::string::String,
@@ -468,6 +496,8 @@ pub mod route_action {
             pub ttl: ::core::option::Option<::prost_types::Duration>,
             #[prost(string, tag = "3")]
             pub path: ::prost::alloc::string::String,
+            #[prost(message, repeated, tag = "4")]
+            pub attributes: ::prost::alloc::vec::Vec<CookieAttribute>,
         }
         impl ::prost::Name for Cookie {
             const NAME: &'static str = "Cookie";
@@ -529,7 +559,7 @@ pub mod route_action {
                     .into()
             }
         }
-        #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+        #[derive(Clone, PartialEq, ::prost::Oneof)]
         pub enum PolicySpecifier {
             #[prost(message, tag = "1")]
             Header(Header),
@@ -762,6 +792,14 @@ pub struct RouteConfiguration {
     pub vhds: ::core::option::Option<Vhds>,
     #[prost(string, repeated, tag = "3")]
     pub internal_only_headers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "4")]
+    pub response_headers_to_add: ::prost::alloc::vec::Vec<
+        super::super::core::v3::HeaderValueOption,
+    >,
+    #[prost(message, repeated, tag = "6")]
+    pub request_headers_to_add: ::prost::alloc::vec::Vec<
+        super::super::core::v3::HeaderValueOption,
+    >,
     #[prost(string, repeated, tag = "5")]
     pub response_headers_to_remove: ::prost::alloc::vec::Vec<
         ::prost::alloc::string::String,

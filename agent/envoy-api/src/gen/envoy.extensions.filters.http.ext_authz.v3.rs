@@ -8,6 +8,14 @@ pub struct ExtAuthz {
     pub transport_api_version: i32,
     #[prost(bool, tag = "2")]
     pub failure_mode_allow: bool,
+    #[prost(message, optional, tag = "5")]
+    pub with_request_body: ::core::option::Option<BufferSettings>,
+    #[prost(bool, tag = "6")]
+    pub clear_route_cache: bool,
+    #[prost(message, optional, tag = "7")]
+    pub status_on_error: ::core::option::Option<
+        super::super::super::super::super::r#type::v3::HttpStatus,
+    >,
     #[prost(message, optional, tag = "14")]
     pub filter_enabled_metadata: ::core::option::Option<
         super::super::super::super::super::r#type::matcher::v3::MetadataMatcher,
@@ -41,6 +49,26 @@ impl ::prost::Name for ExtAuthz {
         "type.googleapis.com/envoy.extensions.filters.http.ext_authz.v3.ExtAuthz".into()
     }
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BufferSettings {
+    #[prost(uint32, tag = "1")]
+    pub max_request_bytes: u32,
+    #[prost(bool, tag = "2")]
+    pub allow_partial_message: bool,
+    #[prost(bool, tag = "3")]
+    pub pack_as_bytes: bool,
+}
+impl ::prost::Name for BufferSettings {
+    const NAME: &'static str = "BufferSettings";
+    const PACKAGE: &'static str = "envoy.extensions.filters.http.ext_authz.v3";
+    fn full_name() -> ::prost::alloc::string::String {
+        "envoy.extensions.filters.http.ext_authz.v3.BufferSettings".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "type.googleapis.com/envoy.extensions.filters.http.ext_authz.v3.BufferSettings"
+            .into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct HttpService {
     #[prost(message, optional, tag = "1")]
@@ -49,6 +77,8 @@ pub struct HttpService {
     >,
     #[prost(string, tag = "2")]
     pub path_prefix: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "7")]
+    pub authorization_request: ::core::option::Option<AuthorizationRequest>,
     #[prost(message, optional, tag = "8")]
     pub authorization_response: ::core::option::Option<AuthorizationResponse>,
 }
@@ -64,6 +94,24 @@ impl ::prost::Name for HttpService {
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AuthorizationRequest {
+    #[prost(message, repeated, tag = "2")]
+    pub headers_to_add: ::prost::alloc::vec::Vec<
+        super::super::super::super::super::config::core::v3::HeaderValue,
+    >,
+}
+impl ::prost::Name for AuthorizationRequest {
+    const NAME: &'static str = "AuthorizationRequest";
+    const PACKAGE: &'static str = "envoy.extensions.filters.http.ext_authz.v3";
+    fn full_name() -> ::prost::alloc::string::String {
+        "envoy.extensions.filters.http.ext_authz.v3.AuthorizationRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "type.googleapis.com/envoy.extensions.filters.http.ext_authz.v3.AuthorizationRequest"
+            .into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AuthorizationResponse {
     #[prost(message, optional, tag = "1")]
     pub allowed_upstream_headers: ::core::option::Option<
@@ -71,6 +119,10 @@ pub struct AuthorizationResponse {
     >,
     #[prost(message, optional, tag = "2")]
     pub allowed_client_headers: ::core::option::Option<
+        super::super::super::super::super::r#type::matcher::v3::ListStringMatcher,
+    >,
+    #[prost(message, optional, tag = "4")]
+    pub allowed_client_headers_on_success: ::core::option::Option<
         super::super::super::super::super::r#type::matcher::v3::ListStringMatcher,
     >,
 }

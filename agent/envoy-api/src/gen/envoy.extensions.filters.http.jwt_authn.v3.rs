@@ -105,7 +105,7 @@ impl ::prost::Name for JwtClaimToHeader {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct JwtRequirement {
-    #[prost(oneof = "jwt_requirement::RequiresType", tags = "1, 3, 6")]
+    #[prost(oneof = "jwt_requirement::RequiresType", tags = "1, 3, 4, 6")]
     pub requires_type: ::core::option::Option<jwt_requirement::RequiresType>,
 }
 /// Nested message and enum types in `JwtRequirement`.
@@ -116,6 +116,8 @@ pub mod jwt_requirement {
         ProviderName(::prost::alloc::string::String),
         #[prost(message, tag = "3")]
         RequiresAny(super::JwtRequirementOrList),
+        #[prost(message, tag = "4")]
+        RequiresAll(super::JwtRequirementAndList),
         #[prost(message, tag = "6")]
         AllowMissing(()),
     }
@@ -144,6 +146,22 @@ impl ::prost::Name for JwtRequirementOrList {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "type.googleapis.com/envoy.extensions.filters.http.jwt_authn.v3.JwtRequirementOrList"
+            .into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct JwtRequirementAndList {
+    #[prost(message, repeated, tag = "1")]
+    pub requirements: ::prost::alloc::vec::Vec<JwtRequirement>,
+}
+impl ::prost::Name for JwtRequirementAndList {
+    const NAME: &'static str = "JwtRequirementAndList";
+    const PACKAGE: &'static str = "envoy.extensions.filters.http.jwt_authn.v3";
+    fn full_name() -> ::prost::alloc::string::String {
+        "envoy.extensions.filters.http.jwt_authn.v3.JwtRequirementAndList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "type.googleapis.com/envoy.extensions.filters.http.jwt_authn.v3.JwtRequirementAndList"
             .into()
     }
 }

@@ -132,6 +132,11 @@ pub mod envoy {
                         include!("envoy.extensions.filters.http.fault.v3.rs");
                     }
                 }
+                pub mod grpc_web {
+                    pub mod v3 {
+                        include!("envoy.extensions.filters.http.grpc_web.v3.rs");
+                    }
+                }
                 pub mod header_mutation {
                     pub mod v3 {
                         include!("envoy.extensions.filters.http.header_mutation.v3.rs");

@@ -35,10 +35,14 @@ pub(super) fn listeners(pod: &Pod, has_telemetry: bool) -> Vec<Value> {
         vec![ready(&readiness), with_loopback(status, STATUS_PORT)]
     } else {
         // The rules of the pod redirect the status port of its own address to the port for readiness.
-        vec![metrics::with_buffer_limit(ready(&all)), with(status, "address", socket("127.0.0.1", STATUS_PORT))]
+        vec![
+            metrics::with_buffer_limit(ready(&all)),
+            with(status, "address", socket("127.0.0.1", STATUS_PORT)),
+        ]
     }
 }
 
 pub(super) fn cluster(pod: &Pod) -> Option<Value> {
-    pod.has_status_port.then(|| metrics::with_buffer_limit(static_cluster(METRICS, "127.0.0.1", METRICS_PORT)))
+    pod.has_status_port
+        .then(|| metrics::with_buffer_limit(static_cluster(METRICS, "127.0.0.1", METRICS_PORT)))
 }

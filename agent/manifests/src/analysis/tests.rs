@@ -36,10 +36,15 @@ fn only_what_concerns_isthmus_is_reported() {
 #[test]
 fn ingress_of_istio_is_reported() {
     let ingress = |class: &str| {
-        let text = format!("{{apiVersion: networking.k8s.io/v1, kind: Ingress, spec: {{ingressClassName: {class}}}}}");
+        let text = format!(
+            "{{apiVersion: networking.k8s.io/v1, kind: Ingress, spec: {{ingressClassName: {class}}}}}"
+        );
         file("a.yaml", &text)
     };
-    assert_problems(&[ingress("istio"), ingress("nginx")], &["not_supported a.yaml:1 kind: no gateway serves"]);
+    assert_problems(
+        &[ingress("istio"), ingress("nginx")],
+        &["not_supported a.yaml:1 kind: no gateway serves"],
+    );
 }
 
 #[test]

@@ -31,7 +31,9 @@ impl TryFrom<String> for TrustDomainText {
         Ok(Self(match Glob::try_from(text)? {
             Glob::Exact(name) => vec![of_domain(&name)],
             Glob::Prefix(start) if LOCAL.starts_with(&start) => vec![Glob::Prefix(start), of_domain(LOCAL)],
-            Glob::Suffix(_) => return Err("a * at the beginning is not supported: list the trust domains".to_owned()),
+            Glob::Suffix(_) => {
+                return Err("a * at the beginning is not supported: list the trust domains".to_owned());
+            }
             wildcard => vec![wildcard],
         }))
     }

@@ -309,7 +309,9 @@ mod tests {
         let source = |source: Value| rule(json!({ "from": [{ "source": source }] }));
         assert_eq!(
             source(json!({ "trustDomains": ["west.lab", "*"], "notTrustDomains": ["cluster*"] })),
-            source(json!({ "principals": ["west.lab/*", "*"], "notPrincipals": ["cluster*", "cluster.local/*"] })),
+            source(
+                json!({ "principals": ["west.lab/*", "*"], "notPrincipals": ["cluster*", "cluster.local/*"] })
+            ),
         );
         assert_eq!(
             rule(json!({ "when": [{ "key": "source.trustDomain", "values": ["west.lab"] }] })),

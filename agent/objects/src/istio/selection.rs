@@ -50,7 +50,8 @@ pub(crate) fn policy_selection(
             ("" | "core", "Service") => services.push(name),
             _ => {
                 let field = FieldPath::of(&["spec", "targetRefs"]).index(index).key("kind");
-                let message = "is not supported: only Services, Gateways and the GatewayClass istio-waypoint are";
+                let message =
+                    "is not supported: only Services, Gateways and the GatewayClass istio-waypoint are";
                 return Err(Finding::new(field, message));
             }
         }

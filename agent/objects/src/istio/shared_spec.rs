@@ -68,7 +68,8 @@ mod tests {
     #[test]
     fn trust_domains_become_principals() {
         let when = |values: &[&str], others: &[&str]| json!({ "key": "source.principal", "values": values, "notValues": others });
-        let (shop, to) = (json!({ "source": { "namespaces": ["shop"] } }), json!([{ "operation": { "ports": ["80"] } }]));
+        let (shop, to) =
+            (json!({ "source": { "namespaces": ["shop"] } }), json!([{ "operation": { "ports": ["80"] } }]));
         let of_west = json!({ "source": { "namespaces": ["shop"], "trustDomains": ["west.lab"] } });
         let spec = json!({ "rules": [
             { "from": [shop, of_west], "to": to },

@@ -127,7 +127,11 @@ impl<'a> Placement<'a> {
         Self { namespace, workload, targets, services: services.collect() }
     }
 
-    fn scopes<T: Selective>(&self, all: &SecurityPolicies, table: &ByNamespace<T>) -> BTreeMap<PolicyKey, Scope> {
+    fn scopes<T: Selective>(
+        &self,
+        all: &SecurityPolicies,
+        table: &ByNamespace<T>,
+    ) -> BTreeMap<PolicyKey, Scope> {
         let scopes = all.candidates(table, self.namespace).filter_map(|(namespace, name, policy)| {
             Some(((namespace.into(), name.into()), self.scope(namespace, policy.selection())?))
         });
@@ -141,7 +145,8 @@ impl<'a> Placement<'a> {
         }
         let names = if namespace == self.namespace.as_str() { selection.services() } else { &[] };
         let named = self.services.iter().filter(|(name, service)| {
-            names.contains(name) || service.waypoint.as_ref().is_some_and(|name| selection.names_waypoint(name))
+            names.contains(name)
+                || service.waypoint.as_ref().is_some_and(|name| selection.names_waypoint(name))
         });
         let named: Vec<&PortMap> = named.map(|(_, service)| &service.ports).collect();
         let ports: PortMap = named.iter().copied().flatten().copied().collect();

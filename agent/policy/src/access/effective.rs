@@ -130,7 +130,9 @@ impl SecurityPolicies {
         });
         let (provider, semantics) = (authorizer.as_ref().map(|(name, _)| name), self.http.semantics);
         let lower = |is_http, provider: Option<&String>| {
-            selected.attachment.lower([&local, &shared], |all| Authorization::new(all, is_http, provider, semantics))
+            selected
+                .attachment
+                .lower([&local, &shared], |all| Authorization::new(all, is_http, provider, semantics))
         };
         EffectivePolicies {
             is_ingress: selected.is_ingress,
@@ -180,7 +182,8 @@ impl Authorization {
                 };
                 // A condition that the proxy cannot evaluate never lets a client in.
                 let closed = policy.action != PolicyAction::Allow;
-                let precedes_tokens = semantics.is_istio() && matches!(policy.action, PolicyAction::Custom(_));
+                let precedes_tokens =
+                    semantics.is_istio() && matches!(policy.action, PolicyAction::Custom(_));
                 let is_unknown = |Condition { attribute, .. }: &Condition| {
                     (!is_http && attribute.is_about_requests())
                         || (precedes_tokens && attribute.is_about_tokens())

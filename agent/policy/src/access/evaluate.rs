@@ -90,7 +90,12 @@ impl Evaluator<'_> {
                     Some((name, port)) if !is_literal && is_port(port) => name,
                     _ => host.as_str(),
                 };
-                Some(hosts.iter().map(Glob::to_lowercase).any(|glob| glob.matches(&host) || glob.matches(name)))
+                Some(
+                    hosts
+                        .iter()
+                        .map(Glob::to_lowercase)
+                        .any(|glob| glob.matches(&host) || glob.matches(name)),
+                )
             }
             Attribute::Method(methods) if grants => globs(methods, &request?.method),
             Attribute::Method(methods) => {

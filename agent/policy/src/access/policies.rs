@@ -157,7 +157,9 @@ impl Selection {
         match self {
             Self::Pods(_) => false,
             Self::Attached { all_waypoints: true, .. } => true,
-            Self::Gateways(gateways) | Self::Attached { gateways, .. } => gateways.iter().any(|it| it == name),
+            Self::Gateways(gateways) | Self::Attached { gateways, .. } => {
+                gateways.iter().any(|it| it == name)
+            }
         }
     }
 
@@ -176,7 +178,9 @@ impl Selection {
                 Some(gateways.contains(&gateway.name))
             }
             (_, PolicyTarget::Pod(labels)) => Some(
-                labels.and_then(|labels| labels.get(USE_WAYPOINT)).is_some_and(|name| self.names_waypoint(name)),
+                labels
+                    .and_then(|labels| labels.get(USE_WAYPOINT))
+                    .is_some_and(|name| self.names_waypoint(name)),
             ),
         }
     }
@@ -232,7 +236,10 @@ impl SecurityPolicies {
         self.in_scope(policies, namespace).filter(move |(own, _, policy)| {
             *own == namespace.as_str()
                 || !self.http.semantics.is_istio()
-                || matches!(policy.selection(), Selection::Pods(_) | Selection::Attached { all_waypoints: true, .. })
+                || matches!(
+                    policy.selection(),
+                    Selection::Pods(_) | Selection::Attached { all_waypoints: true, .. }
+                )
         })
     }
 }

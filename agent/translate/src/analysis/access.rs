@@ -119,7 +119,8 @@ impl Checker<'_> {
         policy: &AuthorizationPolicy,
         selector: &BTreeMap<String, String>,
     ) {
-        let has_identity = rule.conditions()
+        let has_identity = rule
+            .conditions()
             .any(|condition| !condition.is_negated && matches!(condition.attribute, Attribute::Identity(_)));
         let peers = || PeerPolicies::new(&self.objects.peer_authentications, self.root);
         let is_strict = || peers().required_by_labels(&self.key.namespace, selector).by_default;
@@ -138,7 +139,8 @@ impl Checker<'_> {
         policy: &AuthorizationPolicy,
         selector: &BTreeMap<String, String>,
     ) {
-        let names_ports = rule.conditions().any(|condition| matches!(condition.attribute, Attribute::Port(_)));
+        let names_ports =
+            rule.conditions().any(|condition| matches!(condition.attribute, Attribute::Port(_)));
         if names_ports || !rule.conditions().any(|condition| condition.attribute.is_about_requests()) {
             return;
         }

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use agent_objects::source_state::Reason;
 use agent_objects::{FieldPath, Kind, LocalObjects, ObjectKey, Resource};
 use agent_policy::{
-    AuthorizationPolicy, Domain, RateLimitPolicy, RequestAuthentication, Selection, USE_WAYPOINT, matches_labels,
+    AuthorizationPolicy, Domain, RateLimitPolicy, RequestAuthentication, Selection, USE_WAYPOINT,
+    matches_labels,
 };
 use federation_model::{Namespace, ServiceId};
 
@@ -26,7 +27,9 @@ impl Checker<'_> {
             let message = if inventory.catalog.get(Domain::Cluster, &id).is_none() {
                 format!("there is no Service {id}; create it or correct the name")
             } else if inventory.endpoints.get(&id).into_iter().flatten().any(|labels| labels.is_empty()) {
-                format!("Service {id} has pods without a proxy, which local clients can reach without this policy; add them to the mesh")
+                format!(
+                    "Service {id} has pods without a proxy, which local clients can reach without this policy; add them to the mesh"
+                )
             } else {
                 continue;
             };
@@ -36,7 +39,8 @@ impl Checker<'_> {
 
     fn needs_http(&mut self, selection: &Selection, effect: &str) {
         let (inventory, services) = (self.inventory, self.named_services(selection));
-        let is_selected = |namespace: &Namespace, labels: &BTreeMap<String, String>| match selection.labels() {
+        let is_selected = |namespace: &Namespace, labels: &BTreeMap<String, String>| match selection.labels()
+        {
             Some(selector) => self.reaches(self.key, namespace.as_str()) && matches_labels(selector, labels),
             None => services.iter().any(|id| {
                 id.namespace == *namespace
@@ -44,8 +48,8 @@ impl Checker<'_> {
             }),
         };
         let mut pods = inventory.ambient.iter();
-        if let Some((namespace, _)) =
-            pods.find(|(namespace, labels)| !labels.contains_key(USE_WAYPOINT) && is_selected(namespace, labels))
+        if let Some((namespace, _)) = pods
+            .find(|(namespace, labels)| !labels.contains_key(USE_WAYPOINT) && is_selected(namespace, labels))
         {
             let message = format!(
                 "selects ambient pods in {namespace}, whose node proxy does not read HTTP: it denies {effect}; give these pods a waypoint or a sidecar"

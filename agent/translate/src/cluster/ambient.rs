@@ -48,7 +48,9 @@ impl AmbientSettings {
                 labeled.entry(&id.namespace).or_default();
             }
             let name = own.or_else(|| self.waypoint_of_namespace(&id.namespace, objects));
-            enrolled.service_waypoints.extend(name.filter(|name| name != NONE).map(|name| (id.clone(), name)));
+            enrolled
+                .service_waypoints
+                .extend(name.filter(|name| name != NONE).map(|name| (id.clone(), name)));
         }
         for (id, service) in &objects.services {
             labeled.entry(&id.namespace).and_modify(|services| services.push(service));
@@ -60,7 +62,11 @@ impl AmbientSettings {
             if network.machine.is_some()
                 || self.selects(pod, objects).unwrap_or_else(|| network.is_redirected())
             {
-                let pod = self.with_waypoint(pod, labeled.get(&pod.namespace).map_or(&[][..], Vec::as_slice), objects);
+                let pod = self.with_waypoint(
+                    pod,
+                    labeled.get(&pod.namespace).map_or(&[][..], Vec::as_slice),
+                    objects,
+                );
                 enrolled.ambient.insert(key.clone(), Arc::clone(&pod));
                 if network.is_redirected() {
                     enrolled.pods_without_sidecar.remove(key);
@@ -72,7 +78,12 @@ impl AmbientSettings {
     }
 
     /// Resolves the label [`USE_WAYPOINT`], so that later steps need only the labels of the pod.
-    fn with_waypoint(&self, pod: &Arc<MeshPod>, services: &[&MeshService], objects: &MeshObjects) -> Arc<MeshPod> {
+    fn with_waypoint(
+        &self,
+        pod: &Arc<MeshPod>,
+        services: &[&MeshService],
+        objects: &MeshObjects,
+    ) -> Arc<MeshPod> {
         let named = self
             .named_waypoint(&pod.labels, &pod.namespace)
             .or_else(|| self.waypoint_of_services(pod, services))
@@ -94,7 +105,8 @@ impl AmbientSettings {
             if !service.selector.is_empty() {
                 return matches_labels(&service.selector, &pod.labels);
             }
-            let mut endpoints = service.ports.iter().flat_map(|port| port.endpoints.iter().chain(&port.unready));
+            let mut endpoints =
+                service.ports.iter().flat_map(|port| port.endpoints.iter().chain(&port.unready));
             endpoints.any(|endpoint| pod.addresses.contains(&endpoint.ip()))
         });
         let names = own.map(|service| self.named_waypoint(&service.waypoint_labels, &pod.namespace));

@@ -13,11 +13,11 @@ use agent_exports::local::{LocalExport, LocalView};
 use agent_ir::{Workload, Workloads};
 use agent_objects::LocalObjects;
 use agent_policy::{
-    Attribute, AuthorizationPolicy, AuthorizationRule, Condition, PolicyAction, PolicyTarget, SecurityPolicies, Selection,
-    matches_labels, selects_gateways,
+    Attribute, AuthorizationPolicy, AuthorizationRule, Condition, PolicyAction, PolicyTarget,
+    SecurityPolicies, Selection, matches_labels, selects_gateways,
 };
-use federation_model::{ServiceId, ServicePort};
 use federation_model::export::Protocol;
+use federation_model::{ServiceId, ServicePort};
 
 use crate::security::shared::{export_label, selector};
 

@@ -138,7 +138,8 @@ pub(super) fn ports_of_istio(gateway: &Gateway) -> Vec<DeclaredPort> {
     let status = READY_PORT.try_into().ok().map(|port| named(port, "status-port", "TCP"));
     let mut used = BTreeSet::from(ENVOY_PORTS);
     let listeners = gateway.spec.listeners.iter().filter(|listener| {
-        ["HTTP", "HTTPS", "TLS", "TCP"].contains(&listener.protocol.as_str()) && used.insert(listener.port.get())
+        ["HTTP", "HTTPS", "TLS", "TCP"].contains(&listener.protocol.as_str())
+            && used.insert(listener.port.get())
     });
     status.into_iter().chain(listeners.map(|it| named(it.port, &it.name, &it.protocol))).collect()
 }

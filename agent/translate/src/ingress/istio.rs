@@ -69,9 +69,9 @@ pub fn plan(
         // Clients of a gateway have no pod in the mesh. Istio applies such conditions to the gateway itself.
         let own = Client { namespace: namespace.as_ref(), labels: workload.planned.target.labels() };
         let pods = if semantics.is_istio() { own } else { Client::UNKNOWN };
-        let bindings = workload.gateways(objects).map(|(key, _)| {
-            (key, bindings::of_gateway(key, objects, &workload.key.namespace, semantics))
-        });
+        let bindings = workload
+            .gateways(objects)
+            .map(|(key, _)| (key, bindings::of_gateway(key, objects, &workload.key.namespace, semantics)));
         let bindings: BTreeMap<_, _> = bindings.collect();
         unserved.retain(|key| !bindings.contains_key(key));
         let servers = servers::plan(workload.gateways(objects).collect(), |port| workload.target_port(port));
@@ -79,11 +79,11 @@ pub fn plan(
         for server in servers.iter().filter(|server| server.conflict.is_none()) {
             let (port, bindings) =
                 (server.server.port, bindings.get(server.gateway).map(Vec::as_slice).unwrap_or_default());
-            listeners
-                .entry(workload.target_port(port))
-                .or_insert_with(|| (port, Vec::new()))
-                .1
-                .push(Bound { server, bindings, pods });
+            listeners.entry(workload.target_port(port)).or_insert_with(|| (port, Vec::new())).1.push(Bound {
+                server,
+                bindings,
+                pods,
+            });
         }
         let mut certificates = Certificates::new(contents, objects, workload, settings);
         let mut ingress = Ingress {
@@ -141,7 +141,8 @@ fn tcp_port(
         Some(ServerKind::Http { .. }) => TcpPort::Http(hosts::of_servers(servers, port, semantics)),
         Some(ServerKind::Tcp) | None => TcpPort::Tcp(streams::tcp(servers, port, None)),
         _ => {
-            let hosts = servers.iter().flat_map(|bound| tls_hosts(port, *bound, servers, certificates, semantics));
+            let hosts =
+                servers.iter().flat_map(|bound| tls_hosts(port, *bound, servers, certificates, semantics));
             TcpPort::Tls(hosts.collect())
         }
     }

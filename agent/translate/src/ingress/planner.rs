@@ -78,7 +78,8 @@ fn plan(input: &PlanInput, settings: &MeshSettings) -> Ingresses {
     let mut planned =
         super::plan(super::Input { objects, namespaces, ports, contents, states, exposure, global_hosts });
     if settings.semantics.is_istio() {
-        for (key, gateway) in objects.gateways.iter().filter(|(_, it)| it.spec.gateway_class_name == "istio") {
+        for (key, gateway) in objects.gateways.iter().filter(|(_, it)| it.spec.gateway_class_name == "istio")
+        {
             if let Some(pods) = planned.gateways.get_mut(key).and_then(|it| it.pods.as_mut()) {
                 pods.declared_ports = Some(super::deployment::ports_of_istio(gateway));
             }

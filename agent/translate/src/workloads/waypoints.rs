@@ -62,8 +62,10 @@ impl Context<'_> {
                 && pod.namespace == *namespace
                 && pod.labels.get(USE_WAYPOINT).is_some_and(|used| used == name)
         });
-        let aliases = self.settings.aliases.0.iter().filter(|alias| follows_istio && *alias != id.trust_domain());
-        let equals = aliases.filter_map(|alias| SpiffeId::workload(alias, namespace, &deployment).ok()).collect();
+        let aliases =
+            self.settings.aliases.0.iter().filter(|alias| follows_istio && *alias != id.trust_domain());
+        let equals =
+            aliases.filter_map(|alias| SpiffeId::workload(alias, namespace, &deployment).ok()).collect();
         Some(Waypoint {
             id,
             deployment,

@@ -70,9 +70,9 @@ impl InboundBuilder {
             snapshot.add(ResourceType::Cluster, [(cluster.name.clone(), Resource::new(&cluster))].into());
         }
         let key = (mtls_required, protocols, has_late_chains.then_some(late), grpc_web, forwards, ipv6);
-        let listener = self
-            .0
-            .get(settings, key, |input| [(LISTENER.to_owned(), Resource::new(&listener(input, settings)))].into());
+        let listener = self.0.get(settings, key, |input| {
+            [(LISTENER.to_owned(), Resource::new(&listener(input, settings)))].into()
+        });
         snapshot.add(ResourceType::Listener, ResourceSet::clone(&listener));
     }
 }

@@ -19,7 +19,8 @@ pub(super) fn append(manager: &mut HttpConnectionManager) {
         format!("%CEL('{HEADER}' in request.headers && !{is_gateway} ? request.headers['{HEADER}'] : '')%");
     let mutations = &mut manager.early_header_mutation_extensions;
     mutations.insert(0, early(vec![remove(SAVED), set(SAVED, &value, OverwriteIfExistsOrAdd)]));
-    mutations.push(early(vec![set(HEADER, &format!("%REQ({SAVED})%"), OverwriteIfExistsOrAdd), remove(SAVED)]));
+    mutations
+        .push(early(vec![set(HEADER, &format!("%REQ({SAVED})%"), OverwriteIfExistsOrAdd), remove(SAVED)]));
     manager.set_forward_client_cert_details(ForwardClientCertDetails::AppendForward);
     manager.set_current_client_cert_details =
         Some(SetCurrentClientCertDetails { subject: Some(true), cert: false, dns: true, uri: true });

@@ -17,7 +17,9 @@ use super::clusters::Clusters;
 use super::http::Peers;
 use super::routes::{self, TlsConnection};
 use super::{BUFFER_LIMIT, http, tls, udp};
-use crate::common::listener::{REFUSED, any_address, discovered, forward_to, listener_filter, refuse, with_timeouts};
+use crate::common::listener::{
+    REFUSED, any_address, discovered, forward_to, listener_filter, refuse, with_timeouts,
+};
 use crate::common::messages::{KEEPALIVE, duration, extension};
 use crate::common::{filter_state, tls as mesh_tls};
 use crate::ingress::MESH_CHAIN;
@@ -90,7 +92,12 @@ impl<'a> Ports<'a> {
                 let chains = hosts.iter().map(|(host, then)| {
                     let set = shared.get(host).copied();
                     let own = set.unwrap_or_else(|| std::slice::from_ref(host));
-                    self.tls(&name, number, (host, then), TlsConnection { own, is_shared: set.is_some(), hosts })
+                    self.tls(
+                        &name,
+                        number,
+                        (host, then),
+                        TlsConnection { own, is_shared: set.is_some(), hosts },
+                    )
                 });
                 (vec![listener_filter("tls_inspector", &TlsInspector {})], chains.collect())
             }
@@ -176,12 +183,23 @@ impl<'a> Ports<'a> {
         clients: Peers,
     ) -> Vec<lds::Filter> {
         if !self.routes.contains_key(name) {
-            self.add_routes(name, number, &connection.routes(), (clients != Peers::Mesh).then_some(connection));
+            self.add_routes(
+                name,
+                number,
+                &connection.routes(),
+                (clients != Peers::Mesh).then_some(connection),
+            );
         }
         http::filters(name, clients, self.ingress, number)
     }
 
-    fn add_routes(&mut self, name: &str, number: NonZeroU16, hosts: &HttpHosts, tls: Option<TlsConnection<'_>>) {
+    fn add_routes(
+        &mut self,
+        name: &str,
+        number: NonZeroU16,
+        hosts: &HttpHosts,
+        tls: Option<TlsConnection<'_>>,
+    ) {
         let routes = routes::configuration(name, number.get(), hosts, tls, (self.ingress, self.clusters));
         self.routes.insert(name.to_owned(), Resource::new(&routes));
     }

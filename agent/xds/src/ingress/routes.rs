@@ -112,7 +112,8 @@ mod tests {
         let host = |name: &str| Hostname::try_from(name.to_owned()).unwrap();
         let names: Vec<Hostname> = (0..100).map(|number| host(&format!("{number}.example.com"))).collect();
         let (wildcard, any) = (host("*.example.com"), Hostname::any());
-        let all = names.iter().chain([&wildcard]).map(|name| (name.clone(), TlsHost::Passthrough(Vec::new())));
+        let all =
+            names.iter().chain([&wildcard]).map(|name| (name.clone(), TlsHost::Passthrough(Vec::new())));
         let all: BTreeMap<_, _> = all.collect();
         let domains = |host: &Hostname| {
             let tls = Some(TlsConnection { own: std::slice::from_ref(host), is_shared: false, hosts: &all });

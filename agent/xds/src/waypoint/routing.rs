@@ -37,9 +37,11 @@ pub(super) fn chains(waypoint: &Waypoint) -> impl Iterator<Item = (String, Filte
 
 /// With the SNI of a service port, it enforces the policies of that port.
 pub(super) fn chain(port: Option<&str>) -> FilterChain {
-    let further = if port.is_some() { format!("{HTTP_POOL_ALPN},{OWN_IDENTITY_ALPN},") } else { String::new() };
+    let further =
+        if port.is_some() { format!("{HTTP_POOL_ALPN},{OWN_IDENTITY_ALPN},") } else { String::new() };
     // Envoy has a connection pool for each list of protocols, and TLS authenticates the list.
-    let protocols = format!("{HTTP_ALPN},{further}{CLIENT_ALPN}%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT% {PEER}");
+    let protocols =
+        format!("{HTTP_ALPN},{further}{CLIENT_ALPN}%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT% {PEER}");
     let client = Config {
         on_downstream_tls_handshake: vec![filter_state::value(ALPN, ALPN, &protocols)],
         ..Config::default()

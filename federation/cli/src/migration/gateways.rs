@@ -39,7 +39,9 @@ pub(super) fn of_operator(
         let count =
             listed.len() + usize::from(!listed.iter().any(|gateway| gateway.text("/name") == default_name));
         let value = |field: &str| format!("/values/gateways/{default_name}/{field}");
-        let ports = ports.iter().map(|(name, port, target)| json!({"name": name, "port": port, "targetPort": target}));
+        let ports = ports
+            .iter()
+            .map(|(name, port, target)| json!({"name": name, "port": port, "targetPort": target}));
         let mut service = json!({"type": service_type, "ports": Vec::from_iter(ports)});
         for field in SERVICE_VALUES {
             if let Some(set) = fields.take(&value(field)).filter(is_set) {
@@ -83,7 +85,11 @@ fn is_set(value: &Value) -> bool {
 }
 
 /// A Deployment with Istio's own image, and its Service. Returns what the Service loses.
-pub(super) fn of_deployment(deployment: &Value, service: &Value, installation: &mut Installation) -> Vec<String> {
+pub(super) fn of_deployment(
+    deployment: &Value,
+    service: &Value,
+    installation: &mut Installation,
+) -> Vec<String> {
     let pod = deployment.at("/spec/template");
     let mut annotations = service.at("/metadata/annotations").as_object().cloned().unwrap_or_default();
     annotations
@@ -105,7 +111,8 @@ pub(super) fn of_deployment(deployment: &Value, service: &Value, installation: &
         ("sessionAffinity", json!("None")),
     ];
     let lost = defaults.into_iter().filter(|(field, default)| spec(field).is_some_and(|it| it != *default));
-    let lost = lost.map(|(field, _)| format!("spec.{field} of its Service has no equivalent: {OWN_DEPLOYMENT}"));
+    let lost =
+        lost.map(|(field, _)| format!("spec.{field} of its Service has no equivalent: {OWN_DEPLOYMENT}"));
     lost.chain(declare(gateway, spec, installation)).collect()
 }
 

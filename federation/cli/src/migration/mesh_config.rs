@@ -199,8 +199,10 @@ mod tests {
             "service": "odd.sso.svc.cluster.local", "port": 80,
             "statusOnError": "599", "includeAdditionalHeadersInCheck": {"a": "%UNKNOWN%"},
         });
-        let providers = json!([{"name": "login", "envoyExtAuthzHttp": login}, {"name": "odd", "envoyExtAuthzHttp": odd}]);
-        let config = json!({"pathNormalization": {"normalization": "MERGE_SLASHES"}, "extensionProviders": providers});
+        let providers =
+            json!([{"name": "login", "envoyExtAuthzHttp": login}, {"name": "odd", "envoyExtAuthzHttp": odd}]);
+        let config =
+            json!({"pathNormalization": {"normalization": "MERGE_SLASHES"}, "extensionProviders": providers});
         let mut installation = Installation::default();
         let rest = convert(config, &mut installation);
         assert!(rest.len() == 2 && rest.iter().all(|field| field.contains("[1]")), "{rest:?}");

@@ -79,8 +79,7 @@ pub(super) fn convert(spec: Value, installation: &mut Installation) -> Vec<Strin
         ["/values/meshConfig", "/meshConfig"].map(|pointer| fields.take(pointer).unwrap_or_default());
     let written = merged([&of_chart, &own]);
     if written.text("/outboundTrafficPolicy/mode") == "REGISTRY_ONLY" {
-        let detail =
-            "addresses in the same range (/24, or /112 for IPv6) as a pod with a sidecar remain reachable, \
+        let detail = "addresses in the same range (/24, or /112 for IPv6) as a pod with a sidecar remain reachable, \
             and the pods of headless Services outside of these ranges need a ServiceEntry";
         differences.push(format!("meshConfig.outboundTrafficPolicy.mode: {detail}"));
     }

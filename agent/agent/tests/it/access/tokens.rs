@@ -109,7 +109,8 @@ async fn tokens_are_verified_and_their_claims_decide() {
     }
     assert_eq!(edge.get(&[]).await.status, 200, "no policy requires a token");
     let mut by_label = authentication(json!({ "issuer": "partner", "jwks": keys }));
-    by_label["spec"]["selector"] = json!({ "matchLabels": { "gateway.networking.k8s.io/gateway-name": "edge" } });
+    by_label["spec"]["selector"] =
+        json!({ "matchLabels": { "gateway.networking.k8s.io/gateway-name": "edge" } });
     edge.apply(&[authentication(rule.clone()), by_label]).await;
     for name in [ISSUER, "partner"] {
         assert_eq!(edge.get_with(&issuer.sign(json!({ "iss": name }))).await.status, 200, "{name}");

@@ -32,7 +32,11 @@ pub(super) fn policy(key: &str, spec: &str) -> Value {
 
 /// An HTTPRoute of the Service `api`, which has no pods.
 pub(super) fn route(rules: &str) -> Value {
-    object("HTTPRoute", "api", &format!("{{parentRefs: [{{group: '', kind: Service, name: api}}], rules: {rules}}}"))
+    object(
+        "HTTPRoute",
+        "api",
+        &format!("{{parentRefs: [{{group: '', kind: Service, name: api}}], rules: {rules}}}"),
+    )
 }
 
 fn in_namespace(namespace: &str, mut resource: Value) -> Value {
@@ -52,16 +56,24 @@ fn base() -> Vec<Value> {
         pod(name, account, address, json!({MANAGED_LABEL.0: MANAGED_LABEL.1, GATEWAY_LABEL: name}))
     };
     let on_node = |node: &str, namespace: &str, name: &str, account: &str, host: u8| {
-        let mut pod = in_namespace(namespace, pod(name, account, format!("10.0.0.{host}"), json!({"app": name})));
+        let mut pod =
+            in_namespace(namespace, pod(name, account, format!("10.0.0.{host}"), json!({"app": name})));
         pod["spec"]["nodeName"] = node.into();
         pod
     };
     let listeners = "[{name: mesh, port: 15008, protocol: HBONE}]";
-    let mut gateway =
-        object("Gateway", "waypoint", &format!("{{gatewayClassName: istio-waypoint, listeners: {listeners}}}"));
+    let mut gateway = object(
+        "Gateway",
+        "waypoint",
+        &format!("{{gatewayClassName: istio-waypoint, listeners: {listeners}}}"),
+    );
     gateway["apiVersion"] = "gateway.networking.k8s.io/v1".into();
     let mut all = vec![
-        resources::resource("GatewayClass", "istio-waypoint", json!({"controllerName": "isthmus.dev/gateway"})),
+        resources::resource(
+            "GatewayClass",
+            "istio-waypoint",
+            json!({"controllerName": "isthmus.dev/gateway"}),
+        ),
         gateway,
         envoy("waypoint", "waypoint", "10.0.0.9"),
         envoy("edge", "edge-istio", "10.0.0.8"),
@@ -86,7 +98,8 @@ fn base() -> Vec<Value> {
 /// The namespace `demo` is ambient and uses the waypoint, `other` is only ambient, and `sidecars` has sidecars.
 pub(super) fn translation(added: &[Value], federation: Clusterset) -> Translation {
     let mut all = Resources::decode(base().iter().chain(added));
-    let without_sidecar: Vec<_> = all.mesh.pods.extract_if(.., |key, _| &*key.namespace != "sidecars").collect();
+    let without_sidecar: Vec<_> =
+        all.mesh.pods.extract_if(.., |key, _| &*key.namespace != "sidecars").collect();
     for (key, pod) in without_sidecar {
         let (uid, has_proxy) = (key.name.to_string(), pod.labels.contains_key(GATEWAY_LABEL));
         let network = PodNetwork { uid, has_proxy, condition: Some(true), ..PodNetwork::default() };

@@ -75,9 +75,8 @@ impl Attachment {
             Attribute::Identity(clients) if !condition.is_negated => Some(clients),
             _ => None,
         });
-        let is_gateway = |client: &&ClientIdentity| {
-            account(client).is_some_and(|(_, path)| self.gateways.contains(&path))
-        };
+        let is_gateway =
+            |client: &&ClientIdentity| account(client).is_some_and(|(_, path)| self.gateways.contains(&path));
         let clients: Vec<_> = clients.flatten().filter(is_gateway).cloned().collect();
         if clients.is_empty() {
             return None;
@@ -91,12 +90,13 @@ impl Attachment {
         if grants && *scope == Scope::Unknown {
             return None;
         }
-        named.rule = named.rule.simplify(|Condition { attribute, is_negated }| match (attribute, self.routed) {
-            (Attribute::Port(ports), Some(port)) => Some(ports.contains(&port) != *is_negated),
-            (Attribute::Port(_), None) if *scope == Scope::Unknown => Some(true),
-            (Attribute::Destination(_), Some(_)) => Some(!grants),
-            _ => None,
-        })?;
+        named.rule =
+            named.rule.simplify(|Condition { attribute, is_negated }| match (attribute, self.routed) {
+                (Attribute::Port(ports), Some(port)) => Some(ports.contains(&port) != *is_negated),
+                (Attribute::Port(_), None) if *scope == Scope::Unknown => Some(true),
+                (Attribute::Destination(_), Some(_)) => Some(!grants),
+                _ => None,
+            })?;
         if let Scope::Ports(map) | Scope::Workload(map) = scope {
             for condition in conditions_mut(&mut named.rule) {
                 if let Attribute::Port(ports) = &mut condition.attribute {
@@ -123,8 +123,10 @@ impl Authorization {
             conditions.any(|Condition { attribute, is_negated }| {
                 let Attribute::Identity(listed) = attribute else { return false };
                 let grants = grants != *is_negated;
-                let is_favored = |id: &SpiffeId| listed.iter().any(|it| it.includes(id, own, grants)) == grants;
-                let is_named = listed.iter().any(|it| account(it).is_some() && it.includes(waypoint, own, grants));
+                let is_favored =
+                    |id: &SpiffeId| listed.iter().any(|it| it.includes(id, own, grants)) == grants;
+                let is_named =
+                    listed.iter().any(|it| account(it).is_some() && it.includes(waypoint, own, grants));
                 let has_all = |it: &ClientIdentity| {
                     matches!(it, ClientIdentity::Principal(Glob::Any) | ClientIdentity::Namespace(Glob::Any))
                 };
@@ -142,7 +144,9 @@ fn account(client: &ClientIdentity) -> Option<(Option<&str>, String)> {
             let (domain, path) = text.split_once("/ns/")?;
             Some((Some(domain), format!("/ns/{path}")))
         }
-        ClientIdentity::Principal(Glob::Suffix(path)) if path.starts_with("/ns/") => Some((None, path.clone())),
+        ClientIdentity::Principal(Glob::Suffix(path)) if path.starts_with("/ns/") => {
+            Some((None, path.clone()))
+        }
         ClientIdentity::Account { namespace, name } => Some((None, format!("/ns/{namespace}/sa/{name}"))),
         _ => None,
     }

@@ -90,7 +90,8 @@ fn matches_all(matching: &HttpMatch) -> bool {
         Some(Path::Text(Text::Regex(pattern))) => pattern.as_str() == ".*",
         Some(_) => false,
     };
-    has_all_paths && HttpMatch { path: None, ignore_path_case: false, ..matching.clone() } == HttpMatch::default()
+    has_all_paths
+        && HttpMatch { path: None, ignore_path_case: false, ..matching.clone() } == HttpMatch::default()
 }
 
 fn resource(binding: &Binding<'_>) -> ServiceRoutes {

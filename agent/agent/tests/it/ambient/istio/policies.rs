@@ -14,10 +14,10 @@ use crate::ambient::update;
 
 const SERVICE: &str = "targetRefs: [{group: '', kind: Service, name: web}]";
 const GATEWAY: &str = "targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: waypoint}]";
-const CLASS: &str = "targetRefs: [{group: gateway.networking.k8s.io, kind: GatewayClass, name: istio-waypoint}]";
+const CLASS: &str =
+    "targetRefs: [{group: gateway.networking.k8s.io, kind: GatewayClass, name: istio-waypoint}]";
 const SELECTOR: &str = "selector: {matchLabels: {app: web}}";
-const DB_GETS: &str =
-    "rules: [{from: [{source: {principals: [cluster.local/ns/demo/sa/db]}}], to: [{operation: {methods: [GET]}}]}]";
+const DB_GETS: &str = "rules: [{from: [{source: {principals: [cluster.local/ns/demo/sa/db]}}], to: [{operation: {methods: [GET]}}]}]";
 
 /// The calls of each test: the client, the method and the port of the pod.
 const CALLS: [&str; 8] = [
@@ -102,8 +102,14 @@ fn policy_with_a_selector_does_not_widen_an_attached_one() {
 
 #[test]
 fn principal_of_the_waypoint_stands_only_for_workloads_on_the_ports_of_services() {
-    let expected =
-        ["db GET 9080", "db DELETE 9080", "cart GET 9080", "edge-istio GET 9080", "db TCP 9080", "cart GET 9090"];
+    let expected = [
+        "db GET 9080",
+        "db DELETE 9080",
+        "cart GET 9080",
+        "edge-istio GET 9080",
+        "db TCP 9080",
+        "cart GET 9090",
+    ];
     assert_eq!(allowed_with(&[&[SELECTOR, &from("principals", &["waypoint"])]]), expected);
     assert_eq!(allowed_with(&[&[SELECTOR, "action: DENY", &from("notPrincipals", &["waypoint"])]]), expected);
 }
