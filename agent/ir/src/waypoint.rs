@@ -162,7 +162,7 @@ impl Ir {
     pub fn own_routes(&self, id: &BackendId) -> Option<Arc<Routes>> {
         let mut routes = Arc::clone(self.for_waypoints().routes().get(id)?);
         let namespace = id.port.service.namespace.as_str();
-        let is_own = |rule: &PortRoute| rule.source.key.split('/').next() == Some(namespace);
+        let is_own = |rule: &PortRoute| rule.resource.key.split('/').next() == Some(namespace);
         if !routes.aliases.is_empty() || !routes.rules.0.iter().all(is_own) {
             let routes = Arc::make_mut(&mut routes);
             routes.rules.0.retain(is_own);
