@@ -76,8 +76,8 @@ impl<'a> Client<'a> {
             "tls" => (None, Some(Vec::new())),
             _ => bail!("unknown scheme"),
         };
-        let (host, port) =
-            authority.split_once(':').unwrap_or((authority, if alpn.is_some() { "443" } else { "80" }));
+        let default_port = if alpn.is_some() { "443" } else { "80" };
+        let (host, port) = authority.split_once(':').unwrap_or((authority, default_port));
         let target = request.address.as_deref().unwrap_or(host);
         let (target, port) = target.split_once(':').unwrap_or((target, port));
         let address = cluster.topology.resolve(resources, request.sender(), target, port.parse()?);

@@ -132,7 +132,7 @@ impl Topology {
                     (first, target).into()
                 }
                 (Ok(address), ..) => (address, port).into(),
-                (Err(_), ..) => (first.unwrap_or(self.hosts["external"].addresses[0]), port).into(),
+                (Err(_), ..) => (first.unwrap_or_else(|| self.hosts["external"].addresses[0]), port).into(),
             };
         }
         let (label, domain) = name.split_once('.').unwrap_or((name.as_str(), ""));
@@ -170,7 +170,7 @@ fn ports(service: &Value) -> std::slice::Iter<'_, Value> {
 }
 
 fn target_port(port: &Value) -> u16 {
-    text(port.get("targetPort").unwrap_or(&port["port"])).parse().expect("a target port is a number")
+    text(port.get("targetPort").unwrap_or_else(|| &port["port"])).parse().expect("a target port is a number")
 }
 
 fn inline_toml(value: &Value) -> String {
