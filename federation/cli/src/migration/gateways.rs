@@ -45,7 +45,7 @@ pub(super) fn of_operator(
         let mut service = json!({"type": service_type, "ports": Vec::from_iter(ports)});
         for field in SERVICE_VALUES {
             if let Some(set) = fields.take(&value(field)).filter(is_set) {
-                service[field] = set;
+                service = merged([&service, &json!({ field: set })]);
             }
         }
         let annotations: Value = fields.take(&value("serviceAnnotations")).unwrap_or_default();

@@ -32,7 +32,7 @@ fn planned(documents: &[Value]) -> IstioGateways {
         secret_authorities: [(key("isthmus-system/tls-cacert"), Ok("CA".to_owned()))].into(),
         ..Contents::default()
     };
-    let system: federation_model::Namespace = "isthmus-system".parse().unwrap();
+    let system: Namespace = "isthmus-system".parse().unwrap();
     let settings = MeshSettings { ingress_namespace: Some(system.clone()), ..MeshSettings::default() };
     let workloads = workloads(&objects, &Default::default(), &settings, &system);
     let references: Vec<_> =
