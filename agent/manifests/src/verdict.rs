@@ -9,7 +9,7 @@ mod tests;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use agent_objects::source_state::{Problem, Reason, Severity};
+use agent_objects::source_state::Reason;
 use agent_objects::{LocalObjects, fields};
 use agent_policy::Semantics;
 use agent_translate::MeshSettings;
@@ -20,7 +20,6 @@ use serde_json::Value;
 use crate::analysis::add_implied_roots;
 use crate::istio::{self, is_mesh_api, text};
 use crate::object::{Contents, Found, ObjectId};
-use crate::yaml::{self, Node};
 
 /// How a resource compares to Istio, from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -107,16 +106,6 @@ pub fn compare(objects: &[&Value], mut settings: MeshSettings) -> Vec<Option<Com
         }
     }
     comparisons
-}
-
-/// The results for the documents of a file.
-///
-/// # Errors
-/// If it is not YAML.
-pub fn compare_file(bytes: &[u8], settings: MeshSettings) -> Result<Vec<Comparison>, Problem> {
-    let documents = yaml::documents(bytes).map_err(|error| error.into_problem(Severity::Error, ""))?;
-    let objects: Vec<Value> = documents.iter().map(Node::to_json).collect();
-    Ok(compare(&Vec::from_iter(&objects), settings).into_iter().flatten().collect())
 }
 
 /// What the object alone shows, and its decoded form if the translation needs it.

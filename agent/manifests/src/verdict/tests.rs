@@ -1,6 +1,7 @@
 use serde_json::json;
 
 use super::*;
+use crate::yaml::{self, Node};
 
 fn istio(kind: &str, name: &str, spec: &str) -> String {
     format!(
@@ -13,7 +14,9 @@ fn gateway_api(kind: &str, spec: &str) -> String {
 }
 
 fn results(documents: &[String]) -> Vec<Comparison> {
-    compare_file(documents.join("\n---\n").as_bytes(), MeshSettings::default()).unwrap()
+    let documents = yaml::documents(documents.join("\n---\n").as_bytes()).unwrap();
+    let objects: Vec<Value> = documents.iter().map(Node::to_json).collect();
+    compare(&Vec::from_iter(&objects), MeshSettings::default()).into_iter().flatten().collect()
 }
 
 #[track_caller]
