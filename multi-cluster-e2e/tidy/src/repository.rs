@@ -51,10 +51,12 @@ impl TextFile {
 }
 
 /// Root of the repository: two directories above this crate.
+///
+/// The directory is read at run time, because checkouts that share a target directory also share this binary.
 #[must_use]
 pub fn root() -> PathBuf {
-    let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-    here.ancestors().nth(2).unwrap_or(here).to_owned()
+    let here = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").unwrap_or_default());
+    here.ancestors().nth(2).unwrap_or(&here).to_owned()
 }
 
 /// Reads all text files below `root`, sorted by path. Symbolic links are skipped.

@@ -55,7 +55,7 @@ struct Outcome {
     errors: f64,
     p99_ms: f64,
     remote_percent: f64,
-    /// The median of the requests that `west` answered. The rest of the p99 is time in queues.
+    /// The median of the requests that `west` answered.
     remote_p50_ms: f64,
 }
 
