@@ -49,7 +49,7 @@ def test_ingress_gateway_has_the_names_and_settings_of_the_operator() -> None:
 
 def test_job_finds_the_health_endpoints_of_istio() -> None:
     with applied_file("job.yaml"):
-        wait_for(lambda: bool(field("job/harvest", ".status.conditions")), True)
+        wait_for(lambda: bool(field("job/harvest", ".status.succeeded") or field("job/harvest", ".status.failed")), True)
         assert field("job/harvest", ".status.succeeded") == "1", east("-n", ORCHARD, "logs", "job/harvest", "-c", "app")
 
 

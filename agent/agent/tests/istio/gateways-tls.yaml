@@ -156,6 +156,36 @@
   - {url: 'http://store.other.svc.cluster.local/mutual', seen: {tls: true, client: true, headers: {x-egress: passed}}}
   - {url: 'http://store.other.svc.cluster.local/other-ca', status: 503}
 
+- name: an egress gateway takes mtls on its http2 port and passes tls through to an external host
+  resources:
+    ServiceEntry vendor:
+      hosts: [&vendor external.example.com]
+      resolution: DNS
+      ports: [{number: 80, name: http, protocol: HTTP}, {number: 443, name: tls, protocol: TLS}]
+    Gateway egress:
+      selector: *pods
+      servers:
+      - {port: {number: 80, name: mesh, protocol: HTTPS}, hosts: [*vendor], tls: {mode: ISTIO_MUTUAL}}
+      - {port: {number: 443, name: tls, protocol: TLS}, hosts: [*vendor], tls: {mode: PASSTHROUGH}}
+    DestinationRule egress: {host: *gateway, subsets: [{name: vendor, trafficPolicy: {tls: {mode: ISTIO_MUTUAL, sni: *vendor}}}]}
+    DestinationRule vendor: {host: *vendor, subsets: [{name: encrypted, trafficPolicy: {tls: {mode: SIMPLE, credentialName: shop}}}]}
+    VirtualService vendor:
+      hosts: [*vendor]
+      gateways: [mesh, egress]
+      http:
+      - {match: [{gateways: [mesh], port: 80}], route: [{destination: {host: *gateway, subset: vendor, port: {number: 80}}}]}
+      - {match: [{gateways: [egress], port: 80}], route: [{destination: {host: *vendor, subset: encrypted, port: {number: 443}}}]}
+      tls:
+      - {match: [{gateways: [mesh], sniHosts: [*vendor]}], route: [{destination: {host: *gateway, port: {number: 443}}}]}
+      - {match: [{gateways: [egress], sniHosts: [*vendor]}], route: [{destination: {host: *vendor, port: {number: 443}}}]}
+    AuthorizationPolicy istio-system/egress:
+      selector: {matchLabels: *pods}
+      rules: [{from: [{source: {namespaces: [demo]}}], to: [{operation: {paths: [/ours]}}]}, {to: [{operation: {ports: ['8443']}}]}]
+  requests:
+  - {url: 'http://external.example.com/ours', seen: {tls: true, sni: *vendor, protocol: HTTP/1.1, source: 10.0.0.50}}
+  - {url: 'http://external.example.com/theirs', status: 403}
+  - {url: 'https://external.example.com/', seen: {source: 10.0.0.50}}
+
 - name: a gateway sends no request without the secret of a destination rule
   resources:
     Gateway egress: {selector: *pods, servers: [{port: {number: 80, name: http, protocol: HTTP}, hosts: ['*']}]}

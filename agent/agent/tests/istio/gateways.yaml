@@ -90,7 +90,7 @@
   resources:
     Gateway edge: *edge
     VirtualService ports: *ports
-    Service browser: {clusterIP: 10.96.1.1, selector: {app: web}, ports: [{name: api, appProtocol: grpc-web, port: 80, targetPort: 8082}]}
+    Service browser: {clusterIP: 10.96.1.1, selector: {app: web}, ports: [{name: api, appProtocol: grpc-web, port: 80, targetPort: 80}]}
     AuthorizationPolicy private: {selector: {matchLabels: {app: web}}, action: DENY, rules: [{to: [{operation: {ports: ['8083'], paths: [/private]}}]}]}
   requests:
   - from: internet
@@ -282,6 +282,21 @@
   - {from: internet, url: 'http://condition.example.com/', headers: *listed, status: 403}
   - {from: internet, url: 'http://condition.example.com/', headers: *in_range, status: 403}
   - {from: internet, url: 'http://condition.example.com/', headers: *unlisted}
+
+- name: a login proxy of a gateway turns a cookie into the token that a policy requires
+  settings: *one_proxy
+  resources:
+    Gateway edge: *edge
+    VirtualService all: *all
+    RequestAuthentication istio-system/tokens: {selector: &gateway {matchLabels: *pods}, jwtRules: [{issuer: 'https://id.example.com', jwks: $JWKS}]}
+    AuthorizationPolicy istio-system/login:
+      {selector: *gateway, action: CUSTOM, provider: {name: http}, rules: [{to: &staff [{operation: {hosts: [staff.example.com]}}]}]}
+    AuthorizationPolicy istio-system/token: {selector: *gateway, action: DENY, rules: [{from: [{source: {notRequestPrincipals: ['*']}}], to: *staff}]}
+  requests:
+  - {from: internet, url: 'http://shop.example.com/', seen: {headers: {x-decided: null}}}
+  - {from: internet, url: 'http://staff.example.com/', headers: {cookie: session=ana}, seen: {headers: {x-decided: /}}}
+  - {from: internet, url: 'http://staff.example.com/', headers: {x-user: ana}, status: 403}
+  - {from: internet, url: 'http://staff.example.com/', token: {}, status: 403}
 
 - name: the number of trusted proxies selects the address of the client
   settings: {ingress: {topology: {trusted_proxies: 2}}}
