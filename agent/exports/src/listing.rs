@@ -7,8 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use agent_data_plane::endpoint_selector::Tag;
 use agent_ir::memo::MemoTable;
-use agent_ir::{Workload, Workloads};
+use agent_ir::waypoint::ROUTABLE_LABEL;
+use agent_ir::{DataPlaneMode, Workload, Workloads};
 use federation_model::endpoint_list::{
     EndpointClass, EndpointId, EndpointList, ListedEndpoint, MAX_ENDPOINT_LABELS, MAX_LISTED_ENDPOINTS,
 };
@@ -28,7 +30,16 @@ type Pods = Vec<Option<Arc<Workload>>>;
 pub struct EndpointLister {
     /// Whether all east-west gateways of this cluster keep the idle HTTP/1.1 connections of Envoys.
     pub gateways_keep_connections: bool,
-    listed: MemoTable<ServiceId, (Arc<LocalExport>, Pods, bool), LocalExport>,
+    /// The exports whose policies treat no waypoint of another cluster better than its clients.
+    pub open_to_waypoints: BTreeSet<ServiceId>,
+    listed: MemoTable<ServiceId, (Arc<LocalExport>, Pods, Traits), LocalExport>,
+}
+
+/// The fields of [`EndpointLister`] for one export.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Traits {
+    gateways_keep_connections: bool,
+    is_open_to_waypoints: bool,
 }
 
 impl EndpointLister {
@@ -36,10 +47,15 @@ impl EndpointLister {
     pub fn apply(&mut self, view: &mut LocalView, domain: &TrustDomain, workloads: &Workloads) {
         let pod = |backend: &LocalEndpoint| workloads.at(backend.address.ip()).cloned();
         let with_vip = view.exports.iter().filter(|(_, own)| own.export.kind == ExportKind::ClusterSetIp);
-        let keep = self.gateways_keep_connections;
-        let inputs = with_vip
-            .map(|(id, own)| (id.clone(), (Arc::clone(own), own.backends.iter().map(pod).collect(), keep)));
-        let listed = self.listed.update(inputs, |_, (own, pods, keep)| with_list(own, pods, domain, *keep));
+        let inputs = with_vip.map(|(id, own)| {
+            let traits = Traits {
+                gateways_keep_connections: self.gateways_keep_connections,
+                is_open_to_waypoints: self.open_to_waypoints.contains(id),
+            };
+            (id.clone(), (Arc::clone(own), own.backends.iter().map(pod).collect(), traits))
+        });
+        let listed =
+            self.listed.update(inputs, |_, (own, pods, traits)| with_list(own, pods, domain, *traits));
         view.exports.extend(listed.into_iter().map(|(id, own)| (id.clone(), Arc::clone(own))));
     }
 }
@@ -63,7 +79,7 @@ pub fn keep_published<'a>(view: &mut LocalView, published: impl Fn(&ServiceId) -
     }
 }
 
-fn with_list(own: &LocalExport, pods: &Pods, domain: &TrustDomain, gateways_keep: bool) -> LocalExport {
+fn with_list(own: &LocalExport, pods: &Pods, domain: &TrustDomain, traits: Traits) -> LocalExport {
     let mut own = own.clone();
     let sidecars = own.backends.iter().zip(pods).filter_map(|(backend, pod)| {
         Some((backend.address, pod.as_ref()?.mtls_identity(backend.address.port())?.clone()))
@@ -79,12 +95,12 @@ fn with_list(own: &LocalExport, pods: &Pods, domain: &TrustDomain, gateways_keep
         own.sidecars = sidecars;
         Arc::make_mut(&mut own.export).mtls = MtlsMode::EndToEnd { identities };
     }
-    Arc::make_mut(&mut own.export).endpoint_list = list(&own, pods, gateways_keep);
+    Arc::make_mut(&mut own.export).endpoint_list = list(&own, pods, traits);
     own
 }
 
 /// `None` if the list would exceed its limits, or no other cluster would get it.
-fn list(own: &LocalExport, pods: &Pods, gateways_keep: bool) -> Option<EndpointList> {
+fn list(own: &LocalExport, pods: &Pods, traits: Traits) -> Option<EndpointList> {
     if !own.export.visible_to_other_clusters() {
         return None;
     }
@@ -103,8 +119,15 @@ fn list(own: &LocalExport, pods: &Pods, gateways_keep: bool) -> Option<EndpointL
             ports: ports.iter().map(|(backend, _)| backend.port).collect(),
         };
         class.set_keeps_connections(
-            gateways_keep && ports.iter().all(|(backend, pod)| has_http_proxy(own, backend, *pod)),
+            traits.gateways_keep_connections
+                && ports.iter().all(|(backend, pod)| has_http_proxy(own, backend, *pod)),
         );
+        let is_forwarded = ports.iter().all(|(backend, _)| own.sidecars.contains_key(&backend.address));
+        if let Some(value) = routable_label(*pod, is_forwarded, traits)
+            && class.labels.len() < MAX_ENDPOINT_LABELS
+        {
+            class.labels.insert(ROUTABLE_LABEL.to_owned(), value);
+        }
         let LocalEndpoint { state, zone, hostname, .. } = (*best).clone();
         Some((id, ListedEndpoint { state, zone, hostname, class: class.into() }))
     });
@@ -120,10 +143,24 @@ fn has_http_proxy(own: &LocalExport, backend: &LocalEndpoint, pod: Option<&Workl
     }
 }
 
+/// The value of [`ROUTABLE_LABEL`]. `is_forwarded`: the gateways forward mTLS to all ports of the pod.
+fn routable_label(pod: Option<&Workload>, is_forwarded: bool, traits: Traits) -> Option<String> {
+    match pod {
+        // A node proxy checks each client. For a substitute with another identity, the gateway would terminate mTLS instead.
+        Some(pod) if pod.mode == DataPlaneMode::Ambient && is_forwarded => {
+            Some(format!("{:08x}", Tag::of_identity(Some(&pod.id)).0))
+        }
+        Some(pod) if pod.mode == DataPlaneMode::Gateway => None,
+        _ => traits.is_open_to_waypoints.then(|| "true".to_owned()),
+    }
+}
+
 fn listed_labels(own: &LocalExport, pod: Option<&Workload>) -> BTreeMap<String, String> {
     let labels = pod.iter().flat_map(|pod| pod.labels.iter()).filter(|(key, value)| {
         let is_valid = (1..=MAX_QUALIFIED_NAME).contains(&key.len()) && value.len() <= MAX_LABEL_VALUE;
-        is_valid && own.listed_labels.as_ref().is_none_or(|listed| listed.contains(*key))
+        is_valid
+            && *key != ROUTABLE_LABEL
+            && own.listed_labels.as_ref().is_none_or(|listed| listed.contains(*key))
     });
     labels.take(MAX_ENDPOINT_LABELS).map(|(key, value)| (key.clone(), value.clone())).collect()
 }

@@ -16,6 +16,8 @@ pub const PORT: u16 = 15_008;
 pub const CLIENT_ALPN: &str = "isthmus-client ";
 /// The ALPN protocol with which a waypoint lets a pod that is not its own take it for the client.
 pub const OWN_IDENTITY_ALPN: &str = "isthmus-waypoint";
+/// The label of a listed endpoint at which no client gains access by the identity of a waypoint. Only the exporter's agent sets it.
+pub const ROUTABLE_LABEL: &str = "isthmus.dev/accepts-waypoints";
 
 /// The waypoints by the namespace and name of their Gateway.
 pub type Waypoints = BTreeMap<(Namespace, String), Arc<Waypoint>>;
@@ -128,7 +130,8 @@ impl Ir {
             .then_some(waypoint)
     }
 
-    /// Whether one of Istio's waypoints has work for a port, and reaches all its endpoints. `None` if a destination is external.
+    /// Whether one of Istio's waypoints has work for a port, and reaches each destination with all its local endpoints. `None` if a
+    /// destination is external.
     fn needs_routing(&self, waypoint: &Waypoint, id: &BackendId) -> Option<bool> {
         let (view, routes) = (self.for_waypoints(), self.own_routes(id));
         let backend = view.backend(id)?;
@@ -151,7 +154,9 @@ impl Ir {
                 return None;
             }
             let backend = view.backend(to)?;
-            if !backend.port.endpoints().all(|endpoint| self.can_route(waypoint, backend, endpoint)) {
+            let (usable, others): (Vec<_>, Vec<_>) =
+                backend.port.endpoints().partition(|endpoint| self.can_route(waypoint, backend, endpoint));
+            if others.iter().any(|endpoint| usable.is_empty() || endpoint.cluster == self.trust().cluster) {
                 return Some(false);
             }
         }
@@ -171,13 +176,30 @@ impl Ir {
         Some(routes)
     }
 
-    /// Whether a waypoint may send routed requests to an endpoint of a backend.
-    ///
-    /// A local pod that takes the waypoint for the client must not treat it better than that client. A node proxy checks this for each
-    /// client itself, but only by identities.
-    pub fn can_route(&self, waypoint: &Waypoint, backend: &Backend, endpoint: &Endpoint) -> bool {
+    /// A backend with only the endpoints to which a waypoint may send routed requests.
+    pub fn routed_backend(&self, waypoint: &Waypoint, original: &Backend) -> Backend {
+        let mut backend = original.clone();
+        backend.port.filter_map(|mut endpoint| {
+            if !self.can_route(waypoint, original, &endpoint) {
+                return None;
+            }
+            if let Some(remote) = endpoint.remote.as_ref().and_then(|remote| remote.for_waypoint()) {
+                (endpoint.address, endpoint.remote) = (remote.placeholder(), Some(remote.into()));
+            }
+            Some(endpoint)
+        });
+        backend.policy.tls = None;
+        backend.spans_clusters &= waypoint.follows_istio;
+        backend.has_gateway_target &= !waypoint.follows_istio;
+        backend
+    }
+
+    /// A pod that takes the waypoint for the client must not treat it better than that client. A node proxy checks this for each client
+    /// itself, but only by identities.
+    fn can_route(&self, waypoint: &Waypoint, backend: &Backend, endpoint: &Endpoint) -> bool {
         if endpoint.cluster != self.trust().cluster {
-            return waypoint.follows_istio;
+            return waypoint.follows_istio
+                && endpoint.remote.as_ref().is_some_and(|remote| remote.for_waypoint().is_some());
         }
         if waypoint.serves(endpoint) {
             return true;

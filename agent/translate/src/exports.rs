@@ -1,6 +1,7 @@
 //! Completes the exports with the workloads, DestinationRules and policies that the proxies also get.
 
 mod authorization;
+mod waypoints;
 
 use std::sync::Arc;
 
@@ -38,6 +39,7 @@ impl Translator {
         input: ExportInput<'_>,
     ) {
         let ExportInput { facts, objects, mesh, shared_policies } = input;
+        let policies = self.security_policies(objects, shared_policies, &facts.trust_domain);
         let mut workloads = Arc::default();
         if let Some(mesh) = mesh {
             workloads = self.workloads(objects, mesh, &facts.trust_domain);
@@ -46,6 +48,9 @@ impl Translator {
             {
                 warn(view.warnings.entry(id.clone()).or_default(), &ignored_endpoints_message(*first));
             }
+            if self.settings.semantics.is_istio() {
+                lister.open_to_waypoints = waypoints::open_exports(view, &policies, &workloads);
+            }
             lister.apply(view, &facts.trust_domain, &workloads);
             let rules = self
                 .export_rules
@@ -53,7 +58,6 @@ impl Translator {
             add_subsets(view, &rules, &workloads);
         }
         share_policies(view, objects);
-        let policies = self.security_policies(objects, shared_policies, &facts.trust_domain);
         authorization::add_gateway_access(view, objects, &policies, &workloads);
     }
 }

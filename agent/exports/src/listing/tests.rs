@@ -106,6 +106,8 @@ fn endpoints_keep_connections_only_behind_a_sidecar_or_a_current_gateway() {
         lister.apply(&mut view, &parse("east.lab"), &pods);
         let list = view.exports.values().next().unwrap().export.endpoint_list.as_ref().unwrap();
         let class = &list.endpoints().values().next().unwrap().class;
-        assert_eq!((class.keeps_connections(), class.pod_labels().len()), (expected, 2));
+        assert_eq!(class.keeps_connections(), expected);
+        let mut labels = class.pod_labels();
+        assert_eq!((labels.remove(ROUTABLE_LABEL).is_some(), labels.len()), (is_ambient, 2));
     }
 }

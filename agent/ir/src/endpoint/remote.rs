@@ -4,10 +4,15 @@ use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-use agent_data_plane::endpoint_selector::EndpointSelector;
+use agent_data_plane::endpoint_selector::{EndpointSelector, Tag};
 use agent_data_plane::{ClusterTag, ServicePortId};
 use federation_model::endpoint_list::{EndpointClass, stable_hash};
 use federation_model::ids::PortName;
+
+use crate::waypoint::ROUTABLE_LABEL;
+
+/// Longest selector, in bytes. With an underscore, it is a DNS label of the SNI.
+const MAX_SELECTOR: usize = 62;
 
 /// A listed endpoint of another cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,6 +39,15 @@ impl RemoteEndpoint {
     /// The SNI for connections to it.
     pub fn sni(&self) -> String {
         self.port.subset_sni(&ClusterTag::prepend(self.cluster_tag, &self.selector.to_string()))
+    }
+
+    /// The same endpoint for routed requests. Its selector requires [`ROUTABLE_LABEL`], so that the exporter's gateway checks the label
+    /// for each connection, also if this list is outdated. `None` without the label, or without room for it in the SNI.
+    pub(crate) fn for_waypoint(&self) -> Option<Self> {
+        let label = Tag::of_label(self.class.labels.get_key_value(ROUTABLE_LABEL)?);
+        let mut selector = self.selector.clone();
+        selector.labels.as_mut()?.push(label);
+        (selector.to_string().len() <= MAX_SELECTOR).then(|| Self { selector, ..self.clone() })
     }
 
     /// The address of its target. Envoy tells endpoints apart by their first address, and tries further ones if that fails. A TCP

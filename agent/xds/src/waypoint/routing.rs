@@ -112,13 +112,8 @@ pub(super) fn backends(
     }
     foreign.retain(|to| to.port.service.namespace != *namespace);
     let foreign = foreign.into_iter().filter_map(move |id| view.backend(&id)).map(Arc::as_ref);
-    of_namespace(ir, namespace).chain(foreign).map(move |original| {
-        let mut backend = original.clone();
-        backend.port.filter_map(|endpoint| ir.can_route(waypoint, original, &endpoint).then_some(endpoint));
-        backend.policy.tls = None;
-        backend.spans_clusters &= waypoint.follows_istio;
-        (cluster_name(&backend.id), backend)
-    })
+    let all = of_namespace(ir, namespace).chain(foreign);
+    all.map(move |backend| (cluster_name(&backend.id), ir.routed_backend(waypoint, backend)))
 }
 
 fn of_namespace<'a>(ir: &'a Ir, namespace: &Namespace) -> impl Iterator<Item = &'a Backend> {

@@ -1,5 +1,5 @@
 # With Istio's semantics, a waypoint of Istio's class has the name of its Gateway. The policies of a Service precede its routes, which
-# also lead to a sidecar and to another cluster.
+# also lead to a sidecar. They omit the pods of west, which do not accept waypoints.
 apiVersion: gateway.networking.k8s.io/v1
 kind: GatewayClass
 metadata: {name: istio-waypoint}

@@ -1,5 +1,6 @@
 //! Waypoints of Istio's class with Istio's semantics, and policies that are attached to Services.
 
+mod other_clusters;
 mod policies;
 mod routes;
 
@@ -96,7 +97,7 @@ fn base() -> Vec<Value> {
 }
 
 /// The namespace `demo` is ambient and uses the waypoint, `other` is only ambient, and `sidecars` has sidecars.
-pub(super) fn translation(added: &[Value], federation: Clusterset) -> Translation {
+fn cluster(added: &[Value]) -> (Resources, Translator) {
     let mut all = Resources::decode(base().iter().chain(added));
     let without_sidecar: Vec<_> =
         all.mesh.pods.extract_if(.., |key, _| &*key.namespace != "sidecars").collect();
@@ -116,7 +117,12 @@ pub(super) fn translation(added: &[Value], federation: Clusterset) -> Translatio
     all.mesh = ambient.enroll(&all.mesh, &all.objects.workload_entries);
     let aliases = TrustDomainAliases([parse("west.lab")].into());
     let settings = MeshSettings { semantics: Semantics::Istio, aliases, ..settings() };
-    all.translate(&mut Translator::new(settings), federation)
+    (all, Translator::new(settings))
+}
+
+pub(super) fn translation(added: &[Value], federation: Clusterset) -> Translation {
+    let (resources, mut translator) = cluster(added);
+    resources.translate(&mut translator, federation)
 }
 
 fn translate(added: &[Value]) -> Arc<Ir> {

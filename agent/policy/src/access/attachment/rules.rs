@@ -10,7 +10,7 @@ use super::{Attachment, PortMap, Scope};
 use crate::access::policy_set::Named;
 use crate::access::{
     Attribute, Authorization, AuthorizationPolicy, AuthorizationRule, ClientIdentity, Condition, Glob,
-    NamedRule, RuleSet,
+    NamedRule, PolicyAction, RuleSet,
 };
 
 /// Maximum number of pairs of an attached and a shared `ALLOW` rule. With more, no client is allowed.
@@ -114,10 +114,14 @@ impl Attachment {
 impl Authorization {
     /// Whether a condition that does not name a waypoint treats it better than its client. `None`: any client of the cluster.
     ///
-    /// If there is none, the rules allow the waypoint only what they allow the client, or what they grant the waypoint by name.
+    /// If there is none, the rules allow the waypoint only what they allow the client, or what they grant the waypoint by name. An
+    /// external authorizer can have such a condition.
     pub fn favors(&self, own: &TrustDomain, waypoint: &SpiffeId, client: Option<&SpiffeId>) -> bool {
+        if self.custom.enforced.iter().flatten().next().is_some() {
+            return true;
+        }
         let [local, shared] = &self.allow;
-        let stages = [(&self.custom, false), (&self.deny, false), (local, true), (shared, true)];
+        let stages = [(&self.deny, false), (local, true), (shared, true)];
         stages.into_iter().any(|(rules, grants)| {
             let mut conditions = rules.enforced.iter().flatten().flat_map(|named| named.rule.conditions());
             conditions.any(|Condition { attribute, is_negated }| {
@@ -134,6 +138,35 @@ impl Authorization {
                 is_favored(waypoint) && !is_named && !favors_client
             })
         })
+    }
+}
+
+impl AuthorizationPolicy {
+    /// Like [`Authorization::favors`], for any waypoint of another cluster and any of its clients.
+    pub fn can_favor_waypoints(&self) -> bool {
+        let is_allow = self.action == PolicyAction::Allow;
+        let favors = |Condition { attribute, is_negated }: &Condition| match attribute {
+            Attribute::Identity(listed) => {
+                let grants = is_allow != *is_negated;
+                !listed.iter().all(|it| has_whole_domains(it) || (grants && account(it).is_some()))
+            }
+            Attribute::Address(_) | Attribute::ForwardedAddress(_) => true,
+            _ => false,
+        };
+        self.can_deny()
+            && (matches!(self.action, PolicyAction::Custom(_))
+                || self.rules.iter().flat_map(AuthorizationRule::conditions).any(favors))
+    }
+}
+
+/// Whether it includes all workloads of a trust domain or none. A waypoint has the trust domain of its clients.
+fn has_whole_domains(client: &ClientIdentity) -> bool {
+    match client {
+        ClientIdentity::Principal(Glob::Any) | ClientIdentity::Namespace(Glob::Any) => true,
+        ClientIdentity::Principal(Glob::Prefix(text)) => {
+            text.split_once('/').is_none_or(|(_, path)| "ns/".starts_with(path))
+        }
+        _ => false,
     }
 }
 
