@@ -139,8 +139,10 @@ impl Policy {
                 return rule.clone();
             }
             let mut fields = rule.as_object().cloned().unwrap_or_default();
-            if let Some(presence) = fields.get_mut("presence").filter(|value| **value != "OPTIONAL") {
-                *presence = "REQUIRED".into();
+            // The name of the field can be misspelled too.
+            if fields.iter().any(|(name, it)| *it == "REQUIRED" || (name == "presence" && *it != "OPTIONAL"))
+            {
+                fields.insert("presence".to_owned(), "REQUIRED".into());
             }
             fields.retain(|name, value| {
                 name != "jwks"

@@ -204,6 +204,13 @@
     certificate: spiffe://east.lab/isthmus/gateway
     headers: *forged
     seen: &removed {headers: {x-forwarded-client-cert: {not: {contains: forged}}, x_forwarded_client_cert: null}}
+  # The element of the sidecar would become a part of this quoted value.
+  - from: plain-v1
+    url: https://web-v1:8080/
+    sni: *mesh_sni
+    certificate: *peer
+    headers: {x-forwarded-client-cert: 'URI=forged;Subject="\"'}
+    seen: *removed
   - {from: internet, url: 'https://partners.example.com/', certificate: partner, headers: *forged, seen: *removed}
   - {from: internet, url: 'http://partners.example.com/', headers: *forged, seen: *removed}
   - {url: 'http://web/', headers: *forged, seen: *removed}

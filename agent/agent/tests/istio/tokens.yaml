@@ -119,10 +119,10 @@
       selector: *web
       jwtRules:
       - {issuer: 'https://id.example.com', jwks: $JWKS, presence: REQUIRED, forwardOriginalToken: true}
-      - {issuer: partner, jwks: $JWKS}
-      - {issuer: device, jwks: $JWKS, fromHeaders: [{name: x-device}]}
+      - {issuer: partner, jwks: $JWKS, outputClaimToHeaders: [{header: x-partner, claim: sub}]}
+      - {issuer: device, jwks: $JWKS, fromHeaders: [{name: x-device}], outputClaimToHeaders: [{header: x-serial, claim: sub}]}
   requests:
-  - {url: 'http://web/', token: {}}
+  - {url: 'http://web/', token: {}, headers: {x-partner: forged, x-serial: forged}, seen: {headers: {x-partner: null, x-serial: null}}}
   - {url: 'http://web/', status: 401}
   - {url: 'http://web/', token: {iss: partner}, status: 401}
   - {url: 'http://web/', token: {iss: device}, headers: {x-device: $TOKEN}, status: 401}
@@ -131,14 +131,14 @@
 - name: a login proxy at a gateway turns a cookie into the token
   settings: {authorizers: {http: {forwarded_headers: [authorization, 'x-login-*']}}}
   resources:
-    Gateway istio-system/shop:
+    Gateway istio-system/shop: &shop
       selector: {istio: ingressgateway}
       servers: [{port: {number: 80, name: http, protocol: HTTP}, hosts: [shop.example.com]}]
     VirtualService shop:
       hosts: [shop.example.com]
       gateways: [istio-system/shop]
       http: [{route: [{destination: {host: plain, port: {number: 80}}}]}]
-    AuthorizationPolicy istio-system/login:
+    AuthorizationPolicy istio-system/login: &login
       selector: &gateway {matchLabels: {istio: ingressgateway}}
       action: CUSTOM
       provider: {name: http}
@@ -156,6 +156,26 @@
   - {from: internet, url: 'http://shop.example.com/', token: {}, status: 403, response: {body: denied}}
   - {from: internet, url: 'http://shop.example.com/', headers: {x-user: ana}, status: 403, response: {body: 'RBAC: access denied'}}
   - {from: internet, url: 'http://shop.example.com/', headers: {x-user: ana}, token: {}, forged: true, status: 401}
+
+- name: a route that needs a token does not avoid the authorizer
+  settings: {authorizers: {http: {forwarded_headers: [authorization, 'x-login-*']}}}
+  resources:
+    Gateway istio-system/shop: *shop
+    VirtualService shop:
+      hosts: [shop.example.com]
+      gateways: [istio-system/shop]
+      http:
+      - match:
+        - {uri: {exact: /claim}, headers: {'@request.auth.claims.sub': {exact: ana}}}
+        - {uri: {exact: /header}, headers: {x-subject: {exact: ana}}}
+        route: [{destination: {host: plain, port: {number: 80}}}]
+    AuthorizationPolicy istio-system/login: *login
+    RequestAuthentication istio-system/staff: {selector: *gateway, jwtRules: *staff}
+  requests:
+  - {from: internet, url: 'http://shop.example.com/claim', token: {}, status: 403, response: {body: denied}}
+  - {from: internet, url: 'http://shop.example.com/header', token: {}, status: 403, response: {body: denied}}
+  - {from: internet, url: 'http://shop.example.com/claim', headers: {cookie: session=ana}}
+  - {from: internet, url: 'http://shop.example.com/other', headers: {cookie: session=ana}, status: 404}
 
 - name: an authorizer at a sidecar is asked although its rule names a token
   settings: {authorizers: {http: {forwarded_headers: [authorization, 'x-login-*']}}}

@@ -54,11 +54,11 @@ fn other_unreadable_policies_require_mtls_reject_tokens_and_keep_limits() {
         &json!({ "jwtRules": [valid, rejecting] }),
     );
 
-    let presence = |presence| json!({ "issuer": "b", "jwks": NO_KEYS, "presence": presence });
-    assert_replaced::<RequestAuthentication>(
-        &json!({ "jwtRules": [presence("required")] }),
-        &json!({ "jwtRules": [presence("REQUIRED")] }),
-    );
+    let with =
+        |name: &str, value: &str| json!({ "jwtRules": [{ "issuer": "b", "jwks": NO_KEYS, name: value }] });
+    for invalid in [with("presence", "required"), with("presense", "REQUIRED")] {
+        assert_replaced::<RequestAuthentication>(&invalid, &with("presence", "REQUIRED"));
+    }
 
     let limits = |limits| json!({ "selector": web, "limits": limits });
     assert_replaced::<RateLimitPolicy>(

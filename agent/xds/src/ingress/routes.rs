@@ -54,7 +54,7 @@ pub(super) fn configuration(
     let virtual_host = |(host, routes): (&Hostname, _)| rds::VirtualHost {
         name: host.to_string(),
         domains: vec![host.to_string()],
-        routes,
+        routes: if ingress.semantics.is_istio() { with_fallback(routes) } else { routes },
         ..rds::VirtualHost::default()
     };
     let virtual_hosts = domains.into_iter().map(virtual_host);
@@ -66,6 +66,15 @@ pub(super) fn configuration(
         max_direct_response_body_size_bytes: Some(MAX_RESPONSE),
         ..rds::RouteConfiguration::default()
     }
+}
+
+/// Envoy skips the authorizer for a request without a route. If JWT validation runs after it, the claims could then select a route.
+fn with_fallback(mut routes: Vec<rds::Route>) -> Vec<rds::Route> {
+    let mut matches = routes.iter().filter_map(|route| route.r#match.as_ref());
+    if matches.any(|matching| !matching.headers.is_empty() || !matching.dynamic_metadata.is_empty()) {
+        routes.push(rules::not_found());
+    }
+    routes
 }
 
 impl TlsConnection<'_> {
