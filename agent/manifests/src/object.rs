@@ -239,8 +239,6 @@ enum Type<'a> {
     Unused(Reason, String),
 }
 
-/// APIs for service meshes. Objects of unsupported kinds are reported, because users expect an effect.
-const MESH_APIS: [&str; 2] = [".istio.io", "gateway.networking.k8s.io"];
 const SECURITY_API: &str = "security.istio.io";
 
 fn type_of(node: &Node) -> Result<Type<'_>, Finding> {
@@ -285,7 +283,8 @@ fn type_of(node: &Node) -> Result<Type<'_>, Finding> {
                     Reason::NotSupported,
                     format!("{kind} has no effect here: isthmus migrate turns it into chart values"),
                 )
-            } else if MESH_APIS.iter().any(|api| group.ends_with(api)) {
+            } else if istio::is_mesh_api(group) {
+                // Users expect an effect.
                 let message = format!("{kind} ({api_version}) has no effect: Isthmus does not support it");
                 Type::Unused(Reason::NotSupported, message)
             } else {

@@ -68,6 +68,8 @@ struct Installation {
     ambient_namespaces: BTreeSet<String>,
     /// Whether the input is from a cluster in which Istio's ambient mode runs.
     runs_ztunnel: bool,
+    /// Whether Istio traces all requests by default, as with the profile `demo`.
+    samples_all_requests: bool,
     warnings: Vec<String>,
 }
 

@@ -85,6 +85,12 @@ fn listeners_that_are_not_accepted_differ() {
 }
 
 #[test]
+fn experimental_kind_of_the_gateway_api_is_unsupported() {
+    let policy = gateway_api("XBackendTrafficPolicy", "{}").replace(".k8s.io", ".x-k8s.io");
+    assert_verdicts(&[policy], &[Verdict::Unsupported]);
+}
+
+#[test]
 fn only_filters_with_the_standard_metrics_are_not_needed() {
     let stats = |metric: Value| {
         let config = json!({"configuration": {"value": json!({"metrics": [metric]}).to_string()}});

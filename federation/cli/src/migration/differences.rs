@@ -51,6 +51,12 @@ pub(super) fn add(object: &Value, comparison: &mut Comparison, installation: &mu
 }
 
 fn telemetry(spec: &Value, comparison: &mut Comparison, installation: &mut Installation) {
+    let uses_default =
+        |rule: &Value| !rule.list("/providers").is_empty() && rule.get("randomSamplingPercentage").is_none();
+    if installation.samples_all_requests && spec.list("/tracing").iter().any(uses_default) {
+        let detail = "spec.tracing: 1 % of the requests are traced, and with the profile demo all; set randomSamplingPercentage";
+        comparison.add(Verdict::Differs, detail);
+    }
     for signal in ["/metrics", "/accessLogging", "/tracing"] {
         for provider in spec.list(signal).iter().flat_map(|rule| rule.list("/providers")) {
             let name = provider.text("/name");

@@ -25,7 +25,8 @@ pub(super) fn of_operator(
     installation: &mut Installation,
 ) -> Vec<String> {
     remove_defaults(installation);
-    let demo = if profile == "demo" { DEMO_PORTS.as_slice() } else { &[] };
+    let is_demo = profile == "demo" || fields.0.text("/values/profile") == "demo";
+    let demo = if is_demo { DEMO_PORTS.as_slice() } else { &[] };
     let ingress_ports = [[STATUS_PORT].as_slice(), &WEB_PORTS, demo].concat();
     let has_ingress = matches!(profile, "default" | "demo" | "openshift" | "preview" | "stable");
     let mut differences = Vec::new();

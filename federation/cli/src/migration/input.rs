@@ -69,10 +69,13 @@ pub(super) fn not_understood(unrelated: &[&Source]) -> Vec<String> {
         let Source { file: Some(file), object } = source else { continue };
         let is_for_helm =
             matches!(object.text("/kind"), "" | "HelmRelease" | "Application" | "ApplicationSet");
+        let text = object.to_string();
+        // As in a Template of OpenShift.
+        let embeds_resource = text.contains(".istio.io/v1");
         if source.file_name() == "Chart.yaml" {
             charts.insert(file.as_str());
-        } else if is_for_helm
-            && (source.file_name().contains("istio") || object.to_string().contains("istio"))
+        } else if embeds_resource
+            || (is_for_helm && (source.file_name().contains("istio") || text.contains("istio")))
         {
             others.insert(file.as_str());
         }

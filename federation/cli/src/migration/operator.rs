@@ -5,14 +5,15 @@ use agent_policy::ISTIO_ROOT;
 use serde_json::{Value, json};
 
 use super::{Installation, ambient, gateways, mesh_config};
-use crate::json::{Fields as _, merged};
+use crate::json::{Fields as _, merged, without_nulls};
 
 /// Fields that describe Istio's own images and components, and not the mesh.
 const OF_ISTIO: &str = "/hub /tag /revision /components/base /components/pilot/enabled /values/base /values/defaultRevision \
     /values/revisionTags /values/global/hub /values/global/tag /values/global/variant /values/global/meshID /values/global/configValidation \
     /values/global/istioNamespace /values/global/platform /values/global/logging /values/global/logAsJson /values/global/defaultResources \
     /values/global/defaultPodDisruptionBudget /values/global/priorityClassName /values/global/proxy/holdApplicationUntilProxyStarts \
-    /values/telemetry/v2/enabled";
+    /values/global/imagePullPolicy /values/telemetry/v2/enabled /values/ztunnel/resourceName /components/cni/namespace \
+    /components/ztunnel/namespace";
 /// The places with settings of the pods of these components, and such settings.
 const COMPONENTS: &str = "/components/pilot/k8s /components/cni/k8s /components/ztunnel/k8s /values /values/pilot /values/cni /values/ztunnel";
 const OF_COMPONENTS: &str = "affinity autoscaleEnabled autoscaleMax autoscaleMin cpu hpaSpec hub image logLevel memory nodeSelector \
@@ -55,6 +56,8 @@ pub(super) fn convert(spec: Value, installation: &mut Installation) -> Vec<Strin
         .or_else(|| fields.take("/values/global/istioNamespace"))
         .unwrap_or_else(|| ISTIO_ROOT.to_owned());
     remove_needless(&mut fields);
+    let is_demo = ["/profile", "/values/profile"].iter().any(|pointer| fields.0.text(pointer) == "demo");
+    installation.samples_all_requests |= is_demo;
     let mut differences = profiles(&mut fields, &namespace, installation);
     if take_switches(&mut fields, AMBIENT) {
         ambient::enable(installation);
@@ -83,7 +86,8 @@ pub(super) fn convert(spec: Value, installation: &mut Installation) -> Vec<Strin
             and the pods of headless Services outside of these ranges need a ServiceEntry";
         differences.push(format!("meshConfig.outboundTrafficPolicy.mode: {detail}"));
     }
-    let config = merged([&json!({"rootNamespace": namespace}), &written]);
+    let defaults = json!({"rootNamespace": namespace, "extensionProviders": is_demo.then(demo_providers)});
+    let config = merged([&without_nulls(defaults), &written]);
     if written != json!({}) && !installation.mesh_configs.contains(&written) {
         installation.mesh_configs.push(written);
     }
@@ -92,6 +96,17 @@ pub(super) fn convert(spec: Value, installation: &mut Installation) -> Vec<Strin
     differences.extend(fields.rest().into_iter().chain(rest).map(|field| describe(&field)));
     differences.dedup();
     differences
+}
+
+/// The providers of the profile `demo` that have an equivalent. A `meshConfig` with providers replaces them.
+fn demo_providers() -> Value {
+    let at = |host: &str| json!({"service": format!("{host}.svc.cluster.local"), "port": 4_317});
+    let collector = at("opentelemetry-collector.observability");
+    json!([
+        {"name": "otel", "envoyOtelAls": collector},
+        {"name": "otel-tracing", "opentelemetry": collector},
+        {"name": "jaeger", "opentelemetry": at("jaeger-collector.istio-system")},
+    ])
 }
 
 fn remove_needless(fields: &mut Fields) {
@@ -110,9 +125,13 @@ fn remove_needless(fields: &mut Fields) {
 
 /// Only the profile of an IstioOperator has gateways. That in the values of a chart changes defaults.
 fn profiles(fields: &mut Fields, namespace: &str, installation: &mut Installation) -> Vec<String> {
-    let [of_operator, of_chart] =
-        ["/profile", "/values/profile"].map(|pointer| fields.take::<String>(pointer));
     let mut differences = Vec::new();
+    let of_operator = fields.take::<String>("/profile");
+    if let Some(profile) = &of_operator {
+        installation.set("ingress/istioClass", true);
+        differences = gateways::of_operator(fields, profile, namespace, installation);
+    }
+    let of_chart = fields.take::<String>("/values/profile");
     for profile in of_operator.iter().chain(&of_chart) {
         match profile.as_str() {
             "" | "default" | "minimal" | "empty" => {}
@@ -122,10 +141,6 @@ fn profiles(fields: &mut Fields, namespace: &str, installation: &mut Installatio
                 "profile {profile} has no equivalent: each cluster gets an agent, and pods get sidecars"
             )),
         }
-    }
-    if let Some(profile) = of_operator {
-        installation.set("ingress/istioClass", true);
-        differences.extend(gateways::of_operator(fields, &profile, namespace, installation));
     }
     differences
 }

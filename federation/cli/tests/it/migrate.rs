@@ -108,6 +108,28 @@ fn operator_becomes_chart_values() {
 }
 
 #[test]
+fn demo_profile_has_its_ports_providers_and_sampling() {
+    let traces = |name: &str, rule: Value| {
+        object("telemetry.istio.io/v1", "Telemetry", name, json!({"tracing": [rule]}))
+    };
+    let jaeger = json!([{"name": "jaeger"}]);
+    for spec in [json!({"profile": "demo"}), json!({"values": {"profile": "demo"}})] {
+        let (_, report) = migrate(&[&list(vec![
+            object("install.istio.io/v1alpha1", "IstioOperator", "mesh", spec),
+            traces("default", json!({"providers": jaeger})),
+            traces("sampled", json!({"providers": jaeger, "randomSamplingPercentage": 10})),
+        ])]);
+        assert_eq!(results(&report), ["default: differs", "mesh: same", "sampled: same"]);
+        let values = &report["values"];
+        assert_eq!(values["ingress"]["gateways"][0]["ports"][3]["port"], 31_400);
+        assert_eq!(
+            values["telemetry"]["providers"]["jaeger"]["service"],
+            "istio-system/jaeger-collector:4317"
+        );
+    }
+}
+
+#[test]
 fn files_from_windows_work() {
     let windows = format!("\u{feff}{}", OPERATOR.replace('\n', "\r\n"));
     assert_eq!(migrate(&[&windows]).1["values"], migrate(&[OPERATOR]).1["values"]);
@@ -126,6 +148,10 @@ fn input_without_a_result_gets_a_warning() {
         (vec![], "no resource and no configuration"),
         (vec!["# comment\n", OPERATOR], "these files are empty"),
         (vec!["istio: {enabled: true}"], "these files mention Istio"),
+        (
+            vec!["{kind: Template, objects: [{apiVersion: security.istio.io/v1}]}"],
+            "these files mention Istio",
+        ),
     ] {
         let (code, report) = migrate(&files);
         assert_eq!(code, 0);
