@@ -14,8 +14,9 @@ use crate::probes::{FIRST_PORT, MAX_PROBES};
 const OUTBOUND_PORT: u16 = 15_001;
 /// Its listener for incoming connections.
 const INBOUND_PORT: u16 = 15_006;
-/// Nothing listens here. Connections that name a listener of the sidecar end at this port, or it would forward them to itself forever.
-const CLOSED_PORT: u16 = 15_007;
+/// Connections that name a listener of the sidecar end at this port, or it would forward them to itself forever. No socket can listen
+/// here. An application on another port would get them without mTLS and policies.
+const CLOSED_PORT: u16 = 0;
 /// The address of its listener that detects HTTP a second time, with the same port.
 const LATE_DETECTION: &str = "127.0.0.6";
 /// Connections to this port reach the readiness endpoint, but only with these rules.

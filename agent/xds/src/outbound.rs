@@ -46,6 +46,8 @@ pub(crate) struct OutboundBuilder {
     shared: Snapshot,
     pod_ranges: Arc<PodRanges>,
     timeouts: Arc<Timeouts>,
+    /// The clusters of mirrors whose ServiceEntry is for one namespace. Others do not get them ahead, or they would wait for its DNS names.
+    local_mirrors: BTreeMap<Namespace, BTreeSet<String>>,
     upstreams: MemoTable<BackendId, Arc<Backend>, Vec<Upstream>>,
     clusters: Memo<ClusterInput, [Resources; 2]>,
     hosts: MemoTable<(BackendId, String), VirtualHost, (String, Resource)>,
@@ -112,6 +114,11 @@ impl OutboundBuilder {
                     .clone(),
             );
         }
+        if let Some(names) = view.client.namespace.and_then(|namespace| self.local_mirrors.get(namespace)) {
+            let [clusters, _] = &scope.upstreams;
+            let mirrors = names.iter().filter_map(|name| Some((name.clone(), clusters.get(name)?.clone())));
+            snapshot.add(ResourceType::Cluster, mirrors.collect());
+        }
         snapshot.share(ResourceType::Listener, scope.listeners(ipv6));
         for hosts in scope.virtual_hosts(view.client) {
             snapshot.add(ResourceType::VirtualHost, hosts);
@@ -153,9 +160,18 @@ impl OutboundBuilder {
             .routes()
             .values()
             .chain(view.external_ports().iter().filter_map(|port| port.routes.as_ref()));
-        let eager =
-            routes.flat_map(|routes| routes.mirrors()).chain(ir.authorizers.values()).map(upstream::name);
-        let eager = eager.chain(fixed.iter().map(|upstream| upstream.name.clone())).collect();
+        let external = view.external_ports().iter().flat_map(|port| &port.backends);
+        let with_files: BTreeSet<_> = external.filter(reads_files).map(|backend| &backend.id).collect();
+        let mut eager: BTreeSet<_> = ir.authorizers.values().map(upstream::name).collect();
+        eager.extend(fixed.iter().map(|upstream| upstream.name.clone()));
+        self.local_mirrors.clear();
+        for id in routes.flat_map(|routes| routes.mirrors()).filter(|id| !with_files.contains(id)) {
+            let names = match &id.entry_namespace {
+                Some(namespace) => self.local_mirrors.entry(namespace.clone()).or_default(),
+                None => &mut eager,
+            };
+            names.insert(upstream::name(id));
+        }
         let room = MAX_PRELOADED.checked_sub(backends.keys().filter(|id| id.subset.is_none()).count());
         let pods =
             room.map(|room| pod_destinations::of_headless_services(ir, backends, &self.pod_ranges, room));
@@ -176,11 +192,10 @@ impl OutboundBuilder {
                 fixed.iter().chain(&pods).chain(upstreams.iter().flat_map(|(_, all)| all.iter())),
             );
 
-            let mut eager = if room.is_some() { clusters.keys().cloned().collect() } else { eager.clone() };
-            // Sidecars without the files would reject these clusters.
-            let reads_files = |backend: &&Arc<Backend>| {
-                backend.policy.origination().is_some_and(|tls| tls.files != Box::default())
-            };
+            let mut eager = eager.clone();
+            if room.is_some() {
+                eager.extend(clusters.keys().cloned());
+            }
             for name in backends.values().filter(reads_files).flat_map(|backend| upstream::names(backend)) {
                 eager.remove(&name);
             }
@@ -262,4 +277,9 @@ fn endpoints_at(backend: &Backend, place: &Topology) -> ByName {
     upstream::names(backend)
         .map(|name| (name.clone(), Resource::new(&endpoint::of_backend(name, backend, Some(place)))))
         .collect()
+}
+
+/// Sidecars without the files would reject its cluster, so they get it only on demand.
+fn reads_files(backend: &&Arc<Backend>) -> bool {
+    backend.policy.origination().is_some_and(|tls| tls.files != Box::default())
 }

@@ -67,6 +67,14 @@
   - {url: 'tcp://headless:9090', pods: [plain-v1]}
   - {url: 'http://plain-v2:80/', pods: [plain-v2]}
 
+- name: a sidecar closes idle TCP connections
+  resources:
+    DestinationRule plain: {host: plain, trafficPolicy: &idle {connectionPool: {tcp: {idleTimeout: 50ms}}}}
+    DestinationRule headless: {host: headless, trafficPolicy: *idle}
+  requests:
+  - {url: 'greeting://plain:90', closed: true}
+  - {url: 'greeting://headless:9090', closed: true}
+
 - name: an upgrade to HTTP/2 applies only without sidecars
   differs: On the port without a declared protocol, the application behind a sidecar gets HTTP/2.
   resources:

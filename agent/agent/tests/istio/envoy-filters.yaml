@@ -94,6 +94,26 @@
   - {from: internet, url: 'http://shop.example.com/?header=cache-control:public', response: {headers: {cache-control: public}}}
   - {from: internet, url: 'http://shop.example.com/?header=x-powered-by:steam', response: {headers: {x-powered-by: null}}}
 
+- name: the buffer limit of a listener bounds the bodies that a script reads
+  resources:
+    Gateway front: *front
+    VirtualService shop: *shop
+    EnvoyFilter istio-system/edge:
+      configPatches:
+      - {applyTo: LISTENER, match: {context: GATEWAY}, patch: {operation: MERGE, value: {per_connection_buffer_limit_bytes: 32}}}
+      - applyTo: HTTP_FILTER
+        match: {context: GATEWAY, listener: *router}
+        patch:
+          operation: INSERT_BEFORE
+          value:
+            name: reader
+            typed_config:
+              '@type': type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua
+              inlineCode: function envoy_on_request(handle) handle:body() end
+  requests:
+  - {from: internet, url: 'http://shop.example.com/', method: POST, body: short, seen: {body: short}}
+  - {from: internet, url: 'http://shop.example.com/', method: POST, body: This body has more bytes than the buffer of the listener., status: 413}
+
 - name: a patch for another version has no effect
   reported: proxyVersion does not match
   resources:

@@ -164,3 +164,11 @@
   - {url: 'http://web/counted', count: 4, received: {store: 4}}
   - {url: 'h2c://web:82/shop.Cart/Add', method: POST, headers: *grpc, count: 4, received: {store: 4}}
   - {url: 'http://web/outside', count: 4, received: {external: 4}}
+
+- name: with the default semantics, a mirror can be the external host of one namespace
+  settings: {semantics: isthmus}
+  resources:
+    ServiceEntry copies: {hosts: [external-2.example.com], ports: [{number: 80, name: http, protocol: HTTP}], resolution: DNS}
+    VirtualService web: {hosts: [web], http: [{mirror: {host: external-2.example.com}, route: *web}]}
+  requests:
+  - {url: 'http://web/local', count: 4, received: {external-2: 4}}

@@ -147,3 +147,37 @@
   general: A sidecar selects a Service by
   requests:
   - {url: 'http://web/', headers: {host: plain}, count: 4, pods: [web-v1, web-v2]}
+
+- name: the ExternalName Services of another namespace leave the requests for their targets and names alone
+  reported: ExternalName Service other/loop
+  resources: &intruder
+    Service other/web: {type: ExternalName, externalName: web.demo.svc.cluster.local, ports: *http}
+    Service other/plain: {type: ExternalName, externalName: store.other.svc.cluster.local, ports: *http}
+    Service other/pods: {type: ExternalName, externalName: headless.demo.svc.cluster.local, ports: *http}
+    Service other/loop: {type: ExternalName, externalName: loop.other.svc.cluster.local}
+    Service org/partner: {type: ExternalName, externalName: inbox.org.svc.cluster.local}
+    Service org/inbox: {clusterIP: 10.96.1.1, selector: {app: inbox}, ports: *http}
+    VirtualService other/intruder: {hosts: [web, plain, pods, loop], http: [{directResponse: {status: 418}}]}
+    ServiceEntry partner: {hosts: [partner.org], resolution: STATIC, endpoints: [{address: 203.0.113.2}], ports: [{number: 80, name: http, protocol: HTTP}]}
+    VirtualService partner: {hosts: [partner.org], http: [{route: [{destination: {host: partner.org}}]}]}
+    VirtualService plain: {hosts: [plain], http: [{headers: {request: {set: {x-routed: 'yes'}}}, route: [{destination: {host: plain}}]}]}
+  requests:
+  - {from: guest, url: 'http://web.demo/', headers: {host: web}, status: 418}
+  - {url: 'http://web/', pods: [web-v1, web-v2], seen: *mtls}
+  - {url: 'http://web.demo.svc.cluster.local/', pods: [web-v1, web-v2]}
+  - {url: 'tcp://web:90', pods: [web-v1, web-v2]}
+  - {url: 'http://plain/', pods: [plain-v1, plain-v2, plain-v3], seen: *routed}
+  - {url: 'http://headless/', pods: [plain-v1]}
+  - {url: 'http://partner.org/', address: external, pods: [external-2]}
+
+- name: with the default semantics, the routes for an ExternalName Service apply only in its namespace
+  settings: {semantics: isthmus}
+  reported: ExternalName Service other/loop
+  resources: *intruder
+  requests:
+  - {from: guest, url: 'http://web.demo/', headers: {host: web.other}, status: 418}
+  - {url: 'http://web/', headers: {host: web.other}, pods: [web-v1, web-v2]}
+  - {url: 'http://web/', pods: [web-v1, web-v2], seen: *mtls}
+  - {url: 'http://plain/', pods: [plain-v1, plain-v2, plain-v3], seen: *routed}
+  - {url: 'http://headless/', pods: [plain-v1]}
+  - {url: 'http://partner.org/', address: external, pods: [external-2]}

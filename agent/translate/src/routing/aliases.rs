@@ -95,11 +95,17 @@ impl Aliases {
             return;
         }
         let declared = declared_names(objects, &settings.root);
+        let external = self.external_hosts(objects, settings);
         let find = |namespace: &str, Destination { service, .. }: &Destination| {
-            if service.domain.is_some() && declared.contains(&service.id) {
-                return None;
-            }
-            self.get(service).filter(|alias| alias.serves(namespace, settings))
+            let (id, alias) = (&service.id, self.get(service)?);
+            let means_entry = if service.domain.is_some() {
+                declared.contains(id)
+            } else {
+                let mut scopes = [None, Some(namespace.to_owned())].into_iter();
+                id.namespace.as_str() != namespace
+                    && scopes.any(|scope| external.contains(&(id.clone(), scope)))
+            };
+            (!means_entry && alias.serves(namespace, settings)).then_some(alias)
         };
         let with_alias = objects
             .virtual_services
@@ -115,6 +121,23 @@ impl Aliases {
             }
             objects.to_mut().virtual_services.insert(key, service);
         }
+    }
+
+    /// The hosts of ServiceEntries that also have the form of an alias, each with the only namespace that can use it, if there is one.
+    /// The alias `example` of the namespace `com` must not get the requests that other namespaces route to `example.com`.
+    fn external_hosts(
+        &self,
+        objects: &LocalObjects,
+        settings: &MeshSettings,
+    ) -> BTreeSet<(ServiceId, Option<String>)> {
+        let mut hosts = BTreeSet::new();
+        for (key, entry) in &objects.service_entries {
+            for id in entry.hosts.iter().filter_map(Hostname::id).filter(|id| self.0.contains_key(id)) {
+                let scope = settings.is_local_entry(&key.namespace).then(|| key.namespace.to_string());
+                hosts.insert((id, scope));
+            }
+        }
+        hosts
     }
 }
 

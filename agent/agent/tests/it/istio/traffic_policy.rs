@@ -1,6 +1,7 @@
 //! Settings of DestinationRules.
 
 use agent_ir::ClusterLocality;
+use tokio::net::TcpListener;
 
 use super::*;
 use crate::support::backend::Backend;
@@ -61,6 +62,42 @@ async fn tcp_timeouts_close_only_the_connections_of_their_service() {
     let mut response = String::new();
     within_deadline(open.read_to_string(&mut response)).await.unwrap();
     assert_has(&response, "HTTP/1.1 200");
+}
+
+#[tokio::test]
+async fn unanswered_ping_ends_the_requests_of_a_connection() {
+    let mut sidecar = sidecar().await;
+    let silent = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+    sidecar.add_endpoints("store", "http2", &[silent.local_addr().unwrap()]);
+    let rule = "
+DestinationRule store:
+  host: store
+  trafficPolicy: {connectionPool: {http: {http2KeepAlive: {interval: 50ms, timeout: 50ms}}}}";
+    apply(&mut sidecar, &yaml(rule, &[])).await;
+    assert_has(&exchange(sidecar.address("store"), "", "/", "").await, "connection termination");
+}
+
+#[tokio::test]
+async fn retry_budget_limits_parallel_retries() {
+    let mut sidecar = sidecar().await;
+    let server = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+    sidecar.add_endpoints("store", "http", &[server.local_addr().unwrap()]);
+    let resources = "
+VirtualService store: {hosts: [store], http: [{retries: {attempts: 1, retryOn: 5xx}, route: [{destination: {host: store}}]}]}
+DestinationRule store: {host: store, trafficPolicy: {retryBudget: {percent: 1, minRetryConcurrency: 1}}}";
+    apply(&mut sidecar, &yaml(resources, &[])).await;
+    let fail_next_request = async || {
+        let (mut stream, _) = within_deadline(server.accept()).await.unwrap();
+        within_deadline(stream.read_u8()).await.unwrap();
+        stream.write_all(b"HTTP/1.1 500 \r\nconnection: close\r\ncontent-length: 0\r\n\r\n").await.unwrap();
+        stream
+    };
+    let _first = tokio::spawn(exchange(sidecar.address("store"), "", "/", ""));
+    let _failed = fail_next_request().await;
+    // The server responds to no retry.
+    let _retry = within_deadline(server.accept()).await.unwrap();
+    let (second, _) = tokio::join!(exchange(sidecar.address("store"), "", "/", ""), fail_next_request());
+    assert_has(&second, "HTTP/1.1 500");
 }
 
 #[tokio::test]

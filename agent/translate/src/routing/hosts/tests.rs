@@ -28,6 +28,7 @@ fn with_services(resources: &[Value]) -> LocalObjects {
         ("team/admin", alias("localhost")),
         ("team/api", alias("api.example.com")),
         ("shop/front", alias("web.shop.svc.cluster.local")),
+        ("shop/vendor", alias("web.shop.svc.cluster.local")),
     ] {
         all.services.insert(parse(id), Arc::new(serde_json::from_value(json!({"spec": spec})).unwrap()));
     }
@@ -54,7 +55,7 @@ fn responding(key: &str, host: &str, name: &str) -> Value {
 #[test]
 fn destination_is_the_target_of_its_alias() {
     let ports = json!([{"number": 80, "name": "http", "protocol": "HTTP"}]);
-    let entry = json!({"hosts": ["api.example.com"], "ports": ports, "resolution": "DNS"});
+    let entry = json!({"hosts": ["api.example.com", "vendor.shop"], "ports": ports, "resolution": "DNS"});
     for (namespace, alias, expected) in [
         ("team", "web", Some("web.shop.svc.cluster.local")),
         ("team", "chain.team.svc.cluster.local", Some("web.shop.svc.cluster.local")),
@@ -65,6 +66,9 @@ fn destination_is_the_target_of_its_alias() {
         ("team", "front.shop", Some("web.shop.svc.cluster.local")),
         ("shop", "chain.team", None),
         ("shop", "api.team", None),
+        // It cannot take the external host of another namespace.
+        ("team", "vendor.shop", Some("vendor.shop")),
+        ("shop", "vendor", Some("web.shop.svc.cluster.local")),
     ] {
         let spec = json!({"hosts": ["web.shop"], "http": [{"route": [{"destination": {"host": alias}}]}]});
         let key = format!("{namespace}/a");
