@@ -174,8 +174,9 @@ async fn create_network(host: &Host) -> (Network, Child) {
     );
     network.enter(|| Ok(shell(&script))).unwrap();
     if host.proxy == Some(Proxy::Sidecar) {
+        let options = PodOptions::parse(&BTreeMap::new()).unwrap();
         // The application and Envoy have the same user here.
-        network.nft(&capture::rules(&PodOptions::default(), POD_GROUP).replace("skuid", "skgid")).unwrap();
+        network.nft(&capture::rules(&options, POD_GROUP).replace("skuid", "skgid")).unwrap();
     }
     (network, process)
 }
