@@ -131,6 +131,13 @@
   - {url: 'h2c://web:81/', response: {headers: {set-cookie: null}}}
   - {url: 'h2c://web:81/', headers: {cookie: visit=seven}, count: 12, sticky: true}
 
+- name: the name of a subset can have upper-case letters
+  resources:
+    VirtualService web: {hosts: [web], http: [{route: [{destination: {host: web, subset: Canary}}]}]}
+    DestinationRule web: {host: web, subsets: [{name: Canary, labels: {version: v2}}]}
+  requests:
+  - {url: 'http://web/', count: 8, pods: [web-v2]}
+
 - name: the settings of a subset for a port replace those of its service
   resources:
     VirtualService web:

@@ -95,7 +95,7 @@ impl Host {
     }
 }
 
-/// The name of a subset. It is part of the names of Envoy's clusters.
+/// The name of a subset, in lower case. It is part of the names of Envoy's clusters.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(try_from = "String")]
 pub(super) struct SubsetName(pub(super) String);
@@ -104,6 +104,7 @@ impl TryFrom<String> for SubsetName {
     type Error = String;
 
     fn try_from(name: String) -> Result<Self, String> {
+        let name = name.to_ascii_lowercase();
         check_label("subset name", &name).map_err(|error| error.to_string())?;
         Ok(Self(name))
     }

@@ -86,7 +86,7 @@ fn destination(cluster: &str) -> Option<Destination> {
     Some(Destination {
         service: Host::try_from(host.to_owned()).ok()?.into_service(&DEFAULT_NAMESPACE.parse().ok()?),
         port: Some(port.parse().ok()?),
-        subset: (!subset.is_empty()).then(|| subset.to_owned()),
+        subset: (!subset.is_empty()).then(|| subset.to_ascii_lowercase()),
         route_namespace: None,
     })
 }
