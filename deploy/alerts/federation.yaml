@@ -1,4 +1,4 @@
-# Alerts for the control plane. `runbook` is a page of this repository. Setup: docs/guides/monitoring.md.
+# Alerts for the control plane. `runbook` is a page of this repository. Setup: docs/operations/monitoring.md.
 groups:
   - name: isthmus-federation
     rules:

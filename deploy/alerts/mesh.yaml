@@ -1,4 +1,4 @@
-# Ten indicators of a mesh with the chart value telemetry.enabled, and their alerts. docs/guides/telemetry.md explains them.
+# Ten indicators of a mesh with the chart value telemetry.enabled, and their alerts. docs/tasks/telemetry.md explains them.
 # `cluster` is the cluster of the reporting proxy. The objective is in slo.yaml, the alert for the control plane in federation.yaml.
 groups:
   # One group, because rules use the results of earlier rules.

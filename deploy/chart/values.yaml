@@ -1,5 +1,5 @@
 # Values of the Isthmus chart. One release connects one cluster. To run a federation server in the same cluster, install a
-# second release with the agent and the east-west gateway disabled. Guide: docs/guides/helm.md.
+# second release with the agent and the east-west gateway disabled. Guide: docs/operations/helm.md.
 
 # Name of this cluster: an RFC 1123 label, unique in the clusterset. Required by the agent.
 cluster: ""
@@ -27,7 +27,7 @@ servers: []
 # because some load balancers drop connections from their own targets.
 localServer: ""
 
-# How other clusters reach this one. Guide: docs/guides/nat.md.
+# How other clusters reach this one. Guide: docs/tasks/nat.md.
 connectivity:
   # Whether they can connect to its east-west gateways. false, as behind NAT: the gateways only dial out, and their Service is a
   # ClusterIP. Such a cluster still exports, but cannot run a federation server or be a relay.
@@ -50,7 +50,7 @@ httpProxy:
   # Domains, IP addresses and CIDR ranges that bypass the proxy. The names of Services and the API server always do.
   noProxy: []
 
-# How pods without a proxy reach imports. Guide: docs/guides/imports.md.
+# How pods without a proxy reach imports. Guide: docs/tasks/imports.md.
 imports:
   # What the name of an import resolves to. clusterIP: the address of a ClusterIP Service. vip: the address that the import has in all
   # clusters, through a Service of type LoadBalancer. auto: clusterIP, unless the installation is older than this value.
@@ -220,14 +220,14 @@ server:
 agent:
   # Runs the agent of this cluster.
   enabled: true
-  # All replicas serve, and one of them also writes. Guide: docs/guides/availability.md.
+  # All replicas serve, and one of them also writes. Guide: docs/operations/availability.md.
   replicas: 2
   join:
     # Secret with the join token (key `token`), as printed by `isthmus token create --format secret`. Required only for the
     # first start. Afterwards, the agent's identity is in the Secret `isthmus-agent`.
     secret: isthmus-join
   # The CA of this cluster. By default, the agent creates one. It follows changes of the Secret without failed requests.
-  # Guide: docs/guides/trust.md.
+  # Guide: docs/tasks/trust.md.
   ca:
     # Secret with the CA, in the namespace of the release.
     secret: ""
@@ -238,7 +238,7 @@ agent:
     # Lifetime of that Certificate. cert-manager renews it after two thirds.
     duration: 2160h
   # Runs the agents in the network of their nodes, for an API server that cannot reach pods, as on EKS with an overlay network.
-  # Guide: docs/guides/sidecars.md.
+  # Guide: docs/tasks/sidecars.md.
   hostNetwork: false
   # Whether the agent writes ServiceImports, derived Services and conditions. If false, it only publishes exports.
   write: true
@@ -345,7 +345,7 @@ gateway:
   extraVolumeMounts: []
 
 # Sidecars for pods: mTLS between them, and an identity for each workload. Namespaces opt in with the label
-# isthmus.dev/inject=enabled. Guide: docs/guides/sidecars.md.
+# isthmus.dev/inject=enabled. Guide: docs/tasks/sidecars.md.
 sidecars:
   # Runs the webhook that adds sidecars. Ambient mode, ingress.enabled and sidecars.readSecrets imply it.
   enabled: false
@@ -386,7 +386,7 @@ sidecars:
   webhookPort: 0
 
 # Ambient mode (alpha): mTLS and an identity for pods without a sidecar. Namespaces opt in with the label
-# isthmus.dev/dataplane-mode=ambient. Guide: docs/guides/ambient.md.
+# isthmus.dev/dataplane-mode=ambient. Guide: docs/tasks/ambient.md.
 ambient:
   # Runs the node proxy on each node. ambient.waypoints and ambient.machines imply it. Remove all labels before you disable it.
   enabled: false
@@ -432,7 +432,7 @@ telemetry:
     tracing: []
 
 # Envoys for the Gateways of the Gateway API, whose GatewayClass is isthmus. Lets the agent create
-# Deployments and read Secrets by name in all namespaces. Guide: docs/guides/ingress.md.
+# Deployments and read Secrets by name in all namespaces. Guide: docs/tasks/ingress.md.
 ingress:
   # Runs Envoys for Gateways.
   enabled: false
@@ -479,7 +479,7 @@ dns:
   # DNS servers for all other names. Not needed behind a stub zone.
   upstream: []
 
-# Public names that the ingress gateways of several clusters serve. Guide: docs/guides/global-dns.md.
+# Public names that the ingress gateways of several clusters serve. Guide: docs/tasks/global-dns.md.
 globalDns:
   # Makes the agents an authoritative name server of the zone, behind the Service isthmus-global-dns. Gateways also publish their
   # hosts without it.

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Builds Flagger from its Go module, and runs it in west of a kind lab with telemetry. See docs/guides/canary.md.
+# Builds Flagger from its Go module, and runs it in west of a kind lab with telemetry. See docs/tasks/canary.md.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/lib.sh"

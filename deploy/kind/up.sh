@@ -258,7 +258,7 @@ Try:
 TEXT
 [ -z "$telemetry" ] || cat <<TEXT
 
-Telemetry (docs/guides/telemetry.md):
+Telemetry (docs/tasks/telemetry.md):
   .kind/isthmus top -n store --edges
   kubectl --context kind-east -n observability port-forward service/prometheus 9090
   kubectl --context kind-east -n observability port-forward service/jaeger-ui 16686

@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2154 # up.sh sets the variables
-# Part of up.sh: installs the chart in $checkout with the steps of docs/guides/helm.md. Earlier releases have no `isthmus install`.
+# Part of up.sh: installs the chart in $checkout with the steps of docs/operations/helm.md. Earlier releases have no `isthmus install`.
 # Their CLI connects to the addresses of the nodes, so this needs a rootful engine on Linux.
 
 [ -f "$state/ca/ca.pem" ] || "$binaries/isthmus" ca init --clusterset "$CLUSTERSET" --out "$state/ca" >/dev/null

@@ -10,7 +10,7 @@ telemetry:
   enabled: true
   providers:
     jaeger: {protocol: zipkin, service: "observability/jaeger:9411"}
-# For docs/guides/global-dns.md, whose test has no time for a rollout.
+# For docs/tasks/global-dns.md, whose test has no time for a rollout.
 globalDns:
   enabled: true
   zone: global.example.com

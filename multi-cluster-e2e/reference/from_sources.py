@@ -80,7 +80,7 @@ def annotations() -> str:
         assert rows and all(description for _, description in rows), sources
         sections.append(f"## {title}\n\n" + table(["name", "meaning"], rows))
     return page(
-        "Annotations and labels", "Lists are separated by commas. For examples, see [Sidecars](../guides/sidecars.md).", *sections
+        "Annotations and labels", "Lists are separated by commas. For examples, see [Sidecars](../tasks/sidecars.md).", *sections
     )
 
 
@@ -102,7 +102,7 @@ def chart_values() -> str:
 
     schema = json.loads((ROOT / "deploy/chart/values.schema.json").read_text())
     values = table(["value", "default", "meaning"], rows(yaml.compose(text), yaml.safe_load(text), schema, ""))
-    introduction = "Set them with `--set` and `--values` of `isthmus` or `helm`. `isthmus install` and `join` [choose some](../guides/kubernetes.md#what-the-commands-do) for the cluster."
+    introduction = "Set them with `--set` and `--values` of `isthmus` or `helm`. `isthmus install` and `join` [choose some](../getting-started/install.md#what-the-commands-do) for the cluster."
     return page("Chart values", introduction, values)
 
 

@@ -74,7 +74,7 @@ def reference() -> str:
             rows[title] += registered(path)
     sections = [f"## {title}\n\n{table(['metric', 'type', 'meaning'], sorted(found))}" for title, found in rows.items()]
     introduction = "What the components serve at `/metrics`. A metric with labels appears with its first sample."
-    return page("Metrics", introduction + " See [Monitoring](../guides/monitoring.md).", *sections)
+    return page("Metrics", introduction + " See [Monitoring](../operations/monitoring.md).", *sections)
 
 
 def unlisted(text: str) -> set[str]:

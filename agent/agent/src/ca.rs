@@ -4,7 +4,7 @@
 //! is removed only when no certificate that it issued is in use.
 //!
 //! Reading order: [`source`] (how a CA is created) → [`store`] (its files) → [`rotation`] (which CA signs, and what to
-//! do next) → [`manager`] (the task). `docs/design/trust.md` describes a whole rotation.
+//! do next) → [`manager`] (the task). `docs/internals/trust.md` describes a whole rotation.
 
 pub mod agent_certificate;
 pub mod manager;

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::{Federation, Member, NodeConfig, Peer, PodConfig, Route};
 
 /// The newest version of [`Changes`]. Version 2 adds the routes of classes, and the waypoints of other clusters.
-/// `docs/design/protocols.md` has the rules for a new one.
+/// `docs/internals/protocols.md` has the rules for a new one.
 pub const PROTOCOL_VERSION: u32 = 2;
 
 /// A backend, and the waypoint that routes its requests.

@@ -1,4 +1,4 @@
-//! Virtual machines in the mesh: what the CLI, the agent, the east-west gateway and the machine agree on. See `docs/design/machines.md`.
+//! Virtual machines in the mesh: what the CLI, the agent, the east-west gateway and the machine agree on. See `docs/internals/machines.md`.
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU16;
@@ -8,7 +8,7 @@ use sha2::{Digest, Sha256};
 
 /// The SNI that an east-west gateway forwards to the agent.
 pub const AGENT_NAME: &str = "agent.machines.isthmus.internal";
-/// The SNI of a tunnel to an endpoint. `docs/design/protocols.md` has its header.
+/// The SNI of a tunnel to an endpoint. `docs/internals/protocols.md` has its header.
 pub const TUNNEL_NAME: &str = "tunnel.machines.isthmus.internal";
 /// Precedes the name of a machine where pods are listed too. No pod has such a name.
 pub const NAME_PREFIX: &str = "machine:";

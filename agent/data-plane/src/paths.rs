@@ -1,4 +1,4 @@
-//! The part of a cluster's east-west gateways in reverse sessions, relays and HTTP proxies. See `docs/design/relays.md`.
+//! The part of a cluster's east-west gateways in reverse sessions, relays and HTTP proxies. See `docs/internals/relays.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-# For docs/guides/routing.md: a second version of `web`, which only some requests reach.
+# For docs/tasks/routing.md: a second version of `web`, which only some requests reach.
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: web-2, namespace: shop}

@@ -1,4 +1,4 @@
-# For docs/guides/routing.md: which cluster answers requests to `whoami`, which all clusters export.
+# For docs/tasks/routing.md: which cluster answers requests to `whoami`, which all clusters export.
 apiVersion: networking.istio.io/v1
 kind: DestinationRule
 metadata: {name: whoami, namespace: demo}

@@ -1,4 +1,4 @@
-# For docs/guides/security.md: requests for api.example.com leave the cluster through a gateway, which allows only GET.
+# For docs/tasks/security.md: requests for api.example.com leave the cluster through a gateway, which allows only GET.
 # A Service of the lab stands for the host.
 apiVersion: networking.istio.io/v1
 kind: ServiceEntry

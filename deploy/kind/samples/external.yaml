@@ -1,4 +1,4 @@
-# For docs/guides/routing.md: pods call http://api.example.com, and their sidecars connect to its port 443 with TLS.
+# For docs/tasks/routing.md: pods call http://api.example.com, and their sidecars connect to its port 443 with TLS.
 apiVersion: networking.istio.io/v1
 kind: ServiceEntry
 metadata: {name: api, namespace: shop}

@@ -1,4 +1,4 @@
-# For docs/guides/ingress.md: clients outside of the mesh reach services at https://shop.example.com.
+# For docs/tasks/ingress.md: clients outside of the mesh reach services at https://shop.example.com.
 apiVersion: gateway.networking.k8s.io/v1
 kind: Gateway
 metadata: {name: public, namespace: shop}

@@ -1,4 +1,4 @@
-# For docs/guides/sidecars.md: a server, and a client with an init container that needs the network.
+# For docs/tasks/sidecars.md: a server, and a client with an init container that needs the network.
 apiVersion: v1
 kind: Namespace
 metadata: {name: shop}

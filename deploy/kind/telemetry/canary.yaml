@@ -1,4 +1,4 @@
-# For docs/guides/canary.md: Flagger releases new versions of `stock` in west.
+# For docs/tasks/canary.md: Flagger releases new versions of `stock` in west.
 apiVersion: flagger.app/v1beta1
 kind: Canary
 metadata: {name: stock, namespace: store}

@@ -1,4 +1,4 @@
-"""docs/guides/global-dns.md, with Unbound as the resolver. `values.yaml` has the chart values of the guide."""
+"""docs/tasks/global-dns.md, with Unbound as the resolver. `values.yaml` has the chart values of the guide."""
 
 import json
 import re
@@ -101,7 +101,7 @@ def test_public_name_follows_a_drain_and_a_dead_ingress(tmp_path: Path) -> None:
     name_servers = {cluster: node_address(cluster) for cluster in CLUSTERS}
     shorter = {"100rps": "10rps", "--over 30s --hold 1m": "--over 1s --hold 6s"}
     variables = {rf"\${cluster.upper()}": ip for cluster, ip in name_servers.items()}
-    commands = guides.commands("global-dns.md", tmp_path, shorter | variables)
+    commands = guides.commands("tasks/global-dns.md", tmp_path, shorter | variables)
 
     def follow(part: str) -> str:
         """Runs the commands of the guide that contain `part`. Returns their output if one fails."""

@@ -14,7 +14,7 @@ from support.sample import DEMO, ECHO, FAILED, SAMPLES, answers
 pytestmark = pytest.mark.smoke
 SHOP = "shop"
 CLIENT = "URI=spiffe://east.lab/ns/shop/sa/client"
-ADD_SIDECARS, SHOW_CLIENT, REQUIRE_MTLS, AUTHORIZE = guides.blocks("sidecars.md")
+ADD_SIDECARS, SHOW_CLIENT, REQUIRE_MTLS, AUTHORIZE = guides.blocks("tasks/sidecars.md")
 shop = partial(kubectl, "-n", SHOP, cluster="east")
 
 
@@ -91,14 +91,14 @@ def test_strict_refuses_plaintext_but_not_probes() -> None:
 
 
 @pytest.mark.usefixtures("clean_up")
-@pytest.mark.parametrize("guide", ["ingress.md", "routing.md"])
+@pytest.mark.parametrize("guide", ["tasks/ingress.md", "tasks/routing.md"])
 def test_commands_of_the_guide_work(guide: str) -> None:
     follow(*guides.blocks(guide))
 
 
 @pytest.mark.usefixtures("clean_up")
 def test_commands_for_policies_work() -> None:
-    follow(REQUIRE_MTLS, AUTHORIZE, *guides.blocks("security.md"))
+    follow(REQUIRE_MTLS, AUTHORIZE, *guides.blocks("tasks/security.md"))
 
 
 def test_pod_needs_no_privileges_with_the_capture_daemon_set() -> None:

@@ -1,4 +1,4 @@
-"""Runs the commands of docs/guides/canary.md: an unchanged Flagger promotes a good version and rolls back a bad one."""
+"""Runs the commands of docs/tasks/canary.md: an unchanged Flagger promotes a good version and rolls back a bad one."""
 
 from pathlib import Path
 
@@ -12,7 +12,7 @@ pytestmark = pytest.mark.usefixtures("collectors")
 
 
 def test_flagger_promotes_a_good_version_and_rolls_back_a_bad_one(tmp_path: Path) -> None:
-    for line in commands("canary.md", tmp_path, {"deploy/kind/": f"{ROOT}/deploy/kind/"}):
+    for line in commands("tasks/canary.md", tmp_path, {"deploy/kind/": f"{ROOT}/deploy/kind/"}):
         run("sh", "-c", line)
     variables = kubectl("-n", STORE, "get", "deployment/stock-primary", "-o", "jsonpath={..env[*].name}")
     assert variables == "RELEASE"

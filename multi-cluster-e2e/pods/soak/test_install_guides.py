@@ -28,8 +28,8 @@ def follow(lines: Iterable[str], directory: Path) -> None:
 def test_guides_for_the_cli(tmp_path: Path) -> None:
     # The lab has two clusters.
     replacements = {"image.repository=registry.example/isthmus": "image.tag=kind", ".*--context south.*\n": ""}
-    lines = commands("kubernetes.md", tmp_path, replacements)
-    others = [line for guide in ("availability.md", "monitoring.md") for line in commands(guide, tmp_path, {})]
+    lines = commands("getting-started/install.md", tmp_path, replacements)
+    others = [line for guide in ("operations/availability.md", "operations/monitoring.md") for line in commands(guide, tmp_path, {})]
     # The lines for Prometheus need the other lab, or its operator.
     running = lines.index("isthmus upgrade")
     follow([*lines[:running], *(line for line in others if line.startswith("isthmus ")), *lines[running:]], tmp_path)
@@ -45,7 +45,7 @@ def test_guide_for_helm(tmp_path: Path) -> None:
         "image.repository=registry.example/isthmus": "image.tag=kind,gateway.service.type=NodePort",
         "repository: registry.example/isthmus": "tag: kind",
     }
-    follow(commands("helm.md", tmp_path, replacements), tmp_path)
+    follow(commands("operations/helm.md", tmp_path, replacements), tmp_path)
 
 
 def test_guide_for_analyze(tmp_path: Path) -> None:
@@ -56,4 +56,4 @@ def test_guide_for_analyze(tmp_path: Path) -> None:
     (tmp_path / "kustomization.yaml").write_text(
         "{apiVersion: kustomize.config.k8s.io/v1beta1, kind: Kustomization, resources: [deploy/web.yaml]}"
     )
-    follow(commands("analyze.md", tmp_path, {"kustomize build": "kubectl kustomize"}), tmp_path)
+    follow(commands("tasks/analyze.md", tmp_path, {"kustomize build": "kubectl kustomize"}), tmp_path)

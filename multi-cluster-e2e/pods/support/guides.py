@@ -9,14 +9,14 @@ BLOCK = re.compile(r"^```(\w*)\n(.*?)^```", re.DOTALL | re.MULTILINE)
 
 
 def blocks(guide: str) -> list[str]:
-    found = [block for language, block in BLOCK.findall((ROOT / "docs/guides" / guide).read_text()) if not language]
+    found = [block for language, block in BLOCK.findall((ROOT / "docs" / guide).read_text()) if not language]
     assert found, guide
     return found
 
 
 def commands(guide: str, directory: Path, replacements: dict[str, str]) -> list[str]:
     """The single lines. Also writes the files that the guide prints."""
-    text = (ROOT / "docs/guides" / guide).read_text()
+    text = (ROOT / "docs" / guide).read_text()
     for example, replacement in replacements.items():
         text = re.sub(example, replacement, text)
     found = []

@@ -71,7 +71,7 @@ impl Outage {
             Some(error) => error.to_owned(),
             None => format!(
                 "the cluster's DNS does not forward the zone to Service {service}; add the output of `isthmus-agent \
-                 coredns print` to its configuration (docs/guides/dns.md), or set dns.coredns=none and call imports at \
+                 coredns print` to its configuration (docs/tasks/dns.md), or set dns.coredns=none and call imports at \
                  NAME-clusterset.NAMESPACE.svc.cluster.local"
             ),
         })

@@ -94,7 +94,7 @@ pub struct NewClusterArgs {
     /// or of a node.
     #[arg(long, value_name = "HOST")]
     pub server_address: Option<String>,
-    /// The platform, which selects default values; several are separated by commas. Default: detected. See docs/guides/platforms.md.
+    /// The platform, which selects default values; several are separated by commas. Default: detected. See docs/operations/platforms.md.
     #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = PossibleValuesParser::new(platforms::names()))]
     pub platform: Vec<String>,
     /// Your root CA with its key, as a directory or a Secret manifest. It signs the CA of this cluster; after `install`, also those

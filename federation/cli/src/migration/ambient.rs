@@ -28,7 +28,7 @@ pub(super) fn add_label(installation: &mut Installation) {
         installation.set("ambient/istioLabel", true);
         "if Istio's ambient mode still runs, install with --set ambient.istioLabel=false"
     };
-    installation.warnings.push(format!("{step}; see docs/guides/from-istio.md#ambient-mode"));
+    installation.warnings.push(format!("{step}; see docs/tasks/from-istio.md#ambient-mode"));
 }
 
 /// The labels of a namespace, a Service, a ServiceEntry, or of a pod or its template.

@@ -114,7 +114,7 @@ pub(super) fn explain_missing_page(failure: Failure) -> Failure {
     match failure.kind() {
         Kind::NotFound if !failure.cause().contains("no agent runs") => {
             let cause = "the agent of the cluster has an older release, or no sidecars";
-            Failure::new(Kind::Refused, cause).hint("sidecars enforce policies: docs/guides/sidecars.md")
+            Failure::new(Kind::Refused, cause).hint("sidecars enforce policies: docs/tasks/sidecars.md")
         }
         _ => failure,
     }

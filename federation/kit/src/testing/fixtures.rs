@@ -1,4 +1,4 @@
-//! What the previous release sends. `docs/design/protocols.md` describes the files and how to record them.
+//! What the previous release sends. `docs/internals/protocols.md` describes the files and how to record them.
 
 use std::fs;
 use std::path::Path;

@@ -88,7 +88,7 @@ pub(super) fn ca(config: &Config, report: &mut Report) {
         };
         let hours = remaining(system_time(lifetime.not_after)) / 3_600.0;
         let (ok, expiry) = match hours {
-            ..0.0 => (false, "has expired; see docs/guides/trust.md".to_owned()),
+            ..0.0 => (false, "has expired; see docs/tasks/trust.md".to_owned()),
             0.0..EXPIRY_WARNING_HOURS => (true, format!("expires in {hours:.0} hours; rotate the CA")),
             _ => (true, format!("expires in {:.0} days", hours / 24.0)),
         };

@@ -1,4 +1,4 @@
-# The platforms that `install`, `join` and `upgrade` know. Guide: docs/guides/platforms.md.
+# The platforms that `install`, `join` and `upgrade` know. Guide: docs/operations/platforms.md.
 #
 # Each row that matches applies, with its `base`. Later rows win. The fields of a row:
 #   detect        conditions, of which one must hold; `unless`: conditions, of which none may hold
@@ -41,7 +41,7 @@ platforms:
     notes:
       - when: [{kind: Deployment, name: coredns}]
         cause: an update of the CoreDNS add-on removes clusterset.local for up to two minutes
-        next: to avoid that, put the zone into the values of the add-on; see docs/guides/dns.md
+        next: to avoid that, put the zone into the values of the add-on; see docs/tasks/dns.md
     sources: ["awsdocs/amazon-eks-user-guide: workloads/network-load-balancing.adoc"]
 
   - name: eks-ipv6
@@ -73,7 +73,7 @@ platforms:
       - &no-plugin
         feature: ambient
         cause: ambient mode runs without its CNI plugin on this platform
-        next: replace running pods after their namespace has joined; see docs/guides/ambient.md
+        next: replace running pods after their namespace has joined; see docs/tasks/ambient.md
     sources:
       - "awsdocs/amazon-eks-user-guide: automode/auto-configure-nlb.adoc, automode/auto-networking.adoc"
       - "Third-party listings, for the CRD"
@@ -110,7 +110,7 @@ platforms:
     detect: [{kind: Deployment, name: kube-dns, fields: {/spec/replicas: "^0$", /metadata/labels: addonmanager}}]
     notes:
       - cause: Cloud DNS may not reach the agent, which has only a ClusterIP
-        next: if the check dns fails, enable NodeLocal DNSCache, or use --set dns.coredns=none; see docs/guides/dns.md
+        next: if the check dns fails, enable NodeLocal DNSCache, or use --set dns.coredns=none; see docs/tasks/dns.md
     sources: ["https://cloud.google.com/kubernetes-engine/docs/how-to/cloud-dns"]
 
   - name: gke-autopilot

@@ -15,7 +15,7 @@ fn failed_checks(objects: &[Value], values: &Value) -> Vec<Check> {
 
 #[test]
 fn each_row_has_a_source_an_earlier_base_and_a_line_in_the_guide() {
-    let guide = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/guides/platforms.md");
+    let guide = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operations/platforms.md");
     let guide = std::fs::read_to_string(guide).unwrap();
     let mut earlier = Vec::new();
     for row in &TABLE.platforms {

@@ -122,7 +122,7 @@ impl TargetCluster<'_> {
             "none" => warn(&problem(
                 format!("the DNS of {name} does not forward clusterset.local"),
                 format!(
-                    "call imports at NAME-clusterset.NAMESPACE.svc.{}; see docs/guides/dns.md",
+                    "call imports at NAME-clusterset.NAMESPACE.svc.{}; see docs/tasks/dns.md",
                     values.text("/clusterDomain")
                 ),
             )),

@@ -129,7 +129,7 @@ impl fmt::Display for Problem {
                 } else {
                     write!(f, "the {what} expires in {span}")?;
                 }
-                f.write_str("; see docs/guides/trust.md")
+                f.write_str("; see docs/tasks/trust.md")
             }
             Self::Local(LocalFailure { kind, cluster, causes }) => {
                 write!(f, "{}: {}", kind.describe(cluster), causes.first().map_or("", String::as_str))?;

@@ -68,8 +68,8 @@ async fn isthmus(directory: &Path, args: &[&str]) -> anyhow::Result<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn guide_without_kubernetes_ends_with_a_call_that_works() -> anyhow::Result<()> {
-    let guide = Guide(files("docs/guides/by-hand.md")?);
-    let guide_text = std::fs::read_to_string(super::root().join("docs/guides/by-hand.md"))?;
+    let guide = Guide(files("docs/operations/by-hand.md")?);
+    let guide_text = std::fs::read_to_string(super::root().join("docs/operations/by-hand.md"))?;
     let temporary = tempfile::tempdir()?;
     let directory = temporary.path();
     let file = |name: &str| directory.join(name).display().to_string();

@@ -143,12 +143,12 @@ fn runbooks() -> anyhow::Result<Vec<String>> {
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_of_guides_and_runbooks_work_in_the_lab() -> anyhow::Result<()> {
     let mut pages =
-        ["README.md", "docs/guides/geo-failover.md", "docs/guides/dashboard.md", "docs/guides/telemetry.md"]
+        ["README.md", "docs/tasks/geo-failover.md", "docs/operations/dashboard.md", "docs/tasks/telemetry.md"]
             .map(String::from)
             .to_vec();
     pages.extend(runbooks()?);
     // The last one, because it removes clusters.
-    pages.push("docs/guides/trust.md".to_owned());
+    pages.push("docs/tasks/trust.md".to_owned());
     let count = Checkout::new()?.run_pages("target/debug/isthmus-lab up --detach", &pages).await?;
     ensure!(count > 30, "only {count} commands were found");
     Ok(())
@@ -157,7 +157,7 @@ async fn commands_of_guides_and_runbooks_work_in_the_lab() -> anyhow::Result<()>
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_of_the_latency_guide_work_in_the_lab() -> anyhow::Result<()> {
     let up = "target/debug/isthmus-lab up --detach --wan east-west=80ms,1% --wan east-south=30ms";
-    let page = "docs/guides/latency.md".to_owned();
+    let page = "docs/tasks/latency.md".to_owned();
     ensure!(
         std::fs::read_to_string(root().join(&page))?.contains(up),
         "the guide starts the lab in another way"

@@ -9,7 +9,7 @@ use super::files;
 #[tokio::test]
 async fn envoy_accepts_the_files_of_its_guide() -> anyhow::Result<()> {
     let directory = tempfile::tempdir()?;
-    let files = files("docs/guides/envoy.md")?;
+    let files = files("docs/tasks/envoy.md")?;
     ensure!(files.len() == 2, "{} files were found", files.len());
     for (name, text) in files {
         let path = directory.path().join(&name);

@@ -75,7 +75,7 @@ pub(crate) fn dns(request: &Request, zone: &ForwardedZone) -> Verdict {
     let failed = Verdict::failed(
         format!("pods in {from} cannot resolve a service of {to}: {error}"),
         format!(
-            "{next}; or set dns.coredns=none, and call imports at NAME-clusterset.NAMESPACE.svc.cluster.local; see docs/guides/dns.md"
+            "{next}; or set dns.coredns=none, and call imports at NAME-clusterset.NAMESPACE.svc.cluster.local; see docs/tasks/dns.md"
         ),
         patience,
     );

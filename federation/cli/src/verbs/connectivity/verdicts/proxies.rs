@@ -108,7 +108,7 @@ pub(crate) fn start(start: &Start<'_>) -> Verdict {
     if let Some(line) = log.lines().find(|line| NFT_ERRORS.iter().any(|error| line.contains(error))) {
         let cause =
             format!("the kernel of {} rejects the nftables rules: {line}", pod.text("/spec/nodeName"));
-        let next = "use nodes whose kernel has nftables with NAT; see docs/guides/platforms.md. Imports work without sidecars and ambient mode";
+        let next = "use nodes whose kernel has nftables with NAT; see docs/operations/platforms.md. Imports work without sidecars and ambient mode";
         return failed(&cause, next, 0);
     }
     let container = blocking_container(pod).unwrap_or(&Value::Null);
@@ -149,7 +149,7 @@ fn rejected(&Start { cluster, check, webhook_port, warning, .. }: &Start<'_>) ->
     } else if has("usage per Container") || has("usage per Pod") || has("exceeded quota") {
         ("set sidecars.resources to amounts that the LimitRange or the quota allows", 0)
     } else {
-        ("allow the containers of Isthmus in this policy; see docs/guides/platforms.md", ADMISSION_SECONDS)
+        ("allow the containers of Isthmus in this policy; see docs/operations/platforms.md", ADMISSION_SECONDS)
     };
     let problem = format!("a new namespace of {cluster} rejects {}: {}", subject(check), detail(warning));
     Verdict::failed(problem, next, patience)
