@@ -59,8 +59,10 @@ def upgrade() -> str:
 
 def test_requests_continue_during_the_upgrade(release: str) -> None:
     with load() as results:
-        # In west, nodes redirect the connections. So its pods differ only by their version number, which ba4e20ca shares with this build.
-        assert f"kind-east: {MESHED}/client" in upgrade()
+        output = upgrade()
+    assert f"kind-east: {MESHED}/client" in output
+    # In west, nodes redirect the connections. So its pods differ from new pods only by their version annotation.
+    assert f"kind-west: {MESHED}/client" in output
     assert "routes" in kubectl("explain", "virtualservices.spec.hosts")
     assert images() == {"isthmus:next"}
     wait_for(direct_services, 1)
