@@ -28,14 +28,13 @@ const REPLACED: [(&str, &str); 5] = [
 ];
 
 /// Beginnings of commands that cannot run here, with the reason.
-const SKIPPED: [(&str, &str); 10] = [
+const SKIPPED: [(&str, &str); 9] = [
     ("isthmus install", "the lab has no Kubernetes"),
     ("isthmus join", "the lab has no Kubernetes"),
     ("isthmus proxy status --context", "the lab has no Kubernetes"),
     ("isthmus drain 192.0.2.7:15443", "the address is an example"),
     ("isthmus members remove 5", "the lab has three servers"),
     ("isthmus ca inspect ./east", "the files are those of a later guide"),
-    ("isthmus ca issue --ca .lab/ca", "this lab has separate roots"),
     ("target/debug/isthmus-lab up", "the lab runs already"),
     ("target/debug/isthmus-lab stop", "other commands need the server"),
     ("target/debug/isthmus-lab down", "the test stops the lab"),
@@ -142,10 +141,16 @@ fn runbooks() -> anyhow::Result<Vec<String>> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_of_guides_and_runbooks_work_in_the_lab() -> anyhow::Result<()> {
-    let mut pages =
-        ["README.md", "docs/tasks/geo-failover.md", "docs/operations/dashboard.md", "docs/tasks/telemetry.md"]
-            .map(String::from)
-            .to_vec();
+    let mut pages = [
+        "README.md",
+        "docs/tasks/geo-failover.md",
+        "docs/tasks/spill-over.md",
+        "docs/tasks/drain.md",
+        "docs/operations/dashboard.md",
+        "docs/tasks/telemetry.md",
+    ]
+    .map(String::from)
+    .to_vec();
     pages.extend(runbooks()?);
     // The last one, because it removes clusters.
     pages.push("docs/tasks/trust.md".to_owned());
