@@ -1,4 +1,4 @@
-//! Virtual machines in the mesh: what the CLI, the agent, the east-west gateway and the machine agree on. See `docs/internals/machines.md`.
+//! Virtual machines in the mesh: what the CLI, the agent, the east-west gateway and the machine agree on. See `docs/internals/ambient.md`.
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU16;

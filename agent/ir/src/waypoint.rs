@@ -1,4 +1,4 @@
-//! Waypoints, and the protocol between them and node proxies. `docs/internals/waypoints.md` has the paths of a request.
+//! Waypoints, and the protocol between them and node proxies. `docs/internals/ambient.md` has the paths of a request.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};

@@ -1,6 +1,6 @@
 //! Decides whether this server takes part in Raft. A server with an empty data directory asks the others
 //! first: it may be new, or a voter that has lost its data and must not vote again. See
-//! `docs/internals/membership.md`.
+//! `docs/internals/raft.md`.
 
 mod decide;
 

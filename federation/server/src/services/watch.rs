@@ -2,7 +2,7 @@
 //!
 //! The stream reads the catalog only after the transport has taken the previous messages. A slow watcher therefore
 //! costs one page of entries, and several changes of one entry reach it as one. The protocol is in
-//! docs/internals/watch.md.
+//! docs/internals/catalog.md.
 //!
 //! Reading order: [`snapshots`] and [`feed`] (what to send) → [`batching`] (when) → [`encoder`] → [`lag`] → this file.
 
