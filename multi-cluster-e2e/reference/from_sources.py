@@ -30,16 +30,6 @@ CONFIGURATIONS = [
     ("isthmus-gateway", "Config", ["east-west-gateway/gateway/src/config.rs"]),
     ("isthmus-node", "Config", ["east-west-gateway/node/src/config.rs"]),
 ]
-ANNOTATIONS = [
-    ("Annotations of a ServiceExport", ["agent/exports/src/derive/annotations.rs"]),
-    ("Annotations of a Gateway", ["agent/translate/src/ingress/global/annotations.rs"]),
-    ("Annotations of a pod", ["agent/inject/src/options.rs"]),
-    (
-        "Labels",
-        ["agent/inject/src/manifest.rs", "agent/inject/src/ambient.rs", "agent/objects/src/istio/authorization_policy.rs"],
-    ),
-    ("Set by the injection", ["agent/inject/src/lib.rs"]),
-]
 
 
 def read(patterns: list[str]) -> list[str]:
@@ -69,19 +59,6 @@ def configuration() -> str:
         "The keys of the TOML files. Unknown keys are errors. `--check-config` validates a file, and `--help` has an example."
     )
     return page("Configuration files", introduction + " On Kubernetes, the chart writes these files.", *sections)
-
-
-def annotations() -> str:
-    sections = []
-    for title, sources in ANNOTATIONS:
-        lines = read(sources)
-        found = [(re.search(r'const \w+: &str = "(isthmus\.dev/.+)"', line), index) for index, line in enumerate(lines)]
-        rows = [(f"`{name[1]}`", comment_before(lines, index, "///")) for name, index in found if name]
-        assert rows and all(description for _, description in rows), sources
-        sections.append(f"## {title}\n\n" + table(["name", "meaning"], rows))
-    return page(
-        "Annotations and labels", "Lists are separated by commas. For examples, see [Sidecars](../tasks/sidecars.md).", *sections
-    )
 
 
 def chart_values() -> str:

@@ -5,6 +5,7 @@ import difflib
 import sys
 from pathlib import Path
 
+import annotation_page
 import command_line
 import from_sources
 import istio_fields
@@ -19,7 +20,7 @@ def main() -> int:
     parser.add_argument("--lab", action="store_true", help="also fail if the kind lab serves a metric that is not listed")
     arguments = parser.parse_args()
     pages = {
-        "annotations": from_sources.annotations(),
+        "annotations": annotation_page.reference(),
         "chart-values": from_sources.chart_values(),
         "cli": command_line.reference(arguments.binaries.resolve()),
         "configuration": from_sources.configuration(),

@@ -15,7 +15,7 @@ use crate::{
     NotInjected, OTHER_SIDECARS, SIDECAR_LABEL, Settings, add_pull_secrets, array, field, object, texts,
 };
 
-/// With `ambient`, the node proxy serves a pod, or the pods of a namespace. `none` excludes a pod.
+/// Label of pods and namespaces: `ambient` adds the pods to ambient mode, `none` excludes them.
 pub const MODE_LABEL: &str = "isthmus.dev/dataplane-mode";
 
 const ISTIO_MODE_LABEL: &str = "istio.io/dataplane-mode";

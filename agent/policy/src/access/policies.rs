@@ -15,7 +15,7 @@ use crate::{RootNamespaces, matches_labels};
 /// Policies by their namespace and name.
 pub type ByNamespace<T> = BTreeMap<Arc<str>, BTreeMap<Arc<str>, Arc<T>>>;
 
-/// The label of an ambient pod, its Service or its namespace with the name of its waypoint.
+/// Label of an ambient pod, its Service or its namespace: the name of the Gateway of its waypoint, or `none`.
 pub const USE_WAYPOINT: &str = "isthmus.dev/use-waypoint";
 
 /// What a policy applies to.
