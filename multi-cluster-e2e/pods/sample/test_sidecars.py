@@ -96,6 +96,15 @@ def test_commands_of_the_guide_work(guide: str) -> None:
     follow(*guides.blocks(guide))
 
 
+@pytest.mark.parametrize("guide", ["tasks/sidecars.md", "tasks/routing.md", "tasks/security.md", "tasks/ingress.md"])
+def test_guide_shows_the_yaml_of_the_samples(guide: str) -> None:
+    samples = "".join(path.read_text() for path in SAMPLES.glob("*.yaml"))
+    blocks = guides.BLOCK.findall((ROOT / "docs" / guide).read_text())
+    shown = [document for language, block in blocks if language == "yaml" for document in block.split("---\n")]
+    assert shown
+    assert [document for document in shown if document not in samples] == []
+
+
 @pytest.mark.usefixtures("clean_up")
 def test_commands_for_policies_work() -> None:
     follow(REQUIRE_MTLS, AUTHORIZE, *guides.blocks("tasks/security.md"))
