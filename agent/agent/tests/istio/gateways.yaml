@@ -1,5 +1,31 @@
 # Istio Gateways without TLS: hosts, routes, client addresses, tokens and policies.
 
+- name: a CORS wildcard with credentials allows what is requested, and leaves the other list alone
+  resources:
+    Gateway edge:
+      selector: {istio: ingressgateway}
+      servers: [{port: {number: 80, name: http, protocol: HTTP}, hosts: ['*']}]
+    VirtualService shop:
+      hosts: [shop.example.com]
+      gateways: [edge]
+      http:
+      - match: [{uri: {exact: /headers}}]
+        corsPolicy: {allowOrigins: &app [{exact: 'https://app.test'}], allowCredentials: true, allowMethods: [GET], allowHeaders: ['*']}
+        route: &cors_web [{destination: {host: web, port: {number: 80}}}]
+      - corsPolicy: {allowOrigins: *app, allowCredentials: true, allowMethods: ['*'], allowHeaders: [x-one]}
+        route: *cors_web
+  requests:
+  - from: internet
+    url: http://shop.example.com/headers
+    method: OPTIONS
+    headers: &preflight {origin: 'https://app.test', access-control-request-method: DELETE, access-control-request-headers: x-two}
+    response: {headers: {access-control-allow-methods: GET, access-control-allow-headers: x-two}}
+  - from: internet
+    url: http://shop.example.com/methods
+    method: OPTIONS
+    headers: *preflight
+    response: {headers: {access-control-allow-methods: DELETE, access-control-allow-headers: x-one}}
+
 - name: a gateway routes the hosts of its servers with any port in the host header
   resources:
     Gateway edge:

@@ -97,10 +97,15 @@ impl From<CorsFields> for Cors {
         let mut expose = names(fields.expose_headers);
         // Browsers then take `*` for a name, so that the API does not allow it in the response.
         expose.retain(|name| !(fields.allow_credentials && name == "*"));
+        let mut headers = names(fields.allow_headers);
+        // Older CRDs allow other headers beside `*`, but Envoy knows the wildcard only alone.
+        if fields.allow_credentials && headers.iter().any(|name| name == "*") {
+            headers = vec!["*".to_owned()];
+        }
         Self(agent_policy::Cors {
             origins: fields.allow_origins.0.into_iter().map(|Origin(origin)| origin).collect(),
             methods: fields.allow_methods.0.into_iter().map(|MethodOrAll(method)| method).collect(),
-            headers: names(fields.allow_headers),
+            headers,
             expose,
             max_age: Some(Duration::from_secs(fields.max_age.into())),
             credentials: fields.allow_credentials,

@@ -85,7 +85,7 @@ pub(super) fn filters(name: &str, clients: Peers, ingress: &Ingress, port: NonZe
             first
                 .chain(security::http_filters())
                 .chain(ingress.grpc_web.contains(&port).then(grpc_web::filter))
-                .chain(rules::gateway_filters())
+                .chain(rules::filters())
                 .chain([await_cluster()])
                 .collect(),
         )

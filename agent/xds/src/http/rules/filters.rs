@@ -7,9 +7,6 @@ use agent_envoy_api::envoy::extensions::filters::common::fault::v3::fault_delay:
 use agent_envoy_api::envoy::extensions::filters::http::cors::v3::{Cors as CorsFilter, CorsPolicy};
 use agent_envoy_api::envoy::extensions::filters::http::fault::v3::fault_abort::ErrorType;
 use agent_envoy_api::envoy::extensions::filters::http::fault::v3::{FaultAbort, HttpFault};
-use agent_envoy_api::envoy::extensions::filters::http::header_mutation::v3::{
-    HeaderMutation, HeaderMutationPerRoute, Mutations,
-};
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3::HttpFilter;
 use agent_envoy_api::envoy::r#type::v3::FractionalPercent;
 use agent_envoy_api::envoy::r#type::v3::fractional_percent::DenominatorType;
@@ -18,11 +15,9 @@ use prost_types::Any;
 
 use super::matching::text;
 use crate::common::messages::{any, duration};
-use crate::http::mutation::HeaderAppendAction;
-use crate::http::{http_filter, mutation};
+use crate::http::http_filter;
 
 const CORS: &str = "envoy.filters.http.cors";
-const MUTATION: &str = "envoy.filters.http.header_mutation";
 const FAULT: &str = "envoy.filters.http.fault";
 
 /// The filters. They do nothing unless a rule configures them.
@@ -30,37 +25,15 @@ pub(crate) fn filters() -> [HttpFilter; 2] {
     [http_filter(CORS, &CorsFilter {}), http_filter(FAULT, &HttpFault::default())]
 }
 
-/// The filters of Gateways.
-pub(crate) fn gateway_filters() -> impl Iterator<Item = HttpFilter> {
-    // First, so that it sees the responses of the next one.
-    std::iter::once(http_filter(MUTATION, &HeaderMutation::default())).chain(filters())
-}
-
 /// What a rule configures.
 pub(super) fn settings(fault: &Fault, cors: Option<&Cors>) -> BTreeMap<String, Any> {
     let fault = (*fault != Fault::default()).then(|| (FAULT.to_owned(), any(&faults(fault))));
-    // For requests with cookies, browsers take `*` for the name of a method or header.
-    let is_literal =
-        |cors: &&Cors| cors.credentials && cors.methods.iter().chain(&cors.headers).any(|name| name == "*");
-    let requested = cors.filter(is_literal).map(|_| (MUTATION.to_owned(), any(&allow_requested())));
     let cors = cors.map(|cors| (CORS.to_owned(), any(&policy(cors))));
-    fault.into_iter().chain(cors).chain(requested).collect()
+    fault.into_iter().chain(cors).collect()
 }
 
 pub(crate) fn fraction(share: Share) -> FractionalPercent {
     FractionalPercent { numerator: share.millionths, denominator: DenominatorType::Million.into() }
-}
-
-/// Replaces the allowed methods and headers in the answer to a preflight request by the requested ones.
-fn allow_requested() -> HeaderMutationPerRoute {
-    let replace = |allowed: &str, requested: &str| {
-        mutation::set(allowed, &format!("%REQ({requested})%"), HeaderAppendAction::OverwriteIfExists)
-    };
-    let response_mutations = vec![
-        replace("access-control-allow-methods", "access-control-request-method"),
-        replace("access-control-allow-headers", "access-control-request-headers"),
-    ];
-    HeaderMutationPerRoute { mutations: Some(Mutations { response_mutations, ..Mutations::default() }) }
 }
 
 fn faults(fault: &Fault) -> HttpFault {
@@ -79,6 +52,7 @@ fn faults(fault: &Fault) -> HttpFault {
     HttpFault { delay, abort }
 }
 
+/// If `*` is the only method or header, Envoy answers with the requested ones. With cookies, browsers would read `*` as a name.
 fn policy(cors: &Cors) -> CorsPolicy {
     CorsPolicy {
         allow_origin_string_match: cors.origins.iter().map(text).collect(),
