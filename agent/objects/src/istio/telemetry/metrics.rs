@@ -87,6 +87,8 @@ impl TryFrom<BTreeMap<String, TagOverride>> for Tags {
                 }
                 (Operation::Remove, _) => Ok((name, None)),
                 (Operation::Upsert, None) => error("needs a value"),
+                // Istio omits such a label. Envoy would reject all telemetry of the proxy.
+                (Operation::Upsert, Some(value)) if is_other_syntax(&value) => Ok((name, None)),
                 // It would end the expression in Envoy's format string.
                 (Operation::Upsert, Some(value)) if value.contains('%') => error("has a % in its value"),
                 (Operation::Upsert, value) => Ok((name, value)),
@@ -94,6 +96,24 @@ impl TryFrom<BTreeMap<String, TagOverride>> for Tags {
         };
         tags.into_iter().map(tag).collect::<Result<_, _>>().map(Self)
     }
+}
+
+/// Whether a value is certainly not CEL: a format string such as `%REQ(x)%`, or Mixer's `value | "default"`.
+fn is_other_syntax(value: &str) -> bool {
+    let mut quote = None;
+    let mut unquoted = String::new();
+    for c in value.chars() {
+        match quote {
+            Some(open) if open == c => quote = None,
+            Some(_) => {}
+            None if matches!(c, '"' | '\'') => quote = Some(c),
+            None => unquoted.push(c),
+        }
+    }
+    // Escapes, triple quotes and comments change what is quoted.
+    let is_simple = !["\\", "'''", "\"\"\""].into_iter().any(|mark| value.contains(mark));
+    let has_default = unquoted.replace("||", "").contains('|');
+    value.starts_with('%') || (is_simple && !unquoted.contains("//") && has_default)
 }
 
 /// Histograms have `le`, and internal labels begin with `_`.

@@ -31,6 +31,26 @@ fn all_supported_fields_are_decoded() {
 }
 
 #[test]
+fn label_is_omitted_if_its_value_is_certainly_not_cel() {
+    for (value, is_kept) in [
+        ("%REQ(x-user)%", false),
+        ("%{REQUEST_ID}", false),
+        (r#"request.headers["x-user"] | "none""#, false),
+        ("request.referer | 'https://example.com'", false),
+        ("request.size > 1 || response.size > 1", true),
+        (r#"request.host + "'|" + '"|'"#, true),
+        (r"request.host + '\'|'", true),
+        ("'''a'|b'''", true),
+        ("request.host // a | b", true),
+    ] {
+        let overrides = json!([{ "tagOverrides": { "a": { "value": value } } }]);
+        let telemetry = decode(&json!({ "metrics": [{ "overrides": overrides }] })).unwrap();
+        let tags = &telemetry.metrics[0].overrides[0].tags;
+        assert_eq!(tags["a"].as_deref(), is_kept.then_some(value), "{value}");
+    }
+}
+
+#[test]
 fn errors_name_the_field_and_the_cause() {
     let tags = |tags| json!({ "metrics": [{ "overrides": [{ "tagOverrides": tags }] }] });
     let tracing = |rule| json!({ "tracing": [rule] });
