@@ -114,6 +114,7 @@
   - {url: 'http://web/presenter', token: {azp: app}}
 
 - name: a required token must be present beside the optional ones
+  differs: Releases before Istio 1.32 ignore `presence`, and forward requests without a token.
   resources:
     RequestAuthentication web:
       selector: *web
