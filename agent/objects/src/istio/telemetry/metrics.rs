@@ -100,7 +100,7 @@ impl TryFrom<BTreeMap<String, TagOverride>> for Tags {
 
 /// Whether a value is certainly not CEL: a format string such as `%REQ(x)%`, or Mixer's `value | "default"`.
 fn is_other_syntax(value: &str) -> bool {
-    let mut quote = None;
+    let mut quote: Option<char> = None;
     let mut unquoted = String::new();
     for c in value.chars() {
         match quote {
