@@ -7,23 +7,22 @@ pub(crate) mod external;
 mod pod_destinations;
 mod scope;
 mod timeouts;
+mod virtual_hosts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use agent_ir::memo::{Cache, Memo, MemoTable};
 use agent_ir::{
-    Backend, BackendId, Backends, Catalog, ClientView, EgressScope, Endpoint, ExternalPort, Ir, RouteTable,
-    Topology,
+    Backend, BackendId, Backends, Catalog, ClientView, EgressScope, Endpoint, ExternalPort, Ir, Topology,
 };
-use agent_policy::{Client, ClientClass, HttpSettings};
+use agent_policy::{ClientClass, HttpSettings};
 use federation_model::Namespace;
 
 use self::pod_destinations::{PodRanges, range_of};
 use self::scope::Scope;
 use self::timeouts::Timeouts;
-use crate::http::route;
-use crate::http::virtual_host::VirtualHost;
+use self::virtual_hosts::VirtualHosts;
 use crate::resource::{ByName, Resource, ResourceSet, ResourceType, Resources, Snapshot};
 use crate::upstream;
 use crate::upstream::external::SharedEndpoints;
@@ -36,7 +35,6 @@ type ScopeInput = (Arc<Catalog>, Arc<Vec<Arc<ExternalPort>>>, Arc<PodRanges>, Ar
 /// The backends, the names of the clusters that every sidecar needs, and the pods that it gets ahead.
 type ClusterInput = (Arc<Backends>, BTreeSet<String>, Vec<Endpoint>);
 type OwnUpstreams = Cache<Arc<Backends>, Vec<Topology>, [ResourceSet; 2]>;
-type ClientKey = (Option<Namespace>, BTreeMap<String, String>);
 
 /// Encodes what has changed since the last IR.
 #[derive(Debug, Default)]
@@ -50,13 +48,7 @@ pub(crate) struct OutboundBuilder {
     local_mirrors: BTreeMap<Namespace, BTreeSet<String>>,
     upstreams: MemoTable<BackendId, Arc<Backend>, Vec<Upstream>>,
     clusters: Memo<ClusterInput, [Resources; 2]>,
-    hosts: MemoTable<(BackendId, String), VirtualHost, (String, Resource)>,
-    all_hosts: Memo<(Arc<Catalog>, Arc<RouteTable>), Resources>,
-    /// The virtual hosts whose routes depend on the client.
-    client_hosts: Arc<Vec<VirtualHost>>,
-    by_client: Cache<Arc<Vec<VirtualHost>>, ClientKey, ResourceSet>,
-    /// The same by version, because most clients have the same routes.
-    by_version: Cache<Arc<Vec<VirtualHost>>, Arc<str>, Resource>,
+    hosts: VirtualHosts,
     /// The backends whose endpoints depend on where a client runs.
     hinted: Arc<Vec<Arc<Backend>>>,
     nearby: Cache<Arc<Vec<Arc<Backend>>>, Vec<Topology>, ResourceSet>,
@@ -123,18 +115,8 @@ impl OutboundBuilder {
         for hosts in scope.virtual_hosts(view.client) {
             snapshot.add(ResourceType::VirtualHost, hosts);
         }
-        if !self.client_hosts.is_empty() {
-            let key = (view.client.namespace.cloned(), view.client.labels.clone());
-            let hosts = self.by_client.get(self.client_hosts.clone(), key, |_| {
-                let hosts = self.client_hosts.iter().filter_map(|host| host.encode_for(view.client));
-                let share = |(name, host): (String, Resource)| {
-                    let shared =
-                        self.by_version.get(self.client_hosts.clone(), host.version.clone(), |_| host);
-                    (name, shared.as_ref().clone())
-                };
-                hosts.map(share).collect()
-            });
-            snapshot.add(ResourceType::VirtualHost, hosts.as_ref().clone());
+        if let Some(hosts) = self.hosts.for_client(view.client) {
+            snapshot.add(ResourceType::VirtualHost, hosts);
         }
         snapshot
     }
@@ -149,7 +131,7 @@ impl OutboundBuilder {
             ir.for_client(class.client()).layers().own.is_some_and(|(found, _)| found == class)
         });
         self.update_clusters(ir, view);
-        self.update_routes(ir, view);
+        self.hosts.update(ir, view, &mut self.shared);
     }
 
     fn update_clusters(&mut self, ir: &Ir, view: ClientView<'_>) {
@@ -204,40 +186,6 @@ impl OutboundBuilder {
         let [clusters, endpoints] = resources.as_ref();
         self.shared.resources_mut(ResourceType::Cluster).advance(clusters);
         self.shared.resources_mut(ResourceType::Endpoint).advance(endpoints);
-    }
-
-    fn update_routes(&mut self, ir: &Ir, view: ClientView<'_>) {
-        let backends = view.layers().common;
-        let hosts = self.all_hosts.get((ir.catalog.clone(), view.routes().clone()), |_| {
-            // Clients of a headless Service connect to its pods.
-            let ports = view.routes().iter().filter(|(id, _)| id.address.is_some());
-            let hosts = ports.flat_map(|(id, routes)| {
-                let names = backends.get(id).into_iter().flat_map(|backend| upstream::names(backend));
-                names.map(|cluster| VirtualHost {
-                    id: id.clone(),
-                    routes: routes.clone(),
-                    domains: vec![cluster.clone()],
-                    cluster,
-                    semantics: ir.semantics(),
-                })
-            });
-            let (for_all, by_client): (Vec<_>, _) = hosts.partition(|host| host.routes.are_for_all());
-            self.client_hosts = by_client.into();
-            let for_all = for_all.into_iter().map(|host| ((host.id.clone(), host.cluster.clone()), host));
-            let hosts = self
-                .hosts
-                .update(for_all, |_, host| host.encode(Client::UNKNOWN))
-                .into_iter()
-                .map(|(_, host)| host.as_ref().clone());
-            let default = route::with_defaults(capture::default_host(), ir.semantics());
-            Resources::shared(hosts.chain([(default.name.clone(), Resource::new(&default))]).collect())
-        });
-        self.shared.resources_mut(ResourceType::VirtualHost).advance(&hosts);
-        let routes = capture::routes();
-        self.shared.share(
-            ResourceType::Route,
-            &Resources::shared([(routes.name.clone(), Resource::new(&routes))].into()),
-        );
     }
 
     fn nearby_endpoints(&mut self, client: &[Topology]) -> ResourceSet {
