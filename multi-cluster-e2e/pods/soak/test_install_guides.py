@@ -29,10 +29,12 @@ def test_guides_for_the_cli(tmp_path: Path) -> None:
     # The lab has two clusters.
     replacements = {"image.repository=registry.example/isthmus": "image.tag=kind", ".*--context south.*\n": ""}
     lines = commands("getting-started/install.md", tmp_path, replacements)
-    others = [line for guide in ("operations/availability.md", "operations/monitoring.md") for line in commands(guide, tmp_path, {})]
-    # The lines for Prometheus need the other lab, or its operator.
-    running = lines.index("isthmus upgrade")
-    follow([*lines[:running], *(line for line in others if line.startswith("isthmus ")), *lines[running:]], tmp_path)
+    for guide in ("operations/availability.md", "operations/monitoring.md"):
+        # The lines for Prometheus need the other lab, or its operator.
+        lines += [line for line in commands(guide, tmp_path, {}) if line.startswith("isthmus ")]
+    for guide in ("operations/troubleshooting.md", "operations/upgrade.md"):
+        lines += commands(guide, tmp_path, {})
+    follow(lines, tmp_path)
 
 
 def test_guide_for_helm(tmp_path: Path) -> None:
