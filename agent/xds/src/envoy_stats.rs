@@ -92,7 +92,7 @@ impl EnvoyStats {
 
     fn record_demand(&self, node: &NodeInfo, flushes: &mut FlushInterval, metrics: &[MetricFamily]) {
         let interval = flushes.observe(Instant::now());
-        // A waypoint sees only the requests that stay in the cluster. The node proxies count all connections of its clients.
+        // The node proxies count all connections of a waypoint's clients, including those that bypass it for another cluster.
         let mesh = self.mesh.as_ref().and_then(|mesh| mesh.borrow().clone());
         if mesh.is_some_and(|mesh| matches!(node.proxy(&mesh.ir).role, Role::Waypoint(..))) {
             return;

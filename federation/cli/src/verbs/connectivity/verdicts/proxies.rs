@@ -108,7 +108,7 @@ pub(crate) fn start(start: &Start<'_>) -> Verdict {
     if let Some(line) = log.lines().find(|line| NFT_ERRORS.iter().any(|error| line.contains(error))) {
         let cause =
             format!("the kernel of {} rejects the nftables rules: {line}", pod.text("/spec/nodeName"));
-        let next = "use nodes whose kernel has nftables with NAT; see docs/operations/platforms.md. Imports work without sidecars and ambient mode";
+        let next = "use nodes whose kernel has nftables with NAT; see docs/getting-started/requirements.md. Imports work without sidecars and ambient mode";
         return failed(&cause, next, 0);
     }
     let container = blocking_container(pod).unwrap_or(&Value::Null);
