@@ -149,7 +149,10 @@ fn rejected(&Start { cluster, check, webhook_port, warning, .. }: &Start<'_>) ->
     } else if has("usage per Container") || has("usage per Pod") || has("exceeded quota") {
         ("set sidecars.resources to amounts that the LimitRange or the quota allows", 0)
     } else {
-        ("allow the containers of Isthmus in this policy; see docs/operations/platforms.md", ADMISSION_SECONDS)
+        (
+            "allow the containers of Isthmus in this policy; see docs/operations/platforms.md",
+            ADMISSION_SECONDS,
+        )
     };
     let problem = format!("a new namespace of {cluster} rejects {}: {}", subject(check), detail(warning));
     Verdict::failed(problem, next, patience)
