@@ -56,7 +56,7 @@ next: optimized
 # Many tests wait for timeouts, so more of them run than there are cores. Clippy checks the examples, which take long to link.
 # The only documentation tests are those of agent-objects.
 rust-tests:
-	RUST_TEST_THREADS=$$((2 * $$(nproc))) $(CARGO) test --locked --workspace --tests
+	RUST_TEST_THREADS=$$((2 * $$(nproc))) $(CARGO) test --locked --workspace --tests --no-fail-fast
 	$(CARGO) test --locked --doc -p multi-cluster-e2e-features -p agent-objects
 
 # The lints get the CPU while the tests wait for timeouts.
