@@ -58,7 +58,9 @@ def pytest_configure(config: pytest.Config) -> None:
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     faults = yaml.safe_load((HERE / "expected_failures.yaml").read_text()) or {}
     # Istio's semantics stay until the end of their phase, so the tests of the default semantics come first.
-    items.sort(key=lambda item: (list(PHASES).index(item.path.parent.name), "istio_semantics" in getattr(item, "fixturenames", ())))
+    items.sort(
+        key=lambda item: (list(PHASES).index(item.path.parent.name), "istio_semantics" in getattr(item, "fixturenames", ()))
+    )
     for item in items:
         item.add_marker(item.path.parent.name)
         if item.path.parent.name == "soak":

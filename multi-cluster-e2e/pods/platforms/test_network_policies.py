@@ -89,7 +89,9 @@ def test_isolated_service_fails_over_and_returns() -> None:
 
 
 def printed_policies(namespace: str, cluster: str, *options: str) -> list[Json]:
-    [command] = [line for block in guides.blocks("operations/network-policies.md") for line in block.splitlines() if " apply " in line]
+    [command] = [
+        line for block in guides.blocks("operations/network-policies.md") for line in block.splitlines() if " apply " in line
+    ]
     arguments = shlex.split(command.partition("|")[0].replace("shop", namespace))[1:]
     return list(cli.report(*arguments, f"--context=kind-{cluster}", *options)["items"])
 
