@@ -27,6 +27,11 @@ impl Serialize for PerSecond {
     }
 }
 
+/// A number with a noun whose plural ends in "s": "1 file", "2 files".
+pub fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
 /// Prints a report to standard output.
 pub fn print(report: &impl Report, format: Format) -> Result<(), Failure> {
     print_frame(report, format, false).map(drop)

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use super::plain_text;
 use crate::arguments::{AnalyzeArgs, Format};
 use crate::failure::{Failure, Kind};
-use crate::output::{Report, note, print, write};
+use crate::output::{Report, counted, note, print, write};
 
 /// What was found in manifests.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -55,8 +55,7 @@ pub async fn run(arguments: &AnalyzeArgs, output: Format) -> Result<(), Failure>
     }
     match analysis.count(Severity::Error) {
         0 => Ok(()),
-        1 => Err(Failure::new(Kind::Refused, "1 error found")),
-        count => Err(Failure::new(Kind::Refused, format!("{count} errors found"))),
+        count => Err(Failure::new(Kind::Refused, counted(count, "error") + " found")),
     }
 }
 
@@ -138,11 +137,13 @@ impl Report for Analysis {
             // Writing to a String cannot fail.
             let _ = writeln!(text, "{severity}: {finding} [{}]", finding.reason.as_str());
         }
-        let (errors, warnings) = (self.count(Severity::Error), self.count(Severity::Warning));
         let _ = writeln!(
             text,
-            "{} files with {} objects for Isthmus: {errors} errors, {warnings} warnings",
-            self.files, self.objects
+            "{} with {} for Isthmus: {}, {}",
+            counted(self.files, "file"),
+            counted(self.objects, "object"),
+            counted(self.count(Severity::Error), "error"),
+            counted(self.count(Severity::Warning), "warning"),
         );
         text
     }
@@ -179,6 +180,7 @@ mod tests {
                 && text.contains("shop/mtls.YAML:4:21: spec.mtls.mode: unknown variant `STRCT`"),
             "{text}"
         );
+        assert!(text.ends_with("2 files with 0 objects for Isthmus: 1 error, 0 warnings\n"), "{text}");
         let sarif = analysis.to_sarif();
         let region = &sarif["runs"][0]["results"][0]["locations"][0]["physicalLocation"]["region"];
         assert_eq!(region["startLine"], 4);

@@ -13,7 +13,7 @@ use super::connectivity::{self, Experiment, Outcome, Path, Results};
 use super::status;
 use crate::client::Client;
 use crate::failure::{Failure, Kind};
-use crate::output::{Report, note};
+use crate::output::{Report, counted, note};
 
 /// Interval of the checks while waiting.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -128,8 +128,7 @@ impl Check {
         let failed = self.experiments.iter().filter(|it| it.verdict.outcome == Outcome::Failed);
         match self.problems.len() + failed.count() {
             0 => Ok(()),
-            1 => Err(Failure::new(Kind::Refused, "1 problem found")),
-            count => Err(Failure::new(Kind::Refused, format!("{count} problems found"))),
+            count => Err(Failure::new(Kind::Refused, counted(count, "problem") + " found")),
         }
     }
 }

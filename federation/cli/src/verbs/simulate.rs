@@ -15,7 +15,7 @@ pub use self::routes::{ActivePath, RouteChange};
 use crate::catalog::CatalogView;
 use crate::client::Client;
 use crate::failure::{Failure, Kind};
-use crate::output::Report;
+use crate::output::{Report, counted};
 
 /// Result of a simulation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -129,9 +129,8 @@ impl Simulation {
         }
         match lost.len() {
             0 => Ok(()),
-            1 => Err(Failure::new(Kind::Refused, "1 route would have no healthy endpoints")),
             lost => {
-                Err(Failure::new(Kind::Refused, format!("{lost} routes would have no healthy endpoints")))
+                Err(Failure::new(Kind::Refused, counted(lost, "route") + " would have no healthy endpoints"))
             }
         }
     }

@@ -12,7 +12,7 @@ use serde::Serialize;
 use super::ca_files::CaFiles;
 use super::failure;
 use crate::failure::{Failure, Kind};
-use crate::output::{Report, format_unix_seconds};
+use crate::output::{Report, counted, format_unix_seconds};
 
 /// Result of an inspection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -176,8 +176,7 @@ impl Inspection {
         });
         match problems.sum::<usize>() {
             0 => Ok(()),
-            1 => Err(Failure::new(Kind::Refused, "1 problem found, see above")),
-            count => Err(Failure::new(Kind::Refused, format!("{count} problems found, see above"))),
+            count => Err(Failure::new(Kind::Refused, counted(count, "problem") + " found, see above")),
         }
     }
 }

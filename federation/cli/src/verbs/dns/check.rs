@@ -19,7 +19,7 @@ use crate::arguments::{ConnectionArgs, ZoneArgs};
 use crate::catalog::CatalogView;
 use crate::client::Client;
 use crate::failure::{Failure, Kind};
-use crate::output::{Report, Table};
+use crate::output::{Report, Table, counted};
 
 /// The name servers of the delegation, with their addresses.
 type NameServers = BTreeMap<Name, BTreeSet<SocketAddr>>;
@@ -142,8 +142,7 @@ impl ZoneCheck {
     pub fn to_result(&self) -> Result<(), Failure> {
         match self.problems.len() {
             0 => Ok(()),
-            1 => Err(Failure::new(Kind::Refused, "1 problem found")),
-            count => Err(Failure::new(Kind::Refused, format!("{count} problems found"))),
+            count => Err(Failure::new(Kind::Refused, counted(count, "problem") + " found")),
         }
     }
 }
