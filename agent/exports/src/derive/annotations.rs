@@ -58,7 +58,8 @@ pub(super) fn parse(
     Ok(ExportOptions {
         scope: scope(annotations.get(SCOPE))?,
         mtls,
-        is_mtls_automatic: !annotations.contains_key(MTLS),
+        // Only a gateway that terminates mTLS writes the PROXY header. Otherwise, the client could write its own.
+        is_mtls_automatic: !annotations.contains_key(MTLS) && !proxy_protocol,
         proxy_protocol,
         // No label has the name `-`.
         listed_labels: labels.map(|names| names.into_iter().map(str::to_owned).collect()),

@@ -107,6 +107,15 @@ fn invalid_service_reports_field() {
 }
 
 #[test]
+fn export_with_the_proxy_protocol_never_becomes_end_to_end() {
+    let mut objects = good();
+    add(&mut objects, "mail", json!({"ports": [{"port": 25}]}), json!({"isthmus.dev/proxy-protocol": "v2"}));
+    let view = derive_local_view(&objects, &facts());
+    assert!(view.exports[&id("good")].is_mtls_automatic);
+    assert!(!view.exports[&id("mail")].is_mtls_automatic);
+}
+
+#[test]
 fn invalid_annotation_reports_its_name() {
     let many = vec!["east"; 1_025].join(",");
     let cases = [
