@@ -237,7 +237,7 @@ fn shared(metadata: &Metadata, selection: &Selection, action: &PolicyAction) -> 
             invalid("is not possible with CUSTOM: other clusters do not have the authorizer")
         }
         ("clusterset", Selection::Pods(_), _) => Ok(true),
-        ("clusterset", ..) => invalid("is not possible for Gateways"),
+        ("clusterset", ..) => invalid("is not possible with targetRefs: use a selector"),
         _ => invalid("is not clusterset, the only possible value"),
     }
 }

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use agent_exports::local::{LocalExport, LocalView};
-use agent_objects::{Document, LocalObjects};
+use agent_objects::{Document, LocalObjects, ObjectKey};
 use agent_policy::{
     Attribute, AuthorizationPolicy, AuthorizationRule, ByNamespace, Condition, PolicyAction, Selection,
 };
@@ -18,11 +18,12 @@ use serde_json::{Value, json};
 
 use crate::cluster::MeshObjects;
 
-/// Adds the shared policies of the cluster to its exports.
+/// Adds the shared policies of the cluster to its exports. Dry runs stay local, because only the `spec` is published.
 pub fn share_policies(view: &mut LocalView, objects: &LocalObjects) {
     let shared = objects
         .authorization_policies
         .iter()
+        .filter(|(_, policy)| !policy.is_dry_run)
         .filter_map(|(key, policy)| Some((key, policy.selection.labels()?, policy.shared.as_ref()?)));
     let shared: Vec<_> = shared.collect();
     if shared.is_empty() {
@@ -33,19 +34,22 @@ pub fn share_policies(view: &mut LocalView, objects: &LocalObjects) {
         let of_service = shared.iter().filter(|(key, selector, _)| {
             *key.namespace == *id.namespace.as_str() && merge(selector, labels).is_some()
         });
-        let (fitting, too_long): (Vec<_>, Vec<_>) =
-            of_service.partition(|(.., spec)| spec.len() <= MAX_POLICY_SPEC);
-        if !too_long.is_empty() || fitting.len() > MAX_POLICIES {
-            let warning = format!(
-                "some AuthorizationPolicies do not hold in other clusters: only {MAX_POLICIES} of at most {MAX_POLICY_SPEC} bytes do"
-            );
-            view.warnings.entry(id.clone()).or_insert(warning);
-        }
-        let policy = |(key, _, spec): &(&agent_objects::ObjectKey, _, &Arc<str>)| SharedPolicy {
+        let policy = |(key, _, spec): &(&ObjectKey, _, &Arc<str>)| SharedPolicy {
             name: key.name.to_string(),
             spec: spec.to_string(),
         };
-        let policies: Vec<SharedPolicy> = fitting.into_iter().take(MAX_POLICIES).map(policy).collect();
+        let mut policies: Vec<_> = of_service.take(MAX_POLICIES + 1).map(policy).collect();
+        if policies.len() > MAX_POLICIES || policies.iter().any(|policy| policy.spec.len() > MAX_POLICY_SPEC)
+        {
+            // Omitting a policy could admit the clients that it denies.
+            let spec = json!({ "action": "DENY", "rules": [{}] }).to_string();
+            policies = vec![SharedPolicy { name: "shared-policies-exceed-limit".to_owned(), spec }];
+            let warning = format!(
+                "other clusters that export this service deny all its clients: share at most {MAX_POLICIES} \
+                 AuthorizationPolicies of at most {MAX_POLICY_SPEC} bytes each"
+            );
+            view.warnings.insert(id.clone(), warning);
+        }
         if !policies.is_empty() {
             let export = Arc::new(Export { policies, ..own.export.as_ref().clone() });
             *own = Arc::new(LocalExport { export, ..own.as_ref().clone() });

@@ -91,6 +91,26 @@ fn shared_policies_hold_in_other_clusters_and_widen_nothing() {
     }
 }
 
+#[test]
+fn policies_that_do_not_fit_into_an_export_deny_all_clients() {
+    let deny = |namespace: String| json!({ "action": "DENY", "rules": [{ "from": [{ "source": { "namespaces": [namespace] } }] }] });
+    let policies = |count| (0..count).map(|n| shared(deny(format!("team-{n}")))).collect::<Vec<_>>();
+    assert_eq!(decide(&policies(MAX_POLICIES), &[]), [true, true]);
+    assert_eq!(decide(&policies(MAX_POLICIES + 1), &[]), [false, false]);
+
+    let mut long = deny("n".repeat(60));
+    long["rules"] = vec![long["rules"][0].clone(); 200].into();
+    assert_eq!(decide(&[], &[shared(long.clone())]), [true, true], "the policy itself denies neither client");
+    assert_eq!(decide(&[shared(long)], &[]), [false, false]);
+}
+
+#[test]
+fn dry_run_denies_no_client_in_other_clusters() {
+    let mut policy = shared(json!({ "action": "DENY", "rules": [{}] }));
+    policy["metadata"]["annotations"] = json!({ "istio.io/dry-run": "true" });
+    assert_eq!(decide(&[policy], &[]), [true, true]);
+}
+
 /// The pods of west that are denied, if both clusters export the Service `namespace/legacy` without a selector, and east denies all its clients.
 fn denied_pods(namespace: &str, is_exported: bool) -> Vec<String> {
     let id: ServiceId = format!("{namespace}/legacy").parse().unwrap();
