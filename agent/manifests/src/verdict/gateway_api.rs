@@ -1,5 +1,6 @@
 //! What valid resources of the Gateway API do differently than in Istio. The table of fields has only Istio's kinds.
 
+use agent_objects::listener::TerminateMode;
 use agent_policy::ENVOY_PORTS;
 use serde_json::Value;
 
@@ -8,7 +9,6 @@ use crate::istio::{list, text};
 
 /// Fields of `spec` that are accepted.
 const WITHOUT_EFFECT: [&str; 2] = ["defaultScope", "useDefaultGateways"];
-const TERMINATE_MODE: &str = "gateway.istio.io/tls-terminate-mode";
 
 pub(super) fn add_differences(object: &Value, comparison: &mut Comparison) {
     let Some(spec) = object.get("spec") else { return };
@@ -62,9 +62,17 @@ fn gateway(spec: &Value, comparison: &mut Comparison) {
         }
         for (name, value) in listener.pointer("/tls/options").and_then(Value::as_object).into_iter().flatten()
         {
-            let is_supported = name == TERMINATE_MODE && text(value, "").ends_with("MUTUAL");
-            if name.contains("istio.io/") && !is_supported {
-                differs(&format!(".tls.options: {name} has no effect"));
+            let mode = (name == TerminateMode::OPTION).then(|| TerminateMode::parse(text(value, "")));
+            match mode {
+                Some(TerminateMode::Unknown) => {
+                    differs(&format!(
+                        ".tls.options: {name} has an unknown value, so the listener is not accepted"
+                    ));
+                }
+                None | Some(TerminateMode::Simple) if name.contains("istio.io/") => {
+                    differs(&format!(".tls.options: {name} has no effect"));
+                }
+                _ => {}
             }
         }
     }

@@ -44,12 +44,41 @@ pub struct ListenerTls {
 }
 
 impl ListenerTls {
-    /// Istio's option for client certificates: `MUTUAL`, `OPTIONAL_MUTUAL` or `ISTIO_MUTUAL`.
-    pub fn terminate_mode(&self) -> Option<&str> {
-        self.options
-            .get("gateway.istio.io/tls-terminate-mode")
-            .map(String::as_str)
-            .filter(|mode| mode.ends_with("MUTUAL"))
+    /// Istio's option for client certificates.
+    pub fn terminate_mode(&self) -> TerminateMode {
+        self.options.get(TerminateMode::OPTION).map(|text| TerminateMode::parse(text)).unwrap_or_default()
+    }
+}
+
+/// Which client certificates a listener requests.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum TerminateMode {
+    /// None.
+    #[default]
+    Simple,
+    /// Clients need a certificate from the CA in the listener's Secret.
+    Mutual,
+    /// As [`Self::Mutual`], but clients without a certificate are accepted too.
+    OptionalMutual,
+    /// Clients need a certificate of the mesh.
+    IstioMutual,
+    /// The value can be a misspelled `MUTUAL`, so the listener must accept no client.
+    Unknown,
+}
+
+impl TerminateMode {
+    /// The key in the `options` of a listener.
+    pub const OPTION: &str = "gateway.istio.io/tls-terminate-mode";
+
+    /// Reads the value of the option.
+    pub fn parse(text: &str) -> Self {
+        match text {
+            "" | "SIMPLE" | "ISTIO_SIMPLE" => Self::Simple,
+            "MUTUAL" => Self::Mutual,
+            "OPTIONAL_MUTUAL" => Self::OptionalMutual,
+            "ISTIO_MUTUAL" => Self::IstioMutual,
+            _ => Self::Unknown,
+        }
     }
 }
 

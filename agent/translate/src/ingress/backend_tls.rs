@@ -74,6 +74,13 @@ impl BackendPolicies {
                     accepted = accepted.and_then(|()| Err(Cause::new("TargetNotFound", message)));
                     continue;
                 };
+                let mut names = ports.get(&id).into_iter().flatten().filter_map(|(name, _)| name.as_ref());
+                if let Some(section) = target.section_name.as_deref()
+                    && !names.any(|name| name.as_str() == section)
+                {
+                    let message = format!("Service {id} has no TCP port with the name {section}");
+                    accepted = accepted.and_then(|()| Err(Cause::new("TargetNotFound", message)));
+                }
                 match used.entry((id.clone(), target.section_name.as_deref())) {
                     Entry::Vacant(entry) => drop(entry.insert(tls.clone().ok_or(()))),
                     Entry::Occupied(_) => {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use agent_inject::gateway::Parameters;
-use agent_objects::listener::{Listener, ObjectRef};
+use agent_objects::listener::{Listener, ObjectRef, TerminateMode};
 use agent_objects::{BackendTlsPolicy, Gateway, Kind, ListenerSet, LocalObjects, ObjectKey, Resource};
 
 use super::deployment::parameters_ref;
@@ -106,7 +106,7 @@ pub(super) fn client_ca_secrets(
     let reference = listener
         .tls
         .iter()
-        .filter(|tls| tls.terminate_mode().is_some())
+        .filter(|tls| tls.terminate_mode() != TerminateMode::Simple)
         .find_map(|tls| tls.certificate_refs.first());
     let secrets = reference
         .and_then(|one| locate(grants, from, one, "Secret").ok())

@@ -5,7 +5,7 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use agent_objects::gateway::{FrontendValidation, FrontendValidationMode};
-use agent_objects::listener::{Listener, ListenerTls, ListenerTlsMode};
+use agent_objects::listener::{Listener, ListenerTls, ListenerTlsMode, TerminateMode};
 use agent_objects::{Gateway, ObjectKey};
 use agent_policy::{Certificate, ClientCertificateMode, ClientCertificates, ENVOY_PORTS, Hostname};
 
@@ -160,8 +160,13 @@ impl<'a> IngressPlanner<'a> {
         let (kinds, mut refs) = kinds(listener, supported);
         let mut certificates = Vec::new();
         let mut clients = None;
-        let istio_mode = listener.tls.as_ref().and_then(ListenerTls::terminate_mode);
-        let is_mesh_mtls = istio_mode == Some("ISTIO_MUTUAL");
+        let istio_mode = listener.tls.as_ref().map(ListenerTls::terminate_mode).unwrap_or_default();
+        if istio_mode == TerminateMode::Unknown {
+            let message =
+                format!("{} must be MUTUAL, OPTIONAL_MUTUAL or ISTIO_MUTUAL", TerminateMode::OPTION);
+            accepted = accepted.and_then(|()| Err(Cause::new("UnsupportedValue", message)));
+        }
+        let is_mesh_mtls = istio_mode == TerminateMode::IstioMutual;
         if !is_mesh_mtls
             && matches!(
                 protocol,
@@ -195,10 +200,8 @@ impl<'a> IngressPlanner<'a> {
             }
             let verifies_clients =
                 clients.as_ref().is_some_and(|clients| clients.mode == ClientCertificateMode::Required);
-            if let Some(mode) = istio_mode
-                && !verifies_clients
-            {
-                let mode = if mode == "OPTIONAL_MUTUAL" {
+            if istio_mode != TerminateMode::Simple && !verifies_clients {
+                let mode = if istio_mode == TerminateMode::OptionalMutual {
                     ClientCertificateMode::Optional
                 } else {
                     ClientCertificateMode::Required
