@@ -30,7 +30,8 @@ if [ $# = 0 ]; then
     engine=$(deploy/setup/engine.sh)
     export "$engine"
     image=$(deploy/images/build.sh)
-    docker save --output "dist/isthmus-image-$version-$platform.tar" "$image"
+    # With --output, only its owner could read the file.
+    docker save "$image" >"dist/isthmus-image-$version-$platform.tar"
     gzip "dist/isthmus-image-$version-$platform.tar"
     tar -czf "dist/isthmus-node-$version-$platform.tar.gz" LICENSE -C "$binaries" isthmus-node
     tools=$(deploy/setup/kubernetes.sh helm syft)
