@@ -34,9 +34,11 @@ def dig(name: str, record: str = "A", cluster: str = "east") -> list[str]:
 
 def answers(target: str, count: int = 10, field: str = "cluster", attempts: int = 1, seconds: int = 8) -> set[str]:
     """Sends requests from east. Returns a field of each response, or FAILED. CoreDNS waits about 4 s for an agent that restarts."""
-    request = f"for _ in $(seq {attempts}); do curl -sf --max-time {seconds} http://{target}/ && break; done"
+    request = f"for _ in $(seq {attempts}); do curl -sSf --max-time {seconds} http://{target}/ 2>&1 && break; done | tail -n 1"
     lines = shell(f'for _ in $(seq {count}); do echo "$({request})"; done').splitlines()
-    return {json.loads(line)[field] if line else FAILED for line in lines}
+    for error in {line for line in lines if not line.startswith("{")}:
+        print(f"{target}: {error}")
+    return {json.loads(line)[field] if line.startswith("{") else FAILED for line in lines}
 
 
 def wait_for_new_export() -> None:
