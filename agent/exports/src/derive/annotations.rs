@@ -20,7 +20,7 @@ const MTLS: &str = "isthmus.dev/mtls";
 const SCOPE: &str = "isthmus.dev/scope";
 /// The SPIFFE ids that clients accept from the endpoints, with `EndToEnd`. Default: any workload of the namespace.
 const IDENTITIES: &str = "isthmus.dev/identities";
-/// `v2`: endpoints receive the address and identity of each client in a PROXY protocol header. Not with `EndToEnd`.
+/// `v2`: endpoints receive the address and identity of each client in a PROXY protocol header. Implies the mTLS mode `Gateway`.
 const PROXY_PROTOCOL: &str = "isthmus.dev/proxy-protocol";
 /// The labels of pods that other clusters receive, separated by commas, or `-` for none. Default: all.
 const ENDPOINT_LABELS: &str = "isthmus.dev/endpoint-labels";
