@@ -46,6 +46,17 @@ impl Edge {
         self.gateway.get(self.port, HOST, "/", headers).await
     }
 
+    /// Sends a CORS preflight request with an additional header.
+    pub(super) async fn send_preflight(&self, name: &str, value: &str) -> Answer {
+        let client = self.gateway.client(&[HOST]).build().unwrap();
+        let request = client
+            .request(reqwest::Method::OPTIONS, format!("http://{HOST}:{}/", self.port))
+            .header("origin", "https://app.example.com")
+            .header("access-control-request-method", "POST")
+            .header(name, value);
+        Answer::read(request.send().await.unwrap()).await
+    }
+
     /// The status for a client with this address.
     pub(super) async fn status_for(&self, client: IpAddr) -> u16 {
         let client = self.gateway.client(&[HOST]).local_address(client).build().unwrap();

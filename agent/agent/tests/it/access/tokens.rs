@@ -164,6 +164,9 @@ async fn claims_become_headers_that_clients_cannot_set() {
     assert!(answer["headers"]["x-claims"].is_string() && answer["headers"]["x-token"].is_null());
     let answer = edge.get(&[("x-user", "root"), ("x-claims", "e30")]).await.request();
     assert_eq!((&answer["headers"]["x-user"], &answer["headers"]["x-claims"]), (&Value::Null, &Value::Null));
+    // A preflight request skips the validation.
+    let answer = edge.send_preflight("x-user", "root").await.request();
+    assert!(answer["headers"]["origin"].is_string() && answer["headers"]["x-user"].is_null(), "{answer}");
     let cookie = format!("session={token}");
     assert_eq!(edge.get(&[("cookie", &cookie)]).await.request()["headers"]["x-user"], "ana");
     assert_eq!(edge.get_path(&format!("/?token={token}")).await.request()["headers"]["x-user"], "ana");
