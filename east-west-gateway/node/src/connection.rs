@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use agent_ambient::{Hop, Inbound};
+use agent_inject::ambient::rules::TO_APPLICATION;
 use east_west_gateway_data_path::copy::{Direction, copy, reset};
 use east_west_gateway_data_path::dial::hedge::Hedger;
 use east_west_gateway_data_path::dial::{Credentials, DialError, FirstData, connect_socket};
@@ -85,6 +86,14 @@ impl PodProxy {
         let socket = socket.map_err(DialError::Connect)?;
         SockRef::from(&socket).set_mark(mark).map_err(DialError::Connect)?;
         connect_socket(socket, address, first, limit).await.inspect(reset)
+    }
+
+    /// Connects over loopback and without NAT, so the connection needs no keepalive. A probe could cross a probe of the application,
+    /// which then gets no answer; grpc-go closes the connection after that.
+    pub(crate) async fn connect_application(&self, address: SocketAddr) -> Result<TcpStream, DialError> {
+        let stream = self.connect(address, TO_APPLICATION, FirstData::Unknown, NO_TIMEOUT).await?;
+        SockRef::from(&stream).set_keepalive(false).map_err(DialError::Connect)?;
+        Ok(stream)
     }
 }
 

@@ -4,8 +4,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use agent_ambient::{Hop, Inbound, Member};
-use agent_inject::ambient::rules::TO_APPLICATION;
-use east_west_gateway_data_path::dial::FirstData;
 use east_west_gateway_route::{RefusalReason, sni};
 use federation_kit::exit::chain;
 use tokio::io::AsyncWriteExt;
@@ -13,7 +11,7 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_util::either::Either;
 
-use crate::connection::{Accepted, Connection, NO_TIMEOUT, PodProxy};
+use crate::connection::{Accepted, Connection, PodProxy};
 use crate::handshake::{self, HANDSHAKE_TIMEOUT, Handshake};
 use crate::late_detection::{self, Detected};
 use crate::session::{self, SEND_BUFFER, SESSION_ALPN};
@@ -150,8 +148,7 @@ async fn connect(
             waypoint::connect(proxy, connection, inbound, source.port()).await
         }
         _ => {
-            let server = proxy.connect(destination, TO_APPLICATION, FirstData::Unknown, NO_TIMEOUT).await;
-            server.map(plain).map_err(|error| chain(&error).to_string())
+            proxy.connect_application(destination).await.map(plain).map_err(|error| chain(&error).to_string())
         }
     };
     // The relay notices if the client has disconnected.

@@ -81,6 +81,12 @@ def tcp_half_closed(host: str) -> object:
     return int(read_until(connection, "\n"))
 
 
+def tcp_half_closed_without_response(host: str) -> object:
+    connection = send(host, TCP, f"close {QUIET_SECONDS}\n")
+    connection.shutdown(socket.SHUT_WR)
+    return connection.recv(1) == b""
+
+
 def grpc_quiet_call(host: str) -> object:
     return int(_channel(host).unary_unary("/test/Delay")(b"%d" % QUIET_SECONDS))
 

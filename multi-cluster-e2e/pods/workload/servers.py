@@ -109,6 +109,9 @@ class Tcp(socketserver.StreamRequestHandler):
                 case ["count", seconds]:
                     time.sleep(int(seconds))
                     self.wfile.write(b"%d\n" % sum(map(len, iter(lambda: self.rfile.read(1 << 16), b""))))
+                case ["close", seconds]:
+                    time.sleep(int(seconds))
+                    return
                 case ["download", size]:
                     self.wfile.write(bytes(int(size)))
                     return

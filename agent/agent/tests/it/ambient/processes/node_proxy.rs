@@ -32,6 +32,16 @@ fn strict_pod_accepts_only_mtls() {
 }
 
 #[test]
+fn node_proxy_sends_no_keepalive_probes_to_the_application() {
+    isolated(async |mesh| {
+        let _connection = mesh.db.wait_until_it_reaches(WEB).await;
+        // The kernel's timers of the open connections to `WEB`: 00 is none, and 02 is keepalive.
+        let script = r#"awk '$3 == "0100000A:1F90" && $4 == "01" { print substr($6, 1, 2) }' /proc/net/tcp"#;
+        eventually(DEADLINE, async || mesh.web.shell(script).trim() == "00").await.unwrap();
+    });
+}
+
+#[test]
 fn node_proxy_writes_rules_that_exceed_the_limit_of_an_argument() {
     isolated(async |mut mesh| {
         mesh.apply([strict()]);
