@@ -5,7 +5,8 @@
 cluster: ""
 # Name of the clusterset, the same in all its clusters. Required.
 clusterset: ""
-# Network of the pods. Clusters with the same value reach each other's pods directly. Default: a separate network.
+# Network of the pods. Clusters with the same value reach the pods of each other's headless Services without a gateway.
+# Default: a separate network.
 network: ""
 # Region of the cluster. Failover prefers clusters in the same region.
 region: ""

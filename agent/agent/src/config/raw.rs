@@ -27,7 +27,8 @@ pub(super) struct Raw {
     cluster: String,
     /// Name of the clusterset.
     clusterset: String,
-    /// Network of the pods. Clusters in one network reach each other's pods directly. Default: the name of the cluster.
+    /// Network of the pods. Clusters in one network reach the pods of each other's headless Services without a gateway.
+    /// Default: the name of the cluster.
     network: Option<String>,
     /// Region of the cluster. Failover prefers clusters in the same region.
     region: Option<String>,
