@@ -81,7 +81,10 @@ def deployment(name: str, namespace: str, *containers: Json, replicas: int = 1, 
     volume = {"name": "workload", "configMap": {"name": "workload"}}
     pod: Json = {"containers": containers, "volumes": [volume], "terminationGracePeriodSeconds": grace_seconds}
     pod["nodeSelector"] = ON_CONTROL_PLANE if name == "client" else {SERVERS_LABEL: "true"}
-    template = {"metadata": {"labels": labels}, "spec": pod}
+    template: Json = {"metadata": {"labels": labels}, "spec": pod}
+    if namespace == MESHED and name in ("client", "server"):
+        # With the default of 10m, the processes of a test starve the sidecar until its connect timeout of 5 s expires.
+        template["metadata"]["annotations"] = {"isthmus.dev/proxy-cpu": CPU_SHARE["requests"]["cpu"]}
     return resource("Deployment", name, namespace, replicas=replicas, selector={"matchLabels": labels}, template=template)
 
 
