@@ -49,6 +49,8 @@ def test_export_arrives_although_a_server_is_killed() -> None:
 
 
 def test_killed_agents_fail_no_request() -> None:
+    # The guarantee covers names that each CoreDNS has cached, and an earlier phase replaces the pods of CoreDNS.
+    assert answers(ECHO, 20) == {"west"}
     kill_under_load(AGENT)
 
 
