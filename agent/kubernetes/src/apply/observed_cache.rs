@@ -58,7 +58,7 @@ impl ObservedCache {
 
     /// Takes new objects from the watches, and drops confirmed and timed-out writes.
     pub(super) fn observe(&mut self, observed: Arc<ObservedObjects>, now: Instant) {
-        self.observed = observed;
+        let previous = std::mem::replace(&mut self.observed, observed);
         let mut newest: HashMap<Kind, Option<u64>> = HashMap::new();
         let observed = &self.observed;
         self.unconfirmed.retain(|object, writes| {
@@ -68,6 +68,10 @@ impl ObservedCache {
             match overlay::version(observed, object) {
                 Some(version) => !writes.is_confirmed_by(&version),
                 None if writes.deletion.is_some() => false,
+                // An earlier update had the written object, so it was deleted. The update with the write can be skipped.
+                None if overlay::version(&previous, object).is_some_and(|old| writes.has_uid(old.uid)) => {
+                    false
+                }
                 // The object is missing: the watch is behind, or the object was deleted. A watch delivers in order. So
                 // if it has delivered a newer version of another object, this one was deleted.
                 None => {
@@ -90,6 +94,10 @@ impl ObservedCache {
         now: Instant,
     ) {
         let WriteTarget { object, part } = WriteTarget::of(&action);
+        // The watch has reported the deletion of the object before the response to this write arrived.
+        if applied.uid.is_some() && overlay::version(self.current(), &object).is_none() {
+            return;
+        }
         let merged = self.merged.get_or_insert_with(|| Box::new(ObservedObjects::clone(&self.observed)));
         overlay::apply(merged, &action, &applied, &written);
         let new = || UnconfirmedWrites { object: None, status: None, deletion: None, last_write: now };
@@ -154,6 +162,10 @@ impl UnconfirmedWrites {
         })
     }
 
+    fn has_uid(&self, uid: &str) -> bool {
+        [&self.object, &self.status].into_iter().flatten().all(|write| write.written.uid == uid)
+    }
+
     /// The newest written resource version; `None` if it is not a number.
     fn version(&self) -> Option<u64> {
         let writes = [&self.object, &self.status].into_iter().flatten();
@@ -167,5 +179,21 @@ fn compare_versions(one: &str, other: &str) -> Ordering {
     match (one.parse::<u64>(), other.parse::<u64>()) {
         (Ok(one), Ok(other)) => one.cmp(&other),
         _ => Ordering::Equal,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn late_response_to_an_update_does_not_restore_a_deleted_object() {
+        let action = Arc::new(Action::ApplyProperty { name: "id".to_owned(), value: "west".to_owned() });
+        for (uid, is_creation) in [(None, true), (Some("deleted".to_owned()), false)] {
+            let mut cache = ObservedCache::new(Arc::default());
+            let applied = AppliedMetadata { uid, ..AppliedMetadata::default() };
+            cache.record_write(Arc::clone(&action), applied, Written::default(), Instant::now());
+            assert_eq!(overlay::version(cache.current(), &action.object()).is_some(), is_creation);
+        }
     }
 }

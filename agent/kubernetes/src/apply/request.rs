@@ -25,6 +25,8 @@ pub(super) struct Request {
 /// Fields of the body that the action does not contain. They become part of the observed state after the write.
 #[derive(Debug, Clone, Default)]
 pub(super) struct AppliedMetadata {
+    /// The uid that is the precondition of the write; `None` if the write creates the object.
+    pub(super) uid: Option<String>,
     /// The annotation with the content hash.
     pub(super) content_hash: Option<String>,
     /// The conditions with their times.
@@ -55,12 +57,12 @@ pub(super) fn request(action: &Action, observed: &ObservedObjects, now: &Time) -
         });
     }
     let render::Patch { status, mut body, .. } = render::render(action, observed, now)?;
-    let applied = applied_metadata(action, &body);
     if let (Some(version), Some(Value::Object(metadata))) =
         (overlay::version(observed, &object), body.get_mut("metadata"))
     {
         metadata.insert("uid".to_owned(), version.uid.into());
     }
+    let applied = applied_metadata(action, &body);
     if status {
         path.push_str("/status");
     }
@@ -113,5 +115,6 @@ fn applied_metadata(action: &Action, body: &Value) -> AppliedMetadata {
         let observed_generation = rendered.and_then(|one| one.get("observedGeneration")?.as_i64());
         ObservedCondition { condition: condition.clone(), last_transition_time, observed_generation }
     });
-    AppliedMetadata { content_hash, conditions: conditions.collect() }
+    let uid = body.pointer("/metadata/uid").and_then(Value::as_str).map(str::to_owned);
+    AppliedMetadata { uid, content_hash, conditions: conditions.collect() }
 }

@@ -69,6 +69,19 @@ async fn unconfirmed_write_is_repeated_after_the_timeout() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn import_that_is_deleted_just_after_a_write_is_recreated_before_the_timeout() {
+    let harness = Harness::new(1);
+    harness.settled().await;
+    harness.fake.set_watches_deliver(false);
+    harness.input.send_replace(Arc::new(fixture::input(1, 81)));
+    harness.settled().await;
+    harness.fake.edit(|store| store.remove(&key("serviceimports", "demo/s0")));
+    harness.fake.set_watches_deliver(true);
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    assert_eq!(harness.left(), 0);
+}
+
+#[tokio::test(start_paused = true)]
 async fn manual_change_is_reverted_and_removed_export_deleted() {
     let harness = Harness::new(2);
     harness.settled().await;
